@@ -44,6 +44,7 @@ const modules = [
 
 /** Files other than index.ts through which a module may be imported. */
 const additionalEntryPoints = {
+  monitor: ["model/index"],
   "server/api": ["transport/transport", "http/index", "grpc/index", "services/index"],
 };
 
@@ -105,6 +106,27 @@ module.exports = {
       severity: "error",
       from: { path: "^src/(cli|monitor|tui|playground)/" },
       to: { path: "^src/commands/" },
+    },
+    {
+      name: "console-runs-in-a-browser",
+      comment: "The web console shares only the REST API's types, text formatting and the monitor's model.",
+      severity: "error",
+      from: { path: "^src/console/" },
+      to: { path: "^src/", pathNot: "^src/(console/|lib/(rest/|format\\.ts)|monitor/model/index\\.ts)" },
+    },
+    {
+      name: "no-node-in-the-browser",
+      comment: "The web console and the code that it shares may not import Node modules.",
+      severity: "error",
+      from: { path: "^src/(console/|lib/(rest/|format\\.ts)|monitor/model/)" },
+      to: { dependencyTypes: ["core"] },
+    },
+    {
+      name: "console-is-a-separate-bundle",
+      comment: "The server sends the console's built files and never imports its code.",
+      severity: "error",
+      from: { path: "^src/", pathNot: "^src/console/" },
+      to: { path: "^src/console/|^node_modules/(preact|uplot)/" },
     },
     {
       name: "ink-only-in-dashboard",

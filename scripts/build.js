@@ -1,9 +1,10 @@
-// Builds dist/ from src/: the client library, and the program that bin/run.js runs.
+// Builds dist/ from src/: the client library, the program that bin/run.js runs, and the web console.
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { hashSources, writeBuildStamp } from "./build-stamp.js";
 import { metafiles } from "./bundling.js";
+import { buildConsole } from "./console.js";
 import { buildLibrary } from "./library.js";
 import { buildProgram } from "./program.js";
 import { writeThirdPartyFiles } from "./third-party.js";
@@ -14,5 +15,6 @@ const sourcesHash = hashSources(root);
 rmSync(dist, { recursive: true, force: true });
 await buildLibrary(dist);
 await buildProgram(root);
+await buildConsole(dist);
 writeThirdPartyFiles(root, metafiles);
 writeBuildStamp(root, sourcesHash);

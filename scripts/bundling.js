@@ -5,7 +5,9 @@ export const metafiles = [];
 
 /** Runs esbuild and adds the result to `metafiles`, from which the SBOM and the license texts are derived. */
 export async function build(options) {
-  metafiles.push((await esbuild.build({ ...options, metafile: true })).metafile);
+  const result = await esbuild.build({ ...options, metafile: true });
+  metafiles.push(result.metafile);
+  return result;
 }
 
 /** The esbuild options that all bundles share. */

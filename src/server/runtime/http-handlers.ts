@@ -136,6 +136,7 @@ export class HttpHandlers {
     };
     return {
       ...{ node: operations.node, surface, metrics, health: metrics.health, log },
+      hasConsole: true,
       serverVersion: ETCD_API_VERSION,
       corsOrigins: isKeys ? config.keyApiCorsOrigins : config.corsOrigins,
       hostWhitelist: hosts,

@@ -10,6 +10,7 @@ import { grpcCode } from "../../../lib/errors.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { ServerNode } from "../../node/index.ts";
 import { clusterVersionText } from "../../state/index.ts";
+import { createConsoleRouter, readConsoleFiles } from "./console.ts";
 import { corsHeaders, hostCheck } from "./cors-and-host-check.ts";
 import { debugVars } from "./debug-vars.ts";
 import { sendBody, sendError, sendPlainError, toHttpError } from "./errors.ts";
@@ -36,6 +37,8 @@ export interface HttpAppOptions {
   readonly surface: "client" | "keys" | "metrics";
   readonly metrics: MetricsPage;
   readonly health: HealthObserver;
+  /** True if the web console is served at `/ui`. A metrics port never serves it. */
+  readonly hasConsole?: boolean;
   /** Version that GET /version reports, in the form "X.Y.Z". */
   readonly serverVersion: string;
   /** Allowed origins (`--cors`), or "*" for any. If the list is empty, no CORS headers are sent. */
@@ -124,6 +127,7 @@ function createExpressApp(options: HttpAppOptions): RequestListener {
   });
   if (surface !== "metrics") {
     app.use(startPage(surface));
+    app.use("/ui", createConsoleRouter(options.hasConsole ? readConsoleFiles : undefined));
     get("/version", async (_req, res) => {
       const cluster = clusterVersionText(node.clusterVersion);
       const body = JSON.stringify({ etcdserver: serverVersion, etcdcluster: cluster, storage: cluster });
@@ -174,6 +178,8 @@ export const reservedPaths: readonly string[] = [
   "/readyz/*",
   "/version",
   "/metrics",
+  "/ui",
+  "/ui/*",
   "/v3/*",
   "/v3beta/*",
   `${keysPath}*`,

@@ -1,0 +1,70 @@
+/** The root component. It determines the user, and shows the sign-in form or the view that the URL selects. */
+
+import { useEffect, useMemo, useState } from "preact/hooks";
+import type { Identity } from "../lib/rest/types.ts";
+import { credentials, isConnected, requestJson } from "./api.ts";
+import { ClusterView } from "./cluster/cluster-view.tsx";
+import { EmptyState, ErrorState, LoadingState } from "./components/index.ts";
+import { KeysView } from "./keys/keys-view.tsx";
+import { Layout, type Tab } from "./layout.tsx";
+import { LeasesView } from "./leases/leases-view.tsx";
+import { Link, navigate, useRoute } from "./router.tsx";
+import { SessionContext } from "./session.ts";
+import { SignIn } from "./sign-in.tsx";
+import { useStore } from "./store.ts";
+import { useResource } from "./use-resource.ts";
+
+const views = [
+  { path: "/ui/cluster", title: "Cluster", icon: "cluster", View: ClusterView },
+  { path: "/ui/keys", title: "Keys", icon: "key", View: KeysView },
+  { path: "/ui/leases", title: "Leases", icon: "clock", View: LeasesView },
+] as const satisfies readonly (Tab & { View: unknown })[];
+
+/** Interval at which the identity is reloaded, to detect changed permissions and an expired token. */
+const IDENTITY_INTERVAL_MS = 10_000;
+/** Interval at which the identity is reloaded while the member does not respond, to detect its return. */
+const RECONNECT_INTERVAL_MS = 1_000;
+
+export function App() {
+  const { token, isExpired } = useStore(credentials);
+  const intervalMs = useStore(isConnected) ? IDENTITY_INTERVAL_MS : RECONNECT_INTERVAL_MS;
+  const me = useResource((signal) => requestJson<Identity>("/v1/auth/me", { signal }), [token], intervalMs);
+  const identity = useMemo(() => me.data, [JSON.stringify(me.data)]);
+  if (identity === undefined) {
+    return (
+      <Layout>{me.error ? <ErrorState error={me.error} onRetry={me.reload} /> : <LoadingState />}</Layout>
+    );
+  }
+  if (identity.authEnabled && identity.user === undefined) {
+    return (
+      <Layout>
+        <SignIn isExpired={isExpired} />
+      </Layout>
+    );
+  }
+  return <Views key={identity.user} identity={identity} />;
+}
+
+function Views({ identity }: { readonly identity: Identity }) {
+  const { path } = useRoute();
+  const [isEditing, setEditing] = useState(false);
+  const session = useMemo(() => ({ identity, isEditing, setEditing }), [identity, isEditing]);
+  const isStart = path === "/ui" || path === "/ui/";
+  const view = views.find((each) => each.path === path);
+  useEffect(() => {
+    if (isStart) navigate(identity.isRoot ? "/ui/cluster" : "/ui/keys", { replace: true });
+    document.title = view ? `${view.title} · MetaStore` : "MetaStore";
+  }, [path]);
+  return (
+    <SessionContext.Provider value={session}>
+      <Layout tabs={views} session={session}>
+        {view && <view.View />}
+        {!view && !isStart && (
+          <EmptyState title="Page not found" icon="search">
+            The console has no page at this address. <Link href="/ui">Go to the start page</Link>.
+          </EmptyState>
+        )}
+      </Layout>
+    </SessionContext.Provider>
+  );
+}

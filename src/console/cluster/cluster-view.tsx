@@ -1,0 +1,7 @@
+/** The cluster view. */
+
+import { PageHeader } from "../components/index.ts";
+
+export function ClusterView() {
+  return <PageHeader title="Cluster" />;
+}

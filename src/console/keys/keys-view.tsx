@@ -1,0 +1,7 @@
+/** The keys view. */
+
+import { PageHeader } from "../components/index.ts";
+
+export function KeysView() {
+  return <PageHeader title="Keys" />;
+}

@@ -1,0 +1,7 @@
+/** The leases view. */
+
+import { PageHeader } from "../components/index.ts";
+
+export function LeasesView() {
+  return <PageHeader title="Leases" />;
+}
