@@ -127,19 +127,22 @@ export class HttpHandlers {
       acceptsCertificateUser: config.isGatewayCertificateUser,
     };
     const isKeys = surface === "keys";
-    const hosts = isKeys ? [...config.keyApiHosts, hostname()] : config.hostWhitelist;
-    const keys = {
-      operations: keyOperationsOf(operations, clock),
+    const rest = {
+      ...{ operations, methods, observer, clock, log },
+      acceptsCertificateUser: config.isGatewayCertificateUser,
+      corsOrigins: config.keyApiCorsOrigins,
+      hosts: [...config.keyApiHosts, hostname()],
       audit: auditLog && ((method: string, peer: string) => new AuditEntry(method, peer, auditLog, clock)),
       requestBytesMax: config.requestSizeBytesMax,
-      clock,
     };
+    const keys = { ...rest, operations: keyOperationsOf(operations, clock) };
     return {
       ...{ node: operations.node, surface, metrics, health: metrics.health, log },
       hasConsole: true,
       serverVersion: ETCD_API_VERSION,
       corsOrigins: isKeys ? config.keyApiCorsOrigins : config.corsOrigins,
-      hostWhitelist: hosts,
+      hostWhitelist: isKeys ? rest.hosts : config.hostWhitelist,
+      ...(surface === "metrics" ? {} : { rest }),
       ...(isKeys ? { keys } : {}),
       ...(surface === "client" && config.hasGateway ? { gateway } : {}),
     };

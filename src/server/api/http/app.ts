@@ -5,7 +5,6 @@
 
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import express, { type NextFunction, type Request, type Response } from "express";
-import { AssertionError } from "../../../lib/assert.ts";
 import { grpcCode } from "../../../lib/errors.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { ServerNode } from "../../node/index.ts";
@@ -13,11 +12,12 @@ import { clusterVersionText } from "../../state/index.ts";
 import { createConsoleRouter, readConsoleFiles } from "./console.ts";
 import { corsHeaders, hostCheck } from "./cors-and-host-check.ts";
 import { debugVars } from "./debug-vars.ts";
-import { sendBody, sendError, sendPlainError, toHttpError } from "./errors.ts";
+import { crashOnAssertion, sendBody, sendError, sendPlainError, toHttpError } from "./errors.ts";
 import { createGateway, type GatewayHandler, type GatewayOptions } from "./gateway/gateway.ts";
 import { type CheckKind, createHealthChecks, type HealthObserver, isGet } from "./health.ts";
 import { parseRequestTarget } from "./io/request-target.ts";
 import { createPlainKeyRouter, keysPath, type PlainKeyOptions } from "./keys/key-routes.ts";
+import { createRestApi, type RestOptions } from "./rest/rest-api.ts";
 import { startPage } from "./start-page.ts";
 
 /** Source of the `/metrics` response. `render` rejects if a metric cannot be collected. */
@@ -56,6 +56,8 @@ export interface HttpAppOptions {
   readonly gateway?: GatewayOptions;
   /** Options of the HTTP key API (PUT /KEY, GET /KEY). Required on the port that serves that API. */
   readonly keys?: PlainKeyOptions;
+  /** Options of the REST API (`/v1`). Undefined on a metrics port. */
+  readonly rest?: RestOptions;
   readonly log: Logger;
 }
 
@@ -68,6 +70,9 @@ function pointToGateway(_req: IncomingMessage, res: ServerResponse): void {
 
 /** Matches the request targets that belong to the JSON gateway. */
 const gatewayTarget = /^\/v3(?:beta)?(?:[/?]|$)/;
+
+/** Matches the request targets that belong to the REST API. */
+const restTarget = /^\/v1(?:[/?]|$)/;
 
 /** Returns the handler of `/v3/...`, or undefined if the port has none. */
 function gatewayOf({ surface, gateway, corsOrigins }: HttpAppOptions): GatewayHandler | undefined {
@@ -83,10 +88,15 @@ export function createHttpApp(options: HttpAppOptions): RequestListener {
   const checkHost = hostCheck(options.hostWhitelist, options.surface === "keys");
   const applyCors = corsHeaders(options.corsOrigins);
   const gateway = gatewayOf(options);
+  const rest = options.rest && createRestApi(options.rest);
   const app = createExpressApp(options);
   return async (req, res) => {
     try {
-      if (!normalizeTarget(req, res) || !checkHost(req, res) || !applyCors(req, res)) return;
+      if (!normalizeTarget(req, res)) return;
+      const isOldKeyPath = options.surface === "keys" && req.url?.startsWith(keysPath);
+      // The REST API has its own, stricter rules for the Host header and for CORS.
+      if (rest !== undefined && restTarget.test(req.url ?? "") && !isOldKeyPath) return rest(req, res);
+      if (!checkHost(req, res) || !applyCors(req, res)) return;
       // The gateway has its own route table, and Express would add much to the CPU time of each call.
       if (gateway !== undefined && gatewayTarget.test(req.url ?? "")) await gateway(req, res);
       else app(req, res);
@@ -194,13 +204,5 @@ function notFound(res: Response): void {
 }
 
 function handleError(error: unknown, req: IncomingMessage, res: ServerResponse, log: Logger): void {
-  if (error instanceof AssertionError) {
-    // Express would turn a thrown error into a response, but a broken invariant must terminate the process.
-    queueMicrotask(() => {
-      throw error;
-    });
-    res.destroy();
-    return;
-  }
-  sendError(req, res, toHttpError(error, log));
+  if (!crashOnAssertion(error, res)) sendError(req, res, toHttpError(error, log));
 }

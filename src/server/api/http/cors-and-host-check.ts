@@ -37,11 +37,23 @@ export function corsHeaders(origins: readonly string[]): RequestFilter {
   };
 }
 
-/** Rejects requests that fail {@link validateHostHeader}. Requests over TLS are exempt, because the certificate names the host. */
+/**
+ * Returns the error message for a request that fails {@link validateHostHeader}, or undefined if it passes. Requests
+ * over TLS are exempt, because the certificate names the host.
+ */
+export function hostErrorOf(
+  req: IncomingMessage,
+  hosts: readonly string[],
+  isAddressAllowed: boolean,
+): string | undefined {
+  const isTls = (req.socket as Partial<TLSSocket>).encrypted === true;
+  return isTls ? undefined : validateHostHeader(req.headers.host, hosts, isAddressAllowed);
+}
+
+/** Returns a filter that responds with 421 if {@link hostErrorOf} rejects the request. */
 export function hostCheck(hosts: readonly string[], isAddressAllowed: boolean): RequestFilter {
   return (req, res) => {
-    const isTls = (req.socket as Partial<TLSSocket>).encrypted === true;
-    const message = isTls ? undefined : validateHostHeader(req.headers.host, hosts, isAddressAllowed);
+    const message = hostErrorOf(req, hosts, isAddressAllowed);
     if (message !== undefined) sendPlainError(res, 421, message);
     return message === undefined;
   };

@@ -4,6 +4,7 @@
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { AssertionError } from "../../../lib/assert.ts";
 import { type GrpcCode, grpcCode, RequestError, StatusError, StorageFailure } from "../../../lib/errors.ts";
 import type { Logger } from "../../../lib/logger.ts";
 
@@ -171,6 +172,19 @@ export function sendError(req: IncomingMessage, res: ServerResponse, error: Http
   } else {
     sendBody(res, "text/plain; charset=utf-8", `${message}\n${hint}\n`);
   }
+}
+
+/**
+ * Terminates the process and returns true if `error` is an AssertionError. Express would turn the error into a
+ * response, but a member with a broken invariant must stop.
+ */
+export function crashOnAssertion(error: unknown, res: ServerResponse): boolean {
+  if (!(error instanceof AssertionError)) return false;
+  queueMicrotask(() => {
+    throw error;
+  });
+  res.destroy();
+  return true;
 }
 
 export function acceptsJson(req: IncomingMessage): boolean {

@@ -29,6 +29,8 @@ export function hasClientLeft(socket: Socket, elapsedMs: number): boolean {
 export interface GatewayCallOptions {
   /** Path of the gRPC method, such as "/etcdserverpb.KV/Range". */
   readonly path: string;
+  /** The metadata of the call. By default it is taken from the request headers, as in grpc-gateway. */
+  readonly metadata?: ReadonlyMap<string, string>;
   readonly timeoutMs: number | undefined;
   /**
    * The common name of the client certificate. Undefined if there is none, or if the JSON gateway must not
@@ -62,7 +64,7 @@ export class GatewayCall implements CallContext {
   /** Creates the gRPC call context for a JSON gateway request, and records the start of the call in the metrics. */
   constructor(req: IncomingMessage, res: ServerResponse, options: GatewayCallOptions) {
     const { path, timeoutMs, observer, clock } = options;
-    this.metadata = metadataOf(req);
+    this.metadata = options.metadata ?? metadataOf(req);
     this.timeoutMs = timeoutMs;
     this.commonName = options.commonName;
     this.#path = path;

@@ -101,6 +101,13 @@ export class HttpFixture {
       authentication: tableOptions.authentication,
     });
     const table = { txnOpsMax: 128, requestBytesMax, clock, log };
+    const methods = createMethodTable(operations, table);
+    const rest = {
+      ...{ operations, methods, requestBytesMax, observer: this.observer, clock, log },
+      acceptsCertificateUser: false,
+      corsOrigins: options.corsOrigins ?? [],
+      hosts: options.hostWhitelist ?? ["*"],
+    };
     const listener = createHttpApp({
       node: this.node,
       surface: options.surface ?? "keys",
@@ -112,11 +119,12 @@ export class HttpFixture {
       serverVersion: "3.7.0",
       corsOrigins: options.corsOrigins ?? [],
       hostWhitelist: options.hostWhitelist ?? ["*"],
+      ...(options.surface === "metrics" ? {} : { rest }),
       keys: { operations: keyOperationsOf(operations, clock), requestBytesMax, clock },
       ...(options.surface === "client"
         ? {
             gateway: {
-              methods: createMethodTable(operations, table),
+              methods,
               messageBytesMax: requestBytesMax,
               isCertificateUser: () => false,
               acceptsCertificateUser: false,

@@ -1,0 +1,79 @@
+/** Serves the route table of the REST API under `/v1`. */
+
+import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
+import express, { type Request, type Response } from "express";
+import { hostErrorOf } from "../cors-and-host-check.ts";
+import { crashOnAssertion } from "../errors.ts";
+import { parseRequestTarget } from "../io/request-target.ts";
+import { browserPolicy } from "./browser-policy.ts";
+import { pathPattern, readJson, targetParser } from "./input.ts";
+import { ProblemError, sendProblem } from "./problem.ts";
+import { runCall } from "./rest-call.ts";
+import type { RestServices, Route } from "./route.ts";
+import { routes } from "./routes.ts";
+
+export interface RestOptions extends RestServices {
+  /** The origins that `--cors` lists explicitly. Its default, which allows all, does not apply to the REST API. */
+  readonly corsOrigins: readonly string[];
+  /** The names that are accepted in the Host header besides IP addresses, or "*" for any. */
+  readonly hosts: readonly string[];
+}
+
+/**
+ * Serves one request of a route. Rejects, without responding, if the request fails.
+ *
+ * @param url - The path and query to serve, if they differ from those of the request.
+ */
+export type RouteHandler = (req: IncomingMessage, res: ServerResponse, url?: string) => Promise<void>;
+
+/** Creates the function that validates and executes the requests of a route. */
+export function routeHandler(route: Route, services: RestServices): RouteHandler {
+  const parseTarget = targetParser(route);
+  return (req, res, url = req.url ?? "") =>
+    runCall(services, route.rpc, req, res, async (call) => {
+      const { path = "", query = "" } = parseRequestTarget(url) ?? {};
+      const input = parseTarget(path, query);
+      const body = route.body && (await readJson(route.body, req, res, services));
+      return await route.handle({ ...services, ...input, body, req, res, call });
+    });
+}
+
+/** Creates the request listener for all paths under `/v1`. */
+export function createRestApi(options: RestOptions): RequestListener {
+  // A router without an Express application leaves the prototypes of `req` and `res` alone, which saves CPU time.
+  const router = express.Router();
+  router.use((req, _res, next) => {
+    const message = hostErrorOf(req, options.hosts, true);
+    const hint = "use the member's IP address, or add the name to --host-whitelist";
+    next(message === undefined ? undefined : new ProblemError(421, "host-not-allowed", message, hint));
+  });
+  router.use(browserPolicy(options.corsOrigins, routes));
+  for (const path of new Set(routes.map((route) => route.path))) {
+    const handlers = new Map<string, RouteHandler>();
+    for (const route of routes.filter((each) => each.path === path)) {
+      const handler = routeHandler(route, options);
+      handlers.set(route.method, handler);
+      if (route.method === "GET") handlers.set("HEAD", handler);
+    }
+    // The pattern captures nothing, because Express would reject a parameter that is not valid UTF-8.
+    router.all(new RegExp(pathPattern(path).source.replace(/\(\?<\w+>/g, "(?:")), (req, res) => {
+      const handler = handlers.get(req.method);
+      if (handler === undefined) throw methodNotAllowed(req.method, [...handlers.keys()].join(", "));
+      return handler(req, res);
+    });
+  }
+  return (req, res) =>
+    router(req as Request, res as Response, (error: unknown) => {
+      if (!crashOnAssertion(error, res)) sendProblem(req, res, error ?? routeNotFound(), options.log);
+    });
+}
+
+function methodNotAllowed(method: string, allowed: string): ProblemError {
+  const message = `this path does not support the method ${method}`;
+  return new ProblemError(405, "method-not-allowed", message, `use one of ${allowed}`, { Allow: allowed });
+}
+
+function routeNotFound(): ProblemError {
+  const hint = "keys are under /v1/keys/, and /v1/openapi.json lists all routes";
+  return new ProblemError(404, "route-not-found", "the REST API has no such path", hint);
+}

@@ -1,0 +1,99 @@
+/** Runs a REST request as a call: with the user's credentials, an audit record and metrics. */
+
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { type GrpcCode, grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";
+import { silentLogger } from "../../../../lib/logger.ts";
+import type { CallContext, TransportObserver } from "../../transport/transport.ts";
+import { HttpError, sendBody, toHttpError } from "../errors.ts";
+import { commonNameOf, isCrossOrigin } from "../gateway/caller.ts";
+import { GatewayCall } from "../gateway/gateway-call.ts";
+import { ProblemError } from "./problem.ts";
+import type { Reply, RestServices } from "./route.ts";
+
+const unobserved: TransportObserver = { started() {}, received() {}, sent() {}, handled() {} };
+
+/**
+ * Authenticates a request, runs `handle` and sends its reply. Rejects, without responding, if either step fails.
+ *
+ * @param rpc - The gRPC method under which the metrics count the request. If undefined, it is not counted.
+ */
+export async function runCall(
+  services: RestServices,
+  rpc: string | undefined,
+  req: IncomingMessage,
+  res: ServerResponse,
+  handle: (call: CallContext) => Promise<Reply | undefined>,
+): Promise<void> {
+  const metadata = new Map<string, string>();
+  const call: GatewayCall & CallContext = new GatewayCall(req, res, {
+    ...{ path: rpc ?? "", metadata, timeoutMs: undefined, clock: services.clock },
+    // A browser presents its certificate for any page, so a page of another origin must bring a token.
+    commonName: services.acceptsCertificateUser && !isCrossOrigin(req) ? commonNameOf(req) : undefined,
+    observer: rpc === undefined ? unobserved : services.observer,
+  });
+  call.audit = services.audit?.(`${req.method} ${req.url}`, call.peer);
+  // The audit record is written when the operation ends, whether or not the client is still connected.
+  try {
+    const { authorization } = req.headers;
+    if (authorization !== undefined && services.operations.node.authorizer.users.isEnabled)
+      metadata.set("token", await tokenOf(authorization, services, call));
+    const reply = await handle(call);
+    call.finish(grpcCode.ok);
+    if (reply !== undefined) sendReply(res, reply);
+    call.audit?.finish({ status: res.statusCode });
+  } catch (error) {
+    call.finish(grpcCodeOf(error));
+    call.audit?.finish({ status: toHttpError(error, silentLogger).status });
+    throw error;
+  }
+}
+
+/** Returns the token in an Authorization header. Basic credentials are exchanged for a new token. */
+async function tokenOf(authorization: string, services: RestServices, call: CallContext): Promise<string> {
+  const basic = /^Basic(?: +(.*))?$/i.exec(authorization);
+  if (basic === null) return authorization.replace(/^Bearer +/i, "");
+  const text = Buffer.from(basic[1] ?? "", "base64").toString("utf8");
+  const colon = text.indexOf(":");
+  if (colon < 0) {
+    throw new ProblemError(
+      401,
+      "unauthenticated",
+      "the Basic credentials are malformed: they contain no colon",
+      "send NAME:PASSWORD in base64, for example with curl --user NAME:PASSWORD",
+    );
+  }
+  return await logIn(services, text.slice(0, colon), text.slice(colon + 1), call);
+}
+
+/** Verifies a password and returns a new token. Rejects with `authFailed` also if the user has no password. */
+export async function logIn(
+  { operations }: RestServices,
+  name: string,
+  password: string,
+  call: CallContext,
+): Promise<string> {
+  try {
+    return await operations.credentials.authenticate(name, password, call);
+  } catch (error) {
+    const hasNoPassword = operations.node.authorizer.users.user(name)?.hasNoPassword === true;
+    throw error instanceof StatusError && hasNoPassword ? new RequestError("authFailed") : error;
+  }
+}
+
+function sendReply(res: ServerResponse, { status, headers = {}, json, bytes }: Reply): void {
+  res.statusCode = status;
+  for (const [name, value] of Object.entries(headers)) if (value !== undefined) res.setHeader(name, value);
+  if (bytes !== undefined) sendBody(res, "application/octet-stream", bytes);
+  else if (json !== undefined) sendBody(res, "application/json", `${JSON.stringify(json)}\n`);
+  else res.end();
+}
+
+/** Returns the status code under which the metrics count a failed request. */
+function grpcCodeOf(error: unknown): GrpcCode {
+  if (error instanceof RequestError || error instanceof StatusError) return error.grpc;
+  if (!(error instanceof HttpError)) return grpcCode.unknown;
+  // Over gRPC, a missing key and a failed comparison are successful calls.
+  if (error.status === 404 || error.status === 412) return grpcCode.ok;
+  if (error.status === 401) return grpcCode.unauthenticated;
+  return error.status === 503 ? grpcCode.unavailable : grpcCode.invalidArgument;
+}

@@ -1,0 +1,95 @@
+/** The schemas that several REST routes share, and the conversions between stored bytes and JSON. */
+
+import { isUtf8 } from "node:buffer";
+import { z } from "zod";
+import type { KeyValue as StoredKeyValue } from "../../../../codec/index.ts";
+import { type ByteString, fromBytes, fromUtf8, toBytes } from "../../../../lib/bytes.ts";
+import type { JsonKey, JsonValue, KeyValue } from "../../../../lib/rest/types.ts";
+import { invalidRequest } from "./problem.ts";
+
+/** A query option that holds arbitrary bytes, such as a key. */
+export const bytesOption = z.string().transform((text) => text as ByteString);
+
+/** A query option that is false unless it is given. `?name` is short for `?name=true`. */
+export const flagOption = (description: string) => z.boolean().default(false).describe(description);
+
+/** A revision in a request. */
+export const revisionSchema = z.int().min(1);
+
+/** A lease, member or cluster id. */
+export const hexIdSchema = z.string().regex(/^[0-9a-fA-F]{1,16}$/, "expected up to 16 hexadecimal digits");
+
+/** A lease id in a request, converted to the signed number that the store uses. */
+export const leaseIdSchema = hexIdSchema.transform((text) => BigInt.asIntN(64, BigInt(`0x${text}`)));
+
+/** Formats a lease, member or cluster id. */
+export function hexId(id: bigint): string {
+  return BigInt.asUintN(64, id).toString(16);
+}
+
+/** The fields of a {@link JsonKey}, for use in `z.object`. */
+export const keyFields = {
+  key: z.string().optional().describe("The key, if it is valid UTF-8."),
+  keyB64: z.base64().optional().describe("The key in base64, instead of `key`."),
+};
+
+/** The fields of a {@link JsonValue}, for use in `z.object`. */
+export const valueFields = {
+  value: z.string().optional().describe("The value, if it is valid UTF-8."),
+  valueB64: z.base64().optional().describe("The value in base64, instead of `value`."),
+};
+
+export const keyValueSchema = z
+  .object({
+    ...keyFields,
+    ...valueFields,
+    createRevision: z.int().describe("The revision at which the key was created."),
+    modRevision: z.int().describe("The revision of the last change to the key."),
+    version: z.int().describe("The number of times that the key was written since it was created."),
+    lease: hexIdSchema.optional().describe("The lease that the key is attached to, if any."),
+  })
+  .meta({ id: "KeyValue", description: "A key with its value and metadata." });
+
+/** Returns `{ key }` if the bytes are valid UTF-8, otherwise `{ keyB64 }`. */
+export function jsonKey(key: ByteString): JsonKey {
+  const bytes = toBytes(key);
+  return isUtf8(bytes) ? { key: bytes.toString("utf8") } : { keyB64: bytes.toString("base64") };
+}
+
+/** Returns `{ value }` if the bytes are valid UTF-8, otherwise `{ valueB64 }`. */
+export function jsonValue(value: ByteString): JsonValue {
+  const bytes = toBytes(value);
+  return isUtf8(bytes) ? { value: bytes.toString("utf8") } : { valueB64: bytes.toString("base64") };
+}
+
+/** Converts a stored key to JSON, without its value if `keysOnly` is true. */
+export function jsonKeyValue(kv: StoredKeyValue, keysOnly = false): KeyValue {
+  return {
+    ...jsonKey(kv.key),
+    ...(keysOnly ? {} : jsonValue(kv.value)),
+    createRevision: kv.createRevision,
+    modRevision: kv.modRevision,
+    version: kv.version,
+    ...(kv.lease === 0n ? {} : { lease: hexId(kv.lease) }),
+  };
+}
+
+/**
+ * Returns the bytes of the field `name` or `nameB64` of a request, or undefined if it has neither.
+ *
+ * @throws HttpError with status 400 if it has both, or if the text is not valid Unicode.
+ */
+export function bytesField<Name extends string>(
+  fields: { readonly [Field in NoInfer<Name> | `${NoInfer<Name>}B64`]?: string | undefined },
+  name: Name,
+): ByteString | undefined {
+  const text: string | undefined = fields[name];
+  const base64: string | undefined = fields[`${name}B64`];
+  if (text === undefined) return base64 === undefined ? undefined : fromBytes(Buffer.from(base64, "base64"));
+  if (base64 !== undefined)
+    throw invalidRequest(`both ${name} and ${name}B64 are given`, "remove one of them");
+  // Encoding would replace a lone surrogate with U+FFFD, so that different keys could become equal.
+  if (/\p{Surrogate}/u.test(text))
+    throw invalidRequest(`${name} is not valid Unicode`, `send arbitrary bytes in base64 as ${name}B64`);
+  return fromUtf8(text);
+}
