@@ -112,13 +112,13 @@ module.exports = {
       comment: "The web console shares only the REST API's types, text formatting and the monitor's model.",
       severity: "error",
       from: { path: "^src/console/" },
-      to: { path: "^src/", pathNot: "^src/(console/|lib/(rest/|format\\.ts)|monitor/model/index\\.ts)" },
+      to: { path: "^src/", pathNot: "^src/(console/|lib/(rest|text)/|monitor/model/index\\.ts)" },
     },
     {
       name: "no-node-in-the-browser",
       comment: "The web console and the code that it shares may not import Node modules.",
       severity: "error",
-      from: { path: "^src/(console/|lib/(rest/|format\\.ts)|monitor/model/)" },
+      from: { path: "^src/(console/|lib/(rest|text)/|monitor/model/)" },
       to: { dependencyTypes: ["core"] },
     },
     {

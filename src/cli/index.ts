@@ -4,6 +4,7 @@
  */
 
 export { formatDuration, parseDuration } from "../lib/settings.ts";
+export { countText, formatSize } from "../lib/text/format.ts";
 export { BaseCommand, type Connected, ConnectedCommand } from "./base-command.ts";
 export { makeCertificates, parseOwner } from "./certs/certificate-directory.ts";
 export {
@@ -52,8 +53,6 @@ export { printAlarms } from "./output/alarm-printer.ts";
 export { toJsonField, toLine, toText } from "./output/escape.ts";
 export { type JsonRecord, toEventRecord, toHexId, toPutRecord } from "./output/json-records.ts";
 export { type Output, wantsColor } from "./output/output.ts";
-export { countText } from "./output/pluralize.ts";
-export { formatSize } from "./output/table.ts";
 export { WatchPrinter } from "./output/watch-printer.ts";
 export { programName, withProgramName } from "./program-name.ts";
 export { requestText } from "./request-text.ts";

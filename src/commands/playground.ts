@@ -150,12 +150,14 @@ async function printIntroduction(
   { startedMs, isShort }: { readonly startedMs: number; readonly isShort: boolean },
 ): Promise<void> {
   const endpoints = cluster.endpoints.join(",");
+  const consoleUrl = `${cluster.members[0]!.clientUrl}/ui`;
   const leader = model.members.find(({ id }) => id === model.leaderId)?.name;
   if (out.isJson) {
     await out.bytes(
       `${JSON.stringify({
         type: "ready",
         endpoints,
+        console: consoleUrl,
         dataDir: cluster.folder,
         leader: leader ?? null,
         members: cluster.members.map(({ name, pid, clientUrl, peerUrl }) => ({
@@ -179,6 +181,8 @@ async function printIntroduction(
         ({ name, clientUrl, pid }) =>
           `  ${name}  ${clientUrl}  pid ${pid}${name === leader ? "  leader" : ""}`,
       ),
+      "",
+      `Web console: ${consoleUrl}`,
       "",
       "In another terminal:",
       `  export METASTORE_ENDPOINTS=${endpoints}`,

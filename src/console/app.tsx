@@ -52,7 +52,7 @@ function Views({ identity }: { readonly identity: Identity }) {
   const isStart = path === "/ui" || path === "/ui/";
   const view = views.find((each) => each.path === path);
   useEffect(() => {
-    if (isStart) navigate(identity.isRoot ? "/ui/cluster" : "/ui/keys", { replace: true });
+    if (isStart) navigate("/ui/cluster", { replace: true });
     document.title = view ? `${view.title} · MetaStore` : "MetaStore";
   }, [path]);
   return (

@@ -301,11 +301,11 @@ function logReady(
   log: Logger,
   name: string,
   { memberId, clusterId }: MemberIdentity,
-  { client, keys, metrics }: ServerAddresses,
+  { client, keys, metrics, console }: ServerAddresses,
 ): void {
   log.info("ready to serve client requests", {
     ...{ name, memberId: memberId.toString(16), clusterId: clusterId.toString(16) },
-    ...{ client, keys, metrics },
+    ...{ client, keys, metrics, console },
   });
 }
 

@@ -1,6 +1,6 @@
 /** Formats the result of a benchmark as a JSON record and as text. */
 
-import { countText } from "../output/pluralize.ts";
+import { countText } from "../../lib/text/format.ts";
 import type { Result } from "./load.ts";
 
 /** Width of the longest bar of the histogram, in characters. */

@@ -4,9 +4,9 @@ import { X509Certificate } from "node:crypto";
 import { readdir, readFile, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { UsageError } from "../../lib/errors.ts";
+import { countText } from "../../lib/text/format.ts";
 import { certificatesIn, incompatibilitiesOf } from "../../tls/index.ts";
 import type { JsonRecord } from "../output/json-records.ts";
-import { countText } from "../output/pluralize.ts";
 
 const DAY_MS = 86_400_000;
 /** Paths of a member's self-signed certificates, relative to its data directory. */

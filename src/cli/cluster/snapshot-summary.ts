@@ -2,8 +2,8 @@
 
 import type { Member } from "../../client/index.ts";
 import { alarmType } from "../../codec/index.ts";
+import { formatSize } from "../../lib/text/format.ts";
 import { type JsonRecord, toHexId } from "../output/json-records.ts";
-import { formatSize } from "../output/table.ts";
 import { toMemberRecord } from "./members.ts";
 
 /** Summary of a snapshot file, as returned by the server's snapshot reader. */

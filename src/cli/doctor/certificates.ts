@@ -7,13 +7,13 @@ import { X509Certificate } from "node:crypto";
 import { access, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { type Endpoint, parseEndpoints } from "../../client/index.ts";
+import { countText } from "../../lib/text/format.ts";
 import { plainText } from "../../monitor/index.ts";
 import { certificatesIn } from "../../tls/index.ts";
 import { parseOwner } from "../certs/certificate-directory.ts";
 import { summarize } from "../certs/certificate-info.ts";
 import { addressOf, diagnoseHandshake } from "../errors/connection-diagnosis.ts";
 import { probeTls } from "../errors/connection-probe.ts";
-import { countText } from "../output/pluralize.ts";
 import type { ListedMember, Tools } from "./examination.ts";
 import type { Finding, Outcome, Step } from "./finding.ts";
 

@@ -1,7 +1,7 @@
 /** The checks of `metastore doctor` for the quorum, fault tolerance, and members that are down or lagging. */
 
+import { countText } from "../../lib/text/format.ts";
 import { formatCount, formatMs } from "../../monitor/index.ts";
-import { countText } from "../output/pluralize.ts";
 import { type Examination, isInSync, type ListedMember, silentMembers } from "./examination.ts";
 import { type Finding, listText, type Outcome, type Step } from "./finding.ts";
 

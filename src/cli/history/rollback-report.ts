@@ -4,6 +4,7 @@
  */
 
 import type { MetaStoreError } from "../../client/index.ts";
+import { countText } from "../../lib/text/format.ts";
 import { callReport, isTooLarge } from "../errors/error-report.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { ExplainedError } from "../errors/explained-error.ts";
@@ -11,7 +12,6 @@ import { toJsonField, toLine } from "../output/escape.ts";
 import { toHexId } from "../output/json-records.ts";
 import { ListPrinter } from "../output/list-printer.ts";
 import type { Output } from "../output/output.ts";
-import { countText } from "../output/pluralize.ts";
 import type { Confirmation } from "../terminal/confirm.ts";
 import { withProgress } from "../terminal/progress.ts";
 import { differenceRecord, diffText } from "./differences.ts";

@@ -9,7 +9,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { MetaStoreError } from "../../client/index.ts";
 import { limits } from "../../lib/limits.ts";
-import { countText } from "../output/pluralize.ts";
+import { countText } from "../../lib/text/format.ts";
 import { BATCH_BYTES } from "../transfer/batches.ts";
 import { type Clusters, Comparison, type Difference } from "./clusters.ts";
 import { Continuity, discontinuityError } from "./continuity.ts";

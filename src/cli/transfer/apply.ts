@@ -5,11 +5,11 @@
 
 import type { MetaStoreError, TxnResult } from "../../client/index.ts";
 import { toBytes } from "../../lib/bytes.ts";
+import { countText } from "../../lib/text/format.ts";
 import { callReport, isTooLarge } from "../errors/error-report.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { ExplainedError } from "../errors/explained-error.ts";
 import { parseLeaseId } from "../input/lease-id.ts";
-import { countText } from "../output/pluralize.ts";
 import { inBatches } from "./batches.ts";
 import { inputError, quoted } from "./formats/entry.ts";
 import type { Change, Plan, Store } from "./plan.ts";

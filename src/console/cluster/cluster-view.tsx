@@ -1,7 +1,196 @@
-/** The cluster view. */
+/** The cluster view: health, alarms, totals, members, charts, storage and recent events. */
 
-import { PageHeader } from "../components/index.ts";
+import type { ComponentChildren } from "preact";
+import { countText } from "../../lib/text/format.ts";
+import {
+  type ClusterHealth,
+  type ClusterModel,
+  formatClock,
+  formatCount,
+  formatMs,
+  formatRate,
+  formatSize,
+  quotaUseOf,
+} from "../../monitor/model/index.ts";
+import { ApiError } from "../api.ts";
+import {
+  Badge,
+  Card,
+  ErrorNotice,
+  ErrorState,
+  LoadingState,
+  Meter,
+  Notice,
+  PageHeader,
+  type Tone,
+} from "../components/index.ts";
+import { Chart } from "./chart.tsx";
+import { MemberTable, orDash } from "./member-table.tsx";
+import { useCluster } from "./use-cluster.ts";
+
+const healthLabels: Record<ClusterHealth, readonly [string, Tone]> = {
+  healthy: ["Healthy", "good"],
+  degraded: ["Degraded", "warning"],
+  noLeader: ["No leader", "bad"],
+  noQuorum: ["No quorum", "bad"],
+  late: ["Slow to respond", "warning"],
+  unreachable: ["Unreachable", "bad"],
+};
+
+const throughputLabels = { put: "Put", range: "Range", txn: "Txn", delete: "Delete" };
+const latencyLabels = { fsync: "Fsync p99", peers: "Peer round trip p99", status: "Status request" };
 
 export function ClusterView() {
-  return <PageHeader title="Cluster" />;
+  const { data, error, reload } = useCluster();
+  if (data === undefined) {
+    return (
+      <>
+        <PageHeader title="Cluster" />
+        <div class="card">{error ? <ErrorState error={error} onRetry={reload} /> : <LoadingState />}</div>
+      </>
+    );
+  }
+  const { model, memberId, times } = data;
+  const [health, tone] = error
+    ? ([`Last updated at ${formatClock(model.wallMs)}`, "neutral"] as const)
+    : healthLabels[model.health];
+  const id = (
+    <span class="muted small">
+      Cluster ID <span class="mono">{model.clusterId}</span>
+    </span>
+  );
+  return (
+    <>
+      <PageHeader title="Cluster" actions={id}>
+        <span role="status">
+          <Badge tone={tone} hasDot>
+            {health}
+          </Badge>
+        </span>
+      </PageHeader>
+      {error instanceof ApiError && <ErrorNotice error={error} />}
+      {model.alarms.length > 0 && <Alarms alarms={model.alarms} />}
+      <div class={error ? "cluster is-stale" : "cluster"}>
+        <Totals model={model} />
+        <Card title="Members">
+          <MemberTable model={model} ownId={memberId} />
+        </Card>
+        <div class="cluster-pair">
+          <Card title="Throughput" actions={<span class="muted small">Operations per second</span>}>
+            <Chart times={times} series={model.throughput} labels={throughputLabels} format={formatRate} />
+          </Card>
+          <Card title="Latency" actions={<span class="muted small">Slowest member</span>}>
+            <Chart times={times} series={model.latency} labels={latencyLabels} format={formatMs} />
+          </Card>
+          <Storage model={model} />
+          <Events model={model} />
+        </div>
+      </div>
+    </>
+  );
+}
+
+function Alarms({ alarms }: { readonly alarms: readonly string[] }) {
+  const has = (type: string) => alarms.some((alarm) => alarm.startsWith(type));
+  return (
+    <Notice tone="bad">
+      <strong>
+        {alarms.length === 1 ? "Alarm" : "Alarms"}: {alarms.join(", ")}.
+      </strong>{" "}
+      {has("NOSPACE") && "The storage quota is exceeded, so the cluster rejects writes that add data. "}
+      {has("CORRUPT") && "A member's data is corrupt. "}
+      Run <code>metastore doctor</code> for the next steps.
+    </Notice>
+  );
+}
+
+interface StatProps {
+  readonly label: string;
+  readonly note?: string | undefined;
+  readonly children: ComponentChildren;
+}
+
+function Stat({ label, note, children }: StatProps) {
+  return (
+    <div class="stat">
+      <dt>{label}</dt>
+      <dd>
+        <span class="stat-value truncate">{children}</span>
+        {note && <span class="muted small">{note}</span>}
+      </dd>
+    </div>
+  );
+}
+
+function Totals({ model }: { readonly model: ClusterModel }) {
+  const { members, leaderId, term, voters, votersReady, learners, revision, space } = model;
+  return (
+    <dl class="card totals">
+      <Stat label="Leader" note={`term ${formatCount(term)}`}>
+        {members.find(({ id }) => id === leaderId)?.name ?? "None"}
+      </Stat>
+      <Stat label="Voters ready" note={learners > 0 ? `+ ${countText(learners, "learner")}` : undefined}>
+        {votersReady} of {voters}
+      </Stat>
+      <Stat label="Revision">{formatCount(revision)}</Stat>
+      <Stat label="Keys">{orDash(space.keys, formatCount)}</Stat>
+      <Stat label="Leases">{orDash(space.leases, formatCount)}</Stat>
+      <Stat
+        label="Watchers"
+        note={space.slowWatchers ? `${formatCount(space.slowWatchers)} slow` : undefined}
+      >
+        {orDash(space.watchers, formatCount)}
+      </Stat>
+    </dl>
+  );
+}
+
+function Storage({ model: { space } }: { readonly model: ClusterModel }) {
+  const use = quotaUseOf(space);
+  const compacted = (revision: number) => (revision > 0 ? formatCount(revision) : "Never");
+  return (
+    <Card title="Storage" actions={<span class="muted small">Largest member</span>}>
+      <div class="card-body storage">
+        <p>
+          <span class="stat-value">{formatSize(space.dbSizeBytes)}</span>{" "}
+          {use && <span class="muted">{`${use.percent} of the quota`}</span>}
+        </p>
+        {use && <Meter share={use.share} tone={use.tone === "good" ? "accent" : use.tone} />}
+        <dl class="facts">
+          <div>
+            <dt>In use</dt>
+            <dd>{formatSize(space.inUseBytes)}</dd>
+          </div>
+          <div>
+            <dt>Quota</dt>
+            <dd>{use ? formatSize(space.quotaBytes) : "None"}</dd>
+          </div>
+          <div>
+            <dt>Compacted to</dt>
+            <dd>{orDash(space.compactRevision, compacted)}</dd>
+          </div>
+        </dl>
+      </div>
+    </Card>
+  );
+}
+
+function Events({ model }: { readonly model: ClusterModel }) {
+  return (
+    <Card title="Events" actions={<span class="muted small">Observed by this page</span>}>
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: scrolling with the keyboard requires the focus. */}
+      <ol class="events" aria-label="Events, newest first" tabIndex={0}>
+        {model.events.map(({ wallMs, member, text, tone }) => (
+          <li key={`${wallMs} ${member} ${text}`}>
+            <time class="muted small">{formatClock(wallMs)}</time>
+            <span class={`dot tone-${tone === "dim" || tone === "title" ? "neutral" : tone}`} />
+            <span class={member === undefined ? "capitalized" : undefined}>
+              {member !== undefined && <strong>{member} </strong>}
+              {text}
+            </span>
+          </li>
+        ))}
+      </ol>
+    </Card>
+  );
 }

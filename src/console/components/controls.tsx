@@ -104,3 +104,12 @@ export function Table({ label, children }: { readonly label: string; readonly ch
     </section>
   );
 }
+
+/** A bar that is filled to `share`, from 0 to 1. It is decorative, so the value must also appear as text. */
+export function Meter({ share, tone = "accent" }: { readonly share: number; readonly tone?: Tone }) {
+  return (
+    <span class={`meter tone-${tone}`}>
+      <span style={{ width: `${Math.min(1, share) * 100}%` }} />
+    </span>
+  );
+}

@@ -1,7 +1,147 @@
-/** The leases view. */
+/** The lease view: one page of the cluster's leases, and the lease that `?id=` selects. */
 
-import { PageHeader } from "../components/index.ts";
+import type { LeaseList } from "../../lib/rest/types.ts";
+import { formatCount } from "../../monitor/model/index.ts";
+import { ApiError, hasCode, requestJson } from "../api.ts";
+import {
+  Badge,
+  EmptyState,
+  ErrorNotice,
+  ErrorState,
+  LoadingState,
+  PageHeader,
+  Table,
+} from "../components/index.ts";
+import { Link, navigate, useRoute } from "../router.tsx";
+import { type Resource, useResource } from "../use-resource.ts";
+import { Countdown, formatDuration, LEASE_POLL_INTERVAL_MS } from "./countdown.tsx";
+import { LeaseDetail } from "./lease-detail.tsx";
+
+const PAGE_LEASES_MAX = 50;
+
+/** The options in the view's URL: the selected lease, and the last lease of the previous page. */
+interface Selection {
+  readonly id?: string | undefined;
+  readonly after?: string | undefined;
+}
+
+function queryOf(options: Record<string, string | undefined>): string {
+  const given = Object.entries(options).filter((entry): entry is [string, string] => Boolean(entry[1]));
+  return given.length === 0 ? "" : `?${new URLSearchParams(given)}`;
+}
+
+const urlOf = (selection: Selection) => `/ui/leases${queryOf({ ...selection })}`;
 
 export function LeasesView() {
-  return <PageHeader title="Leases" />;
+  const query = new URLSearchParams(useRoute().query);
+  const id = query.get("id") || undefined;
+  const after = query.get("after") || undefined;
+  const path = `/v1/leases${queryOf({ limit: String(PAGE_LEASES_MAX), after })}`;
+  const list = useResource(
+    (signal) => requestJson<LeaseList>(path, { signal }),
+    [path],
+    LEASE_POLL_INTERVAL_MS,
+  );
+  const find = (event: Event) => {
+    event.preventDefault();
+    const input = (event.currentTarget as HTMLFormElement).querySelector("input")!;
+    navigate(urlOf({ after, id: input.value.trim() }));
+  };
+  const search = (
+    <form onSubmit={find}>
+      <input class="input" type="search" aria-label="Find a lease by ID" placeholder="Find a lease by ID" />
+    </form>
+  );
+  return (
+    <>
+      <PageHeader title="Leases" actions={search}>
+        {list.data && <Badge>{formatCount(list.data.count)}</Badge>}
+      </PageHeader>
+      <div class={id === undefined ? "leases" : "leases has-detail"}>
+        <div class="card lease-list">
+          <LeaseTable list={list} selection={{ id, after }} />
+        </div>
+        {id !== undefined && <LeaseDetail id={id} onClose={() => navigate(urlOf({ after }))} />}
+      </div>
+    </>
+  );
+}
+
+interface LeaseTableProps {
+  readonly list: Resource<LeaseList>;
+  readonly selection: Selection;
+}
+
+function LeaseTable({ list: { data, error, reload }, selection: { id, after } }: LeaseTableProps) {
+  if (error && (data === undefined || hasCode(error, "permission-denied"))) {
+    const forbidden =
+      "Some leases have keys that your roles do not allow you to read, so the list is unavailable. You can still find a lease by its ID.";
+    return <ErrorState error={error} forbidden={forbidden} onRetry={reload} />;
+  }
+  if (data === undefined) return <LoadingState />;
+  const firstPage = after !== undefined && (
+    <Link class="button" href={urlOf({ id })}>
+      First page
+    </Link>
+  );
+  const failure = error instanceof ApiError && (
+    <div class="card-body">
+      <ErrorNotice error={error} />
+    </div>
+  );
+  if (data.leases.length === 0) {
+    return (
+      failure || (
+        <EmptyState
+          title={after === undefined ? "No leases" : "No more leases"}
+          icon="clock"
+          action={firstPage}
+        >
+          A lease deletes its keys when it expires. Grant one with <code>metastore lease grant 60</code>.
+        </EmptyState>
+      )
+    );
+  }
+  return (
+    <div class={error ? "is-stale" : undefined}>
+      {failure}
+      <Table label="Leases">
+        <thead>
+          <tr>
+            <th>ID</th>
+            <th class="number lease-optional">Time to live</th>
+            <th class="lease-remaining">Remaining</th>
+          </tr>
+        </thead>
+        <tbody>
+          {data.leases.map((lease) => (
+            <tr key={lease.id}>
+              <th scope="row" class="mono">
+                <Link
+                  href={urlOf({ after, id: lease.id })}
+                  aria-current={lease.id === id ? "true" : undefined}
+                >
+                  {lease.id}
+                </Link>
+              </th>
+              <td class="number lease-optional">{formatDuration(lease.ttlSeconds)}</td>
+              <td class="lease-remaining">
+                <Countdown lease={lease} />
+              </td>
+            </tr>
+          ))}
+        </tbody>
+      </Table>
+      {(firstPage || data.next !== undefined) && (
+        <nav class="lease-pages" aria-label="Pages">
+          {firstPage}
+          {data.next !== undefined && (
+            <Link class="button" href={urlOf({ id, after: data.next })}>
+              Next page
+            </Link>
+          )}
+        </nav>
+      )}
+    </div>
+  );
 }

@@ -1,6 +1,6 @@
 /** Detects events, such as a leader change, by comparing the cluster's state at two consecutive polls. */
 
-import { countText } from "../../cli/index.ts";
+import { countText } from "../../lib/text/format.ts";
 import type { ClusterEvent } from "./cluster-event.ts";
 import type { ClusterModel } from "./cluster-model.ts";
 import { formatAge } from "./format.ts";

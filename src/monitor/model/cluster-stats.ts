@@ -110,6 +110,19 @@ export function spaceOf(
   };
 }
 
+/** Fractions of the quota at which its use is shown as a warning, and as a problem. */
+const fullShareWarning = 0.8;
+const fullShareBad = 0.95;
+
+/** Returns the fraction of the quota that the largest database uses, or undefined if the quota is unknown or unlimited. */
+export function quotaUseOf({ dbSizeBytes, quotaBytes }: SpaceModel) {
+  // An unlimited quota is reported as the largest possible number.
+  if (quotaBytes <= 0 || quotaBytes >= Number.MAX_SAFE_INTEGER) return undefined;
+  const share = dbSizeBytes / quotaBytes;
+  const tone = share >= fullShareBad ? "bad" : share >= fullShareWarning ? "warning" : "good";
+  return { share, tone, percent: `${share > 0 && share < 0.01 ? "<1" : Math.round(share * 100)} %` } as const;
+}
+
 function greatest(values: readonly (number | undefined)[]): number | undefined {
   const known = values.filter((value) => value !== undefined);
   return known.length === 0 ? undefined : Math.max(...known);

@@ -1,6 +1,6 @@
 /** Formats numbers, times and small charts for the dashboard. */
 
-import { formatSize } from "../../cli/index.ts";
+import { formatSize } from "../../lib/text/format.ts";
 
 export { formatSize };
 

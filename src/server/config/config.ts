@@ -89,6 +89,8 @@ export interface Config extends Topology {
   readonly authentication: AuthenticationConfig;
   /** Whether the JSON gateway to the etcd API is enabled. */
   readonly hasGateway: boolean;
+  /** Whether the web console is served at `/ui`. */
+  readonly hasConsole: boolean;
   /** Whether the JSON gateway authenticates a request without a token by its client certificate. */
   readonly isGatewayCertificateUser: boolean;
   /** Allowed CORS origins for the client and metrics listeners. */
@@ -259,6 +261,7 @@ function webAccessOf(
 ): Pick<
   Config,
   | "hasGateway"
+  | "hasConsole"
   | "isGatewayCertificateUser"
   | "corsOrigins"
   | "keyApiCorsOrigins"
@@ -268,6 +271,7 @@ function webAccessOf(
   const corsOrigins = settings.list("cors");
   return {
     hasGateway: settings.boolean("enable-grpc-gateway"),
+    hasConsole: settings.boolean("ui"),
     isGatewayCertificateUser: settings.boolean("gateway-cert-auth"),
     corsOrigins,
     keyApiCorsOrigins: settings.isSet("cors") ? corsOrigins : [],

@@ -138,7 +138,7 @@ export class HttpHandlers {
     const keys = { ...rest, operations: keyOperationsOf(operations, clock) };
     return {
       ...{ node: operations.node, surface, metrics, health: metrics.health, log },
-      hasConsole: true,
+      hasConsole: config.hasConsole,
       serverVersion: ETCD_API_VERSION,
       corsOrigins: isKeys ? config.keyApiCorsOrigins : config.corsOrigins,
       hostWhitelist: isKeys ? rest.hosts : config.hostWhitelist,

@@ -28,7 +28,7 @@ import {
   type WaitForPendingWrites,
   withSlowRequestLog,
 } from "../api/index.ts";
-import type { Config, ListenAddress } from "../config/index.ts";
+import { type Config, clientUrlsOf, type ListenAddress } from "../config/index.ts";
 import { AuditLog } from "../logging/index.ts";
 import type { ServerMetrics } from "../metrics/index.ts";
 import type { ServerNode } from "../node/index.ts";
@@ -46,6 +46,8 @@ export interface ServerAddresses {
   /** Address of MetaStore's own REST API for keys (--port), or undefined if that API is disabled. */
   readonly keys: string | undefined;
   readonly metrics: readonly string[];
+  /** URL of the web console, or undefined if it is disabled or no TCP port serves it. */
+  readonly console: string | undefined;
 }
 
 export interface Listeners {
@@ -182,14 +184,21 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
 }
 
 function addressesInUse(
-  { clientListeners }: Config,
+  { clientListeners, clientHttpListeners, hasConsole }: Config,
   clientPorts: readonly number[],
   separate: readonly { readonly at: ListenAddress; readonly surface: HttpSurface; readonly port: number }[],
 ): ServerAddresses {
   const addressesFor = (surface: HttpSurface): string[] =>
     separate.filter((each) => each.surface === surface).map((each) => formatAddress(each.at, each.port));
+  const client = clientListeners.map((at, i) => ({ ...at, port: clientPorts[i] ?? at.port }));
+  const http = [
+    ...(clientHttpListeners.length === 0 ? client : []),
+    ...separate.filter(({ surface }) => surface !== "metrics").map(({ at, port }) => ({ ...at, port })),
+  ];
+  const [origin] = clientUrlsOf(http.filter(({ path }) => path === undefined).slice(0, 1));
   return {
-    client: clientListeners.map((at, i) => formatAddress(at, clientPorts[i] ?? at.port)),
+    client: client.map((at) => formatAddress(at, at.port)),
+    console: hasConsole && origin !== undefined ? `${origin}/ui` : undefined,
     keys: addressesFor("keys")[0],
     metrics: addressesFor("metrics"),
   };

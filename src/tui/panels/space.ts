@@ -4,36 +4,24 @@
  */
 
 import type { ClusterModel } from "../../monitor/index.ts";
-import { bar, formatCount, formatShortCount, formatSize } from "../../monitor/index.ts";
-import { plain, type StyledLine, type Tone, wrapLine } from "../styled-line.ts";
-
-/** Fractions of the quota at which the usage bar turns yellow (warning) and red (bad). */
-const fullShareWarning = 0.8;
-const fullShareBad = 0.95;
+import { bar, formatCount, formatShortCount, formatSize, quotaUseOf } from "../../monitor/index.ts";
+import { plain, type StyledLine, wrapLine } from "../styled-line.ts";
 
 export function spaceLines({ space }: ClusterModel, width: number): StyledLine[] {
   const { dbSizeBytes, inUseBytes, quotaBytes, compactRevision } = space;
   const used = dbSizeBytes === 0 ? "" : `, ${Math.round((inUseBytes / dbSizeBytes) * 100)} % in use`;
   const size = plain(`size ${formatSize(dbSizeBytes)}${used}`);
   const compacted = plain(compactionText(compactRevision));
-  // An unlimited quota is reported as the largest possible number.
-  if (quotaBytes <= 0 || quotaBytes >= Number.MAX_SAFE_INTEGER) {
-    return [plain(quotaBytes <= 0 ? "quota unknown" : "no quota"), size, compacted];
-  }
-  const share = dbSizeBytes / quotaBytes;
-  const percent = ` ${share > 0 && share < 0.01 ? "<1" : Math.round(share * 100)} %`;
+  const use = quotaUseOf(space);
+  if (use === undefined) return [plain(quotaBytes <= 0 ? "quota unknown" : "no quota"), size, compacted];
+  const percent = ` ${use.percent}`;
   const head = `quota ${formatSize(quotaBytes)} `;
   const barWidth = Math.min(20, Math.max(4, width - head.length - percent.length));
   return [
-    [{ text: head }, { text: bar(share, barWidth), tone: toneOf(share) }, { text: percent }],
+    [{ text: head }, { text: bar(use.share, barWidth), tone: use.tone }, { text: percent }],
     size,
     compacted,
   ];
-}
-
-function toneOf(share: number): Tone {
-  if (share >= fullShareBad) return "bad";
-  return share >= fullShareWarning ? "warning" : "good";
 }
 
 function compactionText(compactRevision: number | undefined): string {

@@ -38,7 +38,7 @@ export interface HttpAppOptions {
   readonly metrics: MetricsPage;
   readonly health: HealthObserver;
   /** True if the web console is served at `/ui`. A metrics port never serves it. */
-  readonly hasConsole?: boolean;
+  readonly hasConsole: boolean;
   /** Version that GET /version reports, in the form "X.Y.Z". */
   readonly serverVersion: string;
   /** Allowed origins (`--cors`), or "*" for any. If the list is empty, no CORS headers are sent. */
@@ -74,6 +74,9 @@ const gatewayTarget = /^\/v3(?:beta)?(?:[/?]|$)/;
 /** Matches the request targets that belong to the REST API. */
 const restTarget = /^\/v1(?:[/?]|$)/;
 
+/** Matches the request targets that belong to the web console. */
+const consoleTarget = /^\/ui(?:[/?]|$)/;
+
 /** Returns the handler of `/v3/...`, or undefined if the port has none. */
 function gatewayOf({ surface, gateway, corsOrigins }: HttpAppOptions): GatewayHandler | undefined {
   if (surface === "metrics") return undefined;
@@ -89,6 +92,8 @@ export function createHttpApp(options: HttpAppOptions): RequestListener {
   const applyCors = corsHeaders(options.corsOrigins);
   const gateway = gatewayOf(options);
   const rest = options.rest && createRestApi(options.rest);
+  // The console accepts the host names of the REST API that it calls, and sends no CORS headers.
+  const checkConsoleHost = options.rest && hostCheck(options.rest.hosts, true);
   const app = createExpressApp(options);
   return async (req, res) => {
     try {
@@ -96,6 +101,10 @@ export function createHttpApp(options: HttpAppOptions): RequestListener {
       const isOldKeyPath = options.surface === "keys" && req.url?.startsWith(keysPath);
       // The REST API has its own, stricter rules for the Host header and for CORS.
       if (rest !== undefined && restTarget.test(req.url ?? "") && !isOldKeyPath) return rest(req, res);
+      if (checkConsoleHost !== undefined && consoleTarget.test(req.url ?? "")) {
+        if (checkConsoleHost(req, res)) app(req, res);
+        return;
+      }
       if (!checkHost(req, res) || !applyCors(req, res)) return;
       // The gateway has its own route table, and Express would add much to the CPU time of each call.
       if (gateway !== undefined && gatewayTarget.test(req.url ?? "")) await gateway(req, res);
@@ -136,7 +145,7 @@ function createExpressApp(options: HttpAppOptions): RequestListener {
     sendBody(res, metrics.contentType, text);
   });
   if (surface !== "metrics") {
-    app.use(startPage(surface));
+    app.use(startPage(surface, options.hasConsole));
     app.use("/ui", createConsoleRouter(options.hasConsole ? readConsoleFiles : undefined));
     get("/version", async (_req, res) => {
       const cluster = clusterVersionText(node.clusterVersion);

@@ -9,6 +9,9 @@ import { sendBody } from "./errors.ts";
 const paths =
   '<a href="/health">/health</a>, <a href="/version">/version</a>, <a href="/metrics">/metrics</a>';
 
+const consoleText =
+  '<p><a href="/ui">Open the web console</a> to see the cluster, its keys and its leases.</p>\n';
+
 const texts = {
   client:
     "<p>This port serves the etcd v3 API. Connect with <code>metastore get KEY</code>, <code>etcdctl get KEY</code> or any etcd " +
@@ -35,8 +38,8 @@ ${text}
  * Returns middleware that serves the start page for `GET /` if the client accepts HTML. All other requests
  * pass through.
  */
-export function startPage(surface: keyof typeof texts): RequestHandler {
-  const page = pageOf(texts[surface]);
+export function startPage(surface: keyof typeof texts, hasConsole: boolean): RequestHandler {
+  const page = pageOf((hasConsole ? consoleText : "") + texts[surface]);
   return (req, res, next) => {
     const acceptsHtml = /\btext\/html\b/i.test(req.headers.accept ?? "");
     if (req.url !== "/" || (req.method !== "GET" && req.method !== "HEAD") || !acceptsHtml) {

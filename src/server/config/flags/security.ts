@@ -52,6 +52,15 @@ export const securityFlags: readonly FlagSpec[] = [
     help: "Also serve the etcd API as JSON over HTTP, under /v3/ on the client URLs.",
   },
   {
+    name: "ui",
+    family: "metastore",
+    group: "SECURITY",
+    type: "boolean",
+    default: "true",
+    support: "supported",
+    help: "Serve the web console at /ui on the client URLs and on --port. With --ui=false, the REST API that the console uses stays available.",
+  },
+  {
     name: "gateway-cert-auth",
     family: "metastore",
     group: "SECURITY",

@@ -3,8 +3,8 @@ import fc from "fast-check";
 import { toJsonField, toLine } from "../../../../src/cli/output/escape.ts";
 import { toHexId } from "../../../../src/cli/output/json-records.ts";
 import { Output, type OutputFormat, wantsColor } from "../../../../src/cli/output/output.ts";
-import { countText } from "../../../../src/cli/output/pluralize.ts";
-import { formatSize, formatTable } from "../../../../src/cli/output/table.ts";
+import { formatTable } from "../../../../src/cli/output/table.ts";
+import { countText, formatSize } from "../../../../src/lib/text/format.ts";
 
 function capture(format: OutputFormat, isTerminal: boolean, isQuiet = false, columns = 20) {
   const written = { stdout: "", stderr: "" };

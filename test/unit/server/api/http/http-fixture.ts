@@ -54,6 +54,7 @@ export class HealthRecorder implements HealthObserver {
 
 export interface FixtureOptions {
   readonly surface?: HttpAppOptions["surface"];
+  readonly hasConsole?: boolean;
   readonly corsOrigins?: readonly string[];
   readonly hostWhitelist?: readonly string[];
   readonly requestBytesMax?: number;
@@ -116,6 +117,7 @@ export class HttpFixture {
         render: options.renderMetrics ?? (async () => "up 1\n"),
       },
       health: this.health,
+      hasConsole: options.hasConsole ?? true,
       serverVersion: "3.7.0",
       corsOrigins: options.corsOrigins ?? [],
       hostWhitelist: options.hostWhitelist ?? ["*"],

@@ -1,0 +1,26 @@
+/** Formats counts and sizes for the CLI and the web console. */
+
+/**
+ * Formats a count with its noun, such as "1 lease" or "3 leases". The plural of `noun` must be formed by
+ * adding "s".
+ */
+export function countText(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? "" : "s"}`;
+}
+
+const sizeUnits = ["B", "kB", "MB", "GB", "TB"];
+
+/**
+ * Formats a size in decimal units, such as "512 B" or "20 kB". From kB upwards, a number below 10 gets one
+ * decimal place, as in "1.5 MB".
+ */
+export function formatSize(sizeBytes: number): string {
+  let size = sizeBytes;
+  let unit = 0;
+  while (size >= 1_000 && unit < sizeUnits.length - 1) {
+    size /= 1_000;
+    unit += 1;
+  }
+  const digits = unit > 0 && size < 10 ? 1 : 0;
+  return `${size.toFixed(digits)} ${sizeUnits[unit]}`;
+}
