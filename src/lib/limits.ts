@@ -306,6 +306,11 @@ export const limits = {
   httpGatewayRequestValuesMax: 150_000,
   /** Maximum number of keys in one plain HTTP listing, regardless of the requested limit. */
   httpListKeysMax: 1_000,
+  /**
+   * A page of a key's history or of a lease's keys in the REST API ends once its values or keys reach this size, in
+   * bytes.
+   */
+  httpPageBytesMax: 1_048_576,
   /** Maximum number of pipelined requests on one HTTP connection. */
   httpPipelinedRequestsMax: 64,
   /**

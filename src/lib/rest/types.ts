@@ -87,6 +87,8 @@ export interface Lease {
   readonly keys?: readonly JsonKey[];
   /** Number of attached keys, which can exceed the length of `keys`. */
   readonly keyCount?: number;
+  /** True if further keys follow those in `keys`. The option `after` requests them. */
+  readonly more?: boolean;
 }
 
 /** One page of the cluster's leases, ordered by id. */

@@ -253,6 +253,20 @@ export class Operations {
     return this.propose<"leaseRevoke">({ kind: "leaseRevoke", request }, call);
   }
 
+  /**
+   * Restarts a lease's TTL once, with the permission check of LeaseKeepAlive. Returns the TTL in seconds, or 0 if the
+   * lease does not exist.
+   */
+  async leaseRenew(id: bigint, call: CallContext): Promise<number> {
+    call.audit?.setRequest({ id });
+    this.guard.checkPreconditions(call, false);
+    return await this.credentials.authorize(
+      call,
+      (caller) => this.node.authorizer.assertLease(id, caller),
+      () => this.node.leaseRenew(id),
+    );
+  }
+
   async leaseTimeToLive(
     { id, keys }: LeaseTimeToLiveRequest,
     call: CallContext,

@@ -15,7 +15,7 @@ import type {
   TxnResponse,
 } from "../../codec/index.ts";
 import { assert } from "../../lib/assert.ts";
-import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
+import { andThen, type MaybePromise } from "../../lib/async/maybe-promise.ts";
 import { runSliced, type Steps } from "../../lib/async/time-slicing.ts";
 import { type ByteString, compare, EMPTY } from "../../lib/bytes.ts";
 import type { Clock } from "../../lib/clock.ts";
@@ -30,6 +30,7 @@ import {
   type IncrementalWrite,
   keysLoadedMin,
   type PrefetchRequest,
+  type VersionedRecord,
 } from "../storage/index.ts";
 import {
   type CompactionHash,
@@ -40,7 +41,7 @@ import {
 import { LeaseAttachments } from "./lease-attachments.ts";
 import { OperationCounts } from "./operation-counts.ts";
 import { readSetOfRange, readSetOfTxn } from "./prefetch.ts";
-import { lastChangeAsync, lastChangeIn } from "./range/last-change.ts";
+import { lastChangeAt } from "./range/last-change.ts";
 import { readRange } from "./range/range-read.ts";
 import { RemainingCounts } from "./range/remaining-counts.ts";
 import { assertReadable, FIRST_REVISION, NEVER_COMPACTED, type RevisionWindow } from "./revision.ts";
@@ -221,10 +222,14 @@ export class Store implements KvReader, KvWriter {
   }
 
   lastChange(key: ByteString): MaybePromise<LastChange | undefined> {
-    const { loader } = this;
-    return loader === undefined
-      ? lastChangeIn(this.#engine, key, this)
-      : lastChangeAsync(loader, key, this.#window());
+    return andThen(
+      this.changeAt(key, this.#currentRevision),
+      (record) => record && { revision: record.modRevision, isRemoval: record.tombstone },
+    );
+  }
+
+  changeAt(key: ByteString, revision: number): MaybePromise<VersionedRecord | undefined> {
+    return lastChangeAt(this.#engine, key, revision, this.#window());
   }
 
   range(request: RangeRequest, isCounted = true, loadedBytesMax?: number): MaybePromise<RangeResponse> {

@@ -82,6 +82,12 @@ export interface KvReader {
    */
   lastChange(key: ByteString): MaybePromise<LastChange | undefined>;
   /**
+   * Returns the last put or deletion of `key` at or before `revision`. Returns undefined if the key had never
+   * existed by then, or was deleted before the compact revision.
+   * @throws RequestError if `revision` is compacted or in the future.
+   */
+  changeAt(key: ByteString, revision: number): MaybePromise<VersionedRecord | undefined>;
+  /**
    * Computes the same hash of the store as etcd's HashKV, yielding to the event loop as it goes. Revision 0
    * means the revision that is current when hashing starts.
    */

@@ -1,32 +1,25 @@
-/** Looks up the most recent change to a key, including its deletion. */
+/** Looks up the most recent change to a key at a revision, including its deletion. */
 
+import { andThen, type MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import type { ByteString } from "../../../lib/bytes.ts";
-import type { EngineLoader, EngineView } from "../../storage/index.ts";
+import type { Engine, VersionedRecord } from "../../storage/index.ts";
 import { prefetchAtRevision } from "../prefetch.ts";
-import type { RevisionWindow } from "../revision.ts";
-import type { LastChange } from "../types.ts";
+import { assertReadable, type RevisionWindow } from "../revision.ts";
 
 /**
- * Returns the revision at which `key` last changed, and whether that change deleted it. Returns undefined if
- * the key is not in the retained history.
+ * Returns the last put or deletion of `key` at or before `revision`, or undefined if the retained history has none.
+ * @throws RequestError if `revision` is compacted or in the future.
  */
-export function lastChangeIn(
-  view: EngineView,
+export function lastChangeAt(
+  engine: Engine,
   key: ByteString,
+  revision: number,
   window: RevisionWindow,
-): LastChange | undefined {
-  const record = view.newest(key, window.currentRevision);
-  // Members differ in whether compaction has already removed this tombstone, but must return the same result.
-  if (record === undefined || (record.tombstone && record.modRevision < window.compactRevision))
-    return undefined;
-  return { revision: record.modRevision, isRemoval: record.tombstone };
-}
-
-/** Loads a key from disk, and returns the revision of its last change and whether that change deleted it. */
-export async function lastChangeAsync(
-  loader: EngineLoader,
-  key: ByteString,
-  window: RevisionWindow,
-): Promise<LastChange | undefined> {
-  return lastChangeIn(await loader.view([prefetchAtRevision(key, window.currentRevision)]), key, window);
+): MaybePromise<VersionedRecord | undefined> {
+  assertReadable(revision, window);
+  return andThen(engine.loader?.view([prefetchAtRevision(key, revision)]) ?? engine, (view) => {
+    const record = view.newest(key, revision);
+    // Members differ in whether compaction has already removed this tombstone, but must return the same result.
+    return record?.tombstone && record.modRevision < window.compactRevision ? undefined : record;
+  });
 }

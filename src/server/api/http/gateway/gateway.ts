@@ -4,7 +4,7 @@
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { fromJson, httpRoutes, toJson } from "../../../../codec/index.ts";
+import { fromJson, httpRoutes, jsonChunks, toJson } from "../../../../codec/index.ts";
 import type { Clock } from "../../../../lib/clock.ts";
 import { grpcCode, StatusError } from "../../../../lib/errors.ts";
 import type { Logger } from "../../../../lib/logger.ts";
@@ -130,7 +130,7 @@ async function serveUnary(routed: RoutedRequest, handle: UnaryHandler): Promise<
     const onStalled = (): void => logStalled(log, call, message.length);
     if (message.length < LARGE_BYTES)
       sendBody(res, "application/json", JSON.stringify(toJson(type, message)));
-    else await sendLargeResponse(res, { type, message, onStalled, clock });
+    else await sendLargeResponse(res, { json: jsonChunks(type, message), message, onStalled, clock });
   } catch (error) {
     const status = statusOf(error, log);
     call.finish(status.code);

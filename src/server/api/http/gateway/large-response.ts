@@ -1,4 +1,4 @@
-/** Streams a large unary response of the JSON gateway at the speed at which the client reads it. */
+/** Streams a large unary response of the JSON gateway or the REST API at the speed at which the client reads it. */
 
 import type { ServerResponse } from "node:http";
 import type { Clock, Timer } from "../../../../lib/clock.ts";
@@ -18,8 +18,8 @@ const CHECK_INTERVAL_MS = 2_000;
 const READ_FRACTION_MIN = 0.02;
 
 export interface LargeResponse {
-  /** Protobuf type name of `message`. */
-  readonly type: string;
+  /** The JSON form of `message`, in pieces that are generated on demand. */
+  readonly json: Iterable<string>;
   readonly message: Buffer;
   /** Called just before the connection is closed because the client reads too slowly. */
   readonly onStalled: () => void;
@@ -34,14 +34,14 @@ export interface LargeResponse {
  * responses, and so does a batch while it waits for the client.
  */
 export async function sendLargeResponse(res: ServerResponse, response: LargeResponse): Promise<void> {
-  const { type, message, clock } = response;
+  const { json, message, clock } = response;
   const budget = responseBudgetOf(clock);
   const writer = new PacedWriter(res, response);
   budget.add(message.length);
   try {
     markResultKnown(res);
     res.writeHead(200, { "Content-Type": "application/json" });
-    for await (const batch of jsonBatches(type, message, clock)) {
+    for await (const batch of jsonBatches(json, clock)) {
       if (res.destroyed) return;
       await writer.write(batch);
     }

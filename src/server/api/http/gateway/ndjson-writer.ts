@@ -3,7 +3,7 @@
  * object per line.
  */
 
-import { toJson } from "../../../../codec/index.ts";
+import { jsonChunks, toJson } from "../../../../codec/index.ts";
 import type { Clock } from "../../../../lib/clock.ts";
 import { responseBudgetOf } from "../../transport/response-budget.ts";
 import { jsonBatches, LARGE_BYTES } from "../io/chunked-json.ts";
@@ -41,7 +41,7 @@ function largeLineOf(type: string, message: Buffer, clock: Clock): Promise<Buffe
 
 async function convertLarge(type: string, message: Buffer, clock: Clock): Promise<Buffer> {
   const parts: Buffer[] = [Buffer.from('{"result":')];
-  for await (const batch of jsonBatches(type, message, clock)) parts.push(batch);
+  for await (const batch of jsonBatches(jsonChunks(type, message), clock)) parts.push(batch);
   return Buffer.concat([...parts, Buffer.from("}\n")]);
 }
 

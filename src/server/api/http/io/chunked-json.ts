@@ -1,9 +1,7 @@
 /**
- * Lets the JSON gateway (the etcd API as JSON over HTTP) convert large responses without blocking the event
- * loop.
+ * Lets the JSON gateway and the REST API convert large responses to JSON without blocking the event loop.
  */
 
-import { jsonChunks } from "../../../../codec/index.ts";
 import type { Clock } from "../../../../lib/clock.ts";
 import { responseYieldQueueOf } from "./yield-queue.ts";
 
@@ -20,12 +18,12 @@ export const LARGE_BYTES = 1 << 16;
 const BATCH_LENGTH = 1 << 15;
 
 /**
- * Converts a protobuf message of any size to JSON, one batch at a time as the caller requests them. Yields to
- * the event loop between batches. Throws DecodeError if the message is malformed.
+ * Joins lazily generated pieces of JSON into batches, one batch at a time as the caller requests them. Yields to
+ * the event loop between batches.
  */
-export async function* jsonBatches(type: string, message: Buffer, clock: Clock): AsyncGenerator<Buffer> {
+export async function* jsonBatches(pieces: Iterable<string>, clock: Clock): AsyncGenerator<Buffer> {
   let text = "";
-  for (const piece of jsonChunks(type, message)) {
+  for (const piece of pieces) {
     text += piece;
     if (text.length < BATCH_LENGTH) continue;
     yield Buffer.from(text);

@@ -1,12 +1,18 @@
 /** The route table of the REST API. */
 
+import { historyRoutes } from "./history-routes.ts";
 import { keyRoutes } from "./keys/key-routes.ts";
+import { leaseRoutes } from "./lease-routes.ts";
 import { openApiRoute } from "./openapi.ts";
 import type { Route } from "./route.ts";
+import { txnRoutes } from "./txn/txn-routes.ts";
 
 /** All routes, in the order of the reference page. */
 export const routes: readonly Route[] = [
   ...keyRoutes,
+  ...historyRoutes,
+  ...txnRoutes,
+  ...leaseRoutes,
   // The document describes this table, so it is built on first use.
   openApiRoute(() => routes),
 ];

@@ -84,6 +84,24 @@ export async function readFromDisk<T>(
 }
 
 /**
+ * Runs a sequence of disk reads that holds at most `reservedBytes` in memory. It waits for that much memory in the
+ * budget of the range reads.
+ */
+export async function withDiskReadBudget<T>(
+  clock: Clock,
+  reservedBytes: number,
+  read: () => Promise<T>,
+): Promise<T> {
+  const budget = budgetsOf(clock).forLists;
+  await budget.acquire(reservedBytes);
+  try {
+    return await read();
+  } finally {
+    budget.release(reservedBytes);
+  }
+}
+
+/**
  * Returns the number of values for which a range request must reserve memory before it reads from disk: 1 for
  * a single key, and a fixed number for a range of keys.
  */

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { fromJson } from "../../../../../../src/codec/index.ts";
+import { fromJson, jsonChunks } from "../../../../../../src/codec/index.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { sendLargeResponse } from "../../../../../../src/server/api/http/gateway/large-response.ts";
 import { responseBudgetOf } from "../../../../../../src/server/api/transport/response-budget.ts";
@@ -18,7 +18,12 @@ describe("Sending a large response through the JSON gateway", () => {
     const onStalled = (): void => {
       state.isStalled = true;
     };
-    void sendLargeResponse(res.asResponse, { type, message, onStalled, clock }).then(() => {
+    void sendLargeResponse(res.asResponse, {
+      json: jsonChunks(type, message),
+      message,
+      onStalled,
+      clock,
+    }).then(() => {
       state.isDone = true;
     });
     /** Advances the clock, and lets the response continue as far as it can. */

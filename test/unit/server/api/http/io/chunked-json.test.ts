@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { buffer } from "node:stream/consumers";
-import { fromJson } from "../../../../../../src/codec/index.ts";
+import { fromJson, jsonChunks } from "../../../../../../src/codec/index.ts";
 import { SystemClock } from "../../../../../../src/lib/clock.ts";
 import { jsonBatches } from "../../../../../../src/server/api/http/io/chunked-json.ts";
 
@@ -10,7 +10,9 @@ describe("Converting a message to JSON in batches", () => {
     const message = fromJson("etcdserverpb.RangeResponse", { kvs });
     let iterations = 0;
     const count = setInterval(() => iterations++, 0);
-    const json = await buffer(jsonBatches("etcdserverpb.RangeResponse", message, new SystemClock()));
+    const json = await buffer(
+      jsonBatches(jsonChunks("etcdserverpb.RangeResponse", message), new SystemClock()),
+    );
     clearInterval(count);
     assert.deepEqual(JSON.parse(json.toString()), { kvs });
     assert.ok(iterations > 5, `${iterations} event-loop iterations`);

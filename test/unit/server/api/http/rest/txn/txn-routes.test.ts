@@ -1,0 +1,60 @@
+import assert from "node:assert/strict";
+import { limits } from "../../../../../../../src/lib/limits.ts";
+import { responseBudgetOf } from "../../../../../../../src/server/api/transport/response-budget.ts";
+import { until } from "../../../fake-call.ts";
+import { putRequest } from "../../../requests.ts";
+import { HttpFixture } from "../../http-fixture.ts";
+
+describe("POST /v1/txn", () => {
+  let fixture: HttpFixture;
+  beforeEach(async () => {
+    fixture = await HttpFixture.start();
+  });
+  afterEach(() => fixture.stop());
+
+  async function post(body: string) {
+    const { status, headers, text } = await fixture.call("POST", "/v1/txn", { body });
+    return { status, headers, json: JSON.parse(text) };
+  }
+  const create = '"if":[{"key":"k","create":0}],"then":[{"put":{"key":"k","value":"v"}}]';
+
+  it("returns 200 if the conditions hold, and 412 if they fail and there are no else operations", async () => {
+    const first = await post(`{${create}}`);
+    assert.deepEqual(
+      [first.status, first.json],
+      [200, { revision: 2, succeeded: true, results: [{ put: {} }] }],
+    );
+    for (const body of [`{${create}}`, `{${create},"else":[]}`]) {
+      const { status, json } = await post(body);
+      assert.deepEqual([status, json.code, json.outcome], [412, "precondition-failed", undefined]);
+    }
+    assert.equal(fixture.node.kv.currentRevision, 2);
+  });
+
+  it("returns 200 with succeeded false if the else operations ran", async () => {
+    await post(`{${create}}`);
+    const { status, json } = await post(`{${create},"else":[{"get":{"key":"k"}}]}`);
+    assert.deepEqual([status, json.succeeded, json.results[0].get.kvs[0].value], [200, false, "v"]);
+  });
+
+  it("rejects unknown fields, conflicting writes, too many operations and too deep nesting with 400", async () => {
+    const puts = (count: number) => `{"then":[${Array(count).fill('{"put":{"key":"k","value":""}}')}]}`;
+    const nested = (depth: number) => `${'{"then":[{"txn":'.repeat(depth)}{}${"}]}".repeat(depth)}`;
+    const deep = [nested(limits.txnDepthMax), nested(limits.txnDepthMax + 10), nested(10_000)];
+    for (const body of ['{"compare":[]}', puts(2), puts(129), ...deep])
+      assert.equal((await post(body)).status, 400, body.slice(0, 50));
+    assert.deepEqual(fixture.node.commands, []);
+  });
+
+  it("waits for the memory budget of unread responses before it builds a large result, then streams it", async () => {
+    for (let i = 0; i < 300; i++) fixture.node.kv.put(putRequest(`k${i}`, "v".repeat(1_000)));
+    const budget = responseBudgetOf(fixture.clock);
+    budget.add(limits.unreadResponseBytesMax);
+    const pending = post('{"then":[{"get":{"key":"k","prefix":true}}]}');
+    await until(() => budget.hasWaiters);
+    budget.add(-limits.unreadResponseBytesMax);
+    const { headers, json } = await pending;
+    assert.deepEqual([headers["transfer-encoding"], json.results[0].get.kvs.length], ["chunked", 300]);
+    assert.equal(budget.bytes, 0);
+  });
+});
