@@ -278,7 +278,7 @@ export const limits = {
    */
   clientVersionsMax: 32,
   /**
-   * Bytes that are added to the size of the keys and the value when a write through the HTTP key API is checked against
+   * Bytes that are added to the size of the keys and the value when a write through the REST API is checked against
    * --max-request-bytes. They allow for the encoding of the request.
    */
   httpWriteOverheadBytes: 128,
@@ -307,8 +307,8 @@ export const limits = {
   /** Maximum number of keys in one plain HTTP listing, regardless of the requested limit. */
   httpListKeysMax: 1_000,
   /**
-   * A page of a key's history or of a lease's keys in the REST API ends once its values or keys reach this size, in
-   * bytes.
+   * A page of keys, of a key's history or of a lease's keys in the REST API ends once its keys or values reach this
+   * size, in bytes.
    */
   httpPageBytesMax: 1_048_576,
   /** Maximum number of pipelined requests on one HTTP connection. */

@@ -9,7 +9,7 @@ import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { TlsSource } from "../../tls/index.ts";
-import { HttpServer, jsonBytesMax, keyOperationsOf, lazyListener, loadHttpApp } from "../api/http/index.ts";
+import { HttpServer, jsonBytesMax, lazyListener, loadHttpApp } from "../api/http/index.ts";
 import {
   AuditEntry,
   type AuditSink,
@@ -135,7 +135,6 @@ export class HttpHandlers {
       audit: auditLog && ((method: string, peer: string) => new AuditEntry(method, peer, auditLog, clock)),
       requestBytesMax: config.requestSizeBytesMax,
     };
-    const keys = { ...rest, operations: keyOperationsOf(operations, clock) };
     return {
       ...{ node: operations.node, surface, metrics, health: metrics.health, log },
       hasConsole: config.hasConsole,
@@ -143,7 +142,6 @@ export class HttpHandlers {
       corsOrigins: isKeys ? config.keyApiCorsOrigins : config.corsOrigins,
       hostWhitelist: isKeys ? rest.hosts : config.hostWhitelist,
       ...(surface === "metrics" ? {} : { rest }),
-      ...(isKeys ? { keys } : {}),
       ...(surface === "client" && config.hasGateway ? { gateway } : {}),
     };
   }

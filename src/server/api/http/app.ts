@@ -1,6 +1,6 @@
 /**
- * Routes a member's HTTP/1.1 requests to etcd's JSON gateway or to an Express application with the other
- * endpoints, such as health checks, metrics and the HTTP key API. Each port serves only some of them.
+ * Routes a member's HTTP/1.1 requests to etcd's JSON gateway, to the REST API, or to an Express application with
+ * the other endpoints, such as health checks and metrics. Each port serves only some of them.
  */
 
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
@@ -16,9 +16,9 @@ import { crashOnAssertion, sendBody, sendError, sendPlainError, toHttpError } fr
 import { createGateway, type GatewayHandler, type GatewayOptions } from "./gateway/gateway.ts";
 import { type CheckKind, createHealthChecks, type HealthObserver, isGet } from "./health.ts";
 import { parseRequestTarget } from "./io/request-target.ts";
-import { createPlainKeyRouter, keysPath, type PlainKeyOptions } from "./keys/key-routes.ts";
+import { createAliases } from "./rest/aliases.ts";
 import { createRestApi, type RestOptions } from "./rest/rest-api.ts";
-import { startPage } from "./start-page.ts";
+import { isStartPageRequest, startPage } from "./start-page.ts";
 
 /** Source of the `/metrics` response. `render` rejects if a metric cannot be collected. */
 export interface MetricsPage {
@@ -31,7 +31,7 @@ export interface HttpAppOptions {
   /**
    * Selects the set of endpoints to serve.
    * - "client": the client port, which is shared with gRPC and includes the JSON gateway.
-   * - "keys": the `--port` listener, which includes the HTTP key API.
+   * - "keys": the `--port` listener, which includes the aliases such as `GET /KEY`.
    * - "metrics": `--listen-metrics-urls`, which serves only health checks and metrics, as in etcd.
    */
   readonly surface: "client" | "keys" | "metrics";
@@ -45,7 +45,7 @@ export interface HttpAppOptions {
   readonly corsOrigins: readonly string[];
   /**
    * Host names that are allowed in the Host header (`--host-whitelist`), or "*" for any. Requests over TLS
-   * are exempt. On the port of the HTTP key API, the list includes the member's own host names, and IP
+   * are exempt. On `--port`, the list includes the member's own host names, and IP
    * addresses are also accepted.
    */
   readonly hostWhitelist: readonly string[];
@@ -54,8 +54,6 @@ export interface HttpAppOptions {
    * disabled.
    */
   readonly gateway?: GatewayOptions;
-  /** Options of the HTTP key API (PUT /KEY, GET /KEY). Required on the port that serves that API. */
-  readonly keys?: PlainKeyOptions;
   /** Options of the REST API (`/v1`). Undefined on a metrics port. */
   readonly rest?: RestOptions;
   readonly log: Logger;
@@ -64,7 +62,7 @@ export interface HttpAppOptions {
 function pointToGateway(_req: IncomingMessage, res: ServerResponse): void {
   res.statusCode = 501;
   const message =
-    "this port serves the HTTP key API (PUT /KEY, GET /KEY); send JSON gateway requests (/v3/...) to the gRPC client port";
+    "this port serves the REST API (/v1/...); send JSON gateway requests (/v3/...) to the gRPC client port";
   sendBody(res, "application/json", JSON.stringify({ code: grpcCode.unimplemented, message }));
 }
 
@@ -77,6 +75,9 @@ const restTarget = /^\/v1(?:[/?]|$)/;
 /** Matches the request targets that belong to the web console. */
 const consoleTarget = /^\/ui(?:[/?]|$)/;
 
+/** Matches the other request targets that are not keys on `--port`. Such keys are available under `/v1/keys/`. */
+const statusTarget = /^\/(?:health|version|metrics|(?:livez|readyz)(?:\/[^/?]*)?)(?:\?|$)/;
+
 /** Returns the handler of `/v3/...`, or undefined if the port has none. */
 function gatewayOf({ surface, gateway, corsOrigins }: HttpAppOptions): GatewayHandler | undefined {
   if (surface === "metrics") return undefined;
@@ -84,7 +85,7 @@ function gatewayOf({ surface, gateway, corsOrigins }: HttpAppOptions): GatewayHa
 }
 
 /**
- * Creates the `node:http` request listener for one kind of port: the gRPC client port, the HTTP key API port
+ * Creates the `node:http` request listener for one kind of port: the gRPC client port, `--port`
  * or a metrics port. The listener never throws; a malformed URL gets status 400.
  */
 export function createHttpApp(options: HttpAppOptions): RequestListener {
@@ -92,22 +93,26 @@ export function createHttpApp(options: HttpAppOptions): RequestListener {
   const applyCors = corsHeaders(options.corsOrigins);
   const gateway = gatewayOf(options);
   const rest = options.rest && createRestApi(options.rest);
-  // The console accepts the host names of the REST API that it calls, and sends no CORS headers.
   const checkConsoleHost = options.rest && hostCheck(options.rest.hosts, true);
+  const aliases = options.surface === "keys" && options.rest ? createAliases(options.rest) : undefined;
   const app = createExpressApp(options);
   return async (req, res) => {
     try {
       if (!normalizeTarget(req, res)) return;
-      const isOldKeyPath = options.surface === "keys" && req.url?.startsWith(keysPath);
-      // The REST API has its own, stricter rules for the Host header and for CORS.
-      if (rest !== undefined && restTarget.test(req.url ?? "") && !isOldKeyPath) return rest(req, res);
-      if (checkConsoleHost !== undefined && consoleTarget.test(req.url ?? "")) {
+      const { url = "" } = req;
+      // The REST API and the console have stricter rules for the Host header and for CORS than etcd's endpoints.
+      if (rest !== undefined && restTarget.test(url)) return rest(req, res);
+      if (checkConsoleHost !== undefined && consoleTarget.test(url)) {
         if (checkConsoleHost(req, res)) app(req, res);
         return;
       }
-      if (!checkHost(req, res) || !applyCors(req, res)) return;
+      if (!checkHost(req, res)) return;
+      const isGatewayCall = gateway !== undefined && gatewayTarget.test(url);
+      if (aliases !== undefined && !isGatewayCall && !statusTarget.test(url) && !isStartPageRequest(req))
+        return await aliases(req, res);
+      if (!applyCors(req, res)) return;
       // The gateway has its own route table, and Express would add much to the CPU time of each call.
-      if (gateway !== undefined && gatewayTarget.test(req.url ?? "")) await gateway(req, res);
+      if (isGatewayCall) await gateway(req, res);
       else app(req, res);
     } catch (error) {
       handleError(error, req, res, options.log);
@@ -115,7 +120,7 @@ export function createHttpApp(options: HttpAppOptions): RequestListener {
   };
 }
 
-/** Creates the Express application, which serves every endpoint except the JSON gateway. */
+/** Creates the Express application, which serves every endpoint except the JSON gateway and the REST API. */
 function createExpressApp(options: HttpAppOptions): RequestListener {
   const { node, surface, metrics, serverVersion, log } = options;
   const app = express();
@@ -139,8 +144,9 @@ function createExpressApp(options: HttpAppOptions): RequestListener {
       if (!(await checks.serveSingle(kind, name, queryOf(req), res))) notFound(res);
     });
   }
-  // Go's Prometheus handler accepts any HTTP method, so this route does too.
-  app.all("/metrics", async (_req, res) => {
+  app.all("/metrics", async (req, res) => {
+    // Go's Prometheus handler accepts any method. On `--port`, a 200 for PUT would look like a stored key.
+    if (surface === "keys" && req.method !== "HEAD" && !isGet(req, res)) return;
     const text = await metrics.render();
     sendBody(res, metrics.contentType, text);
   });
@@ -157,9 +163,6 @@ function createExpressApp(options: HttpAppOptions): RequestListener {
     get("/debug/vars", async (_req, res) => {
       sendBody(res, "application/json; charset=utf-8", JSON.stringify(debugVars(node)));
     });
-  }
-  if (surface === "keys" && options.keys !== undefined) {
-    app.use(createPlainKeyRouter({ ...options.keys, corsOrigins: options.corsOrigins }));
   }
   app.use((_req, res) => notFound(res));
   // Express recognizes an error handler by its four parameters.
@@ -184,25 +187,6 @@ function normalizeTarget(req: IncomingMessage, res: ServerResponse): boolean {
   req.url = target.query === "" ? target.path : `${target.path}?${target.query}`;
   return true;
 }
-
-/**
- * Paths that the HTTP key API's listener reserves for its own endpoints. Keys with these names are only
- * reachable under `/v1/keys/`.
- */
-export const reservedPaths: readonly string[] = [
-  "/health",
-  "/livez",
-  "/livez/*",
-  "/readyz",
-  "/readyz/*",
-  "/version",
-  "/metrics",
-  "/ui",
-  "/ui/*",
-  "/v3/*",
-  "/v3beta/*",
-  `${keysPath}*`,
-];
 
 function queryOf(req: Request): URLSearchParams {
   return new URLSearchParams(parseRequestTarget(req.originalUrl)?.query ?? "");

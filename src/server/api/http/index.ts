@@ -1,13 +1,11 @@
 /**
  * Public entry point of a member's HTTP/1.1 API, which includes health checks, metrics, the JSON gateway and
- * the HTTP key API.
+ * the REST API.
  */
 export type { HttpAppOptions, MetricsPage } from "./app.ts";
 export type { CheckKind, HealthObserver } from "./health.ts";
 export { type HttpAddress, HttpServer, type HttpServerOptions } from "./http-server.ts";
-export { type KeyOperationsOf, keyOperationsOf } from "./keys/authenticate.ts";
-export type { PlainKeyOptions } from "./keys/key-routes.ts";
-export { jsonBytesMax } from "./keys/value-limit.ts";
+export { jsonBytesMax } from "./io/value-limit.ts";
 export { type LazyListener, lazyListener } from "./lazy-listener.ts";
 
 /**

@@ -3,6 +3,7 @@
  * for.
  */
 
+import type { IncomingMessage } from "node:http";
 import type { RequestHandler } from "express";
 import { sendBody } from "./errors.ts";
 
@@ -34,6 +35,13 @@ ${text}
 `;
 }
 
+/** Returns whether a request is `GET /` from a client that accepts HTML. */
+export function isStartPageRequest({ url, method, headers }: IncomingMessage): boolean {
+  return (
+    url === "/" && (method === "GET" || method === "HEAD") && /\btext\/html\b/i.test(headers.accept ?? "")
+  );
+}
+
 /**
  * Returns middleware that serves the start page for `GET /` if the client accepts HTML. All other requests
  * pass through.
@@ -41,8 +49,7 @@ ${text}
 export function startPage(surface: keyof typeof texts, hasConsole: boolean): RequestHandler {
   const page = pageOf((hasConsole ? consoleText : "") + texts[surface]);
   return (req, res, next) => {
-    const acceptsHtml = /\btext\/html\b/i.test(req.headers.accept ?? "");
-    if (req.url !== "/" || (req.method !== "GET" && req.method !== "HEAD") || !acceptsHtml) {
+    if (!isStartPageRequest(req)) {
       next();
       return;
     }

@@ -15,7 +15,6 @@ import { EMPTY, fromUtf8, OPEN_END, toUtf8 } from "../../../../src/lib/bytes.ts"
 import { RequestError } from "../../../../src/lib/errors.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createHealthChecks } from "../../../../src/server/api/http/health.ts";
-import { createKeyOperations } from "../../../../src/server/api/http/keys/key-operations.ts";
 import { Operations } from "../../../../src/server/api/index.ts";
 import { createLoadingEngine } from "../mvcc/loading-engine.ts";
 import { FakeApi, FakeContext, type FakeStream, tableOptions, until } from "./fake-call.ts";
@@ -118,11 +117,13 @@ describe("The client API, when the store reads from disk asynchronously", () => 
     assert.deepEqual(stream.sent, []);
   });
 
-  it("serves the HTTP key API and passes the readiness checks", async () => {
+  it("finds the last change to a key and passes the readiness checks", async () => {
     await put("a", "1");
-    const operations = createKeyOperations(new Operations(node, tableOptions), new FakeContext());
-    assert.equal(valueIn(await operations.range(rangeRequest("a"))), "1");
-    assert.deepEqual(await operations.lastChange(fromUtf8("a")), { revision: 2, isRemoval: false });
+    const operations = new Operations(node, tableOptions);
+    assert.deepEqual(await operations.lastChange(fromUtf8("a"), new FakeContext()), {
+      revision: 2,
+      isRemoval: false,
+    });
     const checks: string[] = [];
     const observer = {
       healthServed: () => {},

@@ -20,7 +20,7 @@ import { sendBody, sendPlainError } from "../errors.ts";
 import { readBody } from "../io/body.ts";
 import { LARGE_BYTES } from "../io/chunked-json.ts";
 import { isWebSocketHandshake } from "../io/upgrade.ts";
-import { jsonBytesMax } from "../keys/value-limit.ts";
+import { jsonBytesMax } from "../io/value-limit.ts";
 import { commonNameOf, isCrossOrigin } from "./caller.ts";
 import { GatewayCall, type GatewayCallOptions, logStalled, sendStatus, statusOf } from "./gateway-call.ts";
 import { GatewayStream, type GatewayStreamOptions } from "./gateway-stream.ts";

@@ -14,39 +14,38 @@
  * The path `/v1/keys/4` always means the key.
  */
 
-import type { Request, Response } from "express";
+import type { IncomingMessage } from "node:http";
 import type { Member } from "../../../../codec/index.ts";
 import { fromUtf8 } from "../../../../lib/bytes.ts";
-import type { Clock } from "../../../../lib/clock.ts";
-import { acceptsJson, badRequest, HttpError, sendBody } from "../errors.ts";
+import { acceptsJson, badRequest, HttpError } from "../errors.ts";
 import { readBody } from "../io/body.ts";
-import { parseOptions, parseRequestTarget } from "../io/request-target.ts";
+import { parseRequestTarget } from "../io/request-target.ts";
+import type { Reply, RestRequest } from "../rest/route.ts";
 import { joinCommand } from "./join-command.ts";
-import type { KeyOperations } from "./key-operations.ts";
-import { assertKnownOptions, booleanOption } from "./key-options.ts";
+
+type AliasRequest = Pick<RestRequest, "operations" | "clock" | "req" | "res" | "call">;
 
 const peerUrlsBytesMax = 4_096;
 /** Syntax of a member number (`--id`). The upper bound of 65,535 is checked separately. */
 const shortNumber = /^[1-9]\d{0,4}$/;
 
 /**
- * Handles `POST /N`, which adds member N. Returns false, without responding, if the path is not a member
+ * Handles `POST /N`, which adds member N. Returns undefined, without responding, if the path is not a member
  * number.
  */
-export async function tryAddMember(
-  operations: KeyOperations,
-  corsOrigins: readonly string[],
-  req: Request,
-  res: Response,
-  clock: Clock,
-): Promise<boolean> {
-  const target = parseRequestTarget(req.originalUrl);
+export async function tryAddMember({
+  operations,
+  req,
+  call,
+  res,
+  clock,
+}: AliasRequest): Promise<Reply | undefined> {
+  const target = parseRequestTarget(req.url ?? "");
   const name = /^\/([1-9]\d{0,4})$/.exec(target?.path ?? "")?.[1];
-  if (name === undefined || Number(name) > 65_535) return false;
-  assertAllowedOrigin(req, corsOrigins);
-  const options = parseOptions(target?.query ?? "");
-  assertKnownOptions(options, ["learner"], "POST");
-  const isLearner = booleanOption(options, "learner");
+  if (name === undefined || Number(name) > 65_535) return undefined;
+  const isLearner = /^learner(?:=(?:true|1)?)?$/.test(target?.query ?? "");
+  if (!isLearner && !/^(?:learner=(?:false|0))?$/.test(target?.query ?? ""))
+    throw badRequest("invalid query options for POST", "the only option is ?learner");
   const body = (await readBody(req, res, peerUrlsBytesMax, clock)).toString("utf8").trim();
   if (body === "") {
     throw badRequest(
@@ -54,7 +53,7 @@ export async function tryAddMember(
       "for example: curl ... -X POST -d http://10.0.0.4:2380",
     );
   }
-  const existing = (await operations.members()).find((member) => member.name === name);
+  const existing = (await operations.members(false, call)).find((member) => member.name === name);
   if (existing !== undefined) {
     throw conflict(
       `member ${name} already exists (id ${hex(existing.id)})`,
@@ -62,43 +61,33 @@ export async function tryAddMember(
     );
   }
   const peerUrls = body.split(",").map((url) => url.trim());
-  const { member, members } = await operations.memberAdd({ peerUrls, isLearner });
+  const { member, members } = await operations.memberAdd({ peerUrls, isLearner }, call);
   const id = member?.id ?? 0n;
-  res.setHeader("X-Metastore-Member", hex(id));
-  if (acceptsJson(req)) {
-    res.statusCode = 201;
-    const command = joinCommand(name, id, members);
-    sendBody(
-      res,
-      "application/json",
-      `${JSON.stringify({ id: hex(id), name, peerUrls, isLearner: member?.isLearner ?? isLearner, command })}\n`,
-    );
-  } else {
-    res.statusCode = 204;
-    res.end();
-  }
-  return true;
+  const headers = { "X-Metastore-Member": hex(id) };
+  if (!acceptsJson(req)) return { status: 204, headers };
+  const command = joinCommand(name, id, members);
+  return {
+    status: 201,
+    headers,
+    json: { id: hex(id), name, peerUrls, isLearner: member?.isLearner ?? isLearner, command },
+  };
 }
 
 /**
- * Handles an HTTP request such as `DELETE /4` that removes a cluster member. Returns false, without
+ * Handles an HTTP request such as `DELETE /4` that removes a cluster member. Returns undefined, without
  * responding, if the path should be treated as a key instead.
  */
-export async function tryRemoveMember(
-  operations: KeyOperations,
-  req: Request,
-  res: Response,
-): Promise<boolean> {
-  const target = parseRequestTarget(req.originalUrl);
+export async function tryRemoveMember({ operations, req, call }: AliasRequest): Promise<Reply | undefined> {
+  const target = parseRequestTarget(req.url ?? "");
   const text = /^\/([0-9A-Fa-f]{1,20})$/.exec(target?.path ?? "")?.[1];
-  if (text === undefined || target?.query !== "" || hasConditions(req)) return false;
-  const members = await operations.members();
+  if (text === undefined || target?.query !== "" || hasConditions(req)) return undefined;
+  const members = await operations.members(false, call);
   const found = members.filter((member) => matchesMember(member, text));
   const unstarted = shortNumber.test(text) ? members.filter(({ name }) => name === "") : [];
   const [member] = found;
-  if (member === undefined && unstarted.length === 0) return false;
-  const change = await operations.lastChange(fromUtf8(text));
-  if (change?.isRemoval === false) return false;
+  if (member === undefined && unstarted.length === 0) return undefined;
+  const change = await operations.lastChange(fromUtf8(text), call);
+  if (change?.isRemoval === false) return undefined;
   if (member === undefined) throw notStarted(text, unstarted);
   if (change !== undefined) {
     throw conflict(
@@ -112,11 +101,8 @@ export async function tryRemoveMember(
       'remove the member by its id with "metastore member remove ID"',
     );
   }
-  await operations.memberRemove(member.id);
-  res.setHeader("X-Metastore-Member", hex(member.id));
-  res.statusCode = 204;
-  res.end();
-  return true;
+  await operations.memberRemove(member.id, call);
+  return { status: 204, headers: { "X-Metastore-Member": hex(member.id) } };
 }
 
 /**
@@ -129,22 +115,8 @@ function matchesMember({ id, name }: Member, text: string): boolean {
   );
 }
 
-function hasConditions({ headers }: Request): boolean {
+function hasConditions({ headers }: IncomingMessage): boolean {
   return headers["if-match"] !== undefined || headers["if-none-match"] !== undefined;
-}
-
-/**
- * Throws a 403 error if the request comes from a web page whose origin is not allowed. Browsers send a
- * cross-origin POST without a preflight, unlike PUT and DELETE, so CORS headers alone would not prevent it.
- */
-function assertAllowedOrigin({ headers: { origin } }: Request, corsOrigins: readonly string[]): void {
-  if (origin === undefined || corsOrigins.includes("*") || corsOrigins.includes(origin)) return;
-  throw new HttpError({
-    status: 403,
-    code: "PERMISSION_DENIED",
-    message: `web pages from the origin ${JSON.stringify(origin)} are not allowed to add members`,
-    hint: "to allow this origin, list it in the server's --cors flag",
-  });
 }
 
 /**

@@ -36,20 +36,34 @@ export function browserPolicy(origins: readonly string[], routes: readonly Route
     // Without this header, any page could detect whether a key exists by loading it as a script or an image.
     res.setHeader("Cross-Origin-Resource-Policy", "same-origin");
     res.setHeader("Cache-Control", "no-store");
-    const { origin = "" } = req.headers;
     const isRead = req.method === "GET" || req.method === "HEAD" || req.method === "OPTIONS";
-    // CORS alone is not enough, because browsers send a cross-origin POST without a preflight request.
-    if (!isRead && !isAnyAllowed && !origins.includes(origin) && isCrossOrigin(req)) next(forbidden(origin));
+    const error = isRead ? undefined : crossOriginError(req, origins);
+    if (error !== undefined) next(error);
     else if (origins.length > 0) applyCors(req, res, next);
     else next();
   };
 }
 
-function forbidden(origin: string): ProblemError {
-  return new ProblemError(
-    403,
-    "origin-not-allowed",
-    `web pages from the origin ${JSON.stringify(origin)} are not allowed to make changes`,
-    "to allow this origin, list it in the server's --cors flag",
-  );
+/**
+ * Returns the error for a write that a page of another origin may not send. CORS alone is not enough, because
+ * browsers send a cross-origin POST without a preflight request.
+ */
+function crossOriginError(req: IncomingMessage, origins: readonly string[]): ProblemError | undefined {
+  const { origin = "", authorization = "", "sec-fetch-site": site, "content-type": type = "" } = req.headers;
+  // Sec-Fetch-Site is also correct behind a proxy that changes the scheme or the Host header.
+  if (site === "same-origin" || !isCrossOrigin(req)) return undefined;
+  if (!origins.includes("*") && !origins.includes(origin)) {
+    const message = `web pages from the origin ${JSON.stringify(origin)} are not allowed to make changes`;
+    return new ProblemError(
+      403,
+      "origin-not-allowed",
+      message,
+      "to allow this origin, list it in the server's --cors flag",
+    );
+  }
+  // A browser adds the password that it has prompted for to the forms of any page. A form cannot send JSON.
+  if (req.method !== "POST" || !/^Basic/i.test(authorization) || /^application\/json\b/i.test(type))
+    return undefined;
+  const message = "a cross-origin POST with Basic credentials must have the Content-Type application/json";
+  return new ProblemError(403, "origin-not-allowed", message, "set the Content-Type header, or use a token");
 }

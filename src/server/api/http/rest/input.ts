@@ -7,7 +7,7 @@ import { DecodeError } from "../../../../lib/errors.ts";
 import { parseBody } from "../gateway/json-splitter.ts";
 import { readBody } from "../io/body.ts";
 import { decodePercent, parseOptions } from "../io/request-target.ts";
-import { jsonBytesMax } from "../keys/value-limit.ts";
+import { jsonBytesMax } from "../io/value-limit.ts";
 import { invalidRequest } from "./problem.ts";
 import type { RestRequest, RestServices, Route } from "./route.ts";
 
@@ -34,14 +34,14 @@ export type TargetParser = (path: string, query: string) => Pick<RestRequest, "k
 /** Creates the parser for the requests of a route. */
 export function targetParser(route: Route): TargetParser {
   const pattern = pathPattern(route.path);
-  const types = new Map(Object.entries(propertiesOf(route.query)).map(([name, { type }]) => [name, type]));
-  if (route.path.endsWith("{key}")) types.set("key", "string");
+  const types = new Map(Object.entries(propertiesOf(route.query)));
+  if (route.path.endsWith("{key}")) types.set("key", { type: "string" });
   return (path, queryString) => {
     const { key: pathKey = "", ...params } = pattern.exec(path)?.groups ?? {};
     const options: Record<string, unknown> = {};
     for (const [name, text] of parseOptions(queryString)) {
       if (!types.has(name)) throw unknownOption(name, route.method, [...types.keys()]);
-      options[name] = typed(decode(text.replaceAll("+", " ")), types.get(name));
+      options[name] = typed(text, types.get(name) ?? {});
     }
     const { key: optionKey, ...query } = options;
     if (optionKey !== undefined && pathKey !== "")
@@ -79,7 +79,9 @@ function validate<T>(schema: z.ZodType<T>, input: unknown, subject: string): T {
 }
 
 /** Converts the text of an option to its declared type. Other text is returned unchanged and fails validation. */
-function typed(text: string, type: unknown): unknown {
+function typed(encoded: string, { type, format }: z.core.JSONSchema.JSONSchema): unknown {
+  // URLSearchParams and curl encode a space as "+". In a time, it can only be the sign of the offset.
+  const text = decode(format === "date-time" ? encoded : encoded.replaceAll("+", " "));
   if (type === "integer") return /^-?\d+$/.test(text) ? Number(text) : text;
   if (type !== "boolean") return text;
   if (text === "" || text === "true" || text === "1") return true;

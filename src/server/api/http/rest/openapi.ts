@@ -143,8 +143,9 @@ function requestBodyOf({ body, rawBody }: Route, convert: Converter) {
   return { description: rawBody, required: body !== undefined && !body.safeParse({}).success, content };
 }
 
-function responseOf({ description, schema, contentType, headers }: ResponseDescription, convert: Converter) {
-  const content: Content = {};
+function responseOf(response: ResponseDescription, convert: Converter) {
+  const { description, schema, contentType, mayBeBytes, headers } = response;
+  const content: Content = mayBeBytes ? { "application/octet-stream": {} } : {};
   if (contentType !== undefined) content[contentType] = {};
   if (schema !== undefined) content[contentType ?? "application/json"] = { schema: convert(schema) };
   const described = Object.entries(headers ?? {}).map(

@@ -2,6 +2,7 @@
 
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import express, { type Request, type Response } from "express";
+import type { CallContext } from "../../transport/transport.ts";
 import { hostErrorOf } from "../cors-and-host-check.ts";
 import { crashOnAssertion } from "../errors.ts";
 import { parseRequestTarget } from "../io/request-target.ts";
@@ -9,7 +10,7 @@ import { browserPolicy } from "./browser-policy.ts";
 import { pathPattern, readJson, targetParser } from "./input.ts";
 import { ProblemError, sendProblem } from "./problem.ts";
 import { runCall } from "./rest-call.ts";
-import type { RestServices, Route } from "./route.ts";
+import type { Reply, RestServices, Route } from "./route.ts";
 import { routes } from "./routes.ts";
 
 export interface RestOptions extends RestServices {
@@ -19,24 +20,26 @@ export interface RestOptions extends RestServices {
   readonly hosts: readonly string[];
 }
 
-/**
- * Serves one request of a route. Rejects, without responding, if the request fails.
- *
- * @param url - The path and query to serve, if they differ from those of the request.
- */
-export type RouteHandler = (req: IncomingMessage, res: ServerResponse, url?: string) => Promise<void>;
+/** Validates and executes an authenticated request, whose path and query are `url`. */
+type RouteExecutor = (
+  req: IncomingMessage,
+  res: ServerResponse,
+  call: CallContext,
+  url: string,
+) => Promise<Reply | undefined>;
 
 /** Creates the function that validates and executes the requests of a route. */
-export function routeHandler(route: Route, services: RestServices): RouteHandler {
+export function routeExecutor(route: Route, services: RestServices): RouteExecutor {
   const parseTarget = targetParser(route);
-  return (req, res, url = req.url ?? "") =>
-    runCall(services, route.rpc, req, res, async (call) => {
-      const { path = "", query = "" } = parseRequestTarget(url) ?? {};
-      const input = parseTarget(path, query);
-      const body = route.body && (await readJson(route.body, req, res, services));
-      return await route.handle({ ...services, ...input, body, req, res, call });
-    });
+  return async (req, res, call, url) => {
+    const { path = "", query = "" } = parseRequestTarget(url) ?? {};
+    const input = parseTarget(path, query);
+    const body = route.body && (await readJson(route.body, req, res, services));
+    return await route.handle({ ...services, ...input, body, req, res, call });
+  };
 }
+
+type RouteHandler = (req: IncomingMessage, res: ServerResponse) => Promise<void>;
 
 /** Creates the request listener for all paths under `/v1`. */
 export function createRestApi(options: RestOptions): RequestListener {
@@ -51,7 +54,9 @@ export function createRestApi(options: RestOptions): RequestListener {
   for (const path of new Set(routes.map((route) => route.path))) {
     const handlers = new Map<string, RouteHandler>();
     for (const route of routes.filter((each) => each.path === path)) {
-      const handler = routeHandler(route, options);
+      const execute = routeExecutor(route, options);
+      const handler: RouteHandler = (req, res) =>
+        runCall(options, route.rpc, req, res, (call) => execute(req, res, call, req.url ?? ""));
       handlers.set(route.method, handler);
       if (route.method === "GET") handlers.set("HEAD", handler);
     }

@@ -80,10 +80,10 @@ export async function logIn(
   }
 }
 
-function sendReply(res: ServerResponse, { status, headers = {}, json, bytes }: Reply): void {
+function sendReply(res: ServerResponse, { status, headers = {}, json, bytes, contentType }: Reply): void {
   res.statusCode = status;
   for (const [name, value] of Object.entries(headers)) if (value !== undefined) res.setHeader(name, value);
-  if (bytes !== undefined) sendBody(res, "application/octet-stream", bytes);
+  if (bytes !== undefined) sendBody(res, contentType ?? "application/octet-stream", bytes);
   else if (json !== undefined) sendBody(res, "application/json", `${JSON.stringify(json)}\n`);
   else res.end();
 }

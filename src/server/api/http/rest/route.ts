@@ -48,6 +48,8 @@ export interface Reply {
   readonly headers?: Readonly<Record<string, string | number | undefined>>;
   readonly json?: unknown;
   readonly bytes?: Buffer;
+  /** The media type of `bytes`. The default is `application/octet-stream`. */
+  readonly contentType?: string;
 }
 
 /** The documentation of one response status. */
@@ -57,6 +59,8 @@ export interface ResponseDescription {
   readonly schema?: z.ZodType;
   /** The media type of the body. The default is `application/json` if there is a schema. */
   readonly contentType?: string;
+  /** True if the body is raw bytes instead of JSON for some requests. */
+  readonly mayBeBytes?: boolean;
   /** Descriptions of the response headers, by name. */
   readonly headers?: Readonly<Record<string, string>>;
 }

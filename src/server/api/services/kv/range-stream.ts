@@ -115,13 +115,13 @@ async function sendChunks(
 }
 
 /**
- * Reads the keys for one message of a RangeStream response. Returns undefined if loading the requested number
+ * Reads one part of a long list, such as a message of a RangeStream response. Returns undefined if loading the requested number
  * of keys from disk would use too much memory.
  */
-function readChunk(
+export function readChunk(
   request: RangeRequest,
   isCounted: boolean,
-  { node, requestBytesMax, clock }: ServiceContext,
+  { node, requestBytesMax, clock }: Pick<ServiceContext, "node" | "requestBytesMax" | "clock">,
 ): MaybePromise<RangeResponse | undefined> {
   if (node.kv.isInMemory) return node.kv.range(request, isCounted);
   return readFromDisk(clock, {

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { AssertionError } from "../../../../../src/lib/assert.ts";
-import { reservedPaths } from "../../../../../src/server/api/http/app.ts";
 import { HttpFixture } from "./http-fixture.ts";
 
 describe("createHttpApp", () => {
@@ -100,14 +99,14 @@ describe("createHttpApp", () => {
 
   it("does not treat reserved paths as keys, but accepts similar paths such as /healthy as keys", async () => {
     const fixture = await start();
-    for (const path of reservedPaths) {
-      const probe = path.replace("*", "x");
-      if (path === "/v1/keys/*") continue;
-      const response = await fixture.call("PUT", probe, { body: "v" });
-      assert.notEqual(response.status, 204, probe);
+    for (const path of "health livez livez/x readyz readyz/x version metrics ui ui/x v1 v1/x v3/x v3beta/x".split(
+      " ",
+    )) {
+      const { status } = await fixture.call("PUT", `/${path}`, { body: "v" });
+      assert.ok(status >= 400, `${path}: ${status}`);
     }
     assert.equal(fixture.node.commands.length, 0);
-    for (const path of ["/healthy", "/v3x", "/v1/key", "/livezz", "/metrics/x"]) {
+    for (const path of ["/healthy", "/v3x", "/v1x", "/uix", "/livez/a/b", "/livezz", "/metrics/x"]) {
       assert.equal((await fixture.call("PUT", path, { body: "v" })).status, 204, path);
     }
   });

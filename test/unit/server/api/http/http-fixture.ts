@@ -12,7 +12,6 @@ import {
   type HttpAppOptions,
   HttpServer,
   type HttpServerOptions,
-  keyOperationsOf,
 } from "../../../../../src/server/api/http/index.ts";
 import {
   createMethodTable,
@@ -122,7 +121,6 @@ export class HttpFixture {
       corsOrigins: options.corsOrigins ?? [],
       hostWhitelist: options.hostWhitelist ?? ["*"],
       ...(options.surface === "metrics" ? {} : { rest }),
-      keys: { operations: keyOperationsOf(operations, clock), requestBytesMax, clock },
       ...(options.surface === "client"
         ? {
             gateway: {

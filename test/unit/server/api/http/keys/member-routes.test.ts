@@ -137,7 +137,7 @@ describe("Membership changes over plain HTTP", () => {
         const response = await fixture.call("DELETE", path, { headers });
         assert.ok([404, 412].includes(response.status), `${path}: ${response.status}`);
       }
-      assert.equal((await fixture.call("DELETE", "/2?prefix")).status, 400);
+      assert.equal((await fixture.call("DELETE", "/2?prefix")).status, 200);
       assert.deepEqual(fixture.node.changes, []);
     });
 

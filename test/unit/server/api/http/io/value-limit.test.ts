@@ -3,8 +3,8 @@ import fc from "fast-check";
 import type { PutRequest, TxnRequest } from "../../../../../../src/codec/index.ts";
 import { type ByteString, fromUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
-import { conditionsOf } from "../../../../../../src/server/api/http/keys/preconditions.ts";
-import { valueBytesMax } from "../../../../../../src/server/api/http/keys/value-limit.ts";
+import { valueBytesMax } from "../../../../../../src/server/api/http/io/value-limit.ts";
+import { conditionsOf } from "../../../../../../src/server/api/http/rest/keys/preconditions.ts";
 import { type Command, encodeCommand } from "../../../../../../src/server/state/index.ts";
 
 const longestId = {
@@ -38,7 +38,7 @@ describe("The maximum value size of an HTTP PUT", () => {
           const request: PutRequest = {
             key,
             value,
-            lease: 0n,
+            lease: -1n,
             prevKv: false,
             ignoreValue: false,
             ignoreLease: false,

@@ -1,11 +1,11 @@
 /**
- * Implements If-Match and If-None-Match for the HTTP key API by translating them into transaction comparisons
+ * Implements If-Match and If-None-Match for the REST API by translating them into transaction comparisons
  * on the key's mod revision.
  */
 
-import { type Compare, compareResult, compareTarget } from "../../../../codec/index.ts";
-import { type ByteString, EMPTY } from "../../../../lib/bytes.ts";
-import { badRequest, HttpError } from "../errors.ts";
+import { type Compare, compareResult, compareTarget } from "../../../../../codec/index.ts";
+import { type ByteString, EMPTY } from "../../../../../lib/bytes.ts";
+import { invalidRequest, ProblemError } from "../problem.ts";
 
 /** The conditional headers of a request (RFC 9110, section 13). */
 export interface ConditionHeaders {
@@ -49,13 +49,18 @@ export function isUnchanged(noneMatch: string | undefined, modRevision: number):
   return tags.includes("*") || tags.includes(entityTag(modRevision));
 }
 
-export function preconditionFailed(): HttpError {
-  return new HttpError({
-    status: 412,
-    code: "FAILED_PRECONDITION",
-    message: "precondition failed: the key does not satisfy If-Match or If-None-Match",
-    hint: "GET the key to obtain its current ETag, then retry with that ETag",
-  });
+/** Returns whether the If-Match header of a read is absent, is "*" or lists the key's current ETag. */
+export function isMatched(match: string | undefined, modRevision: number): boolean {
+  return match?.split(",").some((tag) => ["*", entityTag(modRevision)].includes(tag.trim())) ?? true;
+}
+
+export function preconditionFailed(): ProblemError {
+  return new ProblemError(
+    412,
+    "precondition-failed",
+    "precondition failed: the key does not satisfy If-Match or If-None-Match",
+    "GET the key to obtain its current ETag, then retry with that ETag",
+  );
 }
 
 function issuedRevision(tag: string): number {
@@ -66,7 +71,7 @@ function issuedRevision(tag: string): number {
 
 function revisionOfTag(tag: string): number | undefined {
   if (tag.includes(",")) {
-    throw badRequest(
+    throw invalidRequest(
       "If-Match and If-None-Match support only one entity tag (ETag) in a write request",
       'send a single tag in double quotes, for example If-Match: "42"',
     );
@@ -74,7 +79,7 @@ function revisionOfTag(tag: string): number | undefined {
   const digits = /^"([1-9]\d{0,15})"$/.exec(tag)?.[1];
   if (digits === undefined) {
     if (/^(?:W\/)?"[^"]*"$/.test(tag)) return undefined;
-    throw badRequest(
+    throw invalidRequest(
       `${JSON.stringify(tag)} is not a valid entity tag`,
       'put the revision in double quotes, for example If-Match: "42"',
     );

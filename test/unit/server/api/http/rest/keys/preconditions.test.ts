@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
-import { compareResult } from "../../../../../../src/codec/index.ts";
-import type { ByteString } from "../../../../../../src/lib/bytes.ts";
-import { HttpError } from "../../../../../../src/server/api/http/errors.ts";
+import { compareResult } from "../../../../../../../src/codec/index.ts";
+import type { ByteString } from "../../../../../../../src/lib/bytes.ts";
+import { HttpError } from "../../../../../../../src/server/api/http/errors.ts";
 import {
   conditionsOf,
   entityTag,
   isUnchanged,
-} from "../../../../../../src/server/api/http/keys/preconditions.ts";
+} from "../../../../../../../src/server/api/http/rest/keys/preconditions.ts";
 
 const key = "k" as ByteString;
 const shape = (headers: Parameters<typeof conditionsOf>[1]): [number, number | undefined][] =>

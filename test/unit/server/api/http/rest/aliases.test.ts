@@ -7,7 +7,7 @@ import { RequestError, StorageFailure } from "../../../../../../src/lib/errors.t
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { HttpFixture } from "../http-fixture.ts";
 
-describe("The HTTP key API", () => {
+describe("The key aliases on --port", () => {
   let fixture: HttpFixture;
   beforeEach(async () => {
     fixture = await HttpFixture.start({ requestBytesMax: 100_000 });
@@ -122,7 +122,7 @@ describe("The HTTP key API", () => {
       ] as const) {
         const response = await fixture.call(method, path, method === "PUT" ? { body: "v" } : {});
         assert.equal(response.status, 400);
-        assert.match(response.text, /PUT \/KEY stores/);
+        assert.match(response.text, /PUT \/v1\/keys\/KEY stores/);
       }
     });
 
@@ -310,8 +310,8 @@ describe("The HTTP key API", () => {
       ]) {
         assert.equal((await fixture.call("GET", `/dir/?${query}`)).status, 400, query);
       }
-      assert.equal((await put("/k?ttl=3", "v")).status, 400);
-      assert.equal((await fixture.call("DELETE", "/dir/?prefix")).status, 400);
+      assert.equal((await put("/k?tll=3", "v")).status, 400);
+      assert.equal((await fixture.call("DELETE", "/?prefix")).status, 400);
       assert.equal(fixture.node.kv.stats().liveKeys, 4);
     });
   });

@@ -1,0 +1,177 @@
+/** Reads a key, or one page of the keys under a prefix, for `GET /v1/keys`. */
+
+import { type KeyValue, type RangeRequest, sortOrder, sortTarget } from "../../../../../codec/index.ts";
+import { type ByteString, EMPTY, keyAfter, OPEN_END, prefixEnd } from "../../../../../lib/bytes.ts";
+import { limits } from "../../../../../lib/limits.ts";
+import type { KeyList } from "../../../../../lib/rest/types.ts";
+import type { ServerNode } from "../../../../node/index.ts";
+import { clusterVersionCommitTimes } from "../../../../state/index.ts";
+import { readChunk } from "../../../services/kv/range-stream.ts";
+import { invalidRequest, ProblemError } from "../problem.ts";
+import type { RestRequest } from "../route.ts";
+import { jsonKey, jsonKeyValue } from "../schemas.ts";
+
+/** The options that select the state to read. */
+export interface ReadOptions {
+  readonly revision?: number | undefined;
+  /** An RFC 3339 time. */
+  readonly at?: string | undefined;
+  readonly serializable: boolean;
+}
+
+export interface ListOptions extends ReadOptions {
+  readonly delimiter?: ByteString | undefined;
+  readonly limit?: number | undefined;
+  readonly keysOnly: boolean;
+  readonly after?: ByteString | undefined;
+  readonly cursor?: string | undefined;
+}
+
+/** The syntax of a cursor: a revision, and the last entry of the previous page in base64url. */
+export const cursorPattern = /^([1-9]\d{0,14})\.([A-Za-z0-9_-]+)$/;
+
+/** Number of keys to read after skipping a group. It is small because the next key may start another group. */
+const PROBE_KEYS = 8;
+
+/** Returns the range of the keys that start with `prefix`. */
+export function prefixRange(prefix: ByteString): Pick<RangeRequest, "key" | "rangeEnd"> {
+  // The etcd API rejects an empty key, so the range of all keys starts at the smallest one.
+  return prefix === EMPTY
+    ? { key: keyAfter(EMPTY), rangeEnd: OPEN_END }
+    : { key: prefix, rangeEnd: prefixEnd(prefix) };
+}
+
+/** Reads one key. `readRevision` is the revision that was read, and `revision` is the store's current one. */
+export async function readKey(request: RestRequest<ReadOptions>) {
+  const { operations, call, key, query } = request;
+  const range = rangeRequest({ key, rangeEnd: EMPTY }, query);
+  return await operations.range(range, call, async () => {
+    const selected = selectedRevision(operations.node, query);
+    const { header, kvs } = await operations.node.kv.range({ ...range, revision: selected });
+    const revision = header?.revision ?? 0;
+    return { kv: kvs[0], revision, readRevision: selected || revision };
+  });
+}
+
+/** Reads one page of the keys that start with the request's key. All of the page is read at one revision. */
+export async function listKeys(request: RestRequest<ListOptions>): Promise<KeyList> {
+  const { operations, call, key: prefix } = request;
+  const query = withCursorApplied(request.query);
+  const whole = prefixRange(prefix);
+  const limit = Math.min(query.limit ?? limits.httpListKeysMax, limits.httpListKeysMax);
+  const groupOf = (key: ByteString): ByteString | undefined => {
+    const { delimiter = EMPTY } = query;
+    const at = delimiter === EMPTY || !key.startsWith(prefix) ? -1 : key.indexOf(delimiter, prefix.length);
+    return at < 0 ? undefined : (key.slice(0, at + delimiter.length) as ByteString);
+  };
+  const range = { ...rangeRequest(whole, query), limit };
+  return await operations.range(range, call, () => {
+    const first = { ...range, revision: selectedRevision(operations.node, query) };
+    if (query.after === undefined || query.after < whole.key) return readPage(request, first, groupOf);
+    const group = groupOf(query.after);
+    const key = group === undefined ? keyAfter(query.after) : prefixEnd(group);
+    // No key sorts after a group that consists of 0xff bytes, so the range is made empty.
+    return readPage(request, key === OPEN_END ? { ...first, ...noKeys } : { ...first, key }, groupOf);
+  });
+}
+
+const noKeys = { key: "\x01" as ByteString, rangeEnd: "\x01" as ByteString };
+
+/**
+ * Collects up to `range.limit` entries from the start of `range`. The keys of a group are counted and skipped, not
+ * read, so the cost depends on the number of entries.
+ */
+async function readPage(
+  request: RestRequest<ListOptions>,
+  range: RangeRequest,
+  groupOf: (key: ByteString) => ByteString | undefined,
+): Promise<KeyList> {
+  const { operations, query } = request;
+  const kvs: KeyList["kvs"][number][] = [];
+  const prefixes: KeyList["prefixes"][number][] = [];
+  let batch = await readBatch(request, { ...range, limit: query.delimiter ? PROBE_KEYS : range.limit }, true);
+  const revision = range.revision || (batch.header?.revision ?? 0);
+  const { count } = batch;
+  let [leftKeys, bytes, index] = [count, 0, 0];
+  let [start, last] = [range.key, EMPTY];
+  while (leftKeys > 0 && kvs.length + prefixes.length < range.limit && bytes < limits.httpPageBytesMax) {
+    if (index >= batch.kvs.length) {
+      const limit = index > batch.kvs.length ? PROBE_KEYS : Math.min(2 * index, range.limit);
+      batch = await readBatch(request, { ...range, key: start, revision, limit }, false);
+      index = 0;
+    }
+    const kv = batch.kvs[index] as KeyValue;
+    const group = groupOf(kv.key);
+    let keyCount = 1;
+    if (group === undefined) {
+      kvs.push(jsonKeyValue(kv, query.keysOnly));
+      if (!query.keysOnly) bytes += kv.value.length;
+    } else {
+      const counted = { ...range, ...prefixRange(group), revision, countOnly: true };
+      keyCount = (await operations.node.kv.range(counted)).count;
+      prefixes.push({ ...jsonKey(group), count: keyCount });
+    }
+    last = group ?? kv.key;
+    start = group === undefined ? keyAfter(last) : prefixEnd(group);
+    bytes += last.length;
+    index += keyCount;
+    leftKeys -= keyCount;
+  }
+  const next = `${revision}.${Buffer.from(last, "latin1").toString("base64url")}`;
+  return { revision, kvs, prefixes, count, more: leftKeys > 0, ...(leftKeys > 0 ? { next } : {}) };
+}
+
+/** Reads the first keys of a range. It reads fewer than the limit if their values would need too much memory. */
+async function readBatch(
+  { operations, requestBytesMax, clock }: RestRequest,
+  range: RangeRequest,
+  isCounted: boolean,
+) {
+  for (let { limit } = range; ; limit = Math.ceil(limit / PROBE_KEYS)) {
+    const batch = await readChunk({ ...range, limit }, isCounted, {
+      node: operations.node,
+      requestBytesMax,
+      clock,
+    });
+    if (batch !== undefined) return batch;
+  }
+}
+
+function withCursorApplied(query: ListOptions): ListOptions {
+  if (query.cursor === undefined) return query;
+  const [, revision, last = ""] = cursorPattern.exec(query.cursor) ?? [];
+  const after = Buffer.from(last, "base64url").toString("latin1") as ByteString;
+  return { ...query, revision: Number(revision), at: undefined, after };
+}
+
+function rangeRequest(range: Pick<RangeRequest, "key" | "rangeEnd">, options: ReadOptions): RangeRequest {
+  const { revision = 0, at, serializable } = options;
+  if (at !== undefined && (revision > 0 || serializable))
+    throw invalidRequest(
+      "the option at cannot be combined with revision or serializable",
+      "remove one of them",
+    );
+  return {
+    ...{ key: range.key, rangeEnd: range.rangeEnd, limit: 0, revision, serializable },
+    // The store omits the lease of a key in a keys-only read, so the values are read and dropped here.
+    ...{ keysOnly: false, countOnly: false, sortOrder: sortOrder.none, sortTarget: sortTarget.key },
+    ...{ minModRevision: 0, maxModRevision: 0, minCreateRevision: 0, maxCreateRevision: 0 },
+  };
+}
+
+/** Returns the revision that `revision` or `at` selects, or 0 for the current one. */
+function selectedRevision(node: ServerNode, { revision = 0, at }: ReadOptions): number {
+  if (at === undefined) return revision;
+  if (node.clusterVersion < clusterVersionCommitTimes) {
+    const message = "the cluster does not record commit times yet, because it is not fully upgraded";
+    throw new ProblemError(400, "times-not-recorded", message, "upgrade every member, or use ?revision=");
+  }
+  const found = node.commitTimes.revisionAt(Date.parse(at));
+  if (found !== undefined) return found;
+  const { earliestTimeMs } = node.commitTimes;
+  const hint =
+    earliestTimeMs === undefined
+      ? "the cluster has not recorded the time of any revision yet; use ?revision="
+      : `the earliest available time is ${new Date(earliestTimeMs).toISOString()}`;
+  throw new ProblemError(400, "revision-compacted", `the history does not reach back to ${at}`, hint);
+}
