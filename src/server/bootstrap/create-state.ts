@@ -104,7 +104,8 @@ export async function createMemberState(
       close: async () => {},
     };
   }
-  // The remainder is meant for RocksDB's block cache, although the Node binding fixes that cache at 32 MiB.
+  // The remainder covers the cache of recent history and RocksDB's block cache, which the Node binding fixes
+  // at 32 MiB.
   const recordBytes = Math.floor(cacheSizeBytes * RECORDS_SHARE);
   const opened = await openRocksDatabase({
     path,

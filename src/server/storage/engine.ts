@@ -179,6 +179,13 @@ export interface EngineLoader {
   viewKeys(
     readSet: readonly KeyPrefetchRequest[],
   ): Promise<{ readonly view: EngineView; readonly count: number }>;
+  /**
+   * Returns, for each record of `page`, the version that its key had in the preceding revision, or undefined if
+   * the key did not exist. Returns undefined instead of the list unless all of these versions are in memory.
+   *
+   * @param page - Consecutive records of the history, as a `RecordCursor` returns them.
+   */
+  cachedPrevious?(page: readonly VersionedRecord[]): readonly (VersionedRecord | undefined)[] | undefined;
 }
 
 /**

@@ -9,14 +9,13 @@ import {
   hasPrevious,
   PageReader,
   type PageView,
-  type PreviousSource,
   RecordEvents,
   type RecordPage,
   viewOf,
   type WatchEvent,
   type WatchSource,
 } from "../mvcc/index.ts";
-import type { EngineView, VersionedRecord } from "../storage/index.ts";
+import type { VersionedRecord } from "../storage/index.ts";
 import { PreviousValues } from "./previous-values.ts";
 import { WatchBatch } from "./watch-batch.ts";
 import type { Watcher } from "./watcher.ts";
@@ -78,6 +77,17 @@ export interface PassLimits {
   readonly stepsPerTimeCheck: number;
 }
 
+/** The previous values (`prev_kv`) for a page of key changes: either loaded from disk, or found in memory. */
+interface PagePrevious extends PageView {
+  readonly cached?: readonly (VersionedRecord | undefined)[] | undefined;
+}
+
+/**
+ * Scratch list for the watchers that match one key. All scans share it, because a new empty array has a
+ * different type in V8, and would make it discard the compiled code of the scan.
+ */
+const found: WatchGroup[] = [];
+
 /**
  * One scan of the store's history that sends a group of lagging watchers the events that they have missed.
  * The scan pauses regularly, so writes and compactions can happen before it ends.
@@ -97,7 +107,6 @@ export class CatchUpPass {
    * history.
    */
   readonly #overdue: Watcher[] = [];
-  readonly #found: WatchGroup[] = [];
   /**
    * The batches of watch events that were created most recently, indexed by watch options. Lagging watchers
    * with the same key range and options use this to share a batch.
@@ -119,8 +128,8 @@ export class CatchUpPass {
    * events are built from the store's history instead.
    */
   #events: readonly RecordEvents[] | undefined = undefined;
-  /** The previous values (`prev_kv`) that were loaded from disk for one page of past key changes. */
-  #view: EngineView | undefined = undefined;
+  /** The previous value (`prev_kv`) of each key change in the page, if the store had all of them in memory. */
+  #cachedPrevious: PagePrevious["cached"] = undefined;
   readonly #previous: PreviousValues;
   readonly #isPreviousWanted: boolean;
   #arrival: Promise<void> | undefined = undefined;
@@ -167,15 +176,9 @@ export class CatchUpPass {
     // Previous values are looked up back to the oldest revision that any watcher has pinned against
     // compaction. If that watcher leaves, the pass may look up values that are being removed, but no watcher
     // receives them.
-    const pinned = watchers.map(({ pin }) => pin?.compactRevision ?? Number.POSITIVE_INFINITY);
-    const pinnedRevision = pinned.reduce((least, revision) => Math.min(least, revision));
-    const previous: PreviousSource = {
-      get compactRevision() {
-        return Math.min(source.compactRevision, pinnedRevision);
-      },
-      at: (key, revision) => (this.#view ?? source).at(key, revision),
-    };
-    this.#previous = new PreviousValues(previous, limits.previousBytesMax);
+    const pinned = watchers.flatMap(({ pin }) => pin?.compactRevision ?? []);
+    const pinnedRevision = pinned.length === 0 ? undefined : Math.min(...pinned);
+    this.#previous = new PreviousValues(source, limits.previousBytesMax, pinnedRevision);
   }
 
   get pendingEvents(): number {
@@ -227,9 +230,9 @@ export class CatchUpPass {
     }
     for (const record of records) {
       if (this.#tail === undefined) return;
-      this.#found.length = 0;
-      this.#index.collect(record.key, this.#found);
-      if (this.#found.length === 0) continue;
+      found.length = 0;
+      this.#index.collect(record.key, found);
+      if (found.length === 0) continue;
       const events = new RecordEvents(record);
       // Read the previous value now, while the key is still loaded.
       const previous = this.#isPreviousWanted ? events.withPrevious(this.#source).event.prevKv : undefined;
@@ -321,7 +324,7 @@ export class CatchUpPass {
     return false;
   }
 
-  async #arrive(page: MaybePromise<RecordPage>, view: MaybePromise<PageView | undefined>): Promise<void> {
+  async #arrive(page: MaybePromise<RecordPage>, view: MaybePromise<PagePrevious | undefined>): Promise<void> {
     const records = await page;
     // The store may have been replaced by a snapshot meanwhile.
     if (this.#isOver) return;
@@ -329,13 +332,14 @@ export class CatchUpPass {
     this.#arrival = undefined;
   }
 
-  #setPage(page: RecordPage, viewed: PageView | undefined): void {
+  #setPage(page: RecordPage, viewed: PagePrevious | undefined): void {
     const count = viewed?.count ?? page.length;
     this.#page = count === page.length ? page : page.slice(0, count);
     this.#rest = page.slice(count);
     this.#matched = 0;
     this.#events = undefined;
-    this.#view = viewed?.view;
+    this.#previous.view = viewed?.view;
+    this.#cachedPrevious = viewed?.cached;
     this.#isReaderDone = page.length === 0;
   }
 
@@ -343,14 +347,16 @@ export class CatchUpPass {
    * Loads from disk the previous values (`prev_kv`) that watchers need for a page of past key changes.
    * Returns undefined if no watcher asked for previous values or the store is in memory.
    */
-  #viewFor(page: RecordPage): MaybePromise<PageView | undefined> {
+  #viewFor(page: RecordPage): MaybePromise<PagePrevious | undefined> {
     const { loader } = this.#source;
     if (loader === undefined || !this.#isPreviousWanted) return undefined;
+    const cached = loader.cachedPrevious?.(page);
+    if (cached !== undefined) return { view: undefined, count: page.length, cached };
     return viewOf(loader, page, (record) => {
       // Watchers only leave a pass, so a key that is not watched now will not match later.
-      this.#found.length = 0;
-      this.#index.collect(record.key, this.#found);
-      if (this.#found.length === 0) return undefined;
+      found.length = 0;
+      this.#index.collect(record.key, found);
+      if (found.length === 0) return undefined;
       const revision = record.modRevision - 1;
       return hasPrevious(record, this.#previous) && !this.#previous.isOverLimit(revision)
         ? revision
@@ -375,17 +381,19 @@ export class CatchUpPass {
     this.#page = tail.map(({ record }) => record);
     this.#matched = 0;
     this.#events = tail;
+    this.#cachedPrevious = undefined;
     this.#tail = [];
     this.#tailBytes = 0;
     return true;
   }
 
   #match(record: VersionedRecord): void {
-    this.#found.length = 0;
-    this.#index.collect(record.key, this.#found);
-    if (this.#found.length === 0) return;
+    found.length = 0;
+    this.#index.collect(record.key, found);
+    if (found.length === 0) return;
     const events = this.#events?.[this.#matched] ?? new RecordEvents(record);
-    for (const group of this.#found) {
+    this.#previous.known = this.#cachedPrevious?.[this.#matched];
+    for (const group of found) {
       this.#newBatches.length = 0;
       for (const watcher of group.watchers) {
         if (record.modRevision < watcher.nextRevision || isDropped(record, watcher.options)) continue;

@@ -5,26 +5,34 @@
 
 import type { ByteString } from "../../lib/bytes.ts";
 import type { PreviousSource } from "../mvcc/index.ts";
-import type { VersionedRecord } from "../storage/index.ts";
+import type { EngineView, VersionedRecord } from "../storage/index.ts";
 
 /**
  * Looks up the previous values (`prev_kv`) for watch events. To bound memory use, previous values are omitted
  * once those of one revision exceed a size limit.
  */
 export class PreviousValues implements PreviousSource {
+  /** Previous values that were loaded from disk. If set, lookups use them instead of the store. */
+  view: EngineView | undefined = undefined;
+  /** The result of the next lookup, if the caller already has it. */
+  known: VersionedRecord | undefined = undefined;
   readonly #source: PreviousSource;
+  readonly #pinnedRevision: number | undefined;
   readonly #bytesMax: number;
   /** The revision at which previous values (`prev_kv`) for watch events were last looked up. */
   #revision = 0;
   #bytes = 0;
 
-  constructor(source: PreviousSource, bytesMax: number) {
+  /** If `pinnedRevision` is given, values back to that revision are available even after a later compaction. */
+  constructor(source: PreviousSource, bytesMax: number, pinnedRevision?: number) {
+    this.#pinnedRevision = pinnedRevision;
     this.#source = source;
     this.#bytesMax = bytesMax;
   }
 
   get compactRevision(): number {
-    return this.#source.compactRevision;
+    const { compactRevision } = this.#source;
+    return Math.min(compactRevision, this.#pinnedRevision ?? compactRevision);
   }
 
   /**
@@ -41,7 +49,7 @@ export class PreviousValues implements PreviousSource {
       this.#revision = revision;
       this.#bytes = 0;
     }
-    const record = this.#source.at(key, revision);
+    const record = this.known ?? (this.view ?? this.#source).at(key, revision);
     if (record !== undefined) this.#bytes += record.key.length + record.value.length;
     return this.isOverLimit(revision) ? undefined : record;
   }

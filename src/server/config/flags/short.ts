@@ -67,7 +67,7 @@ export const shortFlags: readonly FlagSpec[] = [
     type: "integer",
     default: String(limits.storageCacheBytes),
     support: "supported",
-    help: "Memory for the RocksDB engine's caches, in bytes. Half of it caches recently used keys and values. It does not affect RocksDB's own block cache, which is always 32 MiB. The value is lowered if it does not fit in memory.",
+    help: "Memory for the RocksDB engine's caches, in bytes. Half of it caches recently used keys and values, and an eighth caches recent changes for watches. It does not affect RocksDB's own block cache, which is always 32 MiB. The value is lowered if it does not fit in memory.",
   },
   {
     name: "join",

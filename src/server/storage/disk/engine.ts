@@ -90,8 +90,8 @@ export interface RecoveredEngine {
 export interface DiskEngineOptions {
   readonly database: DiskDatabase;
   /**
-   * Size, in bytes, of the cache that holds the latest versions of keys. RocksDB's own block cache is
-   * separate.
+   * Size, in bytes, of the cache that holds the latest versions of keys. The cache of recent history takes a
+   * quarter as much in addition. RocksDB's own block cache is separate.
    */
   readonly cacheSizeBytes: number;
   /**
@@ -166,6 +166,7 @@ export class DiskEngine implements Engine {
       load: (readSet) => this.#store.load(readSet),
       view: (readSet, isForResponse, bytesMax) => this.#store.view(readSet, isForResponse, bytesMax),
       viewKeys: (readSet) => this.#store.viewKeys(readSet),
+      cachedPrevious: (page) => this.#store.historyCache.previousOf(page),
       beginIncrementalWrite: () => this.#store.beginIncrementalWrite(),
       responseBytesMax: options.readBytesMax ?? Number.POSITIVE_INFINITY,
     };

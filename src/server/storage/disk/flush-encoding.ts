@@ -4,10 +4,17 @@
  */
 
 import { type ByteString, EMPTY, OPEN_END } from "../../../lib/bytes.ts";
-import type { DiskOperation } from "./database.ts";
+import type { DiskDatabase, DiskOperation } from "./database.ts";
 import type { KeyCounts } from "./key-counts.ts";
 import type { DiskLayer } from "./layer.ts";
-import { type DiskLayout, encodeCount, type RootFormat, type StoreTotals } from "./layout.ts";
+import {
+  type DiskLayout,
+  decodeCount,
+  encodeCount,
+  type RootFormat,
+  type StoreTotals,
+  space,
+} from "./layout.ts";
 import { type ReadPoint, scanKeys } from "./scan.ts";
 
 /** Number of records or keys to encode for the database before yielding to the event loop. */
@@ -58,6 +65,27 @@ export function encodeCountChanges(counts: KeyCounts, layout: DiskLayout, operat
       key: layout.count(start),
       value: count === undefined ? undefined : encodeCount(count),
     });
+}
+
+/** Reads the stored key counts: the first key of each range, and the number of keys in it. */
+export async function readBuckets(database: DiskDatabase, layout: DiskLayout) {
+  const buckets: { start: ByteString; count: number }[] = [];
+  const iterator = database.iterate({ start: layout.start(space.counts), end: layout.end(space.counts) });
+  try {
+    for (;;) {
+      const page = await iterator.next(1_000);
+      if (page.length === 0) break;
+      for (const { key, value } of page) {
+        buckets.push({
+          start: layout.nameOf(key).toString("latin1") as ByteString,
+          count: decodeCount(value),
+        });
+      }
+    }
+  } finally {
+    await iterator.close();
+  }
+  return buckets;
 }
 
 /**

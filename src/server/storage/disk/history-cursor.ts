@@ -6,12 +6,18 @@
 import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import type { RecordCursor, VersionedRecord } from "../engine.ts";
+import { costOf } from "../record-cost.ts";
 import type { DiskDatabase, DiskIterator } from "./database.ts";
 import type { DiskLayer } from "./layer.ts";
 import { type DiskLayout, decodeRecord, type RecordPosition } from "./layout.ts";
 import { isBefore } from "./scan.ts";
 
 const PAGE_BYTES = 1_048_576;
+/**
+ * Fraction of its size limit to which a full history cache shrinks. Evicting many records together avoids
+ * shifting the remaining ones for every append.
+ */
+const HISTORY_KEPT_SHARE = 0.75;
 
 /**
  * The parts of the RocksDB storage engine that a cursor needs in order to read past changes to keys. Writes
@@ -20,6 +26,7 @@ const PAGE_BYTES = 1_048_576;
 export interface History {
   readonly database: DiskDatabase;
   readonly layout: DiskLayout;
+  readonly cache: HistoryCache;
   /**
    * Returns the batches of recent changes that are still in memory and not yet written to RocksDB, oldest
    * first.
@@ -43,7 +50,7 @@ export interface History {
 
 /**
  * Reads the key history in revision order: first from RocksDB, then from the recent changes that are still
- * only in memory.
+ * only in memory. RocksDB is skipped if the history cache holds the records.
  */
 export class HistoryCursor implements RecordCursor {
   readonly #history: History;
@@ -68,8 +75,12 @@ export class HistoryCursor implements RecordCursor {
     const end = this.#history.end();
     // Reject instead of throwing, because callers handle errors only on the promise.
     if (end !== undefined) return end === "closed" ? Promise.reject(new RequestError("stopped")) : [];
-    if (this.#open === undefined && !isBefore(this.#after, this.#history.written()))
-      return this.#fromLayers(countMax);
+    if (this.#open === undefined) {
+      if (!isBefore(this.#after, this.#history.written())) return this.#fromLayers(countMax);
+      const cached = this.#history.cache.recordsAfter(this.#after, this.#toRevision, countMax, PAGE_BYTES);
+      this.#advanceTo(cached?.at(-1));
+      if (cached !== undefined) return cached;
+    }
     const reading = this.#history.whileReading(() => this.#fromDatabase(countMax));
     this.#reading = reading.catch(() => undefined);
     return reading;
@@ -142,6 +153,91 @@ export class HistoryCursor implements RecordCursor {
   #endOfHistory(): readonly VersionedRecord[] {
     if (this.#history.end() === "closed") throw new RequestError("stopped");
     return [];
+  }
+}
+
+/**
+ * A size-limited cache of the most recent records in revision order, without gaps, each with the record that it
+ * superseded. Watchers that lag only a little catch up from it without reading the database.
+ */
+export class HistoryCache {
+  readonly #sizeBytesMax: number;
+  readonly #records: VersionedRecord[] = [];
+  /** For each element of `#records`, the record that it superseded, or undefined if its key did not exist. */
+  readonly #superseded: (VersionedRecord | undefined)[] = [];
+  /** The cache holds all records after this position. */
+  #start: RecordPosition;
+  #sizeBytes = 0;
+
+  /** Creates an empty cache for a store whose newest record is at the position `last`. */
+  constructor(sizeBytesMax: number, last: RecordPosition) {
+    this.#sizeBytesMax = sizeBytesMax;
+    this.#start = last;
+  }
+
+  append(record: VersionedRecord, superseded: VersionedRecord | undefined): void {
+    this.#records.push(record);
+    this.#superseded.push(superseded);
+    this.#sizeBytes += this.#costAt(this.#records.length - 1);
+    if (this.#sizeBytes > this.#sizeBytesMax) this.#evict(0, this.#sizeBytesMax * HISTORY_KEPT_SHARE);
+  }
+
+  /** Evicts the records at or below `revision`. Call this before a compaction at that revision removes any. */
+  compact(revision: number): void {
+    this.#evict(revision, this.#sizeBytesMax);
+  }
+
+  /**
+   * Returns the records that follow `position`, or undefined if the first of them is not cached. The result ends
+   * at `toRevision`, after `countMax` records, or once it has reached `sizeBytesMax`.
+   */
+  recordsAfter(
+    position: RecordPosition,
+    toRevision: number,
+    countMax: number,
+    sizeBytesMax: number,
+  ): VersionedRecord[] | undefined {
+    if (isBefore(position, this.#start)) return undefined;
+    const from = firstAfter(this.#records, position);
+    const endMax = Math.min(this.#records.length, from + countMax);
+    let end = from;
+    for (let sizeBytes = 0; end < endMax && sizeBytes < sizeBytesMax; end++) {
+      const record = this.#records[end] as VersionedRecord;
+      if (record.modRevision > toRevision) break;
+      sizeBytes += costOf(record);
+    }
+    return this.#records.slice(from, end);
+  }
+
+  /** Implements `EngineLoader.cachedPrevious`. */
+  previousOf(page: readonly VersionedRecord[]): (VersionedRecord | undefined)[] | undefined {
+    const [first] = page;
+    if (first === undefined || !isBefore(this.#start, first)) return undefined;
+    const from = firstAfter(this.#records, first) - 1;
+    const previous = this.#superseded.slice(from, from + page.length);
+    const isComplete = page.every(({ modRevision, version }, at) => {
+      const record = previous[at];
+      // If one revision changes a key twice, the second change supersedes a record that is too new.
+      return record === undefined ? version === 1 : record.modRevision < modRevision;
+    });
+    return isComplete ? previous : undefined;
+  }
+
+  /** Evicts the oldest records until the rest are above `revision` and fit in `sizeBytesMax`. */
+  #evict(revision: number, sizeBytesMax: number): void {
+    let count = 0;
+    for (const { modRevision, sub } of this.#records) {
+      if (modRevision > revision && this.#sizeBytes <= sizeBytesMax) break;
+      this.#sizeBytes -= this.#costAt(count++);
+      this.#start = { modRevision, sub };
+    }
+    this.#records.splice(0, count);
+    this.#superseded.splice(0, count);
+  }
+
+  #costAt(index: number): number {
+    const superseded = this.#superseded[index];
+    return costOf(this.#records[index] as VersionedRecord) + (superseded ? costOf(superseded) : 0);
   }
 }
 

@@ -22,18 +22,17 @@ import type {
 import { costOf } from "../record-cost.ts";
 import { collectGarbage, nextBatchStart } from "./compaction.ts";
 import type { DiskDatabase, DiskOperation } from "./database.ts";
-import { type Checkpoint, encodeCountChanges, encodeLayer, splitFullBuckets } from "./flush-encoding.ts";
-import { HistoryCursor } from "./history-cursor.ts";
+import {
+  type Checkpoint,
+  encodeCountChanges,
+  encodeLayer,
+  readBuckets,
+  splitFullBuckets,
+} from "./flush-encoding.ts";
+import { HistoryCache, HistoryCursor } from "./history-cursor.ts";
 import { KeyCounts } from "./key-counts.ts";
 import { DiskLayer } from "./layer.ts";
-import {
-  type DiskLayout,
-  decodeCount,
-  type RecordPosition,
-  rootFormat,
-  type StoreTotals,
-  space,
-} from "./layout.ts";
+import { type DiskLayout, type RecordPosition, rootFormat, type StoreTotals } from "./layout.ts";
 import { alive, LoadedReads } from "./loaded-reads.ts";
 import { RecordCache } from "./record-cache.ts";
 import { isBefore, type ReadPoint } from "./scan.ts";
@@ -62,6 +61,8 @@ const LOADED_PARTS_MAX = 4;
  * write, in bytes.
  */
 export const PART_BYTES_MAX = 4 * 1_048_576;
+/** Size of the cache of recent history, as a fraction of the size of the cache of newest records. */
+const HISTORY_CACHE_SHARE = 1 / 4;
 
 export interface RecordStoreOptions {
   readonly database: DiskDatabase;
@@ -107,6 +108,7 @@ export interface RecordStoreOptions {
 export class RecordStore {
   readonly #options: RecordStoreOptions;
   readonly #cache: RecordCache;
+  readonly historyCache: HistoryCache;
   readonly counts = new KeyCounts();
   readonly #countHistory: CountHistory;
   /**
@@ -165,6 +167,7 @@ export class RecordStore {
   constructor(options: RecordStoreOptions) {
     this.#options = options;
     this.#cache = new RecordCache(options.cacheSizeBytes);
+    this.historyCache = new HistoryCache(options.cacheSizeBytes * HISTORY_CACHE_SHARE, options.totals.last);
     this.#countHistory = new CountHistory(options.totals.last.modRevision);
     this.#reader = new ViewReader(this.#cache, this.counts, this.#countHistory, () => this.#appends, this);
     this.#totals = options.totals;
@@ -195,24 +198,7 @@ export class RecordStore {
    * method.
    */
   async open(): Promise<void> {
-    const { database, layout } = this.#options;
-    const buckets: { start: ByteString; count: number }[] = [];
-    const iterator = database.iterate({ start: layout.start(space.counts), end: layout.end(space.counts) });
-    try {
-      for (;;) {
-        const page = await iterator.next(1_000);
-        if (page.length === 0) break;
-        for (const { key, value } of page) {
-          buckets.push({
-            start: layout.nameOf(key).toString("latin1") as ByteString,
-            count: decodeCount(value),
-          });
-        }
-      }
-    } finally {
-      await iterator.close();
-    }
-    this.counts.load(buckets);
+    this.counts.load(await readBuckets(this.#options.database, this.layout));
   }
 
   // ---- Commands: prefetching, synchronous reads and appends.
@@ -266,6 +252,7 @@ export class RecordStore {
     );
     const previous = this.#newestNow(key);
     this.#active.append(record, previous);
+    this.historyCache.append(record, previous);
     this.#loaded?.append(record, previous);
     if (record.tombstone) this.#cache.delete(key);
     else this.#cache.set(record);
@@ -414,7 +401,7 @@ export class RecordStore {
   records(fromRevision: number, toRevision: number): RecordCursor {
     const { database, layout } = this.#options;
     const history = {
-      ...{ database, layout },
+      ...{ database, layout, cache: this.historyCache },
       layers: () => this.#layers,
       written: () => this.#written,
       end: () => (this.#isClosed ? "closed" : this.#isRetired ? "replaced" : undefined),
@@ -516,6 +503,7 @@ export class RecordStore {
       await this.flush(false);
       this.#flushedCompactRevision = revision;
     }
+    this.historyCache.compact(revision);
     for (;;) {
       // Wait for older reads before taking exclusive access, so that writes are not blocked by them too.
       while (this.#isReadBelow(revision))

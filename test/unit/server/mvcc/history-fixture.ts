@@ -54,13 +54,14 @@ export async function openMetered(
   kind: "memory" | "disk",
   seed = 1,
   partBytesMax = 1 << 22,
+  cacheSizeBytes = 0,
 ): Promise<MeteredStore> {
   const database = new MeteredDatabase({ seed });
   const onFailure = (error: Error) => assert.fail(error);
   const engine =
     kind === "memory"
       ? new MemoryEngine(50)
-      : await DiskEngine.open({ database, cacheSizeBytes: 0, partBytesMax, yieldControl, onFailure });
+      : await DiskEngine.open({ database, cacheSizeBytes, partBytesMax, yieldControl, onFailure });
   return {
     driver: new StoreDriver(engine, { deletesPerSliceMax: 50 }),
     database,
