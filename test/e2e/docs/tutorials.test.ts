@@ -37,7 +37,14 @@ const expectedOutput: Record<string, readonly RegExp[]> = {
     /^200 requests succeeded and 0 failed/m,
     /"workload":"watch"/,
   ],
-  "docs/guides/http-api.md": [/^ETag: "2"/m, /^HTTP\/1.1 412/m, /"more":true/, /"value":"YmFy"/],
+  "docs/guides/http-api.md": [/^ETag: "2"/m, /\{"type":"put","key":"config\/color"/, /"value":"YmFy"/],
+  "docs/guides/rest-api.md": [
+    /^ETag: "2"/m,
+    /"keyB64":"L3Jhdy\/\/AA=="/,
+    /^HTTP\/1.1 412/m,
+    /"prefixes":\[\{"key":"config\/db\/","count":1\}\]/,
+    /"code":"key-not-found"/,
+  ],
   "docs/guides/authentication.md": [/^denied with exit code 5$/m, /^set by alice/m, /^set by deployer/m],
 };
 
