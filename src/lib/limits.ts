@@ -328,6 +328,18 @@ export const limits = {
    * keepalive instead.
    */
   httpSocketIdleTimeoutMs: 120_000,
+  /**
+   * Maximum length of the name and of the password in `POST /v1/auth/token`, in characters. The request stays in
+   * memory while it waits for its password check.
+   */
+  restCredentialLengthMax: 4_096,
+  /** Maximum time that `GET /v1/cluster` waits for another member's status, in milliseconds. */
+  clusterStatusTimeoutMs: 500,
+  /**
+   * Minimum time between two collections of all members' status for `GET /v1/cluster`, in milliseconds. Requests
+   * within this time share one collection.
+   */
+  clusterStatusIntervalMsMin: 500,
   /** Maximum number of revisions whose commit times one request may ask for. The client splits longer lists. */
   commitTimesPerRequestMax: 10_000,
   /**

@@ -377,6 +377,8 @@ const coveredElsewhere: Record<string, string> = {
   "src/server/storage/disk/loaded-reads.ts": "test/unit/server/storage/disk/engine.test.ts",
   "src/server/config/sections/logging.ts": "test/unit/server/config/config.test.ts",
   "src/server/storage/wal/types.ts": "test/unit/server/storage/wal/wal.test.ts",
+  "src/server/api/http/rest/cluster/sample-schema.ts":
+    "test/unit/server/api/http/rest/cluster/status-collector.test.ts",
   // These files wire a member together, and are tested through the assembled member.
   "src/server/api/operations.ts": "test/unit/server/api/services/kv/kv-service.test.ts",
   "src/server/node/leader/leader-operations.ts": "test/unit/server/node/node-peers.test.ts",

@@ -2,7 +2,7 @@
 
 import type { Member } from "../../codec/index.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { ETCD_API_VERSION } from "../api/index.ts";
+import { createStatusReport, ETCD_API_VERSION } from "../api/index.ts";
 import { MemberNode, unknownIdentityInfo } from "../node/index.ts";
 import { createPeerNetwork, type SocketPeerNetwork } from "../peer/index.ts";
 import { clusterVersionKnown } from "../state/index.ts";
@@ -124,5 +124,6 @@ export function createNode(
     watch: () => watchHub.metrics(),
     operations: () => store.operations,
   });
+  node.createStatusReport = () => createStatusReport(node, () => metrics.renderUncounted());
   return node;
 }

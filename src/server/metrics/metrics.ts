@@ -150,6 +150,11 @@ export class ServerMetrics implements MetricsPage {
     }
   }
 
+  /** Returns the same text as `render`, but does not count as a request for `/metrics`. */
+  renderUncounted(): Promise<string> {
+    return this.#registry.render();
+  }
+
   /** Returns the sorted names of all metric families. */
   names(): string[] {
     return this.#registry.names();

@@ -12,7 +12,7 @@ import type { Caller } from "../auth/index.ts";
 import type { ContentHash, KvReader, WatchHubContract } from "../mvcc/index.ts";
 import type { Entry, RawNode } from "../raft/index.ts";
 import type { Authorizer, Command, CommitTimeReader, StateMachine } from "../state/index.ts";
-import { hashOf } from "./leader/peer-rpc.ts";
+import { hashOf, statusReportOf } from "./leader/peer-rpc.ts";
 import { removedError } from "./membership/fatal-errors.ts";
 import type { IdentityChecks } from "./membership/identity-checks.ts";
 import type { NodeOptions } from "./node-options.ts";
@@ -41,6 +41,8 @@ export class MemberNode implements ServerNode {
   onQuotaRejected: () => void = () => {};
   /** Called after applying entries that made the store larger. */
   onGrown: () => void = () => {};
+  /** Creates this member's status report. The report includes metrics, which the node does not have itself. */
+  createStatusReport: () => Promise<Uint8Array> = async () => new Uint8Array(0);
 
   readonly #options: Omit<NodeOptions, "recovered">;
   /** Whether the member started with neither log entries nor a snapshot. */
@@ -200,7 +202,8 @@ export class MemberNode implements ServerNode {
     this.#parts.network.setPeers(initialPeers ?? []);
     if (this.#state.membership.size > 0) this.#membersChanged();
     const suspend = (durationMs: number): void => this.#suspend(durationMs);
-    this.#parts.network.start(createPeerHandler(this.#options, this.#parts, { ...this.#host, suspend }));
+    const host = { ...this.#host, suspend, statusReport: () => this.createStatusReport() };
+    this.#parts.network.start(createPeerHandler(this.#options, this.#parts, host));
     this.#timers = [
       this.#clock.every(heartbeatMs, () => this.#tick()),
       this.#clock.every(PENDING_SCAN_MS, () => this.#scanPendingProposals()),
@@ -358,6 +361,16 @@ export class MemberNode implements ServerNode {
    */
   hashOf(member: bigint, revision: number, timeoutMs: number): Promise<ContentHash> {
     return hashOf(this.#parts.network, member, revision, timeoutMs);
+  }
+
+  statusReportOf(member: bigint, timeoutMs: number): Promise<Uint8Array> {
+    return member === this.memberId
+      ? this.createStatusReport()
+      : statusReportOf(this.#parts.network, member, timeoutMs);
+  }
+
+  isConnectedTo(peer: bigint): boolean {
+    return this.#parts.network.connectedSinceMs(peer) !== undefined;
   }
 
   compactionFinished(): Promise<void> {

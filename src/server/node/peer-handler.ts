@@ -17,14 +17,19 @@ import type { PeerHandler } from "./peer-network.ts";
 export function createPeerHandler(
   { memberId, name, state, clock }: Pick<NodeOptions, "memberId" | "name" | "state" | "clock">,
   parts: NodeParts,
-  host: NodeHost & { suspend(durationMs: number): void },
+  host: NodeHost & { suspend(durationMs: number): void; statusReport(): Promise<Uint8Array> },
 ): PeerHandler {
   const { raw, raftLoop, forwarded, snapshotTransfer, fastElection } = parts;
   const hashKv = async (revision: number): Promise<ContentHash> => {
     await host.readBarrier();
     return await state.store.hashKv(revision);
   };
-  const handlers = { ...parts.leaderOperations.rpcHandlers, hashKv, wallMs: () => clock.wallMs() };
+  const handlers = {
+    ...parts.leaderOperations.rpcHandlers,
+    hashKv,
+    wallMs: () => clock.wallMs(),
+    statusReport: host.statusReport,
+  };
   return {
     receive: (messages) => raftLoop.receive(forwarded.filterMessages(messages)),
     receiveSnapshot: (message, chunks, contentBytes) =>

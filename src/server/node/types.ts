@@ -123,6 +123,14 @@ export interface ServerNode {
   alarms(): AlarmMember[];
   members(): Member[];
   /**
+   * Fetches the encoded status and metrics of a member, which may be this member. No leader is needed. Rejects with
+   * `timeout` if the member does not respond in time, and with `timeoutConnectionLost` if it is not connected or
+   * runs a release without this call.
+   */
+  statusReportOf(member: bigint, timeoutMs: number): Promise<Uint8Array>;
+  /** Returns whether this member has a connection to the given other member. */
+  isConnectedTo(peer: bigint): boolean;
+  /**
    * Adds a member, and resolves with the member list once the leader has applied the change.
    *
    * Adding, removing, updating or promoting a member can fail like any Raft proposal. It can also fail with

@@ -68,6 +68,9 @@ const statusByError: Partial<Record<RequestError["code"], number>> = {
   peerUrlExists: 409,
   learnerTooMany: 409,
   memberNotEnoughStarted: 409,
+  memberNotLearner: 409,
+  learnerNotReady: 409,
+  authNotEnabled: 409,
   userEmpty: 401,
   authFailed: 401,
 };
@@ -91,10 +94,15 @@ const hints: Partial<Record<RequestError["code"], string>> = {
     "the cluster currently has no leader; retry in a moment, or add ?serializable=true to read possibly stale data",
   leaderChanged: "a write may or may not have been applied; read the key before retrying",
   stopped: "the server is shutting down; use another member, or retry after it has restarted",
-  memberNotFound: 'list the members with "metastore member list", or with GET /members on a peer URL',
+  memberNotFound: 'list the members with "metastore member list" or GET /v1/members',
   peerUrlExists: 'another member already uses this peer URL; check with "metastore member list"',
   memberUrlsInvalid:
     "list each peer URL only once, in a form such as http://HOST:PORT or https://HOST:PORT, without a path",
+  memberUrlsTooMany: "give the member fewer or shorter peer URLs",
+  memberNotLearner: "the member already votes, so it needs no promotion",
+  learnerNotReady: "start the learner, and retry once it has caught up; GET /v1/cluster shows its progress",
+  memberChangeUnderWay: "retry in a moment",
+  authNotEnabled: "send requests without credentials",
   learnerTooMany: "promote or remove an existing learner first",
   memberNotEnoughStarted:
     'the change would leave too few started voting members; first start or remove any that "metastore member list" shows as "unstarted"',

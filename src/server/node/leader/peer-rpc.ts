@@ -1,7 +1,7 @@
 /**
  * Request-response calls between members, outside the Raft protocol. Followers use them to forward
- * leader-only operations, the corruption check fetches hashes, and members read each other's clocks. This file has
- * both the client and the server side; `PeerNetwork.callPeer` is the transport.
+ * leader-only operations, the corruption check fetches hashes, and members read each other's clocks and status
+ * reports. This file has both the client and the server side; `PeerNetwork.callPeer` is the transport.
  */
 
 import {
@@ -50,6 +50,8 @@ export interface PeerRpcHandlers extends LeaderRpcHandlers {
   hashKv(revision: number): Promise<ContentHash>;
   /** Returns this member's wall-clock time, in milliseconds since the Unix epoch. */
   wallMs(): number;
+  /** Returns this member's encoded status report (see `ServerNode.statusReportOf`). */
+  statusReport(): Promise<Uint8Array>;
 }
 
 const methods = {
@@ -60,6 +62,7 @@ const methods = {
   leaderResign: "leader-resign",
   hashKv: "hash-kv",
   wallClock: "wall-clock",
+  statusReport: "status-report",
 } as const;
 
 /**
@@ -130,6 +133,11 @@ export async function wallClockOf(network: PeerNetwork, member: bigint, timeoutM
   return wallMs;
 }
 
+/** Fetches another member's encoded status report. Rejects with an error of `PeerNetwork.callPeer`. */
+export function statusReportOf(network: PeerNetwork, member: bigint, timeoutMs: number): Promise<Uint8Array> {
+  return network.callPeer(member, methods.statusReport, new Uint8Array(0), timeoutMs);
+}
+
 /**
  * Decodes a peer's call, runs its handler and returns the encoded response.
  * @throws DecodeError if the method is unknown or the body is malformed, or the handler's own error.
@@ -169,6 +177,8 @@ export async function handlePeerCall(
     }
     case methods.wallClock:
       return Buffer.from(String(handlers.wallMs()), "latin1");
+    case methods.statusReport:
+      return await handlers.statusReport();
     default:
       throw new DecodeError(`unknown peer RPC method: ${method}`);
   }

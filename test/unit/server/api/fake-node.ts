@@ -11,6 +11,7 @@ import { runSync } from "../../../../src/lib/async/time-slicing.ts";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
+import { createStatusReport } from "../../../../src/server/api/services/maintenance/status-report.ts";
 import type { Caller } from "../../../../src/server/auth/index.ts";
 import { Lessor } from "../../../../src/server/lease/index.ts";
 import {
@@ -171,6 +172,16 @@ export class FakeNode implements ServerNode {
     return this.#changeMembers(["promote", id], (list) =>
       list.map((member) => (member.id === id ? { ...member, isLearner: false } : member)),
     );
+  }
+
+  /** Only this member responds, because it has no connections. */
+  statusReportOf(member: bigint, _timeoutMs: number): Promise<Uint8Array> {
+    if (member !== this.memberId) return Promise.reject(new RequestError("timeoutConnectionLost"));
+    return createStatusReport(this, async () => "");
+  }
+
+  isConnectedTo(_peer: bigint): boolean {
+    return false;
   }
 
   async moveLeader(target: bigint): Promise<void> {

@@ -6,7 +6,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { KeyList } from "../../../../lib/rest/types.ts";
 import { acceptsJson } from "../errors.ts";
-import { tryAddMember, tryRemoveMember } from "../keys/member-routes.ts";
+import { tryAddMember, tryRemoveMember } from "./cluster/member-aliases.ts";
 import { browserPolicy } from "./browser-policy.ts";
 import { deleteKeyRoute, getKeyRoute, keyRoutes, putKeyRoute } from "./keys/key-routes.ts";
 import { ProblemError } from "./problem.ts";

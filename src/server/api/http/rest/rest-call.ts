@@ -31,7 +31,7 @@ export async function runCall(
     commonName: services.acceptsCertificateUser && !isCrossOrigin(req) ? commonNameOf(req) : undefined,
     observer: rpc === undefined ? unobserved : services.observer,
   });
-  call.audit = services.audit?.(`${req.method} ${req.url}`, call.peer);
+  call.audit = services.audit?.(`${req.method} ${withoutSecrets(req.url ?? "")}`, call.peer);
   // The audit record is written when the operation ends, whether or not the client is still connected.
   try {
     const { authorization } = req.headers;
@@ -46,6 +46,11 @@ export async function runCall(
     call.audit?.finish({ status: toHttpError(error, silentLogger).status });
     throw error;
   }
+}
+
+/** Hides the values of options such as `?password=`. No route accepts them, but a client may send them by mistake. */
+function withoutSecrets(url: string): string {
+  return url.replace(/([?&](?:password|token|access_token|authorization)=)[^&]*/gi, "$1REDACTED");
 }
 
 /** Returns the token in an Authorization header. Basic credentials are exchanged for a new token. */

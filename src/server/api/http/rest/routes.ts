@@ -1,6 +1,9 @@
 /** The route table of the REST API. */
 
 import { historyRoutes } from "./history-routes.ts";
+import { authRoutes } from "./cluster/auth-routes.ts";
+import { clusterRoutes } from "./cluster/cluster-routes.ts";
+import { memberRoutes } from "./cluster/member-routes.ts";
 import { keyRoutes } from "./keys/key-routes.ts";
 import { leaseRoutes } from "./lease-routes.ts";
 import { openApiRoute } from "./openapi.ts";
@@ -13,6 +16,9 @@ export const routes: readonly Route[] = [
   ...historyRoutes,
   ...txnRoutes,
   ...leaseRoutes,
+  ...authRoutes,
+  ...memberRoutes,
+  ...clusterRoutes,
   // The document describes this table, so it is built on first use.
   openApiRoute(() => routes),
 ];

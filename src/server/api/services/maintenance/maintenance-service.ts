@@ -144,7 +144,8 @@ function assertRaisable({ memberId, alarm }: AlarmRequest, node: ServerNode): vo
     throw new RequestError("memberNotFound");
 }
 
-function statusOf(node: ServerNode): StatusResponse {
+/** Returns the response to a Status request. */
+export function statusOf(node: ServerNode): StatusResponse {
   const stats = node.kv.stats();
   const overheadBytes = EMPTY_STORE_BYTES + node.usedBytes - stats.sizeBytes;
   return {

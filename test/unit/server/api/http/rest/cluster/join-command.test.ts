@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { joinCommand } from "../../../../../../src/server/api/http/keys/join-command.ts";
-import { load } from "../../../config/config-fixture.ts";
+import { joinCommand } from "../../../../../../../src/server/api/http/rest/cluster/join-command.ts";
+import { load } from "../../../../config/config-fixture.ts";
 
 function member(id: bigint, name: string) {
   return { id, name, peerUrls: [`http://10.0.0.${id}:2380`], clientUrls: [], isLearner: false };

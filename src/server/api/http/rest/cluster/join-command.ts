@@ -1,7 +1,7 @@
 /** Builds the start command that the HTTP API returns to an operator who has added a member. */
 
-import type { Member } from "../../../../codec/index.ts";
-import { clientFlags } from "../../../../lib/client-flags.ts";
+import type { Member } from "../../../../../codec/index.ts";
+import { clientFlags } from "../../../../../lib/client-flags.ts";
 
 /**
  * Returns the "metastore serve" command line that starts a newly added member.

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { EMPTY } from "../../../../../../src/lib/bytes.ts";
-import { RequestError } from "../../../../../../src/lib/errors.ts";
-import { HttpFixture } from "../http-fixture.ts";
+import { EMPTY } from "../../../../../../../src/lib/bytes.ts";
+import { RequestError } from "../../../../../../../src/lib/errors.ts";
+import { HttpFixture } from "../../http-fixture.ts";
 
 const json = { accept: "application/json" };
 

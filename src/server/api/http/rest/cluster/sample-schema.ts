@@ -1,0 +1,77 @@
+/**
+ * The schemas of one member's status and metrics (`lib/rest/member-sample.ts`). They describe the response to
+ * `GET /v1/cluster`, and they validate the reports of other members.
+ */
+
+import { z } from "zod";
+
+const histogram = z.object({
+  bounds: z.array(z.number()).describe("The upper bounds of the buckets, in seconds."),
+  counts: z.array(z.number()).describe("The cumulative count for each bound, followed by the total count."),
+});
+
+const reading = (description: string) => z.number().optional().describe(description);
+
+const metrics = z.object({
+  puts: reading("Number of puts since the process started."),
+  ranges: reading("Number of reads since the process started."),
+  txns: reading("Number of transactions since the process started."),
+  deletes: reading("Number of deletions since the process started."),
+  keys: reading("Number of keys."),
+  compactRevision: reading("The revision of the last compaction."),
+  leases: reading("Number of leases."),
+  watchers: reading("Number of watchers."),
+  slowWatchers: reading("Number of watchers that are catching up."),
+  quotaBytes: reading("The storage quota."),
+  quotaUsedRatio: reading("The used fraction of the storage quota."),
+  heapUsedBytes: reading("The used size of the JavaScript heap."),
+  heapLimitBytes: reading("The maximum size of the JavaScript heap."),
+  hasLeader: reading("1 if the member knows a leader, otherwise 0."),
+  autoCompaction: reading("1 if the member compacts the history automatically, otherwise 0."),
+  compactedAtSeconds: reading("Unix time of the last compaction, or 0 if the process has run none."),
+  startedAtSeconds: reading("Unix time at which the process started."),
+  metastoreVersion: z.string().optional().describe("The MetaStore release that the member runs."),
+  fsync: histogram.optional().describe("The durations of the write-ahead log's fsync calls."),
+  peerRoundTrip: histogram.optional().describe("The round-trip times to the other members."),
+});
+
+const status = z.object({
+  version: z.string().describe("The version of the etcd API that the member serves."),
+  clusterVersion: z.string(),
+  leaderId: z.string().optional().describe("The leader's id. Absent if the member knows no leader."),
+  term: z.number().describe("The Raft term."),
+  revision: z.number(),
+  index: z.number().describe("The Raft commit index."),
+  applied: z.number().describe("The index of the last applied Raft log entry."),
+  isLearner: z.boolean(),
+  dbSizeBytes: z.number(),
+  inUseBytes: z.number(),
+  quotaBytes: z.number().describe("The storage quota, or 0 if it is unlimited."),
+  errors: z.array(z.string()).describe("The active alarms, and an error if the member knows no leader."),
+});
+
+/** The document that `createStatusReport` encodes. Fields that a newer release has added are dropped. */
+export const statusReportSchema = z.object({ status, metrics: metrics.optional() });
+
+/** A member as the cluster's membership lists it. */
+export const memberSchema = z.object({
+  id: z.string().describe("The member's id in hexadecimal."),
+  name: z
+    .string()
+    .describe("The member's name. It is empty until the member has started for the first time."),
+  isLearner: z.boolean(),
+  peerUrls: z.array(z.string()),
+  clientUrls: z.array(z.string()),
+});
+
+/** A member with its status and metrics, or with the reason why they are missing. */
+export const memberSampleSchema = memberSchema.extend({
+  endpoint: z.string().describe('The address in the first client URL, or "-" if the member has none.'),
+  status: status.optional(),
+  metrics: metrics.optional(),
+  responseMs: reading("The time that it took to fetch the status."),
+  failure: z.string().optional().describe("The reason why `status` is absent."),
+  isLate: z
+    .boolean()
+    .describe("True if the request timed out, but the member responded to the previous one."),
+});
