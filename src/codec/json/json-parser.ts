@@ -134,8 +134,10 @@ class JsonParser {
     this.#at = end + 1;
     try {
       return JSON.parse(this.#text.slice(start, end + 1)) as string;
-    } catch (error) {
-      throw new DecodeError((error as Error).message);
+    } catch {
+      throw new DecodeError(
+        `invalid escape or control character in the JSON string that ends at position ${end}`,
+      );
     }
   }
 
@@ -153,8 +155,8 @@ class JsonParser {
   }
 
   #unexpected(): DecodeError {
-    const found = this.#text.slice(this.#at, this.#at + 10);
-    if (found === "") return new DecodeError("unexpected end of JSON");
-    return new DecodeError(`unexpected ${JSON.stringify(found)} at position ${this.#at} of the JSON`);
+    if (this.#at >= this.#text.length) return new DecodeError("unexpected end of JSON");
+    // The message does not quote the text, which may contain a password.
+    return new DecodeError(`unexpected character at position ${this.#at} of the JSON`);
   }
 }

@@ -6,8 +6,8 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { KeyList } from "../../../../lib/rest/types.ts";
 import { acceptsJson } from "../errors.ts";
-import { tryAddMember, tryRemoveMember } from "./cluster/member-aliases.ts";
 import { browserPolicy } from "./browser-policy.ts";
+import { tryAddMember, tryRemoveMember } from "./cluster/member-aliases.ts";
 import { deleteKeyRoute, getKeyRoute, keyRoutes, putKeyRoute } from "./keys/key-routes.ts";
 import { ProblemError } from "./problem.ts";
 import { type RestOptions, routeExecutor } from "./rest-api.ts";

@@ -1,9 +1,9 @@
 /** The route table of the REST API. */
 
-import { historyRoutes } from "./history-routes.ts";
 import { authRoutes } from "./cluster/auth-routes.ts";
 import { clusterRoutes } from "./cluster/cluster-routes.ts";
 import { memberRoutes } from "./cluster/member-routes.ts";
+import { historyRoutes } from "./history-routes.ts";
 import { keyRoutes } from "./keys/key-routes.ts";
 import { leaseRoutes } from "./lease-routes.ts";
 import { openApiRoute } from "./openapi.ts";

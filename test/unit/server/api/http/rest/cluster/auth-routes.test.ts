@@ -83,6 +83,7 @@ describe("The routes under /v1/auth", function () {
     const bodies = [
       "hunter2",
       '"hunter2"',
+      '"hunter2\\€"',
       '{"name":"bob","password":hunter2}',
       '{"name":1,"password":["hunter2"]}',
     ];
