@@ -44,6 +44,9 @@ const expectedOutput: Record<string, readonly RegExp[]> = {
     /^HTTP\/1.1 412/m,
     /"prefixes":\[\{"key":"config\/db\/","count":1\}\]/,
     /"code":"key-not-found"/,
+    /"status":\{"version":.*"metrics":\{"puts":/,
+    /"command":"metastore serve --id 2 /,
+    /"user":"root","isRoot":true/,
   ],
   "docs/guides/authentication.md": [/^denied with exit code 5$/m, /^set by alice/m, /^set by deployer/m],
 };
