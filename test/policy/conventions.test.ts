@@ -329,6 +329,10 @@ const coveredElsewhere: Record<string, string> = {
   "src/server/auth/auth-records.ts": "test/unit/server/auth/auth-store.test.ts",
   "src/server/api/dispatch/audit-entry.ts": "test/unit/server/api/dispatch/audit.test.ts",
   "src/server/api/http/gateway/gateway-call.ts": "test/unit/server/api/http/gateway/gateway.test.ts",
+  "src/server/api/http/rest/watch/event-stream.ts":
+    "test/unit/server/api/http/rest/watch/watch-routes.test.ts",
+  "src/server/api/http/rest/watch/local-call.ts":
+    "test/unit/server/api/http/rest/watch/watch-routes.test.ts",
   "src/server/api/http/gateway/gateway-stream.ts": "test/unit/server/api/http/gateway/gateway.test.ts",
   "src/server/api/services/concurrency/wait-queue.ts":
     "test/unit/server/api/services/concurrency/lock-service.test.ts",

@@ -195,6 +195,11 @@ export function crashOnAssertion(error: unknown, res: ServerResponse): boolean {
   return true;
 }
 
+/** Returns whether a request asks for Server-Sent Events, as every request of an EventSource does. */
+export function acceptsEventStream(req: IncomingMessage): boolean {
+  return /\btext\/event-stream\b/i.test(req.headers.accept ?? "");
+}
+
 export function acceptsJson(req: IncomingMessage): boolean {
   return /\bapplication\/json\b/i.test(req.headers.accept ?? "");
 }

@@ -6,7 +6,7 @@
 import type { RequestListener } from "node:http";
 import type { Socket } from "node:net";
 import { type StreamAccount, type StreamLimit, streamWeightOf } from "../stream-limit.ts";
-import { sendPlainError } from "./errors.ts";
+import { acceptsEventStream, sendPlainError } from "./errors.ts";
 
 /**
  * Number of gRPC streams that one HTTP/1.1 request with small headers counts as, in the server's limit on
@@ -31,7 +31,8 @@ export function markAuthenticated(socket: Socket): void {
 /**
  * Wraps an HTTP listener so that each request counts toward the member's limit on open requests until its
  * response is closed. At the limit, the server either closes busier connections to free capacity or rejects the
- * new request with status 503.
+ * new request with status 503. A rejected EventSource is disconnected instead, because it retries after a network
+ * error but never after an error status.
  */
 export function withinStreamLimit(listener: RequestListener, limit: StreamLimit): RequestListener {
   const accounts = new WeakMap<Socket, StreamAccount>();
@@ -52,6 +53,10 @@ export function withinStreamLimit(listener: RequestListener, limit: StreamLimit)
     if (account.acquire(weight)) {
       res.once("close", () => account.release(weight));
       listener(req, res);
+      return;
+    }
+    if (acceptsEventStream(req)) {
+      req.socket.destroy();
       return;
     }
     res.shouldKeepAlive = false;

@@ -22,6 +22,23 @@ export function markResultKnown(res: ServerResponse): void {
   knownResults.add(res);
 }
 
+const shuttingDown = new WeakSet<ServerResponse>();
+
+/**
+ * Calls `fn` when the HTTP server begins to shut down, or immediately if it already has. A response that never
+ * ends by itself uses this, so that it does not delay the shutdown.
+ */
+export function onShutdown(res: ServerResponse, fn: () => void): void {
+  if (shuttingDown.has(res)) fn();
+  else res.on("shutdown", fn);
+}
+
+function announceShutdown(res: ServerResponse): void {
+  res.shouldKeepAlive = false;
+  shuttingDown.add(res);
+  res.emit("shutdown");
+}
+
 /**
  * Tracks an HTTP server's connections and the responses that have not been fully sent, so that shutdown can
  * wait for them.
@@ -55,7 +72,7 @@ export class InFlightResponses {
     const responses = this.#connections.get(socket);
     if (responses === undefined) return;
     responses.add(res);
-    if (this.#isClosing) res.shouldKeepAlive = false;
+    if (this.#isClosing) announceShutdown(res);
     // The response is complete. Bytes that the socket has not accepted yet stay in memory and count against
     // the budget for unread responses.
     res.once("prefinish", () => {
@@ -98,8 +115,7 @@ export class InFlightResponses {
    */
   async close(graceMs: number, writesSettled?: WaitForPendingWrites): Promise<void> {
     this.#isClosing = true;
-    for (const responses of this.#connections.values())
-      for (const res of responses) res.shouldKeepAlive = false;
+    for (const responses of this.#connections.values()) for (const res of responses) announceShutdown(res);
     this.#closeUnused();
     if (graceMs > 0) {
       await this.#allClosed(graceMs);

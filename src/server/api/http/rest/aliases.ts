@@ -26,7 +26,7 @@ export function createAliases(
   );
   const serve = (req: IncomingMessage, res: ServerResponse): Promise<void> => {
     const alias = aliases.get(req.method ?? "");
-    return runCall(options, alias?.rpc, req, res, async (call) => {
+    return runCall(options, alias ?? {}, req, res, async (call) => {
       const tryMember =
         req.method === "POST" ? tryAddMember : req.method === "DELETE" ? tryRemoveMember : undefined;
       const memberReply = await tryMember?.({ ...options, req, res, call });

@@ -2,6 +2,7 @@
 
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import express, { type Request, type Response } from "express";
+import { AssertionError } from "../../../../lib/assert.ts";
 import type { CallContext } from "../../transport/transport.ts";
 import { hostErrorOf } from "../cors-and-host-check.ts";
 import { crashOnAssertion } from "../errors.ts";
@@ -56,7 +57,10 @@ export function createRestApi(options: RestOptions): RequestListener {
     for (const route of routes.filter((each) => each.path === path)) {
       const execute = routeExecutor(route, options);
       const handler: RouteHandler = (req, res) =>
-        runCall(options, route.rpc, req, res, (call) => execute(req, res, call, req.url ?? ""));
+        runCall(options, route, req, res, (call) => execute(req, res, call, req.url ?? "")).catch((error) => {
+          if (error instanceof AssertionError || !route.sendError?.(req, res, error, options.log))
+            throw error;
+        });
       handlers.set(route.method, handler);
       if (route.method === "GET") handlers.set("HEAD", handler);
     }

@@ -8,23 +8,22 @@ import { HttpError, sendBody, toHttpError } from "../errors.ts";
 import { commonNameOf, isCrossOrigin } from "../gateway/caller.ts";
 import { GatewayCall } from "../gateway/gateway-call.ts";
 import { ProblemError } from "./problem.ts";
-import type { Reply, RestServices } from "./route.ts";
+import type { Reply, RestServices, Route } from "./route.ts";
 
 const unobserved: TransportObserver = { started() {}, received() {}, sent() {}, handled() {} };
 
 /**
  * Authenticates a request, runs `handle` and sends its reply. Rejects, without responding, if either step fails.
- *
- * @param rpc - The gRPC method under which the metrics count the request. If undefined, it is not counted.
+ * The metrics count the request only if its route has an `rpc`.
  */
 export async function runCall(
   services: RestServices,
-  rpc: string | undefined,
+  { rpc, metadata: routeMetadata = {} }: Pick<Route, "rpc" | "metadata">,
   req: IncomingMessage,
   res: ServerResponse,
   handle: (call: CallContext) => Promise<Reply | undefined>,
 ): Promise<void> {
-  const metadata = new Map<string, string>();
+  const metadata = new Map(Object.entries(routeMetadata));
   const call: GatewayCall & CallContext = new GatewayCall(req, res, {
     ...{ path: rpc ?? "", metadata, timeoutMs: undefined, clock: services.clock },
     // A browser presents its certificate for any page, so a page of another origin must bring a token.

@@ -96,6 +96,10 @@ export interface Route<Query = unknown, Body = unknown, Params = unknown> {
   readonly responses: Readonly<Record<number, ResponseDescription>>;
   /** Descriptions of this route's own errors, by status. */
   readonly errors?: Readonly<Record<number, string>>;
+  /** gRPC metadata that is added to the request's call. */
+  readonly metadata?: Readonly<Record<string, string>>;
+  /** Reports a failed request in the route's own format. Returns false if a problem document should be sent instead. */
+  sendError?(req: IncomingMessage, res: ServerResponse, error: unknown, log: Logger): boolean;
   /**
    * Executes the request. A handler that streams its response writes to `res` itself, and resolves with undefined
    * when the response has ended.

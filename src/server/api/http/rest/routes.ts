@@ -9,10 +9,12 @@ import { leaseRoutes } from "./lease-routes.ts";
 import { openApiRoute } from "./openapi.ts";
 import type { Route } from "./route.ts";
 import { txnRoutes } from "./txn/txn-routes.ts";
+import { watchRoutes } from "./watch/watch-routes.ts";
 
 /** All routes, in the order of the reference page. */
 export const routes: readonly Route[] = [
   ...keyRoutes,
+  ...watchRoutes,
   ...historyRoutes,
   ...txnRoutes,
   ...leaseRoutes,

@@ -52,6 +52,14 @@ describe("An HTTP server that allows two requests in flight", () => {
     assert.deepEqual(statuses, ["200", "200", "503"]);
   });
 
+  it("disconnects an EventSource instead of responding with 503, which would stop it from retrying", async () => {
+    const socket = send("/wait", "/").resume();
+    await until(() => waiting.length === 1);
+    socket.write("GET / HTTP/1.1\r\nHost: a\r\nAccept: text/event-stream\r\n\r\n");
+    await until(() => socket.closed);
+    assert.equal(socket.bytesRead, 0);
+  });
+
   it("makes room for a third client's request by closing the connection whose request has been pending longest", async () => {
     const oldest = send("/wait").resume();
     await until(() => waiting.length === 1);

@@ -1,0 +1,65 @@
+/**
+ * The ids of a watch's Server-Sent Events. An id is a position in the stream. It refers only to replicated
+ * state, so a client can resume from it on any member.
+ */
+
+import { type ByteString, fromBytes, toBytes } from "../../../../../lib/bytes.ts";
+
+/** Maximum number of a key's bytes in an id. A whole key could exceed the size limit of request headers. */
+const KEY_BYTES_MAX = 48;
+
+/**
+ * A position among the changes. The client has all changes up to `revision`, and the first `count` events of
+ * the next revision.
+ */
+export interface ChangePosition {
+  readonly phase: "changes";
+  readonly revision: number;
+  readonly count: number;
+}
+
+/**
+ * A position among the initial values, which are read at `revision`. The client has all keys before `from`, and
+ * the next `count` keys. `from` does not include the watched prefix.
+ */
+export interface InitialPosition {
+  readonly phase: "initial";
+  readonly revision: number;
+  readonly count: number;
+  readonly from: ByteString;
+}
+
+export type Position = ChangePosition | InitialPosition;
+
+/** The id of the last event of a watch that cannot continue without a gap. */
+export const ENDED_ID = "ended";
+
+/** Returns the position that follows all changes up to `revision`. */
+export function afterRevision(revision: number): ChangePosition {
+  return { phase: "changes", revision, count: 0 };
+}
+
+/** Returns the position that follows the next initial value. `suffix` is that value's key without the watched prefix. */
+export function afterInitialKey(position: InitialPosition, suffix: ByteString): InitialPosition {
+  const from = suffix.slice(0, KEY_BYTES_MAX) as ByteString;
+  return { ...position, from, count: from === position.from ? position.count + 1 : 1 };
+}
+
+/** Formats a position as `REVISION`, `REVISION+COUNT` or, among the initial values, `REVISION+COUNT@KEY`. */
+export function formatEventId(position: Position): string {
+  const { revision, count } = position;
+  if (position.phase === "initial")
+    return `${revision}+${count}@${toBytes(position.from).toString("base64url")}`;
+  return count === 0 ? String(revision) : `${revision}+${count}`;
+}
+
+/** Returns the position that an id stands for, or undefined if the id is malformed. */
+export function parseEventId(id: string): Position | undefined {
+  const [, revision, count = "0", key] = /^(\d{1,16})(?:\+(\d{1,15})(?:@([\w-]{0,64}))?)?$/.exec(id) ?? [];
+  const numbers = { revision: Number(revision), count: Number(count) };
+  if (!(numbers.revision < Number.MAX_SAFE_INTEGER)) return undefined;
+  if (key === undefined) return { phase: "changes", ...numbers };
+  // A read at revision 0 would return the latest values.
+  if (numbers.revision === 0) return undefined;
+  return { phase: "initial", ...numbers, from: fromBytes(Buffer.from(key, "base64url")) };
+}

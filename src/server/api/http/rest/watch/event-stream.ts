@@ -1,0 +1,91 @@
+/** Writes an HTTP response in the format of Server-Sent Events, with backpressure. */
+
+import type { ServerResponse } from "node:http";
+import { type Clock, yieldToEventLoop } from "../../../../../lib/clock.ts";
+import { StreamBackpressure } from "../../io/stream-backpressure.ts";
+
+/** Time that an EventSource waits before it reconnects, in milliseconds. */
+const RETRY_MS = 1_000;
+/** Approximate number of characters that are written to the response in one piece. */
+const BATCH_LENGTH = 65_536;
+
+/** One block of an event stream. A block without `event` only updates the client's last event id. */
+export interface EventBlock {
+  /** The first block of a connection needs an id. By the HTML standard, it would otherwise clear the client's id. */
+  readonly id?: string;
+  readonly event?: "put" | "delete" | "ready" | "compacted" | "problem";
+  readonly data?: object;
+}
+
+/** The response of a watch. The first write also sends the status 200 and the headers. */
+export class EventStream {
+  readonly #res: ServerResponse;
+  readonly #clock: Clock;
+  readonly #output: StreamBackpressure;
+
+  /** `onStalled` is called just before the connection is closed because the client is not reading. */
+  constructor(res: ServerResponse, clock: Clock, onStalled: () => void) {
+    this.#res = res;
+    this.#clock = clock;
+    this.#output = new StreamBackpressure(res, clock, onStalled);
+  }
+
+  /** Sends blocks, and takes them from `blocks` only as fast as the client reads. Stops if the connection closes. */
+  async send(blocks: Iterable<EventBlock>): Promise<void> {
+    let text = "";
+    for (const block of blocks) {
+      text += format(block);
+      if (text.length < BATCH_LENGTH) continue;
+      const isWritable = this.#write(text);
+      text = "";
+      if (!isWritable) await this.#drained();
+      await yieldToEventLoop(this.#clock);
+      if (this.#res.destroyed) return;
+    }
+    if (text !== "" && !this.#write(text)) await this.#drained();
+  }
+
+  /** Sends a comment, which keeps proxies from closing an idle connection. Does nothing if data is waiting. */
+  heartbeat(): void {
+    if (this.#res.headersSent && this.#res.writableLength === 0) this.#write(": heartbeat\n");
+  }
+
+  #write(text: string): boolean {
+    return this.#output.write(Buffer.from(begin(this.#res) + text));
+  }
+
+  #drained(): Promise<void> | undefined {
+    const res = this.#res;
+    if (res.destroyed) return undefined;
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        res.off("drain", wake).off("close", wake);
+        resolve();
+      };
+      res.on("drain", wake).on("close", wake);
+    });
+  }
+}
+
+/** Sends the last block of an event stream, which may also be its first, and ends the response. */
+export function endEventStream(res: ServerResponse, block: EventBlock): void {
+  res.end(begin(res) + format(block));
+}
+
+/** Sets the status and the headers unless that has been done. Returns the text that must precede the next block. */
+function begin(res: ServerResponse): string {
+  if (res.headersSent) return "";
+  res.writeHead(200, {
+    "Content-Type": "text/event-stream",
+    // Proxies must neither cache, compress nor buffer the stream.
+    "Cache-Control": "no-store, no-transform",
+    "X-Accel-Buffering": "no",
+  });
+  return `retry: ${RETRY_MS}\n`;
+}
+
+function format({ id, event, data }: EventBlock): string {
+  const idLine = id === undefined ? "" : `id: ${id}\n`;
+  // JSON.stringify escapes line breaks, so stored bytes cannot end the data field.
+  return event === undefined ? `${idLine}\n` : `${idLine}event: ${event}\ndata: ${JSON.stringify(data)}\n\n`;
+}
