@@ -328,6 +328,8 @@ const coveredElsewhere: Record<string, string> = {
   "src/server/auth/auth-change.ts": "test/unit/server/state/command-codec.test.ts",
   "src/server/auth/auth-records.ts": "test/unit/server/auth/auth-store.test.ts",
   "src/server/api/dispatch/audit-entry.ts": "test/unit/server/api/dispatch/audit.test.ts",
+  "src/server/api/http/rest/route.ts": "test/unit/server/api/http/rest/rest-api.test.ts",
+  "src/server/api/http/rest/routes.ts": "test/unit/server/api/http/rest/openapi.test.ts",
   "src/server/api/http/gateway/gateway-call.ts": "test/unit/server/api/http/gateway/gateway.test.ts",
   "src/server/api/http/rest/watch/event-stream.ts":
     "test/unit/server/api/http/rest/watch/watch-routes.test.ts",

@@ -96,13 +96,13 @@ export interface Config extends Topology {
   /** Allowed CORS origins for the client and metrics listeners. */
   readonly corsOrigins: readonly string[];
   /**
-   * Allowed CORS origins for the key API (--port). Empty unless --cors is set, so that web pages cannot write
+   * Allowed CORS origins for the REST API. Empty unless --cors is set, so that web pages cannot write
    * keys by default.
    */
   readonly keyApiCorsOrigins: readonly string[];
   readonly hostWhitelist: readonly string[];
   /**
-   * Host names that the HTTP key API accepts: localhost, the names in this member's own URLs, and those in
+   * Host names that the REST API accepts: localhost, the names in this member's own URLs, and those in
    * --host-whitelist. The API also accepts IP addresses and the machine's host name.
    */
   readonly keyApiHosts: readonly string[];

@@ -1,6 +1,6 @@
 /**
  * Builds a member's HTTP/1.1 endpoints for clients, such as health checks, metrics, the JSON gateway and the
- * REST API for keys.
+ * REST API.
  */
 
 import { hostname } from "node:os";
@@ -25,7 +25,7 @@ import type { Config, ListenAddress } from "../config/index.ts";
 import type { ServerMetrics } from "../metrics/index.ts";
 
 /**
- * What a port serves over HTTP: etcd's HTTP endpoints, MetaStore's own REST API for keys, or only metrics and
+ * What a port serves over HTTP: the REST API with etcd's HTTP endpoints or with short paths for keys, or only metrics and
  * health checks.
  */
 export type HttpSurface = "client" | "keys" | "metrics";

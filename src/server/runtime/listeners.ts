@@ -43,7 +43,7 @@ import { HttpHandlers, type HttpHandlersOptions, type HttpSurface } from "./http
 export interface ServerAddresses {
   /** Addresses of the etcd API (gRPC, and by default also HTTP). */
   readonly client: readonly string[];
-  /** Address of MetaStore's own REST API for keys (--port), or undefined if that API is disabled. */
+  /** Address of the listener with short paths for keys (--port), or undefined if it is disabled. */
   readonly keys: string | undefined;
   readonly metrics: readonly string[];
   /** URL of the web console, or undefined if it is disabled or no TCP port serves it. */

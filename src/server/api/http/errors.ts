@@ -1,6 +1,6 @@
 /**
  * Maps errors to HTTP responses and provides the helpers that send response bodies. A failed operation of the
- * HTTP key API is reported with a message and a hint, as plain text or JSON.
+ * short paths on `--port` is reported with a message and a hint, as plain text or JSON.
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";

@@ -16,9 +16,9 @@ const consoleText =
 const texts = {
   client:
     "<p>This port serves the etcd v3 API. Connect with <code>metastore get KEY</code>, <code>etcdctl get KEY</code> or any etcd " +
-    "client library. To read and write keys over plain HTTP, use the port given by <code>--port</code>.</p>",
+    "client library. Over plain HTTP, use the REST API, starting with <code>GET /v1/keys/KEY</code>.</p>",
   keys:
-    "<p>This port serves the HTTP key API. Read a key with <code>GET /KEY</code>, write it with <code>PUT /KEY</code> (the request " +
+    "<p>This port serves the REST API under <code>/v1</code>, and short paths for keys. Read a key with <code>GET /KEY</code>, write it with <code>PUT /KEY</code> (the request " +
     'body is the value) and delete it with <code>DELETE /KEY</code>. <a href="/?prefix&amp;keysOnly">List the keys</a>.</p>',
 };
 

@@ -77,8 +77,8 @@ export const securityFlags: readonly FlagSpec[] = [
     default: "*",
     support: "supported",
     help:
-      "Comma-separated origins that may call the HTTP endpoints from a browser (CORS). The key API on " +
-      "--port allows no origin unless this flag is set.",
+      "Comma-separated origins that may call the HTTP endpoints from a browser (CORS). The REST API " +
+      "(/v1) and --port allow no other origin unless this flag is set.",
   },
   {
     name: "host-whitelist",
@@ -87,6 +87,6 @@ export const securityFlags: readonly FlagSpec[] = [
     type: "list",
     default: "*",
     support: "supported",
-    help: "Host names to accept in the Host header of HTTP requests without TLS; * accepts any. The HTTP key API (--port) and the peer URLs always accept IP addresses and this member's own host names. The key API accepts other names only if this flag is set explicitly.",
+    help: "Host names to accept in the Host header of HTTP requests without TLS; * accepts any. The REST API (/v1), the console, --port and the peer URLs always accept IP addresses and this member's own host names. The first three accept other names only if this flag is set explicitly.",
   },
 ];

@@ -6,7 +6,7 @@
 import { limits } from "../../../lib/limits.ts";
 import type { FlagSpec } from "./flag-spec.ts";
 
-/** MetaStore's own flags: shorter alternatives to etcd's flags, the HTTP key API and the storage engine. */
+/** MetaStore's own flags: shorter alternatives to etcd's flags, the HTTP port and the storage engine. */
 export const shortFlags: readonly FlagSpec[] = [
   {
     name: "id",
@@ -35,7 +35,7 @@ export const shortFlags: readonly FlagSpec[] = [
     type: "string",
     default: "",
     support: "supported",
-    help: "PORT or HOST:PORT of the HTTP key API, which is disabled by default. A bare port listens on 127.0.0.1. PUT, GET and DELETE /KEY access keys; POST /N with a peer URL adds member N, and DELETE /N removes it. If a client or metrics URL uses https, the key API serves HTTPS too and requires the same client certificates.",
+    help: "PORT or HOST:PORT of an additional HTTP listener, which is disabled by default. A bare port listens on 127.0.0.1. It serves the REST API (/v1) and short paths: PUT, GET and DELETE /KEY access keys; POST /N with a peer URL adds member N, and DELETE /N removes it. If a client or metrics URL uses https, this port serves HTTPS too and requires the same client certificates.",
   },
   {
     name: "grpc-addr",

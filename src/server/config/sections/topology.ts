@@ -20,7 +20,7 @@ export interface Topology {
   readonly clientListeners: readonly ListenAddress[];
   /** Listeners that serve only HTTP (--listen-client-http-urls). */
   readonly clientHttpListeners: readonly ListenAddress[];
-  /** Listener for the HTTP key API (--port). */
+  /** Listener for the REST API and its short paths (--port). */
   readonly keyApiListener: ListenAddress | undefined;
   readonly metricsListeners: readonly ListenAddress[];
   readonly advertiseClientUrls: readonly string[];

@@ -11,7 +11,7 @@ describe("The HTML page at /", () => {
   it("explains the purpose of the port to a browser and has working links", async () => {
     for (const [surface, purpose] of [
       ["client", /serves the etcd v3 API/],
-      ["keys", /serves the HTTP key API/],
+      ["keys", /serves the REST API/],
     ] as const) {
       fixture = await HttpFixture.start({ surface });
       const page = await fixture.call("GET", "/", { headers: browser });

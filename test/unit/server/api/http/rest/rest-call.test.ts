@@ -4,7 +4,7 @@ import { Passwords } from "../../../../../../src/server/api/credentials/password
 import { authChange } from "../../../../../../src/server/auth/index.ts";
 import { HttpFixture } from "../http-fixture.ts";
 
-describe("The HTTP key API with authentication enabled", () => {
+describe("The REST API and its aliases with authentication enabled", () => {
   let fixture: HttpFixture;
   before(async () => {
     fixture = await HttpFixture.start();
@@ -16,6 +16,7 @@ describe("The HTTP key API with authentication enabled", () => {
       authChange("userAdd", { name: "root" }),
       authChange("userGrantRole", { name: "root", role: "root" }),
       authChange("userAdd", { name: "alice", passwordHash }),
+      authChange("userAdd", { name: "robot", hasNoPassword: true }),
       authChange("roleAdd", { role: "r" }),
       authChange("roleGrantPermission", { role: "r", permission }),
       authChange("userGrantRole", { name: "alice", role: "r" }),
@@ -47,6 +48,27 @@ describe("The HTTP key API with authentication enabled", () => {
     }
     const added = await send("POST", "/4", undefined, "http://10.0.0.4:2380");
     assert.equal(added.status, 401);
+  });
+
+  it("rejects Basic credentials without a colon as malformed, and a user that has no password", async () => {
+    const malformed = await send("GET", "/v1/keys/a1", basic("alice"));
+    assert.equal(malformed.status, 401);
+    assert.match(await malformed.text(), /malformed/);
+    assert.equal((await send("GET", "/v1/keys/a1", basic("robot:"))).status, 401);
+  });
+
+  it("sends no Basic challenge to a request with a Bearer token or X-Requested-With", async () => {
+    for (const [headers, scheme] of [
+      [{}, "Basic"],
+      [{ authorization: "Bearer x" }, "Bearer"],
+      [{ "x-requested-with": "x" }, "Bearer"],
+    ] as const) {
+      const response = await fixture.call("GET", "/v1/keys/a1", { headers });
+      assert.deepEqual(
+        [response.status, response.headers["www-authenticate"]],
+        [401, `${scheme} realm="MetaStore"`],
+      );
+    }
   });
 
   it("accepts Basic credentials and enforces the user's permissions", async () => {

@@ -1,0 +1,36 @@
+import assert from "node:assert/strict";
+import { RequestError, StorageFailure } from "../../../../../../src/lib/errors.ts";
+import { HttpFixture } from "../http-fixture.ts";
+
+describe("Errors of the REST API", () => {
+  let fixture: HttpFixture;
+  beforeEach(async () => {
+    fixture = await HttpFixture.start({ surface: "client" });
+  });
+  afterEach(() => fixture.stop());
+
+  it("have a stable code, and mark the writes that may have been applied", async () => {
+    for (const [error, ...expected] of [
+      [new RequestError("timeoutLeaderFailed"), 503, "timeout", "unknown"],
+      [new RequestError("leaderChanged"), 503, "leader-changed", "unknown"],
+      [new StorageFailure("sync failed", "replace the disk"), 503, "unavailable", "unknown"],
+      [new Error("secret"), 500, "internal", "unknown"],
+      [new RequestError("tooManyRequests"), 503, "too-many-requests", undefined],
+      [new RequestError("noSpace"), 429, "no-space", undefined],
+      [new RequestError("requestTooLarge"), 413, "request-too-large", undefined],
+    ] as const) {
+      fixture.node.proposeError = error;
+      const { status, headers, text } = await fixture.call("PUT", "/v1/keys/k");
+      const { code, outcome } = JSON.parse(text);
+      assert.deepEqual([status, code, outcome], expected);
+      assert.equal(headers["content-type"], "application/problem+json");
+      assert.doesNotMatch(text, /secret|etcdserver/);
+    }
+  });
+
+  it("have no outcome for a read", async () => {
+    fixture.node.barrierError = new RequestError("timeout");
+    const { headers, text } = await fixture.call("GET", "/v1/keys/k");
+    assert.deepEqual([JSON.parse(text).outcome, headers["retry-after"]], [undefined, "1"]);
+  });
+});
