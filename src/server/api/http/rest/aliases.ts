@@ -21,19 +21,19 @@ export function createAliases(
   const applyPolicy = browserPolicy(options.corsOrigins, keyRoutes);
   const aliases = new Map(
     Object.entries({ GET: getKeyRoute, HEAD: getKeyRoute, PUT: putKeyRoute, DELETE: deleteKeyRoute }).map(
-      ([method, route]) => [method, { rpc: route.rpc, execute: routeExecutor(route, options) }],
+      ([method, route]) => [method, { route, execute: routeExecutor(route, options) }],
     ),
   );
   const serve = (req: IncomingMessage, res: ServerResponse): Promise<void> => {
     const alias = aliases.get(req.method ?? "");
-    return runCall(options, alias ?? {}, req, res, async (call) => {
+    return runCall(options, alias?.route ?? {}, req, res, async (call) => {
       const tryMember =
         req.method === "POST" ? tryAddMember : req.method === "DELETE" ? tryRemoveMember : undefined;
       const memberReply = await tryMember?.({ ...options, req, res, call });
       if (memberReply !== undefined) return memberReply;
       if (alias === undefined) throw methodNotAllowed();
       const reply = await alias.execute(req, res, call, `/v1/keys${req.url}`);
-      return alias.rpc === getKeyRoute.rpc && reply?.json !== undefined ? formatList(reply, req) : reply;
+      return alias.route === getKeyRoute && reply?.json !== undefined ? formatList(reply, req) : reply;
     });
   };
   return (req, res) =>
