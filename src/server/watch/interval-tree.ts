@@ -52,7 +52,8 @@ export class IntervalTree<V> {
       start: range.start,
       end: range.end,
       value,
-      priority: this.#prng.below(0x1_0000_0000),
+      // Larger numbers would change how V8 stores this field, and make it recompile the code that matches events.
+      priority: this.#prng.below(2 ** 30),
       endMax: range.end,
       left: undefined,
       right: undefined,
