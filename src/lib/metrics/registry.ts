@@ -183,6 +183,13 @@ export class MetricsRegistry {
   render(): Promise<string> {
     return this.#registry.metrics();
   }
+
+  /** Collects and renders only the named metric families. Names that are not registered are ignored. */
+  async renderFamilies(names: readonly string[]): Promise<string> {
+    const registered = names.filter((name) => this.#registry.getSingleMetric(name) !== undefined);
+    const texts = await Promise.all(registered.map((name) => this.#registry.getSingleMetricAsString(name)));
+    return texts.join("\n");
+  }
 }
 
 function labelNames(family: MetricFamily): readonly string[] {

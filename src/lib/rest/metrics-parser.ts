@@ -34,6 +34,13 @@ const histograms = {
 const scalarNames = new Set<string>(Object.values(families).flat());
 const bucketNames = new Set<string>(Object.values(histograms).map((name) => `${name}_bucket`));
 
+/** The names of all metric families that `parseMetrics` reads. */
+export const parsedFamilies: readonly string[] = [
+  ...scalarNames,
+  ...Object.values(histograms),
+  "metastore_build_info",
+];
+
 const linePattern = /^([a-zA-Z_:][\w:]*)(?:\{(.*)\})? +(\S+)/;
 const boundPattern = /(?:^|,) *le="([^"]*)"/;
 const versionPattern = /^metastore_build_info\{(?:[^}\n]*,)?version="([\w.+-]{1,64})"/m;

@@ -124,6 +124,6 @@ export function createNode(
     watch: () => watchHub.metrics(),
     operations: () => store.operations,
   });
-  node.createStatusReport = () => createStatusReport(node, () => metrics.renderUncounted());
+  node.createStatusReport = () => createStatusReport(node, (names) => metrics.renderFamilies(names));
   return node;
 }

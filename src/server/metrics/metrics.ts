@@ -150,9 +150,9 @@ export class ServerMetrics implements MetricsPage {
     }
   }
 
-  /** Returns the same text as `render`, but does not count as a request for `/metrics`. */
-  renderUncounted(): Promise<string> {
-    return this.#registry.render();
+  /** Returns the named metric families in the Prometheus text format. This does not count as a scrape. */
+  renderFamilies(names: readonly string[]): Promise<string> {
+    return this.#registry.renderFamilies(names);
   }
 
   /** Returns the sorted names of all metric families. */

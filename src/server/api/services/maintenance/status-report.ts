@@ -1,7 +1,7 @@
 /** The report of a member's status and metrics that other members collect for `GET /v1/cluster`. */
 
 import type { MemberMetrics, MemberStatus } from "../../../../lib/rest/member-sample.ts";
-import { parseMetrics } from "../../../../lib/rest/metrics-parser.ts";
+import { parsedFamilies, parseMetrics } from "../../../../lib/rest/metrics-parser.ts";
 import type { ServerNode } from "../../../node/index.ts";
 import { statusOf } from "./maintenance-service.ts";
 
@@ -9,14 +9,17 @@ import { statusOf } from "./maintenance-service.ts";
  * Returns this member's status and metrics as the JSON document `{status, metrics}`. Members of other releases
  * read the document, so its fields may not be renamed or removed.
  *
- * @param renderMetrics - Returns the metrics in the Prometheus text format. If it rejects, the report has only
- *   the status.
+ * @param renderMetrics - Returns the named metric families in the Prometheus text format. If it rejects, the
+ *   report has only the status.
  */
 export async function createStatusReport(
   node: ServerNode,
-  renderMetrics: () => Promise<string>,
+  renderMetrics: (families: readonly string[]) => Promise<string>,
 ): Promise<Uint8Array> {
-  const metrics: MemberMetrics | undefined = await renderMetrics().then(parseMetrics, () => undefined);
+  const metrics: MemberMetrics | undefined = await renderMetrics(parsedFamilies).then(
+    parseMetrics,
+    () => undefined,
+  );
   const response = statusOf(node);
   const status: MemberStatus = {
     version: response.version,

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { MemberSample } from "../../../../../../../src/lib/rest/member-sample.ts";
+import { parseMetrics } from "../../../../../../../src/lib/rest/metrics-parser.ts";
 import type { ClusterStatus } from "../../../../../../../src/lib/rest/types.ts";
 import type { RunningServer } from "../../../../../../../src/server/server.ts";
 import { freePorts } from "../../../../../../support/harness/ports.ts";
@@ -50,6 +51,12 @@ describe("GET /v1/cluster", function () {
     assert.deepEqual([own.metrics?.ranges, other.metrics?.ranges], [0, 3]);
     assert.deepEqual([other.status?.revision, other.endpoint], [2, servers[1]?.addresses.client[0]]);
     assert.equal(other.metrics?.fsync?.counts.length, (other.metrics?.fsync?.bounds.length ?? 0) + 1);
+  });
+
+  it("returns every value that the terminal dashboard extracts from /metrics", async () => {
+    const { own } = await membersOnce((own) => own.metrics?.peerRoundTrip !== undefined);
+    const scraped = parseMetrics(await (await fetch(`http://${own.endpoint}/metrics`)).text());
+    assert.deepEqual(Object.keys(own.metrics ?? {}), Object.keys(JSON.parse(JSON.stringify(scraped))));
   });
 
   it("responds without a leader, and gives a stopped member a failure text", async () => {
