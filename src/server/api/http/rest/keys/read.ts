@@ -30,7 +30,10 @@ export interface ListOptions extends ReadOptions {
 /** The syntax of a cursor: a revision, and the last entry of the previous page in base64url. */
 export const cursorPattern = /^([1-9]\d{0,14})\.([A-Za-z0-9_-]+)$/;
 
-/** Number of keys to read after skipping a group. It is small because the next key may start another group. */
+/**
+ * Number of keys in the first read from disk and in the read after a skipped group. It is small because the values
+ * may be large, or the next key may start another group. Each further read is twice as large.
+ */
 const PROBE_KEYS = 8;
 
 /** Returns the range of the keys that start with `prefix`. */
@@ -89,7 +92,8 @@ async function readPage(
   const { operations, query } = request;
   const kvs: KeyList["kvs"][number][] = [];
   const prefixes: KeyList["prefixes"][number][] = [];
-  let batch = await readBatch(request, { ...range, limit: query.delimiter ? PROBE_KEYS : range.limit }, true);
+  const isProbed = Boolean(query.delimiter) || !operations.node.kv.isInMemory;
+  let batch = await readBatch(request, { ...range, limit: isProbed ? PROBE_KEYS : range.limit }, true);
   const revision = range.revision || (batch.header?.revision ?? 0);
   const { count } = batch;
   let [leftKeys, bytes, index] = [count, 0, 0];
