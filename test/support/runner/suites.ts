@@ -104,6 +104,15 @@ export const extendedSuites = (seed: string): readonly Suite[] => [
     command: ["env", "METASTORE_FULL=1", ...mocha("test/contract/complexity.test.ts")],
   },
   {
+    name: "REST and gRPC on 16,000 random operations",
+    command: [
+      "env",
+      "METASTORE_FULL=1",
+      `METASTORE_SEED=${seed}`,
+      ...mocha("test/integration/rest/equivalence.test.ts"),
+    ],
+  },
+  {
     name: "history, diff and rollback on 200 random histories",
     command: [
       "env",
