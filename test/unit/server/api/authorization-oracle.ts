@@ -249,3 +249,57 @@ export const casesOf: Readonly<Record<string, (cluster: ClusterState) => Case[]>
   "Health/List": () => openToAnyone,
   "Health/Watch": () => openToAnyone,
 };
+
+/** A REST request. `request` is the JSON body, or is ignored if the method has none. */
+export interface RestCase extends Case {
+  /** The path after `/v1/`, with the query. */
+  readonly target: string;
+}
+
+const restCase = (target: string, needs: Partial<Case> = {}): RestCase => ({ target, request: {}, ...needs });
+
+/** Returns cases with the operation in the then branch, in the else branch, and in a nested transaction. */
+function inRestTransactions(operation: Json, { returnsData, ...needs }: Partial<Case>): RestCase[] {
+  const branch = (name: "then" | "else", item = operation): Json => ({ [name]: [item] });
+  const nested = branch("then", { txn: branch("then") });
+  return [
+    restCase("txn", { ...needs, ...(returnsData && { returnsData }), request: branch("then") }),
+    restCase("txn", { ...needs, request: branch("else") }),
+    restCase("txn", { ...needs, ...(returnsData && { returnsData }), request: nested }),
+  ];
+}
+
+/** For REST routes, named by method and path, requests that have an effect if they are authorized. */
+export const restCasesOf: Readonly<Record<string, (cluster: ClusterState) => RestCase[]>> = {
+  "GET /v1/history/{key}": () => [
+    restCase("history/a/key", { reads: [["a/key"]], returnsData: true }),
+    restCase("history/?key=c/key&keysOnly", { reads: [["c/key"]], returnsData: true }),
+    // An unauthorized caller must not learn whether a key has ever existed.
+    restCase("history/b", { reads: [["b"]] }),
+  ],
+  "POST /v1/txn": () => [
+    restCase("txn"),
+    restCase("txn", { request: { if: [{ key: "a/key", version: 0, op: ">" }] }, reads: [["a/key"]] }),
+    ...inRestTransactions({ get: { key: "a", rangeEnd: "c" } }, { reads: [["a", "c"]], returnsData: true }),
+    ...inRestTransactions(
+      { put: { key: "a/key", value: "", lease: "2" } },
+      { writes: [["a/key"], ...keysOf(2)] },
+    ),
+    ...inRestTransactions(
+      { delete: { key: "a/", prefix: true, previous: true } },
+      { reads: [under("a")], writes: [under("a")], returnsData: true },
+    ),
+  ],
+  "GET /v1/leases": () => [restCase("leases?limit=1", { reads: [1, 2, 3].flatMap(keysOf) })],
+  "POST /v1/leases": () => [restCase("leases", { request: { ttlSeconds: 600 } })],
+  "GET /v1/leases/{id}": () => [
+    restCase("leases/2?keys=false"),
+    restCase("leases/4"),
+    restCase("leases/5", { fails: /404 lease-not-found/ }),
+    // The number of keys covers all pages, so a page of readable keys is not enough.
+    ...[1, 2, 3].map((id) => restCase(`leases/${id}?limit=1`, { reads: keysOf(id), returnsData: true })),
+  ],
+  "DELETE /v1/leases/{id}": () => [1, 2, 3, 4].map((id) => restCase(`leases/${id}`, { writes: keysOf(id) })),
+  "POST /v1/leases/{id}/keepalive": () =>
+    [1, 2, 3, 4].map((id) => restCase(`leases/${id}/keepalive`, { writes: keysOf(id) })),
+};

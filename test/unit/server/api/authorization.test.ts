@@ -21,6 +21,8 @@ import {
   keys,
   leaseOfKey,
   may,
+  type RestCase,
+  restCasesOf,
   secretOf,
 } from "./authorization-oracle.ts";
 
@@ -194,6 +196,28 @@ async function check(client: ApiClient, rpc: string, testCase: Case, caller: str
   else if (testCase.returnsData) assert.notDeepEqual(revealed, [], `no key or value was returned to ${what}`);
 }
 
+async function checkRest(method: string, testCase: RestCase, caller: string): Promise<void> {
+  const what = `${caller}: ${testCase.target} ${JSON.stringify(testCase.request)}`;
+  const token = headersOf.get(caller)?.["authorization"];
+  const response = await fetch(`http://${fixture.address}/v1/${testCase.target}`, {
+    method,
+    headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
+    body: method === "POST" || method === "PUT" ? JSON.stringify(testCase.request) : null,
+  });
+  const text = await response.text();
+  const revealed = keysIn(text);
+  const leaked = revealed.filter((key) => !may(caller, "READ", [key]));
+  assert.deepEqual(leaked, [], `leaked to ${what}`);
+  const failure = response.ok ? undefined : `${response.status} ${JSON.parse(text).code}`;
+  const rejection = expectedRejection(caller, testCase);
+  if (rejection !== undefined)
+    assert.equal(failure, rejection === DENIED ? "403 permission-denied" : "401 unauthenticated", what);
+  else if (testCase.fails !== undefined) assert.match(failure ?? "", testCase.fails, what);
+  else assert.equal(failure, undefined, what);
+  if (rejection === undefined && testCase.returnsData)
+    assert.notDeepEqual(revealed, [], `no key or value was returned to ${what}`);
+}
+
 /** Security advisories that concern a single RPC. */
 const advisories: Readonly<Record<string, string>> = {
   "KV/Txn": " (CVE-2026-44283, GHSA-x35m-3gp4-4fh5, CVE-2026-33343, GHSA-rfx7-8w68-q57q)",
@@ -240,6 +264,22 @@ describe("Authorization of every RPC (CVE-2026-33413, GHSA-q8m4-xhhv-38mg)", () 
             }
         }
       });
+
+  for (const [route, cases] of Object.entries(restCasesOf))
+    it(`${route} lets each user read and change only what that user is permitted to`, async () => {
+      const [method = ""] = route.split(" ");
+      for (const at of cases(cluster).keys()) {
+        const testCase = (): RestCase => cases(cluster)[at] as RestCase;
+        const rejected = callers.filter((caller) => expectedRejection(caller, testCase()) !== undefined);
+        const before = await state();
+        await Promise.all(rejected.map((caller) => checkRest(method, testCase(), caller)));
+        assert.deepEqual(await state(), before, "a rejected request changed the state");
+        for (const caller of callers.filter((each) => !rejected.includes(each))) {
+          await checkRest(method, testCase(), caller);
+          if (method !== "GET") await restoreKeys();
+        }
+      }
+    });
 
   it("gives the same result whether the token is in a token header or an authorization header (etcd PR 21935)", async () => {
     const carriers = [

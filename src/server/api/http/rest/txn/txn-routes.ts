@@ -28,9 +28,10 @@ const runTxn = defineRoute({
   body: txnSchema,
   responses: { 200: { description: "The operations in `then` or in `else` ran.", schema: txnResultSchema } },
   errors: {
+    400: "A get may read a revision that is compacted or in the future, or two operations may write the same key.",
     404: "A put names a lease that does not exist.",
-    410: "A get reads a revision that has been compacted.",
     412: "A condition does not hold, and `else` has no operations. Nothing was changed.",
+    429: "If `code` is `response-lost`, the transaction was applied, but its result is too large to return.",
   },
   async handle(rest) {
     const { res, call, clock, log } = rest;
