@@ -50,8 +50,11 @@ export interface ClusterState {
 
 export interface Case {
   readonly request: Json;
-  /** The required access. If omitted, any user with permission for `reads` and `writes` is authorized. */
-  readonly access?: "anyone" | "root" | { readonly rootAnd: string };
+  /**
+   * The required access. If omitted, any user with permission for `reads` and `writes` is authorized. With
+   * "optional", credentials may be missing but not invalid.
+   */
+  readonly access?: "anyone" | "optional" | "root" | { readonly rootAnd: string };
   readonly reads?: readonly Span[];
   readonly writes?: readonly Span[];
   /** Set if the response to an authorized caller contains keys or values. */
@@ -80,6 +83,7 @@ export function expectedRejection(
   { access, reads = [], writes = [] }: Case,
 ): string | undefined {
   if (access === "anyone" || caller === "root") return undefined;
+  if (access === "optional") return badTokens.includes(caller) ? BAD_TOKEN : undefined;
   if (caller === "anonymous") return NO_USER;
   if (badTokens.includes(caller)) return BAD_TOKEN;
   if (access !== undefined) return access !== "root" && access.rootAnd === caller ? undefined : DENIED;
@@ -271,6 +275,28 @@ function inRestTransactions(operation: Json, { returnsData, ...needs }: Partial<
 
 /** For REST routes, named by method and path, requests that have an effect if they are authorized. */
 export const restCasesOf: Readonly<Record<string, (cluster: ClusterState) => RestCase[]>> = {
+  "POST /v1/auth/token": () => [
+    restCase("auth/token", { request: { name: "unprivileged", password: "unprivileged" }, access: "anyone" }),
+    restCase("auth/token", { request: { name: "root", password: "" }, access: "anyone", fails: /^401/ }),
+  ],
+  "GET /v1/auth/me": () => [restCase("auth/me", { access: "optional" })],
+  // The request is repeated, because a collection that is cached for one caller must not be served to all.
+  "GET /v1/cluster": () => [restCase("cluster"), restCase("cluster")],
+  "GET /v1/members": () => [restCase("members"), restCase("members?serializable")],
+  "POST /v1/members": ({ freeUrl }) => [
+    restCase("members", { request: { peerUrls: [freeUrl], isLearner: true }, access: "root" }),
+    restCase("members", { request: { peerUrls: [freeUrl], isLearner: true, number: 7 }, access: "root" }),
+  ],
+  "DELETE /v1/members/{id}": ({ learnerId }) => [
+    restCase(`members/${BigInt(learnerId).toString(16)}`, { access: "root" }),
+    restCase("members/5", { access: "root", fails: /404 member-not-found/ }),
+  ],
+  "POST /v1/members/{id}/promote": ({ learnerId }) => [
+    restCase(`members/${BigInt(learnerId).toString(16)}/promote`, {
+      access: "root",
+      fails: /409 learner-not-ready/,
+    }),
+  ],
   "GET /v1/history/{key}": () => [
     restCase("history/a/key", { reads: [["a/key"]], returnsData: true }),
     restCase("history/?key=c/key&keysOnly", { reads: [["c/key"]], returnsData: true }),

@@ -276,7 +276,7 @@ describe("Authorization of every RPC (CVE-2026-33413, GHSA-q8m4-xhhv-38mg)", () 
         assert.deepEqual(await state(), before, "a rejected request changed the state");
         for (const caller of callers.filter((each) => !rejected.includes(each))) {
           await checkRest(method, testCase(), caller);
-          if (method !== "GET") await restoreKeys();
+          if (method !== "GET") await (route.includes("/members") ? restoreMembers() : restoreKeys());
         }
       }
     });
