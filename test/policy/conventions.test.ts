@@ -333,8 +333,7 @@ const coveredElsewhere: Record<string, string> = {
   "src/server/api/http/gateway/gateway-call.ts": "test/unit/server/api/http/gateway/gateway.test.ts",
   "src/server/api/http/rest/watch/event-stream.ts":
     "test/unit/server/api/http/rest/watch/watch-routes.test.ts",
-  "src/server/api/http/rest/watch/local-call.ts":
-    "test/unit/server/api/http/rest/watch/watch-routes.test.ts",
+  "src/server/api/http/rest/watch/local-call.ts": "test/unit/server/api/http/rest/watch/watch-routes.test.ts",
   "src/server/api/http/gateway/gateway-stream.ts": "test/unit/server/api/http/gateway/gateway.test.ts",
   "src/server/api/services/concurrency/wait-queue.ts":
     "test/unit/server/api/services/concurrency/lock-service.test.ts",
