@@ -8,7 +8,7 @@ interface DialogProps {
   /** The buttons at the bottom, with the cancelling button first. */
   readonly actions: ComponentChildren;
   readonly isWide?: boolean;
-  /** Called when the user presses Escape. The caller must then stop rendering the dialog. */
+  /** Called when the user presses Escape. The dialog stays open for as long as it is rendered. */
   readonly onClose: () => void;
   readonly children: ComponentChildren;
 }
@@ -27,7 +27,12 @@ export function Dialog({ title, actions, isWide, onClose, children }: DialogProp
       ref={element}
       class={isWide ? "dialog dialog-wide" : "dialog"}
       aria-labelledby={titleId}
-      onCancel={onClose}
+      onCancel={(event) => {
+        event.preventDefault();
+        onClose();
+      }}
+      // A browser ignores `preventDefault` if Escape is pressed twice in a row.
+      onClose={() => element.current?.showModal()}
     >
       <h2 id={titleId}>{title}</h2>
       <div class="dialog-body">{children}</div>

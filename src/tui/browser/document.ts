@@ -4,6 +4,7 @@ import { isUtf8 } from "node:buffer";
 import { toLine, toText } from "../../cli/index.ts";
 import { unifiedDiff } from "../../cli/terminal/unified-diff.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
+import { indentJson } from "../../lib/text/indent-json.ts";
 import { characterWidth, plain, type StyledLine, type Tone, toned } from "../styled-line.ts";
 
 /**
@@ -20,8 +21,6 @@ export interface Document {
  * variation selectors, and combining marks after the third in a row.
  */
 const invisible = /[\p{Cf}\p{Zl}\p{Zp}\p{Variation_Selector}]|(?<=\p{M}{3})\p{M}/gu;
-/** Deeper levels of JSON are not indented further, which limits the size of the formatted text. */
-const indentLevelsMax = 12;
 const diffTones: Record<string, Tone> = { "+": "good", "-": "bad", "@": "accent" };
 
 function escapeInvisible(text: string): string {
@@ -47,23 +46,6 @@ export function isJson(value: Buffer): boolean {
   } catch {
     return false;
   }
-}
-
-/** Indents valid JSON. Unlike `JSON.stringify`, it keeps large numbers, duplicate names and escapes as they are. */
-export function indentJson(json: string): string {
-  let depth = 0;
-  const newline = (): string => `\n${"  ".repeat(Math.min(depth, indentLevelsMax))}`;
-  let isInString = false;
-  return json.replace(/\\.|"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g, (token) => {
-    if (token === '"') isInString = !isInString;
-    if (isInString || token === '"') return token;
-    if (token === "{" || token === "[") depth++;
-    else if (token === "}" || token === "]") {
-      depth--;
-      return newline() + token;
-    } else if (token !== ",") return token === ":" ? ": " : token.replace(/\s/g, "");
-    return token + newline();
-  });
 }
 
 export function textDocument(value: Buffer, width: number): Document {

@@ -69,3 +69,12 @@ export async function assertAccessible(page: Page): Promise<void> {
     .flatMap(({ id, nodes }) => nodes.map(({ html, failureSummary }) => `${id}: ${html}\n${failureSummary}`));
   assert.deepEqual(problems, []);
 }
+
+/** Checks the accessibility of the page in the light and in the dark theme. */
+export async function assertAccessibleInBothThemes(page: Page): Promise<void> {
+  for (const colorScheme of ["light", "dark"] as const) {
+    await page.emulateMedia({ colorScheme });
+    await page.locator(`html[data-theme=${colorScheme}]`).waitFor();
+    await assertAccessible(page);
+  }
+}

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
+import { indentJson } from "../../../src/lib/text/indent-json.ts";
 import {
   type Document,
   diffDocument,
   hexDocument,
-  indentJson,
   jsonDocument,
   textDocument,
 } from "../../../src/tui/browser/document.ts";

@@ -1,0 +1,179 @@
+/** Displays keys, values and diffs. Stored bytes only ever become text nodes, with hidden characters escaped. */
+
+// biome-ignore-all lint/correctness/useJsxKeyInIterable: lines and their parts have no identity besides their position.
+
+import type { ComponentChildren } from "preact";
+import { useMemo, useState } from "preact/hooks";
+import { Button } from "../components/index.ts";
+import { Store, useStore } from "../store.ts";
+import type { Bytes } from "./model/bytes.ts";
+import { keySegments, type Segment, valueSegments } from "./model/escapes.ts";
+import { diffValues, type Format, type Pages, valuePages } from "./model/lines.ts";
+
+const narrowScreen = matchMedia("(max-width: 860px)");
+/** True if the view shows only one of its two panes. The width is also in keys.css. */
+export const isNarrow = new Store(narrowScreen.matches);
+narrowScreen.addEventListener("change", () => isNarrow.set(narrowScreen.matches));
+
+/** A name with its colon, a string, or a number or literal, in a line of indented JSON. */
+const JSON_TOKEN = /("(?:[^"\\]|\\.)*(?:"|\\?$))(?=(:)?)|[\w.+-]+/gs;
+
+function marked(segments: readonly Segment[]): ComponentChildren {
+  return segments.map(({ text, isEscape }) => (isEscape ? <span class="escape">{text}</span> : text));
+}
+
+/** Shows a key. The middle of a key of more than `bytesMax` bytes is replaced by the number of bytes left out. */
+export function KeyText({ bytes, bytesMax = 400 }: { readonly bytes: Bytes; readonly bytesMax?: number }) {
+  if (bytes.length <= bytesMax) return <span class="key-text">{marked(keySegments(bytes))}</span>;
+  // Neither cut may separate a UTF-8 character from its continuation bytes.
+  const cut = (at: number): number => at + /^[\x80-\xbf]{0,3}/.exec(bytes.slice(at, at + 3))![0].length;
+  const [from, to] = [cut(bytesMax / 8), cut(bytes.length - bytesMax / 8)];
+  return (
+    <span class="key-text">
+      {marked(keySegments(bytes.slice(0, from)))}
+      <span class="escape">…{(to - from).toLocaleString("en")} bytes…</span>
+      {marked(keySegments(bytes.slice(to)))}
+    </span>
+  );
+}
+
+function highlighted(line: string): ComponentChildren {
+  const parts: ComponentChildren[] = [];
+  let end = 0;
+  for (const { 0: token, 1: string, 2: colon, index } of line.matchAll(JSON_TOKEN)) {
+    const kind = string === undefined ? "literal" : colon === undefined ? "string" : "name";
+    parts.push(
+      marked(valueSegments(line.slice(end, index))),
+      <span class={`json-${kind}`}>{marked(valueSegments(token))}</span>,
+    );
+    end = index + token.length;
+  }
+  return [...parts, marked(valueSegments(line.slice(end)))];
+}
+
+interface LinesProps {
+  readonly label: string;
+  readonly pages: Pages;
+  readonly format: Format;
+  readonly isDiff?: boolean;
+}
+
+function Lines({ label, pages, format, isDiff }: LinesProps) {
+  const [wanted, setWanted] = useState(0);
+  const index = Math.min(wanted, pages.count - 1);
+  const lines = useMemo(
+    () =>
+      pages.page(index).map(({ label, text, kind }) => {
+        const Tag = kind === "added" ? "ins" : kind === "removed" ? "del" : "span";
+        return (
+          <div class={kind === undefined ? "code-line" : `code-line code-${kind}`} data-label={label}>
+            <Tag>
+              {format === "json" && kind !== "note" ? highlighted(text) : marked(valueSegments(text))}
+            </Tag>
+          </div>
+        );
+      }),
+    [pages, index],
+  );
+  return (
+    <>
+      <section
+        key={index}
+        class={`code code-${format}${isDiff ? " code-diff" : ""}`}
+        aria-label={label}
+        // biome-ignore lint/a11y/noNoninteractiveTabindex: scrolling with the keyboard requires the focus.
+        tabIndex={0}
+      >
+        {lines}
+      </section>
+      {pages.count > 1 && (
+        <div class="pager">
+          <Button
+            icon="chevronLeft"
+            label="Previous part"
+            disabled={index === 0}
+            onClick={() => setWanted(index - 1)}
+          />
+          <label>
+            Part{" "}
+            <input
+              class="input"
+              type="number"
+              min={1}
+              max={pages.count}
+              value={index + 1}
+              onChange={({ currentTarget }) =>
+                setWanted(Math.max(0, Math.trunc(Number(currentTarget.value)) - 1))
+              }
+            />{" "}
+            of {pages.count}
+          </label>
+          <Button
+            icon="chevronRight"
+            label="Next part"
+            disabled={index === pages.count - 1}
+            onClick={() => setWanted(index + 1)}
+          />
+        </div>
+      )}
+    </>
+  );
+}
+
+export function ValueLines({ value, format }: { readonly value: Bytes; readonly format: Format }) {
+  const rowBytes = useStore(isNarrow) ? 8 : 16;
+  const pages = useMemo(() => valuePages(value, format, rowBytes), [value, format, rowBytes]);
+  if (value === "") return <p class="code-empty">The value is empty.</p>;
+  return <Lines key={format} label="Value" pages={pages} format={format} />;
+}
+
+interface DiffProps {
+  readonly label: string;
+  readonly before: Bytes;
+  readonly after: Bytes;
+}
+
+export function DiffLines({ label, before, after }: DiffProps) {
+  const rowBytes = useStore(isNarrow) ? 4 : 8;
+  const diff = useMemo(() => diffValues(before, after, rowBytes), [before, after, rowBytes]);
+  return (
+    <div class="diff">
+      <div class="diff-header">
+        <span>{label}</span>
+        <span class="diff-added">+{diff.added}</span>
+        <span class="diff-removed">−{diff.removed}</span>
+      </div>
+      {before === after ? (
+        <p class="code-empty">{after === "" ? "The value is empty." : "The value is the same."}</p>
+      ) : (
+        <Lines label={label} pages={diff.pages} format={diff.format} isDiff />
+      )}
+    </div>
+  );
+}
+
+interface ChoiceProps<T> {
+  readonly label: string;
+  readonly options: readonly { readonly value: T; readonly title: string; readonly isDisabled?: boolean }[];
+  readonly value: T;
+  readonly onChange: (value: T) => void;
+}
+
+/** A row of buttons of which one is pressed. */
+export function Choice<T extends string>({ label, options, value, onChange }: ChoiceProps<T>) {
+  return (
+    <fieldset class="choice" aria-label={label}>
+      {options.map((option) => (
+        <button
+          key={option.value}
+          type="button"
+          aria-pressed={option.value === value}
+          disabled={option.isDisabled}
+          onClick={() => onChange(option.value)}
+        >
+          {option.title}
+        </button>
+      ))}
+    </fieldset>
+  );
+}

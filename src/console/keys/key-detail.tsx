@@ -1,0 +1,203 @@
+/** Shows the selected key: its metadata, and a tab with its current value or its history. */
+
+import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { formatSize } from "../../lib/text/format.ts";
+import { DisconnectedError } from "../api.ts";
+import { Button, EmptyState, ErrorState, Icon, LoadingState } from "../components/index.ts";
+import { Link, navigate } from "../router.tsx";
+import { useSession } from "../session.ts";
+import { Choice, isNarrow, KeyText, ValueLines } from "./display.tsx";
+import { KeyHistory } from "./key-history.tsx";
+import { useLiveResource } from "./live.ts";
+import { isAllowed } from "./model/access.ts";
+import { type Bytes, decodeUtf8, toArray } from "./model/bytes.ts";
+import { escapeKey } from "./model/escapes.ts";
+import { detectFormat, isJson } from "./model/lines.ts";
+import { type Place, urlOf } from "./place.ts";
+import { readKey, type Stored } from "./requests.ts";
+import { startWrite } from "./write-dialog.tsx";
+
+export function KeyDetail({ path: key, place }: { readonly path: Bytes; readonly place: Place }) {
+  const { identity, isEditing } = useSession();
+  const { data, error, reload } = useLiveResource<Stored | null>(key, (known) => readKey(key, { known }));
+  // The last value stays visible while the member is unreachable, because the layout already reports that.
+  const stored = error === undefined || error instanceof DisconnectedError ? data : undefined;
+  const canWrite = isEditing && isAllowed(identity, "write", { path: key, isFolder: false });
+  const heading = useRef<HTMLHeadingElement>(null);
+  useEffect(() => {
+    if (isNarrow.value) heading.current!.focus();
+  }, []);
+  const write = (action: "create" | "edit" | "delete", value: Bytes | null) => () =>
+    startWrite(identity, { action, key, expected: stored ?? null, value });
+  return (
+    <>
+      <div class="detail-header">
+        <Link
+          class="button button-ghost button-icon detail-back"
+          href={urlOf({ prefix: place.prefix })}
+          aria-label="Back to the keys"
+        >
+          <Icon name="chevronLeft" />
+        </Link>
+        <h2 ref={heading} tabIndex={-1}>
+          <KeyText bytes={key} />
+        </h2>
+        <CopyButton label="Copy the key" text={() => escapeKey(key)} />
+        {canWrite && stored && (
+          <div class="actions">
+            <Button icon="edit" onClick={write("edit", stored.value)}>
+              Edit
+            </Button>
+            <Button icon="trash" onClick={write("delete", null)}>
+              Delete
+            </Button>
+          </div>
+        )}
+        {isEditing && !canWrite && stored && (
+          <span class="actions small muted">Your roles cannot change this key</span>
+        )}
+      </div>
+      {stored && <Metadata stored={stored} />}
+      <div class="detail-tabs">
+        <nav aria-label="Key details">
+          {([undefined, "history"] as const).map((tab) => (
+            <Link
+              key={tab}
+              href={urlOf({ ...place, tab, revision: undefined })}
+              aria-current={tab === place.tab ? "page" : undefined}
+            >
+              {tab === undefined ? "Value" : "History"}
+            </Link>
+          ))}
+        </nav>
+        {stored && place.tab === undefined && <ValueTools path={key} value={stored.value} place={place} />}
+      </div>
+      {stored === undefined ? (
+        error ? (
+          <ErrorState
+            error={error}
+            forbidden="Your roles do not allow you to read this key."
+            onRetry={reload}
+          />
+        ) : (
+          <LoadingState />
+        )
+      ) : place.tab === "history" ? (
+        <KeyHistory path={key} place={place} current={stored} canWrite={canWrite} />
+      ) : stored === null ? (
+        <EmptyState
+          title="This key does not exist"
+          icon="search"
+          action={
+            canWrite && (
+              <Button icon="plus" onClick={write("create", "")}>
+                Create the key
+              </Button>
+            )
+          }
+        >
+          If it was deleted, its <Link href={urlOf({ ...place, tab: "history" })}>history</Link> has the
+          earlier values until they are compacted.
+        </EmptyState>
+      ) : (
+        <Value value={stored.value} place={place} />
+      )}
+    </>
+  );
+}
+
+function Metadata({
+  stored: { value, modRevision, createRevision, version, lease },
+}: {
+  readonly stored: Stored;
+}) {
+  const items = {
+    Size: formatSize(value.length),
+    Version: version,
+    Modified: `revision ${modRevision}`,
+    Created: `revision ${createRevision}`,
+    Lease:
+      lease === undefined ? (
+        "none"
+      ) : (
+        <Link class="mono" href={`/ui/leases?id=${lease}`}>
+          {lease}
+        </Link>
+      ),
+  };
+  return (
+    <dl class="detail-metadata">
+      {Object.entries(items).map(([name, content]) => (
+        <div key={name}>
+          <dt>{name}</dt>
+          <dd>{content}</dd>
+        </div>
+      ))}
+    </dl>
+  );
+}
+
+interface ValueProps {
+  readonly value: Bytes;
+  readonly place: Place;
+}
+
+/** Returns the format in the URL if the value can be shown in it, and otherwise the detected format. */
+function useFormat({ value, place: { format } }: ValueProps) {
+  return useMemo(
+    () => (format === undefined || (format === "json" && !isJson(value)) ? detectFormat(value) : format),
+    [value, format],
+  );
+}
+
+function Value(props: ValueProps) {
+  return <ValueLines value={props.value} format={useFormat(props)} />;
+}
+
+function ValueTools({ path, value, place }: ValueProps & { readonly path: Bytes }) {
+  const [text, canBeJson] = useMemo(() => [decodeUtf8(value), isJson(value)] as const, [value]);
+  const download = () => {
+    const href = URL.createObjectURL(new Blob([toArray(value)], { type: "application/octet-stream" }));
+    const name = path
+      .slice(path.lastIndexOf("/") + 1)
+      .replace(/[^\w.-]/g, "_")
+      .slice(0, 100);
+    Object.assign(document.createElement("a"), { href, download: name || "value" }).click();
+    setTimeout(() => URL.revokeObjectURL(href), 10_000);
+  };
+  return (
+    <div class="actions">
+      <Choice
+        label="Format"
+        options={[
+          { value: "text", title: "Text" },
+          { value: "json", title: "JSON", isDisabled: !canBeJson },
+          { value: "hex", title: "Hex" },
+        ]}
+        value={useFormat({ value, place })}
+        onChange={(format) => navigate(urlOf({ ...place, format }), { replace: true })}
+      />
+      {text !== undefined && <CopyButton label="Copy the value" text={() => text} />}
+      <Button variant="ghost" icon="download" label="Download the value" onClick={download} />
+    </div>
+  );
+}
+
+function CopyButton({ label, text }: { readonly label: string; readonly text: () => string }) {
+  const [result, setResult] = useState<"check" | "alert">();
+  // Browsers provide the clipboard only to pages that use HTTPS or come from localhost.
+  if (!isSecureContext) return null;
+  const copy = async () => {
+    setResult(
+      await navigator.clipboard.writeText(text()).then(
+        () => "check" as const,
+        () => "alert" as const,
+      ),
+    );
+    setTimeout(() => setResult(undefined), 1_500);
+  };
+  const labels = { check: "Copied", alert: "The browser did not allow copying" };
+  return (
+    <Button variant="ghost" icon={result ?? "copy"} label={result ? labels[result] : label} onClick={copy} />
+  );
+}

@@ -1,0 +1,208 @@
+/** The history tab: a timeline of the changes to a key, and the diff of the selected change. */
+
+import { useState } from "preact/hooks";
+import type { History, HistoryChange } from "../../lib/rest/types.ts";
+import { hasCode } from "../api.ts";
+import { Badge, Button, EmptyState, ErrorState, LoadingState, Notice } from "../components/index.ts";
+import { Link } from "../router.tsx";
+import { useSession } from "../session.ts";
+import { useResource } from "../use-resource.ts";
+import { DiffLines, ValueLines } from "./display.tsx";
+import { useLiveResource } from "./live.ts";
+import type { Bytes } from "./model/bytes.ts";
+import { detectFormat } from "./model/lines.ts";
+import { type Place, urlOf } from "./place.ts";
+import { readHistory, readKey, type Stored, URL_KEY_BYTES_MAX } from "./requests.ts";
+import { startWrite } from "./write-dialog.tsx";
+
+interface KeyHistoryProps {
+  readonly path: Bytes;
+  readonly place: Place;
+  /** The key's current value, or null if the key does not exist. */
+  readonly current: Stored | null;
+  readonly canWrite: boolean;
+}
+
+/** The key directly before and after a revision. `before` is undefined if a compaction has removed it. */
+interface Change {
+  readonly revision: number;
+  readonly before: Stored | null | undefined;
+  readonly after: Stored | null;
+}
+
+const timeFormat = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium" });
+
+async function readChange(key: Bytes, revision: number): Promise<Change> {
+  const after = await readKey(key, { revision });
+  if (after?.version === 1 || revision === 1)
+    return { revision: after?.modRevision ?? revision, before: null, after };
+  const before = await readKey(key, { revision: (after?.modRevision ?? revision) - 1 }).catch((error) =>
+    hasCode(error, "revision-compacted") ? undefined : Promise.reject(error),
+  );
+  return { revision: after?.modRevision ?? revision, before, after };
+}
+
+/** Reads a change from the timeline. The last change before a compaction is readable only at the compaction. */
+function readListedChange(key: Bytes, revision: number, compactRevision = 0): Promise<Change> {
+  return readChange(key, Math.max(revision, compactRevision));
+}
+
+export function KeyHistory(props: KeyHistoryProps) {
+  if (props.path.length <= URL_KEY_BYTES_MAX) return <Timeline {...props} />;
+  return (
+    <EmptyState title="This key is too long for the history tab">
+      Use <code>metastore history</code> for keys of more than {URL_KEY_BYTES_MAX} bytes.
+    </EmptyState>
+  );
+}
+
+function Timeline(props: KeyHistoryProps) {
+  const { path: key, place } = props;
+  // The `before` option of each page that the user has moved to. The last one is shown.
+  const [pages, setPages] = useState<readonly number[]>([]);
+  const { data, error, reload } = useLiveResource<{ history: History; first: Change | undefined }>(
+    key,
+    async (previous) => {
+      const history = await readHistory(key, pages.at(-1));
+      const revision = history.changes[0]?.revision;
+      if (revision === previous?.first?.revision) return { history, first: previous?.first };
+      return {
+        history,
+        first:
+          revision === undefined ? undefined : await readListedChange(key, revision, history.compactRevision),
+      };
+    },
+    [pages],
+  );
+  if (data === undefined) return error ? <ErrorState error={error} onRetry={reload} /> : <LoadingState />;
+  const {
+    history: { changes, next, compactRevision },
+    first,
+  } = data;
+  if (first === undefined && pages.length === 0 && place.revision === undefined) {
+    return (
+      <EmptyState title="No history" icon="clock">
+        {compactRevision === undefined
+          ? "This key has never been written."
+          : `This key has not been written since the compaction at revision ${compactRevision}, which removed older changes.`}
+      </EmptyState>
+    );
+  }
+  const selected = place.revision ?? first?.revision;
+  const isListed = changes.some(({ revision }) => revision === selected);
+  return (
+    <div class="history">
+      <nav class="timeline" aria-label="Changes">
+        {pages.length > 0 && <Button onClick={() => setPages(pages.slice(0, -1))}>Newer changes</Button>}
+        <ol>
+          {changes.map((change) => (
+            <li key={change.revision}>
+              <Link
+                href={urlOf({ ...place, revision: change.revision })}
+                aria-current={change.revision === selected ? "true" : undefined}
+              >
+                <TimelineEntry change={change} />
+              </Link>
+            </li>
+          ))}
+        </ol>
+        {next !== undefined && <Button onClick={() => setPages([...pages, next])}>Older changes</Button>}
+        {next === undefined && compactRevision !== undefined && (
+          <p class="small muted">Changes before revision {compactRevision} were compacted.</p>
+        )}
+      </nav>
+      <div class="history-change">
+        {place.revision !== undefined ? (
+          <SelectedChange
+            {...props}
+            revision={place.revision}
+            compactRevision={isListed ? compactRevision : undefined}
+          />
+        ) : (
+          first && <ChangeDetail {...props} change={first} />
+        )}
+      </div>
+    </div>
+  );
+}
+
+function TimelineEntry({ change: { type, version, revision, time } }: { readonly change: HistoryChange }) {
+  const [tone, title] =
+    type === "delete" ? ["bad", "Deleted"] : version === 1 ? ["good", "Created"] : ["accent", "Updated"];
+  return (
+    <>
+      <span class={`dot tone-${tone}`} />
+      <strong>{title}</strong> <span class="small muted">revision {revision}</span>{" "}
+      {time !== undefined && (
+        <time class="small muted" dateTime={time} title="Approximate time">
+          {timeFormat.format(new Date(time))}
+        </time>
+      )}
+    </>
+  );
+}
+
+function SelectedChange(
+  props: KeyHistoryProps & { readonly revision: number; readonly compactRevision: number | undefined },
+) {
+  const { path: key, revision, compactRevision } = props;
+  const { data, error, reload } = useResource(
+    () => readListedChange(key, revision, compactRevision),
+    [key, revision],
+  );
+  if (data !== undefined) return <ChangeDetail key={revision} {...props} change={data} />;
+  if (!hasCode(error, "revision-compacted"))
+    return error ? <ErrorState error={error} onRetry={reload} /> : <LoadingState />;
+  return (
+    <EmptyState title={`Revision ${revision} was compacted`} icon="clock">
+      A compaction has removed the value that the key had at this revision.
+    </EmptyState>
+  );
+}
+
+function ChangeDetail({
+  path: key,
+  current,
+  canWrite,
+  change,
+}: KeyHistoryProps & { readonly change: Change }) {
+  const { identity } = useSession();
+  const { revision, before, after } = change;
+  const isCurrent = after !== null && after.modRevision === current?.modRevision;
+  // A deletion has no value, so its button restores the value that was deleted.
+  const restorable = after ?? before;
+  const restore = ({ value, modRevision }: Stored) =>
+    startWrite(identity, { action: "restore", key, expected: current, value, revision: modRevision });
+  const label =
+    before === null
+      ? "First value"
+      : after === null
+        ? "Deleted value"
+        : `Changes since revision ${before?.modRevision}`;
+  return (
+    <>
+      <div class="history-header">
+        <h3>Revision {revision}</h3>
+        {after && <span class="muted">version {after.version}</span>}
+        {isCurrent && <Badge tone="good">Current</Badge>}
+        {canWrite && restorable && !isCurrent && (
+          <div class="actions">
+            <Button icon="restore" onClick={() => restore(restorable)}>
+              {after ? "Restore this version" : "Restore the deleted value"}
+            </Button>
+          </div>
+        )}
+      </div>
+      {before === undefined ? (
+        <>
+          <Notice tone="neutral">The previous value was compacted, so there is no diff.</Notice>
+          {after && <ValueLines value={after.value} format={detectFormat(after.value)} />}
+        </>
+      ) : before === null && after === null ? (
+        <EmptyState title="The key did not exist at this revision" />
+      ) : (
+        <DiffLines label={label} before={before?.value ?? ""} after={after?.value ?? ""} />
+      )}
+    </>
+  );
+}

@@ -1,0 +1,86 @@
+/**
+ * Derives from a user's permissions what the keys view lists, watches and offers to change. The member still
+ * authorizes every request.
+ */
+
+import type { Identity, Permission } from "../../../lib/rest/types.ts";
+import { type Bytes, keyOf } from "./bytes.ts";
+import type { Entry } from "./tree.ts";
+
+/** One key, or with `isFolder` all keys that start with `path`. */
+export type Scope = Pick<Entry, "path" | "isFolder">;
+
+/** Sorts after every byte string, because its character is not a byte. */
+const NO_END = "\u0100";
+
+export function contains(outer: Scope, inner: Scope): boolean {
+  return outer.isFolder ? inner.path.startsWith(outer.path) : !inner.isFolder && inner.path === outer.path;
+}
+
+/** Returns the first key of a scope and the first key after it. The empty string is not a key. */
+function boundsOf({ path, isFolder }: Scope): [Bytes, Bytes] {
+  if (!isFolder) return [path, `${path}\0`];
+  const stem = path.replace(/(?<!\xff)\xff+$/, "");
+  const end =
+    stem === "" ? NO_END : stem.slice(0, -1) + String.fromCharCode(stem.charCodeAt(stem.length - 1) + 1);
+  return [path || "\0", end];
+}
+
+function scopeOf(permission: Permission): Scope {
+  return { path: keyOf(permission), isFolder: permission.match === "prefix" };
+}
+
+/** Returns true if the user's permissions together cover all of `scope`. */
+export function isAllowed(identity: Identity, access: "read" | "write", scope: Scope): boolean {
+  if (identity.isRoot) return true;
+  const granted = identity.permissions
+    .filter((permission) => permission.access.includes(access))
+    .map((each): [Bytes, Bytes] =>
+      each.match === "range" ? [keyOf(each), each.end ? keyOf(each.end) : NO_END] : boundsOf(scopeOf(each)),
+    )
+    .sort(([left], [right]) => (left < right ? -1 : 1));
+  let [next, end] = boundsOf(scope);
+  for (const [from, to] of granted) if (from <= next && to > next) next = to;
+  return next >= end;
+}
+
+/**
+ * Returns the top level of the tree for a search. That is the prefix itself, unless the user may read only some
+ * keys and prefixes under it, which are then returned in key order.
+ */
+export function rootOf(identity: Identity, prefix: Bytes): Bytes | Scope[] {
+  if (isAllowed(identity, "read", { path: prefix, isFolder: true })) return prefix;
+  const readable = identity.permissions
+    .filter(({ access, match }) => access !== "write" && match !== "range")
+    .map(scopeOf)
+    .filter(({ path }) => path.startsWith(prefix))
+    .sort((left, right) =>
+      left.path === right.path ? +right.isFolder - +left.isFolder : left.path < right.path ? -1 : 1,
+    );
+  const outermost = readable.filter(
+    (scope, at) => !readable.slice(0, at).some((other) => contains(other, scope)),
+  );
+  return outermost.length > 0 ? outermost : prefix;
+}
+
+/**
+ * Chooses the scope of the view's only watch. It contains the selected key, and as much of the tree as the
+ * user's permissions allow. Returns undefined if the user may read neither.
+ */
+export function watchScope(
+  identity: Identity,
+  tree: readonly Scope[],
+  selected: Scope | undefined,
+): Scope | undefined {
+  const all = selected === undefined ? tree : [...tree, selected];
+  const path = all
+    .map((scope) => scope.path)
+    .reduce((common, other) => {
+      let length = 0;
+      while (length < common.length && common[length] === other[length]) length++;
+      return common.slice(0, length);
+    });
+  const around =
+    selected === undefined ? [] : [...tree.filter((scope) => contains(scope, selected)), selected];
+  return [{ path, isFolder: true }, ...around, ...tree].find((scope) => isAllowed(identity, "read", scope));
+}

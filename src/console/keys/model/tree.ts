@@ -1,0 +1,185 @@
+/**
+ * The model of the key tree. It lists one folder level at a time, in pages, and only where the user is looking:
+ * a change marks folders as stale, and `sync` reads again just the stale rows that are on the screen. The cost
+ * of a refresh therefore depends neither on the number of keys nor on the rate of writes.
+ */
+
+import type { Bytes } from "./bytes.ts";
+
+export const DELIMITER = "/";
+/** Maximum number of concurrent listings. A browser opens at most six connections to one origin. */
+const LISTINGS_MAX = 3;
+
+/** A key, or a folder that stands for all keys that start with `path`. */
+export interface Entry {
+  readonly path: Bytes;
+  readonly isFolder: boolean;
+  /** Number of keys in a folder, if known. */
+  readonly count?: number;
+  readonly hasLease?: boolean;
+}
+
+export interface Page {
+  /** The entries in key order. */
+  readonly entries: readonly Entry[];
+  readonly hasMore: boolean;
+  /** Number of keys from the start of the page to the end of the folder. */
+  readonly count: number;
+}
+
+/** Reads the entries of a folder that follow the path `after`, or its first entries. */
+export type List = (prefix: Bytes, after: Bytes | undefined) => Promise<Page>;
+
+interface Folder {
+  readonly prefix: Bytes;
+  /** The loaded entries, each with the folder's `generation` at the time when its listing was requested. */
+  entries: (Entry & { readonly generation: number })[];
+  /** Incremented whenever the folder may have changed. */
+  generation: number;
+  /** The `generation` of the latest listing that has finished, or -1. */
+  listed: number;
+  hasMore: boolean;
+  count?: number;
+  error?: unknown;
+}
+
+/** A line of the tree. A row without an `entry` stands for the part of its folder that is not loaded. */
+export interface Row {
+  readonly id: string;
+  readonly entry?: Entry;
+  readonly folder: Readonly<Folder>;
+  /** The position in the folder, from 0. */
+  readonly index: number;
+  readonly depth: number;
+  readonly isExpanded: boolean;
+}
+
+export function rowId({ path, isFolder }: Entry): string {
+  return (isFolder ? "d" : "k") + path;
+}
+
+/** Returns the folders that contain a key, outermost first: `a/` and `a/b/` for `a/b/c`. */
+function foldersOf(key: Bytes): Bytes[] {
+  const folders: Bytes[] = [];
+  for (let at = key.indexOf(DELIMITER); at >= 0; at = key.indexOf(DELIMITER, at + 1)) {
+    folders.push(key.slice(0, at + 1));
+  }
+  return folders;
+}
+
+function newFolder(prefix: Bytes): Folder {
+  return { prefix, entries: [], generation: 0, listed: -1, hasMore: true };
+}
+
+export class Tree {
+  readonly #list: List;
+  readonly #root: Folder;
+  readonly #isRootFixed: boolean;
+  /** The expanded folders by prefix. Collapsing a folder discards its entries. */
+  readonly #expanded = new Map<Bytes, Folder>();
+  #rows: Row[] | undefined;
+
+  /** @param root - The prefix whose keys are the top level, or fixed entries for the top level. */
+  constructor(list: List, root: Bytes | readonly Entry[]) {
+    this.#list = list;
+    this.#isRootFixed = typeof root !== "string";
+    this.#root = newFolder(typeof root === "string" ? root : "");
+    if (typeof root === "string") return;
+    const entries = root.map((entry) => ({ ...entry, generation: 0 }));
+    Object.assign(this.#root, { entries, listed: 0, hasMore: false });
+  }
+
+  get root(): Readonly<Folder> {
+    return this.#root;
+  }
+
+  get rows(): readonly Row[] {
+    this.#rows ??= this.#flatten(this.#root, 0, []);
+    return this.#rows;
+  }
+
+  #flatten(folder: Folder, depth: number, rows: Row[]): Row[] {
+    folder.entries.forEach((entry, index) => {
+      const child = entry.isFolder ? this.#expanded.get(entry.path) : undefined;
+      rows.push({ id: rowId(entry), entry, folder, index, depth, isExpanded: child !== undefined });
+      if (child !== undefined) this.#flatten(child, depth + 1, rows);
+    });
+    const index = folder.entries.length;
+    if (folder.hasMore || index === 0)
+      rows.push({ id: `m${folder.prefix}`, folder, index, depth, isExpanded: false });
+    return rows;
+  }
+
+  setExpanded(prefix: Bytes, isExpanded: boolean): void {
+    if (!isExpanded) this.#expanded.delete(prefix);
+    else if (!this.#expanded.has(prefix)) this.#expanded.set(prefix, newFolder(prefix));
+    this.#rows = undefined;
+  }
+
+  /** Expands the folders that contain a key. */
+  reveal(key: Bytes): void {
+    const fixed = this.#isRootFixed ? this.#root.entries : [];
+    const scopes = fixed.filter(({ isFolder, path }) => isFolder && key.startsWith(path));
+    for (const prefix of [...scopes.map(({ path }) => path), ...foldersOf(key)])
+      this.setExpanded(prefix, true);
+  }
+
+  /** Returns the row id of the outermost collapsed folder that contains a key, if there is one. */
+  collapsedFolderOf(key: Bytes): string | undefined {
+    const folders = foldersOf(key).filter(({ length }) => length > this.#root.prefix.length);
+    const path = folders.find((prefix) => !this.#expanded.has(prefix));
+    return path === undefined ? undefined : rowId({ path, isFolder: true });
+  }
+
+  /** Marks the folders that contain `key` as stale, or all folders if there is no key. */
+  invalidate(key?: Bytes): void {
+    if (!this.#isRootFixed) this.#root.generation++;
+    for (const folder of this.#expanded.values()) {
+      if (key === undefined || key.startsWith(folder.prefix)) folder.generation++;
+    }
+  }
+
+  /**
+   * Reads one page for each folder that has a stale or missing row in the range [first, end) of `rows`. Calls
+   * must not overlap. A failure is stored in the folder, which is read again after its next invalidation.
+   *
+   * @returns Whether anything was read.
+   */
+  async sync(first: number, end: number): Promise<boolean> {
+    const starts = new Map<Folder, number>();
+    for (const { folder, index } of this.rows.slice(first, end)) {
+      const isCurrent = folder.listed === folder.generation;
+      const entry = folder.entries[index];
+      const isStale =
+        entry === undefined ? folder.hasMore || !isCurrent : entry.generation < folder.generation;
+      const hasFailed = folder.error !== undefined && isCurrent;
+      if (isStale && !hasFailed && !starts.has(folder)) starts.set(folder, index);
+    }
+    const pending = starts.entries();
+    const work = async (): Promise<void> => {
+      for (const [folder, index] of pending) await this.#read(folder, index);
+    };
+    await Promise.all(Array.from({ length: LISTINGS_MAX }, work));
+    return starts.size > 0;
+  }
+
+  /** Replaces the entries of a folder from `index` up to the end of one page. */
+  async #read(folder: Folder, index: number): Promise<void> {
+    const { generation } = folder;
+    try {
+      const page = await this.#list(folder.prefix, folder.entries[index - 1]?.path);
+      const last = page.entries.at(-1)?.path;
+      const following =
+        page.hasMore && last !== undefined ? folder.entries.filter(({ path }) => path > last) : [];
+      const fresh = page.entries.map((entry) => ({ ...entry, generation }));
+      folder.entries = [...folder.entries.slice(0, index), ...fresh, ...following];
+      if (following.length === 0) folder.hasMore = page.hasMore;
+      folder.count = folder.entries.slice(0, index).reduce((sum, { count = 1 }) => sum + count, page.count);
+      folder.error = undefined;
+    } catch (error) {
+      folder.error = error;
+    }
+    folder.listed = generation;
+    this.#rows = undefined;
+  }
+}

@@ -1,0 +1,131 @@
+/** The requests of the keys view. They convert between byte strings and the formats of the REST API. */
+
+import type { History, JsonValue, KeyList, KeyValue } from "../../lib/rest/types.ts";
+import { ApiError, DisconnectedError, hasCode, request, requestJson } from "../api.ts";
+import { type Bytes, fromArray, keyOf, percentEncode, toArray } from "./model/bytes.ts";
+import { DELIMITER, type Entry, type Page } from "./model/tree.ts";
+
+/** A value with its metadata. */
+export interface Stored {
+  readonly value: Bytes;
+  readonly createRevision: number;
+  readonly modRevision: number;
+  readonly version: number;
+  readonly lease: string | undefined;
+}
+
+const PAGE_ENTRIES = 200;
+const PAGE_CHANGES = 50;
+/**
+ * Maximum length of a key in a URL. Percent-encoding can triple it, and a member accepts 16 KiB of headers.
+ * A longer key is read and written with a transaction, which carries the key in its body.
+ */
+export const URL_KEY_BYTES_MAX = 4096;
+
+export async function listFolder(prefix: Bytes, after: Bytes | undefined): Promise<Page> {
+  // A shortened `after` sorts before the full one, so the page can start early. The filter corrects that.
+  const afterBytes = Math.max(URL_KEY_BYTES_MAX - prefix.length, prefix.length);
+  const start = after === undefined ? "" : `&after=${percentEncode(after.slice(0, afterBytes))}`;
+  const list = await requestJson<KeyList>(
+    `/v1/keys/?key=${percentEncode(prefix)}&prefix&keysOnly&delimiter=${DELIMITER}&limit=${PAGE_ENTRIES}${start}`,
+  );
+  const entries: Entry[] = [
+    ...list.kvs.map((kv) => ({ path: keyOf(kv), isFolder: false, hasLease: kv.lease !== undefined })),
+    ...list.prefixes.map((folder) => ({ path: keyOf(folder), isFolder: true, count: folder.count })),
+  ]
+    .filter(({ path }) => after === undefined || path > after)
+    .sort((left, right) => (left.path < right.path ? -1 : 1));
+  if (list.more && entries.length === 0)
+    throw new Error("the next keys are too long to list; use the command line to see them");
+  return { entries, hasMore: list.more, count: list.count };
+}
+
+interface TxnResult {
+  readonly results: readonly { readonly get?: { readonly kvs: readonly KeyValue[] } }[];
+}
+
+function transact(body: object): Promise<TxnResult> {
+  const headers = { "Content-Type": "application/json" };
+  return requestJson("/v1/txn", { method: "POST", headers, body: JSON.stringify(body) });
+}
+
+function valueIn({ value, valueB64 }: JsonValue): Bytes {
+  return keyOf(valueB64 === undefined ? { key: value ?? "" } : { keyB64: valueB64 });
+}
+
+interface ReadOptions {
+  /** The revision to read at. The default is the current one. */
+  readonly revision?: number;
+  /** An earlier result. It is returned, without transferring the value again, if the key has not changed. */
+  readonly known?: Stored | null | undefined;
+}
+
+/** Reads a key. Returns null if it does not exist. */
+export async function readKey(key: Bytes, { revision, known }: ReadOptions = {}): Promise<Stored | null> {
+  if (key.length > URL_KEY_BYTES_MAX) {
+    // biome-ignore lint/suspicious/noThenProperty: the name is part of the REST API.
+    const kv = (await transact({ then: [{ get: { keyB64: btoa(key), revision } }] })).results[0]?.get?.kvs[0];
+    return kv === undefined ? null : { ...kv, value: valueIn(kv), lease: kv.lease };
+  }
+  try {
+    const response = await request(
+      `/v1/keys/?key=${percentEncode(key)}${revision === undefined ? "" : `&revision=${revision}`}`,
+      { headers: known ? { "If-None-Match": `"${known.modRevision}"` } : {} },
+    );
+    const body = await response.arrayBuffer().catch((error) => Promise.reject(new DisconnectedError(error)));
+    const header = (name: string) => response.headers.get(`X-Metastore-${name}`) ?? undefined;
+    return {
+      value: fromArray(new Uint8Array(body)),
+      createRevision: Number(header("Create-Revision")),
+      modRevision: Number(header("Mod-Revision")),
+      version: Number(header("Version")),
+      lease: header("Lease"),
+    };
+  } catch (error) {
+    if (known && error instanceof ApiError && error.problem.status === 304) return known;
+    if (hasCode(error, "key-not-found")) return null;
+    throw error;
+  }
+}
+
+/** Reads a page of the changes to a key, without values. With `before`, it has only older revisions. */
+export function readHistory(key: Bytes, before: number | undefined, limit = PAGE_CHANGES): Promise<History> {
+  const end = before === undefined ? "" : `&before=${before}`;
+  return requestJson(`/v1/history/?key=${percentEncode(key)}&keysOnly&limit=${limit}${end}`);
+}
+
+/**
+ * Stores a value, or deletes the key if `value` is null, provided that the key is still as in `expected`. The
+ * key keeps its lease.
+ *
+ * @param expected - The version to replace, or null if the key must not exist.
+ * @returns True if the write was applied, and false if the key was not as expected.
+ */
+export async function compareAndSwap(
+  key: Bytes,
+  expected: Stored | null,
+  value: Bytes | null,
+): Promise<boolean> {
+  const keepLease = expected !== null && value !== null;
+  try {
+    if (key.length > URL_KEY_BYTES_MAX) {
+      const keyB64 = btoa(key);
+      const operation =
+        value === null
+          ? { delete: { keyB64 } }
+          : { put: { keyB64, valueB64: btoa(value), ignoreLease: keepLease } };
+      // biome-ignore lint/suspicious/noThenProperty: the name is part of the REST API.
+      await transact({ if: [{ keyB64, mod: expected?.modRevision ?? 0 }], then: [operation] });
+      return true;
+    }
+    await request(`/v1/keys/?key=${percentEncode(key)}${keepLease ? "&keepLease" : ""}`, {
+      method: value === null ? "DELETE" : "PUT",
+      headers: expected === null ? { "If-None-Match": "*" } : { "If-Match": `"${expected.modRevision}"` },
+      body: value === null ? null : toArray(value),
+    });
+    return true;
+  } catch (error) {
+    if (hasCode(error, "precondition-failed") || hasCode(error, "key-not-found")) return false;
+    throw error;
+  }
+}

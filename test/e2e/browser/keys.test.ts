@@ -1,0 +1,245 @@
+/** Tests the web console's keys view in Chromium, against a real member. */
+
+import assert from "node:assert/strict";
+import type { Page } from "playwright-core";
+import type { MetaStoreClient } from "../../../src/index.ts";
+import type { TestCluster } from "../../../src/testing/index.ts";
+import { prefix, startCluster } from "./built-package.ts";
+import { assertAccessibleInBothThemes, useChromium } from "./chromium.ts";
+
+describe("The web console's keys view", function () {
+  this.timeout(60_000);
+  const chromium = useChromium();
+  let cluster: TestCluster;
+  let client: MetaStoreClient;
+  let page: Page;
+  before(async () => {
+    cluster = await startCluster({ members: 1 });
+    client = cluster.connect();
+  });
+  after(() => cluster?.close());
+
+  async function open(query: string, width = 1440): Promise<void> {
+    page = await chromium.open(`http://${cluster.endpoints[0]}/ui/keys?${query}`, {
+      viewport: { width, height: 900 },
+    });
+  }
+  const row = (name: string | RegExp) => page.getByRole("treeitem", { name, exact: true });
+  const button = (name: string) => page.getByRole("button", { name, exact: true }).last();
+  const shownValue = (text: string) => page.getByRole("region", { name: "Value" }).getByText(text).waitFor();
+  const editor = () => page.getByRole("textbox", { name: "Value" });
+  const stored = async (key: string | Buffer) => (await client.kv.range(key)).kvs[0];
+  const storedText = async (key: string) => (await stored(key))?.value.toString();
+  const put = async (key: string, value: string) => (await client.kv.put(key, value)).header.revision;
+
+  async function edit(text: string): Promise<void> {
+    await button("Edit").click();
+    await editor().fill(text);
+    await button("Review").click();
+  }
+  async function confirm(name: string): Promise<void> {
+    await button(name).click();
+    await page.getByRole("dialog").waitFor({ state: "detached" });
+  }
+
+  it("browses with the keyboard, searches by prefix, and restores the view from its URL", async () => {
+    await put("shop/api/config", '{"id":12345678901234567890,"tls":true}');
+    await put("shop/api/motd", "hello");
+    await put("shop/web", "");
+    await open("prefix=shop/");
+    await page.getByRole("tree").press("ArrowRight");
+    await row("motd").waitFor();
+    for (const key of ["ArrowRight", "ArrowDown", "ArrowUp", "Enter"]) await page.keyboard.press(key);
+    await shownValue("12345678901234567890");
+    assert.equal(await button("Edit").count(), 0, "the console opens read-only");
+    await assertAccessibleInBothThemes(page);
+    for (const key of ["ArrowLeft", "ArrowLeft"]) await page.keyboard.press(key);
+    await row("motd").waitFor({ state: "detached" });
+
+    await button("Hex").click();
+    await page.getByRole("searchbox").fill("shop/api/c");
+    await page.waitForURL(/prefix=shop\/api\/c/);
+    await page.reload();
+    await shownValue("7b 22 69 64");
+    await row("config").waitFor();
+    assert.equal(await page.getByRole("treeitem").count(), 1);
+  });
+
+  it("pages through a flat folder with a bounded number of rows in the DOM", async () => {
+    for (let hundreds = 0; hundreds < 7; hundreds++) {
+      const keys = Array.from({ length: 100 }, (_, at) => `flat/${hundreds}${String(at).padStart(2, "0")}`);
+      await Promise.all(keys.map((key) => put(key, "")));
+    }
+    await open("prefix=flat/");
+    while (!(await row("699").isVisible())) await page.getByRole("tree").press("End");
+    assert.ok((await page.getByRole("treeitem").count()) < 100);
+    await client.kv.delete("flat/698");
+    await row("698").waitFor({ state: "detached" });
+  });
+
+  it("shows changes as they happen, also after the member has restarted", async () => {
+    await put("live/a", "first");
+    await open("prefix=live/&key=live/a");
+    await page.getByText("Live", { exact: true }).waitFor();
+    await put("live/a", "second");
+    await put("live/b", "");
+    await shownValue("second");
+    await row("b").waitFor();
+
+    await cluster.members[0].kill();
+    await page.getByText("Reconnecting", { exact: true }).waitFor();
+    await cluster.members[0].restart();
+    await client.kv.delete("live/a");
+    await page.getByText("This key does not exist").waitFor();
+    await row("a").waitFor({ state: "detached" });
+  });
+
+  it("keeps the user's text in a conflict, and keeps the lease, the byte order mark and CRLF", async () => {
+    const { id: lease } = await client.leases.grant(600);
+    await client.kv.put("edit/a", "\ufeffone\r\n", { lease });
+    await open("key=edit/a");
+    await page.getByRole("switch").click();
+    await edit("one\nmine\n");
+    await client.kv.put("edit/a", "theirs", { lease });
+    await button("Save").click();
+    await page.getByRole("alert").getByText("The key was changed").waitFor();
+    assert.equal(await storedText("edit/a"), "theirs");
+    await assertAccessibleInBothThemes(page);
+
+    await button("Back to the editor").click();
+    await page.keyboard.press("Escape");
+    await button("Keep it").click();
+    assert.equal(await editor().inputValue(), "one\nmine\n");
+    await button("Review").click();
+    await confirm("Save");
+    assert.equal(await storedText("edit/a"), "\ufeffone\r\nmine\r\n");
+    assert.equal((await stored("edit/a"))?.lease, lease);
+  });
+
+  it("reports a write whose response was lost as unknown, and then checks the key", async () => {
+    await put("lost/a", "old");
+    await open("key=lost/a");
+    await page.getByRole("switch").click();
+    await edit("new");
+    await page.route(/keepLease/, (route) => route.abort(), { times: 1 });
+    await button("Save").click();
+    await page.getByText("The outcome is unknown.").waitFor();
+    await button("Check the key").click();
+    await page.getByText("The key has not changed so far").waitFor();
+
+    await page.route(/keepLease/, (route) => route.fetch().then(() => route.abort()));
+    await button("Try again").click();
+    await button("Check the key").click();
+    await page.getByText("The key now has this value.").waitFor();
+    assert.equal((await stored("lost/a"))?.version, 2);
+  });
+
+  it("shows diffs, restores an old version and a deleted value, and reports compacted revisions", async () => {
+    const first = await put("old/a", '{"replicas":1,"zone":"a"}');
+    await put("old/a", '{"replicas":2,"zone":"a"}');
+    await open("key=old/a&tab=history");
+    assert.deepEqual(
+      [await page.locator("del").textContent(), await page.locator("ins").textContent()],
+      ['  "replicas": 1,', '  "replicas": 2,'],
+    );
+    await page.getByRole("switch").click();
+    await page.getByRole("link", { name: /^Created/ }).click();
+    await button("Restore this version").waitFor();
+    await assertAccessibleInBothThemes(page);
+    await button("Restore this version").click();
+    await confirm("Restore");
+    await page.locator("dd").getByText("3", { exact: true }).waitFor();
+
+    await button("Delete").click();
+    await confirm("Delete");
+    assert.equal(await stored("old/a"), undefined);
+    await page.getByRole("link", { name: /^Deleted/ }).click();
+    await button("Restore the deleted value").click();
+    await confirm("Restore");
+    assert.equal(await storedText("old/a"), '{"replicas":1,"zone":"a"}');
+
+    await client.kv.compact(await put("old/b", ""));
+    await page.goto(page.url().replace(/revision=\d+/, `revision=${first}`));
+    await page.getByText(`Revision ${first} was compacted`).waitFor();
+  });
+
+  it("displays hostile keys and values as distinct text, and can open and write each of them", async () => {
+    const markup = "<img src=x onerror=alert(1)>";
+    const names: [string | Buffer, string | RegExp][] = [
+      [markup, markup],
+      ["..", ".."],
+      ["%2F+&#?", "%2F+&#?"],
+      ["a\u202eb\n\0", String.raw`a\u{202e}b\n\x00`],
+      [Buffer.from([0xff]), String.raw`\xff`],
+      [String.raw`\xff`, String.raw`\\xff`],
+      ["k".repeat(20_000), /^k+…19,984 bytes…k+$/],
+    ];
+    const keyOf = (name: string | Buffer) => Buffer.concat([Buffer.from("evil/"), Buffer.from(name)]);
+    for (const [index, [name]] of names.entries())
+      await client.kv.put(keyOf(name), `${markup}\u202e${index}`);
+    await open("prefix=evil/");
+    for (const [index, [, shown]] of names.entries()) {
+      await row(shown).click();
+      await shownValue(`${markup}\\u{202e}${index}`);
+    }
+    await page.reload();
+    await page.getByRole("switch").click();
+    await edit(String.raw`\xfe\r`);
+    await confirm("Save");
+    assert.deepEqual((await stored(keyOf(names.at(-1)![0])))?.value, Buffer.from([0xfe, 0x0d]));
+
+    await button("New key").click();
+    await page.getByRole("textbox", { name: "Key" }).fill(String.raw`evil/../\xc3`);
+    await editor().fill("new");
+    await button("Review").click();
+    await confirm("Create");
+    await shownValue("new");
+    assert.equal((await stored(keyOf(Buffer.from("../\xc3", "latin1"))))?.value.toString(), "new");
+    assert.equal(await page.locator("img").count(), 0);
+  });
+
+  it("shows a large value in parts, on a phone without scrolling sideways", async () => {
+    await put("large", `${"x".repeat(1_000_000)}the end`);
+    await open("key=large", 390);
+    await page.getByRole("spinbutton").fill("31");
+    await page.keyboard.press("Enter");
+    await shownValue("the end");
+    assert.equal(await page.evaluate("document.documentElement.scrollWidth"), 390);
+    await page.getByRole("link", { name: "Back to the keys" }).click();
+    await row("large").waitFor();
+  });
+
+  // This test is last because it enables authentication.
+  it("starts a restricted user at the permitted keys, and offers editing only where it is allowed", async () => {
+    for (const key of ["team/a/config", "motd", "secret"]) await put(key, `value of ${key}`);
+    const { auth } = client;
+    await auth.roleAdd("team");
+    await auth.roleGrantPermission("team", "readWrite", prefix("team/a/"));
+    await auth.roleGrantPermission("team", "read", "motd");
+    for (const [user, role] of [
+      ["root", "root"],
+      ["ann", "team"],
+    ] as const) {
+      await auth.userAdd(user, "password");
+      await auth.userGrantRole(user, role);
+    }
+    await auth.enable();
+    await open("key=secret");
+    await page.getByLabel("User").fill("ann");
+    await page.getByLabel("Password").fill("password");
+    await page.keyboard.press("Enter");
+    await page.getByText("Your roles do not allow you to read this key.").waitFor();
+    assert.deepEqual(await page.getByRole("treeitem").allTextContents(), ["motd", "team/a/"]);
+
+    await page.getByRole("switch").click();
+    await row("motd").click();
+    await page.getByText("Your roles cannot change this key").waitFor();
+    await row("team/a/").click();
+    await row("config").click();
+    await edit("changed");
+    await confirm("Save");
+    await shownValue("changed");
+    await page.getByRole("searchbox").fill("sec");
+    await page.getByText("Your roles do not allow you to list these keys.").waitFor();
+  });
+});

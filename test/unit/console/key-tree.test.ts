@@ -1,0 +1,102 @@
+/** Tests the model of the web console's key tree, and what it derives from a user's permissions. */
+
+import assert from "node:assert/strict";
+import { isAllowed, rootOf, watchScope } from "../../../src/console/keys/model/access.ts";
+import { type List, Tree } from "../../../src/console/keys/model/tree.ts";
+import type { Identity } from "../../../src/lib/rest/types.ts";
+
+const folder = (path: string) => ({ path, isFolder: true });
+const key = (path: string) => ({ path, isFolder: false });
+
+describe("The web console's key tree", () => {
+  let keys: string[];
+  let requests: (string | undefined)[];
+  let failure: Error | undefined;
+  let tree: Tree;
+  const list: List = async (_prefix, after) => {
+    requests.push(after);
+    if (failure !== undefined) throw failure;
+    const rest = keys.filter((path) => path > (after ?? ""));
+    return { entries: rest.slice(0, 3).map(key), hasMore: rest.length > 3, count: rest.length };
+  };
+  const shown = () => tree.rows.map(({ entry }) => entry?.path ?? "…").join("");
+  async function show(first: number, end: number): Promise<void> {
+    requests = [];
+    while (await tree.sync(first, end));
+  }
+  beforeEach(() => {
+    [keys, requests, failure, tree] = [[..."abcdefghijkl"], [], undefined, new Tree(list, "")];
+  });
+
+  it("loads pages only as far as the rows on the screen", async () => {
+    await show(0, 5);
+    assert.equal(shown(), "abcdef…");
+  });
+
+  it("refreshes only the rows on the screen after a change, and the others when they become visible", async () => {
+    await show(0, 20);
+    keys = [..."acdefgijkl"];
+    tree.invalidate();
+    await show(6, 8);
+    assert.deepEqual([shown(), requests], ["abcdefgijkl", ["f"]]);
+    await show(0, 20);
+    assert.equal(shown(), "acdefgijkl");
+  });
+
+  it("reads again if a change arrives during a listing", async () => {
+    keys = ["a"];
+    const listing = tree.sync(0, 5);
+    keys = ["a", "b"];
+    tree.invalidate("b");
+    await listing;
+    await show(0, 5);
+    assert.equal(shown(), "ab");
+  });
+
+  it("retries a failed listing only after an invalidation", async () => {
+    failure = new Error("no leader");
+    await show(0, 2);
+    assert.deepEqual([tree.root.error, requests.length], [failure, 1]);
+    failure = undefined;
+    tree.invalidate();
+    await show(0, 2);
+    assert.deepEqual([tree.root.error, shown()], [undefined, "abc…"]);
+  });
+});
+
+describe("The web console's use of permissions", () => {
+  const identity: Identity = {
+    ...{ authEnabled: true, user: "ann", isRoot: false, roles: [] },
+    permissions: [
+      { access: "read", match: "key", key: "motd" },
+      { access: "readwrite", match: "prefix", key: "app/web/" },
+      { access: "read", match: "prefix", key: "app/" },
+      { access: "write", match: "prefix", key: "inbox/" },
+      { access: "read", match: "range", key: "x", end: { key: "xm" } },
+      { access: "read", match: "range", key: "xm", end: { key: "y" } },
+    ],
+  };
+
+  it("starts the tree at the outermost readable keys and prefixes", () => {
+    assert.deepEqual(rootOf(identity, ""), [folder("app/"), key("motd")]);
+    assert.deepEqual(rootOf(identity, "ap"), [folder("app/")]);
+    assert.equal(rootOf(identity, "app/w"), "app/w");
+  });
+
+  it("combines adjacent ranges, and distinguishes reading from writing", () => {
+    assert.equal(isAllowed(identity, "read", folder("x")), true);
+    assert.equal(isAllowed(identity, "read", folder("motd")), false);
+    assert.equal(isAllowed(identity, "write", key("app/web/a")), true);
+    assert.equal(isAllowed(identity, "write", key("app/a")), false);
+  });
+
+  it("watches the widest permitted scope that contains the selected key", () => {
+    const tree = [folder("app/"), key("motd")];
+    assert.deepEqual(watchScope(identity, tree, key("app/a")), folder("app/"));
+    assert.deepEqual(watchScope(identity, tree, key("motd")), key("motd"));
+    assert.deepEqual(
+      watchScope({ ...identity, isRoot: true }, [folder("app/x")], key("app/a")),
+      folder("app/"),
+    );
+  });
+});
