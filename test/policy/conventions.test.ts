@@ -362,7 +362,6 @@ const coveredElsewhere: Record<string, string> = {
   "src/server/storage/engine.ts": "test/unit/server/storage/memory-engine.test.ts",
   // The parts of the disk engine are tested through the engine's contract suite.
   "src/server/mvcc/txn/txn-prefetch.ts": "test/unit/server/mvcc/store.property.test.ts",
-  "src/server/storage/disk/view-reader.ts": "test/unit/server/storage/disk/engine.test.ts",
   "src/server/storage/disk/flush-encoding.ts": "test/unit/server/storage/disk/engine.test.ts",
   "src/server/storage/recovery-hint.ts": "test/unit/server/storage/data-dir.test.ts",
   "src/server/mvcc/range/last-change.ts": "test/unit/server/mvcc/store.test.ts",

@@ -45,6 +45,12 @@ const READ_SHARE = 0.25;
 const RECORDS_SHARE = 0.5;
 const WRITE_BUFFER_BYTES = 32 * 1024 * 1024;
 /**
+ * The least that compactions must remove before RocksDB's files are rewritten. Otherwise a small store that is
+ * compacted often would be copied again and again. The number of records matters too, because scans step over
+ * RocksDB's deletion markers until the rewrite.
+ */
+const REWRITE_MIN = { records: 10_000, sizeBytes: WRITE_BUFFER_BYTES } as const;
+/**
  * If less memory than this is available for data, RocksDB is opened in a low-memory mode, because its usual
  * buffers would not fit (see config/DESIGN.md).
  */
@@ -114,7 +120,13 @@ export async function createMemberState(
     isMemoryLow: memoryBytesOf(options) < LOW_MEMORY_BYTES,
   });
   const database = onWritten === undefined ? opened : timed(opened, clock, onWritten);
-  return await openDurableState({ ...options, database, cacheSizeBytes: recordBytes, onFailure });
+  return await openDurableState({
+    ...options,
+    database,
+    cacheSizeBytes: recordBytes,
+    rewriteMin: REWRITE_MIN,
+    onFailure,
+  });
 }
 
 function memoryBytesOf({ memoryBytes }: MemberStateOptions): number {
@@ -143,6 +155,7 @@ export async function openDurableState(
     readonly database: DiskDatabase;
     readonly cacheSizeBytes: number;
     readonly partBytesMax?: number;
+    readonly rewriteMin?: typeof REWRITE_MIN;
     readonly onFailure: (failure: Error) => void;
   },
 ): Promise<MemberState> {
@@ -153,6 +166,7 @@ export async function openDurableState(
       cacheSizeBytes,
       ...(partBytesMax === undefined ? {} : { partBytesMax }),
       readBytesMax: memoryBytesOf(options),
+      rewriteMin: options.rewriteMin,
       yieldControl: () => yieldToEventLoop(clock),
       onFailure,
       onRewriteSkipped: options.onRewriteSkipped,

@@ -60,7 +60,7 @@ export async function collectGarbage(
       }
     }
   } finally {
-    await iterator.close();
+    void iterator.close();
   }
   return { operations, records, sizeBytes, isFinished };
 }

@@ -104,6 +104,11 @@ export interface DiskEngineOptions {
    * Default: 4 MiB.
    */
   readonly partBytesMax?: number;
+  /**
+   * Compactions do not start a rewrite of the database files until they have removed this many records or this
+   * many bytes since the last rewrite. Default: no minimum.
+   */
+  readonly rewriteMin?: { readonly records: number; readonly sizeBytes: number } | undefined;
   readonly yieldControl: () => Promise<void>;
   /**
    * Called once if the engine fails, for example because a database read or write fails or data is corrupt.
@@ -133,6 +138,7 @@ export class DiskEngine implements Engine {
   #meta: Uint8Array;
   #checkpointSource: (() => EngineCheckpoint) | undefined;
   #removedSinceRewrite = 0;
+  #removedBytesSinceRewrite = 0;
   /**
    * Size of the database files just after they were last rewritten to reclaim space, in bytes. It is 0 until
    * the first rewrite after startup.
@@ -240,11 +246,18 @@ export class DiskEngine implements Engine {
 
   async compactStep(revision: number, recordsMax: number): Promise<boolean> {
     const store = this.#store;
-    const before = store.totals.records;
+    const before = store.removed;
     const isFinished = await store.compactStep(revision, recordsMax);
-    this.#removedSinceRewrite += Math.max(0, before - store.totals.records);
-    if (isFinished && this.#removedSinceRewrite > REWRITE_SHARE * store.totals.records) this.#rewriteSoon();
+    this.#removedSinceRewrite += store.removed.records - before.records;
+    this.#removedBytesSinceRewrite += store.removed.sizeBytes - before.sizeBytes;
+    if (isFinished && this.#isRewriteDue()) this.#rewriteSoon();
     return isFinished;
+  }
+
+  #isRewriteDue(): boolean {
+    const { records = 0, sizeBytes = 0 } = this.#options.rewriteMin ?? {};
+    if (this.#removedSinceRewrite < records && this.#removedBytesSinceRewrite < sizeBytes) return false;
+    return this.#removedSinceRewrite > REWRITE_SHARE * this.#store.totals.records;
   }
 
   stats(): EngineStats {
@@ -410,9 +423,10 @@ export class DiskEngine implements Engine {
   async #rewriteAll(): Promise<void> {
     const { database } = this.#options;
     const { generation } = this.#store.layout;
-    const removed = this.#removedSinceRewrite;
+    const [removed, removedBytes] = [this.#removedSinceRewrite, this.#removedBytesSinceRewrite];
     await database.compact(generationStart(generation), generationStart(generation + 1));
     this.#removedSinceRewrite -= removed;
+    this.#removedBytesSinceRewrite -= removedBytes;
     this.#rewrittenBytes = database.sizeBytes();
   }
 

@@ -18,6 +18,8 @@ const PAGE_BYTES = 1_048_576;
  * shifting the remaining ones for every append.
  */
 const HISTORY_KEPT_SHARE = 0.75;
+/** Maximum number of versions of one key that a lookup in the history cache steps back. */
+const REWOUND_VERSIONS_MAX = 32;
 
 /**
  * The parts of the RocksDB storage engine that a cursor needs in order to read past changes to keys. Writes
@@ -221,6 +223,21 @@ export class HistoryCache {
       return record === undefined ? version === 1 : record.modRevision < modRevision;
     });
     return isComplete ? previous : undefined;
+  }
+
+  /**
+   * Returns the record that a key had at `revision`, given its newest record, or undefined if that is not cached.
+   * If the key was created later, returns the record of that creation, so the caller must check its revision.
+   */
+  rewind(newest: VersionedRecord | undefined, revision: number): VersionedRecord | undefined {
+    let record = newest;
+    for (let steps = 0; record !== undefined && record.modRevision > revision; steps++) {
+      if (steps === REWOUND_VERSIONS_MAX || !isBefore(this.#start, record)) return undefined;
+      const previous = this.#superseded[firstAfter(this.#records, record) - 1];
+      if (previous === undefined) break;
+      record = previous;
+    }
+    return record;
   }
 
   /** Evicts the oldest records until the rest are above `revision` and fit in `sizeBytesMax`. */

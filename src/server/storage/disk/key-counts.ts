@@ -112,6 +112,13 @@ export class KeyCounts {
     return { count, rest };
   }
 
+  /** Returns the bounds of the bucket that contains `key`, and its number of keys. */
+  bucketOf(key: ByteString): Uncounted & { readonly count: number } {
+    const index = this.#indexOf(key);
+    const { start, count } = this.#buckets[index] as Bucket;
+    return { start, end: this.#startAt(index + 1), count };
+  }
+
   /**
    * Returns the per-range key counts that have changed since the last call, so that they can be saved. Small
    * ranges are merged first, and a range that no longer exists has an undefined `count`. Save all changes

@@ -1,61 +1,173 @@
-/** The read cache of the disk (RocksDB) engine. It saves a database lookup for keys that are used often. */
+/** The read cache of the disk (RocksDB) engine. It saves database reads for keys that are used often. */
 
-import type { ByteString } from "../../../lib/bytes.ts";
-import type { VersionedRecord } from "../engine.ts";
+import { type ByteString, EMPTY, OPEN_END } from "../../../lib/bytes.ts";
+import { SortedMap } from "../../../lib/collections/sorted-map.ts";
+import type { KeyInterval, VersionedRecord } from "../engine.ts";
+import type { HistoryCache } from "./history-cursor.ts";
+import type { KeyCounts, Uncounted } from "./key-counts.ts";
 
 /** Approximate memory use of a record in addition to its key and value, in bytes. */
 const OVERHEAD_BYTES = 256;
+/** Maximum number of keys that a range read takes from the cache. Such a read does not yield to the event loop. */
+export const CACHED_KEYS_MAX = 4_096;
+
+/** One half of the cache. `keys` lists the keys of `records` in order. */
+class Half {
+  readonly records = new Map<ByteString, VersionedRecord>();
+  readonly keys = new SortedMap<true>();
+
+  /** Removes and returns the record of `key`. */
+  remove(key: ByteString): VersionedRecord | undefined {
+    const record = this.records.get(key);
+    if (record === undefined) return undefined;
+    this.records.delete(key);
+    this.keys.delete(key);
+    return record;
+  }
+
+  count(start: ByteString, end: ByteString): number {
+    return (end === EMPTY ? this.keys.size : this.keys.rank(end)) - this.keys.rank(start);
+  }
+}
 
 /**
- * A size-limited cache of the newest records of recently used keys.
+ * A size-limited cache of the newest records of recently used keys. The caller must report every write, so
+ * that no cached key is outdated or deleted.
  *
- * It approximates LRU with two maps, young and old. Used records go into the young map. When that map reaches
- * half the size limit, it replaces the old map and a new young map is started. Evicting single entries from
+ * It approximates LRU with two halves, young and old. Used records move into the young half. When that reaches
+ * half the size limit, it replaces the old half and a new young one is started. Evicting single entries from
  * the front of a Map would be slow, because V8 steps over all previously deleted slots each time.
  */
 export class RecordCache {
   readonly #sizeBytesMax: number;
-  #young = new Map<ByteString, VersionedRecord>();
-  #old = new Map<ByteString, VersionedRecord>();
+  #young = new Half();
+  #old = new Half();
   #youngSizeBytes = 0;
+  /** The highest revision of any record that was stored or rejected. */
+  #newestRevision = 0;
+  /** No record above this revision has been evicted, or rejected for its size. */
+  #evictedRevision = 0;
 
   constructor(sizeBytesMax: number) {
     this.#sizeBytesMax = sizeBytesMax;
   }
 
+  /** Returns the newest record of `key`, if it is cached, and marks it as recently used. */
   get(key: ByteString): VersionedRecord | undefined {
-    const young = this.#young.get(key);
+    const young = this.#young.records.get(key);
     if (young !== undefined) return young;
-    const old = this.#old.get(key);
+    const old = this.#old.records.get(key);
     if (old !== undefined) this.#add(old);
     return old;
   }
 
+  /** Returns the number of cached keys in [start, end). An empty `end` means no upper bound. */
+  count(start: ByteString, end: ByteString): number {
+    return this.#young.count(start, end) + this.#old.count(start, end);
+  }
+
+  /** Returns the first `countMax` cached keys in [start, end), in order. An empty `end` means no upper bound. */
+  keys(start: ByteString, end: ByteString, countMax: number): ByteString[] {
+    const young = this.#young.keys.seek(start);
+    const old = this.#old.keys.seek(start);
+    const keys: ByteString[] = [];
+    while (keys.length < countMax && !(young.isDone && old.isDone)) {
+      const next = old.isDone || (!young.isDone && young.key < old.key) ? young : old;
+      if (end !== EMPTY && next.key >= end) break;
+      keys.push(next.key);
+      next.advance();
+    }
+    return keys;
+  }
+
+  /** Returns whether `count` records with `sizeBytes` of keys and values in total fit without an eviction. */
+  canHold(count: number, sizeBytes: number): boolean {
+    return sizeBytes + count * OVERHEAD_BYTES <= this.#sizeBytesMax / 2;
+  }
+
+  /** Stores the newest record of a key. */
   set(record: VersionedRecord): void {
-    // Do not cache a very large record, which would evict most of the others.
-    if (costOf(record) > this.#sizeBytesMax / 16) this.delete(record.key);
-    else this.#add(record);
+    if (record.modRevision > this.#newestRevision) this.#newestRevision = record.modRevision;
+    if (this.#isTooLarge(record)) {
+      this.delete(record.key);
+      this.#evictedRevision = Math.max(this.#evictedRevision, record.modRevision);
+    } else this.#add(record);
+  }
+
+  /**
+   * Stores a record that was read from the database, unless a put may have superseded it. The caller must
+   * ensure that any later change of the key is a put above `revision`, and was passed to set().
+   */
+  fill(record: VersionedRecord, revision: number): void {
+    if (revision >= this.#evictedRevision && this.get(record.key) === undefined) this.set(record);
   }
 
   delete(key: ByteString): void {
-    const young = this.#young.get(key);
-    if (young !== undefined) {
-      this.#young.delete(key);
-      this.#youngSizeBytes -= costOf(young);
-    }
-    this.#old.delete(key);
+    const young = this.#young.remove(key);
+    if (young === undefined) this.#old.remove(key);
+    else this.#youngSizeBytes -= costOf(young);
+  }
+
+  /** A very large record is not cached, because it would evict most of the others. */
+  #isTooLarge(record: VersionedRecord): boolean {
+    return costOf(record) > this.#sizeBytesMax / 16;
   }
 
   #add(record: VersionedRecord): void {
-    const previous = this.#young.get(record.key);
-    if (previous !== undefined) this.#youngSizeBytes -= costOf(previous);
-    this.#young.set(record.key, record);
+    const { key } = record;
+    const previous = this.#young.records.get(key);
+    if (previous === undefined) {
+      this.#old.remove(key);
+      this.#young.keys.set(key, true);
+    } else this.#youngSizeBytes -= costOf(previous);
+    this.#young.records.set(key, record);
     this.#youngSizeBytes += costOf(record);
     if (this.#youngSizeBytes <= this.#sizeBytesMax / 2) return;
+    if (this.#old.records.size > 0) this.#evictedRevision = this.#newestRevision;
     this.#old = this.#young;
-    this.#young = new Map();
+    this.#young = new Half();
     this.#youngSizeBytes = 0;
   }
+}
+
+/**
+ * Returns the first `countMax` records of a range at `revision`, or undefined if the caches lack any of them.
+ * No key of the range may have been deleted since that revision.
+ *
+ * The cache holds only live keys, and `counts` has the exact number of live keys in each bucket of adjacent keys.
+ * If the two numbers are equal for a bucket, the cache holds all of its keys.
+ */
+export function cachedRange(
+  cache: RecordCache,
+  history: HistoryCache,
+  counts: KeyCounts,
+  interval: KeyInterval,
+  revision: number,
+  countMax: number,
+): VersionedRecord[] | undefined {
+  const records: VersionedRecord[] = [];
+  const isOpen = interval.end === OPEN_END;
+  let keysLeft = CACHED_KEYS_MAX;
+  for (let start: ByteString = interval.start; isOpen || start < interval.end; ) {
+    const bucket = counts.bucketOf(start);
+    if (cache.count(bucket.start, bucket.end) !== bucket.count) return undefined;
+    const isLast = bucket.end === EMPTY || (!isOpen && interval.end <= bucket.end);
+    const keys = cache.keys(start, isLast && !isOpen ? interval.end : bucket.end, keysLeft + 1);
+    for (const key of keys) {
+      const record = history.rewind(cache.get(key), revision);
+      if (record === undefined || keysLeft-- === 0) return undefined;
+      if (record.modRevision <= revision && records.push(record) === countMax) return records;
+    }
+    if (isLast) break;
+    start = bucket.end;
+  }
+  return records;
+}
+
+/** Returns the number of live keys in a part of one bucket, or undefined if the cache lacks any key of the bucket. */
+export function cachedCount(cache: RecordCache, counts: KeyCounts, part: Uncounted): number | undefined {
+  const { start, end, count } = counts.bucketOf(part.start);
+  return cache.count(start, end) === count ? cache.count(part.start, part.end) : undefined;
 }
 
 function costOf({ key, value }: VersionedRecord): number {

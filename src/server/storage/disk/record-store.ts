@@ -110,6 +110,8 @@ export class RecordStore {
   readonly #cache: RecordCache;
   readonly historyCache: HistoryCache;
   readonly counts = new KeyCounts();
+  /** Number and total size of the records that this instance has removed in compactions. */
+  removed = { records: 0, sizeBytes: 0 };
   readonly #countHistory: CountHistory;
   /**
    * The in-memory write buffers that hold records not yet in the database, oldest first. New records go into
@@ -533,6 +535,7 @@ export class RecordStore {
     await database.write(root === undefined ? operations : [...operations, root], { isSynced: false });
     this.#stored = stored;
     this.#totals = without(this.#totals);
+    this.removed = { records: this.removed.records + records, sizeBytes: this.removed.sizeBytes + sizeBytes };
     this.#garbageFrom = nextBatchStart(batch);
     return isFinished;
   }

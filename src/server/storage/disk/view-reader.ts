@@ -16,11 +16,21 @@ import {
   type VersionedRecord,
 } from "../engine.ts";
 import { costOf, RECORD_OVERHEAD_BYTES } from "../record-cost.ts";
+import type { HistoryCache } from "./history-cursor.ts";
 import { BUCKET_KEYS_MAX, type KeyCounts } from "./key-counts.ts";
-import { decodeNewest, type RecordPosition } from "./layout.ts";
+import { decodeNewest, type RecordPosition, type StoreTotals } from "./layout.ts";
 import type { LoadedReads } from "./loaded-reads.ts";
-import type { RecordCache } from "./record-cache.ts";
-import { isBefore, newestInLayers, newestOldVersion, type ReadPoint, scan, scanKeys } from "./scan.ts";
+import { CACHED_KEYS_MAX, cachedCount, cachedRange, type RecordCache } from "./record-cache.ts";
+import {
+  isBefore,
+  newestInLayers,
+  newestOldVersion,
+  type ReadPoint,
+  type ScanOptions,
+  scan,
+  scanKeys,
+  type VisitRecord,
+} from "./scan.ts";
 import { readSuperseded } from "./superseded.ts";
 
 /**
@@ -46,8 +56,8 @@ const VALUE_BYTES_PER_RECORD = 2_048;
 
 /** The records of the disk engine in revision order. */
 interface StoredHistory {
-  /** `last` is the position of the newest record. */
-  readonly totals: { readonly last: RecordPosition };
+  readonly totals: StoreTotals;
+  readonly historyCache: HistoryCache;
   records(fromRevision: number, toRevision: number): RecordCursor;
 }
 
@@ -187,7 +197,10 @@ export class ViewReader {
     readSet.forEach((prefetch, index) => {
       const { key, revision = point.revision } = prefetch;
       const found = newestInLayers(point, key, revision, prefetch.revision !== undefined);
-      const record = found === undefined ? this.#cache.get(key) : found.record;
+      const record =
+        found === undefined
+          ? this.#history.historyCache.rewind(this.#cache.get(key), revision)
+          : found.record;
       if (found !== undefined || (record !== undefined && record.modRevision <= revision))
         loaded.addKey(key, prefetch.revision, record);
       else missing.push({ prefetch, index });
@@ -253,13 +266,11 @@ export class ViewReader {
     const countMax = limit === 0 ? Number.POSITIVE_INFINITY : limit + extra;
     let isTruncated = false;
     const at = revision ?? point.revision;
-    const changesMax = CHANGES_PER_KEY * (limit + BUCKET_KEYS_MAX);
-    const hasNoDeletions = this.#countHistory.hasNoDeletionsSince(interval, at, changesMax);
-    const options = { interval, revision: at, limit: limit === 0 ? 0 : countMax, hasNoDeletions };
+    const options = { interval, revision: at, limit: limit === 0 ? 0 : countMax };
     let counting = limit === 0 || !isCounted ? undefined : this.#beginCount(point, interval, at);
     let count: number | undefined;
     try {
-      await scan(point, options, (_key, found) => {
+      await this.#scan(point, options, (_key, found) => {
         isTruncated = records.length >= countMax;
         if (isTruncated) return false;
         const record = isKeysOnly ? { ...found, value: EMPTY } : found;
@@ -283,6 +294,37 @@ export class ViewReader {
     if (isKeysOnly) loaded.addKeysOfRange(interval, revision, read);
     else loaded.addRange(interval, revision, read);
     return records.length;
+  }
+
+  /**
+   * Scans a range like scan() in scan.ts, but from the cache if that holds all the records. Otherwise the
+   * records that are read are added to the cache, provided that all live keys fit in it. In a larger
+   * store, lists would evict the keys that are used most.
+   */
+  async #scan(point: ReadPoint, options: ScanOptions, visit: VisitRecord): Promise<void> {
+    const { interval, limit } = options;
+    const revision = Math.min(options.revision, point.revision);
+    const hasNoDeletionsSince = (since: number): boolean =>
+      this.#countHistory.hasNoDeletionsSince(interval, since, CHANGES_PER_KEY * (limit + BUCKET_KEYS_MAX));
+    const hasNoDeletions = revision === point.revision || hasNoDeletionsSince(revision);
+    const countMax = limit === 0 ? Number.POSITIVE_INFINITY : limit + 1;
+    const cached =
+      hasNoDeletions &&
+      cachedRange(this.#cache, this.#history.historyCache, this.#counts, interval, revision, countMax);
+    if (cached) return void cached.every((record) => visit(record.key, record));
+    const isFilling = this.#cache.canHold(this.#counts.total, this.#history.totals.sizeInUseBytes);
+    const appends = this.#appendCount();
+    const read: VersionedRecord[] = [];
+    await scan(point, { ...options, hasNoDeletions }, (key, record) => {
+      if (isFilling && read.length < CACHED_KEYS_MAX) read.push(record);
+      return visit(key, record);
+    });
+    if (read.length === 0) return;
+    // A large command may have added more changes to `revision` itself during the scan.
+    const isComplete = revision < point.revision || appends === this.#appendCount();
+    const unchangedUpTo = isComplete ? revision : revision - 1;
+    if (hasNoDeletionsSince(unchangedUpTo))
+      for (const record of read) this.#cache.fill(record, unchangedUpTo);
   }
 
   async #readPage(
@@ -326,13 +368,15 @@ export class ViewReader {
     const { last } = this.#history.totals;
     // Each later revision has at least one record, so the history may already be known to be too long.
     const isScanned = growth === undefined && point.revision - revision > current.count;
-    const parts = (isScanned ? [] : current.rest).map(({ start, end }) => {
-      const part = { start, end: end === EMPTY ? OPEN_END : end };
-      return { ...part, keys: scanKeys(point, part, point.revision) };
+    let total = current.count;
+    const parts = (isScanned ? [] : current.rest).flatMap((rest) => {
+      const cached = cachedCount(this.#cache, this.#counts, rest);
+      total += cached ?? 0;
+      const part = { start: rest.start, end: rest.end === EMPTY ? OPEN_END : rest.end };
+      return cached === undefined ? [{ ...part, keys: scanKeys(point, part, point.revision) }] : [];
     });
     return {
       end: async (first: readonly VersionedRecord[]): Promise<number> => {
-        let total = current.count;
         // Records from a past revision say nothing about the current number of keys in a bucket.
         const lastKey = (isNewest ? first.at(-1)?.key : undefined) ?? EMPTY;
         const counting = parts.map(({ start, end, keys }) => {

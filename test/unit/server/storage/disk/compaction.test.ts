@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { DiskEngine } from "../../../../../src/server/storage/disk/engine.ts";
+import { costOf } from "../../../../../src/server/storage/record-cost.ts";
 import { put } from "../../../../contract/engine-fixture.ts";
 import { SimDiskDatabase } from "../../../../simulation/environment/disk-database.ts";
 import { open, openWith } from "./disk-engine-fixture.ts";
@@ -95,6 +96,24 @@ describe("Compaction in the disk storage engine", () => {
     await removeTo(1_001);
     assert.deepEqual([engine.stats().records, rewrites()], [500, 2]);
     await engine.close();
+  });
+
+  it("does not rewrite the files until a minimum number of records or bytes has been removed", async () => {
+    for (const rewriteMin of [
+      { records: 400, sizeBytes: Number.POSITIVE_INFINITY },
+      { records: Number.POSITIVE_INFINITY, sizeBytes: 400 * costOf(put("k0", 2, 0)) },
+    ]) {
+      const database = new PlainDiskDatabase();
+      const rewrites = countRewrites(database);
+      await openWithOldVersions(database, 500);
+      const options = { database, cacheSizeBytes: 0, yieldControl: nextIteration, onFailure: assert.fail };
+      const engine = await DiskEngine.open({ ...options, rewriteMin });
+      while (!(await engine.compactStep(801, 100)));
+      assert.deepEqual([engine.stats().records, rewrites()], [700, 0]);
+      while (!(await engine.compactStep(901, 100)));
+      assert.deepEqual([engine.stats().records, rewrites()], [600, 1]);
+      await engine.close();
+    }
   });
 
   it("keeps running if a full disk prevents rewriting the database files, and rewrites them on a later defragment()", async () => {

@@ -45,6 +45,15 @@ describe("RecordCache", () => {
     assert.equal(cache.get(record("a", 2).key), undefined);
   });
 
+  it("is not filled with a record that an evicted put may have superseded", () => {
+    const cache = new RecordCache(SIZE_BYTES);
+    const outdated = record("a", 2);
+    cache.set(record("a", 3));
+    for (let i = 0; i < 150; i++) cache.set(record(`k${i}`, 4));
+    cache.fill(outdated, 2);
+    assert.equal(cache.get(outdated.key), undefined);
+  });
+
   it("never returns an outdated record, whatever the order of sets, gets and deletes", () => {
     const step = fc.record({
       kind: fc.constantFrom("set", "set", "get", "delete"),

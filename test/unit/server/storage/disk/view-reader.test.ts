@@ -1,0 +1,99 @@
+import assert from "node:assert/strict";
+import { createPrng } from "../../../../../src/lib/prng.ts";
+import type { DiskEngine } from "../../../../../src/server/storage/disk/engine.ts";
+import { CACHED_KEYS_MAX } from "../../../../../src/server/storage/disk/record-cache.ts";
+import { type Engine, MemoryEngine } from "../../../../../src/server/storage/index.ts";
+import { keyOf, MeteredDatabase, putsOf } from "../../mvcc/history-fixture.ts";
+import { bytes, op, StoreDriver, txnOf } from "../../mvcc/store-fixture.ts";
+import { open } from "./disk-engine-fixture.ts";
+
+/** Reads up to `limit` of the keys with the numbers from `from` up to but excluding `to`, and counts them all. */
+async function list(engine: Engine, from: number, to: number, revision: number, limit: number) {
+  const interval = { start: bytes(keyOf(from)), end: bytes(keyOf(to)) };
+  const view = (await engine.loader?.view([{ kind: "range", interval, revision, limit }])) ?? engine;
+  const { records, count } = view.range(interval, revision, limit);
+  return { records: records.map(({ key, modRevision, value }) => `${key}@${modRevision}=${value}`), count };
+}
+
+/** Opens an engine and puts `keyCount` keys at revision 2. */
+async function openFilled(keyCount: number, cacheSizeBytes = 8 << 20, seed = 1) {
+  const database = new MeteredDatabase({ seed });
+  const engine = await open(database, undefined, cacheSizeBytes);
+  const driver = new StoreDriver(engine);
+  await driver.txn(putsOf(0, keyCount));
+  await engine.sync();
+  return { database, engine, driver };
+}
+
+/** Opens a second engine with an empty cache on the same data. */
+const reopen = (database: MeteredDatabase, cacheSizeBytes: number): Promise<DiskEngine> =>
+  open(database, undefined, cacheSizeBytes);
+
+describe("Range reads from the disk engine's cache", function () {
+  this.timeout(60_000);
+
+  it("do not read the database for a page at a past revision, after puts and creations", async () => {
+    const { database, engine, driver } = await openFilled(1_500);
+    for (const value of ["second", "third"]) await driver.txn(putsOf(300, 400, value));
+    await driver.txn(txnOf({ success: [op.put(`${keyOf(350)}-new`, "v")] }));
+    await engine.sync();
+    const { iterators, lookups } = database;
+    const records = Array.from({ length: 500 }, (_, i) => `${keyOf(100 + i)}@2=v`);
+    assert.deepEqual(await list(engine, 100, 1_400, 2, 500), { records, count: 1_300 });
+    assert.deepEqual([database.iterators, database.lookups], [iterators, lookups]);
+  });
+
+  it("leave a range of more than 4,096 keys to the database, which yields to the event loop", async () => {
+    const { database, engine } = await openFilled(CACHED_KEYS_MAX + 1);
+    const { iterators } = database;
+    assert.equal((await list(engine, 0, CACHED_KEYS_MAX, 2, 0)).count, CACHED_KEYS_MAX);
+    assert.equal(database.iterators, iterators);
+    assert.equal((await list(engine, 0, CACHED_KEYS_MAX + 1, 2, 0)).count, CACHED_KEYS_MAX + 1);
+    assert.ok(database.iterators > iterators);
+  });
+
+  it("are possible after the first list since a restart, if all keys fit in the cache", async () => {
+    const { database } = await openFilled(1_000);
+    for (const [cacheSizeBytes, isCached] of [
+      [8 << 20, true],
+      [400_000, false],
+    ] as const) {
+      const engine = await reopen(database, cacheSizeBytes);
+      const first = await list(engine, 0, 1_000, 2, 0);
+      const { iterators } = database;
+      assert.deepEqual(await list(engine, 0, 1_000, 2, 0), first);
+      assert.equal(database.iterators === iterators, isCached);
+    }
+  });
+
+  it("match the memory engine during random writes, with cold, partial and complete caches", async () => {
+    for (let seed = 1; seed <= Number(process.env["CACHED_RANGE_RUNS"] ?? 12); seed++) {
+      const prng = createPrng(seed);
+      const pick = (choices: readonly number[]): number => choices[prng.below(choices.length)]!;
+      const keyCount = pick([40, 700]);
+      const { database } = await openFilled(keyCount, 0, seed);
+      const engine = await reopen(database, keyCount * pick([400, 700, 5_000]));
+      const memory = new MemoryEngine();
+      await new StoreDriver(memory).txn(putsOf(0, keyCount));
+      for (let revision = 2; revision < 50; revision++) {
+        const from = pick([0, prng.below(keyCount)]);
+        const read = [from, keyCount, Math.max(2, revision - prng.below(4)), pick([0, 0, 1, 30])] as const;
+        const reading = list(engine, ...read);
+        // This write runs during the read. Large values are not cached.
+        const key = bytes(keyOf(prng.below(keyCount)));
+        const previous = memory.latest(key);
+        const tombstone = previous !== undefined && prng.below(4) === 0;
+        const record = {
+          ...{ key, modRevision: revision + 1, sub: 0, lease: 0n, tombstone },
+          createRevision: tombstone ? 0 : (previous?.createRevision ?? revision + 1),
+          version: tombstone ? 0 : (previous?.version ?? 0) + 1,
+          value: bytes(tombstone ? "" : `${revision}`.repeat(pick([1, 1, 1_000]))),
+        };
+        await engine.loader.load([{ kind: "key", key, revision: undefined }]);
+        for (const each of [engine, memory]) each.append([record]);
+        if (prng.below(2) === 0) await engine.sync();
+        assert.deepEqual(await reading, await list(memory, ...read), `seed ${seed}, revision ${revision}`);
+      }
+    }
+  });
+});
