@@ -46,6 +46,7 @@ const expectedOutput: Record<string, readonly RegExp[]> = {
     /"changes":\[\{"type":"delete",.*"time":".*"value":"hello","version":1\}\]/,
     /"succeeded":true,"results":\[\{"put":\{\}\},\{"put":\{\}\}\]/,
     /"keys":\[\{"key":"presence\/web-2"\}\],"keyCount":1/,
+    /"value":"green",.*"initial":true\}\n\nid: \d+\nevent: ready/,
     /"code":"key-not-found"/,
     /"status":\{"version":.*"metrics":\{"puts":/,
     /"command":"metastore serve --id 2 /,

@@ -30,13 +30,14 @@ const runbookFiles = matching(/^test\/e2e\/docs\/troubleshooting\.test/);
 const guideFiles = matching(/^test\/e2e\/docs\//).filter((file) => !runbookFiles.includes(file));
 const operatorFiles = matching(/^test\/e2e\/cluster\/operator\//);
 const prometheusFiles = matching(/^test\/e2e\/cluster\/prometheus\.test/);
+const eventSourceFiles = matching(/^test\/e2e\/browser\/event-source\.test/);
 const clusterFiles = matching(/^test\/e2e\/cluster\//).filter(
   (file) => ![...operatorFiles, ...prometheusFiles].includes(file),
 );
 
 /** Every test file that is in no other group, so that a new file cannot be left out by accident. */
 const unitFiles = matching(/^test\/(?!e2e\/(cluster|deploy|docs)|compatibility)/).filter(
-  (file) => ![...commandFiles, ...toolFiles].includes(file),
+  (file) => ![...commandFiles, ...toolFiles, ...eventSourceFiles].includes(file),
 );
 
 const mocha = (...args: string[]) =>
@@ -186,6 +187,15 @@ export const extendedSuites = (seed: string): readonly Suite[] => [
       ...mocha(...prometheusFiles, ...matching(/^test\/e2e\/docs\/(alert-rules|operations)\.test/)),
     ],
     requires: ["bash", "curl", "prometheus", "promtool"],
+  },
+  {
+    name: "Event streams across dropped connections and restarts",
+    command: [
+      "env",
+      "METASTORE_FULL=1",
+      `METASTORE_SEED=${seed}`,
+      ...mocha(...eventSourceFiles, ...matching(/\/rest\/watch\/watch-session\.test/)),
+    ],
   },
   { name: "Operator scenarios", command: mocha(...operatorFiles) },
   { name: "Operator scenarios on one cluster under load", command: script("test:operator") },

@@ -297,6 +297,12 @@ export const restCasesOf: Readonly<Record<string, (cluster: ClusterState) => Res
       fails: /409 learner-not-ready/,
     }),
   ],
+  "GET /v1/watch/{key}": ({ revision }) => [
+    restCase("watch/b", { reads: [["b"]] }),
+    restCase("watch/a/key?initial", { reads: [["a/key"]], returnsData: true }),
+    restCase("watch/?prefix&initial&keysOnly", { reads: [["\0", "\0"]], returnsData: true }),
+    restCase(`watch/a/?prefix&revision=${revision}`, { reads: [under("a")], returnsData: true }),
+  ],
   "GET /v1/history/{key}": () => [
     restCase("history/a/key", { reads: [["a/key"]], returnsData: true }),
     restCase("history/?key=c/key&keysOnly", { reads: [["c/key"]], returnsData: true }),

@@ -196,6 +196,16 @@ async function check(client: ApiClient, rpc: string, testCase: Case, caller: str
   else if (testCase.returnsData) assert.notDeepEqual(revealed, [], `no key or value was returned to ${what}`);
 }
 
+/** Returns the body of a response. Of an event stream, it returns the beginning, up to the first data if any is expected. */
+async function bodyOf(response: Response, { returnsData }: RestCase): Promise<string> {
+  let text = "";
+  for await (const chunk of response.body?.pipeThrough(new TextDecoderStream()) ?? []) {
+    text += chunk;
+    if (text.includes("event: ready") && (!returnsData || text.includes("event: put"))) break;
+  }
+  return text;
+}
+
 async function checkRest(method: string, testCase: RestCase, caller: string): Promise<void> {
   const what = `${caller}: ${testCase.target} ${JSON.stringify(testCase.request)}`;
   const token = headersOf.get(caller)?.["authorization"];
@@ -204,7 +214,7 @@ async function checkRest(method: string, testCase: RestCase, caller: string): Pr
     headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
     body: method === "POST" || method === "PUT" ? JSON.stringify(testCase.request) : null,
   });
-  const text = await response.text();
+  const text = await bodyOf(response, testCase);
   const revealed = keysIn(text);
   const leaked = revealed.filter((key) => !may(caller, "READ", [key]));
   assert.deepEqual(leaked, [], `leaked to ${what}`);

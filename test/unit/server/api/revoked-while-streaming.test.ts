@@ -10,6 +10,7 @@ import {
   type Span,
   spanOf,
 } from "./auth-fixture.ts";
+import { EventClient } from "./http/rest/watch/event-client.ts";
 
 const fixture = new AuthFixture();
 const REJECTED = /permission denied|invalid auth token|user name not found|revision of auth store is old/;
@@ -154,6 +155,27 @@ describe("Access control for long-running calls", () => {
           await play({ name, open, revoke: () => revocation(name, needsRoot ? "root" : `${name}0`) });
         }
       });
+
+  for (const [lost, revocation] of Object.entries(revocations))
+    it(`ends a stream of GET /v1/watch and rejects its reconnect when the user loses the ${lost}`, async () => {
+      const name = `user${++users}-`;
+      await fixture.addUser(name, [["READWRITE", "\0", "\0"]]);
+      const headers = await fixture.authenticate(name);
+      const open = (target: string) =>
+        EventClient.open(Number(fixture.address.split(":").at(-1)), `/v1/watch/${target}`, headers);
+      const idle = await (await open(name)).received(1);
+      const loading = await open("large/?prefix&initial");
+      loading.response.pause();
+      await revocation(name, `${name}0`);
+      loading.response.resume();
+      const [status, code] = /role|permission/.test(lost)
+        ? [403, "permission-denied"]
+        : [401, "unauthenticated"];
+      assert.deepEqual((await idle.closed()).summary.slice(1), [`problem ${code}`]);
+      assert.equal((await loading.closed()).summary.at(-1), `problem ${code}`);
+      assert.ok(loading.events.length < 160, "all initial values were sent");
+      assert.equal((await open(name)).response.statusCode, status);
+    });
 
   it("allows a watch only if the user has read permission for the entire watched key range (GHSA-xg4h-6gfc-h4m8, CVE-2026-73499)", async () => {
     const keys = ["v", "w", "x", "y", "z"];

@@ -5,6 +5,7 @@ import { limits } from "../../../../../../../src/lib/limits.ts";
 import { SimpleTokens } from "../../../../../../../src/server/api/credentials/simple-tokens.ts";
 import { responseBudgetOf } from "../../../../../../../src/server/api/transport/response-budget.ts";
 import { authChange } from "../../../../../../../src/server/auth/index.ts";
+import { watchCatchUpLimits } from "../../../../../../../src/server/watch/index.ts";
 import { until } from "../../../fake-call.ts";
 import { putRequest } from "../../../requests.ts";
 import { HttpFixture } from "../../http-fixture.ts";
@@ -86,6 +87,18 @@ describe("GET /v1/watch", () => {
       await putAll(fixture.node, ["a", "b", "c"], "v".repeat(1_500_000));
       await client.received(4);
       assert.deepEqual(client.text.match(/(?<=^id: ).*/gm), ["1", "1+1", "1+2", "2"]);
+    });
+
+    it("ends permanently at a revision that exceeds watchRevisionBytesMax", async () => {
+      await put("a", "b");
+      Object.assign(watchCatchUpLimits, { revisionBytesMax: 1 });
+      try {
+        const client = await (await watch("?prefix&revision=2")).closed();
+        assert.deepEqual(client.summary, ["ready 1", "problem revision-too-large"]);
+        assert.equal((await resume("?prefix&revision=2", client.lastEventId)).response.statusCode, 410);
+      } finally {
+        Object.assign(watchCatchUpLimits, { revisionBytesMax: limits.watchRevisionBytesMax });
+      }
     });
 
     it("rejects an invalid request with 400, and ends the response to HEAD", async () => {
