@@ -70,7 +70,7 @@ async function checkRocksDb(installed) {
   await checkServer(installed, "rocksdb");
 }
 
-/** Uses the client and the testing module. Adding a user makes the server start its password worker. */
+/** Uses the client, the testing module and the web console. Adding a user makes the server start its password worker. */
 async function checkLibrary(file, load) {
   const script = `(async () => {
     const { connect } = ${load}("${name}");
@@ -79,6 +79,8 @@ async function checkLibrary(file, load) {
     const client = connect({ endpoints: cluster.endpoints, timeoutMs: 60_000 });
     await client.kv.put("greeting", "hello");
     await client.auth.userAdd("alice", "secret");
+    const page = await fetch("http://" + cluster.endpoints[0] + "/ui");
+    if (!page.ok) throw new Error(await page.text());
     process.stdout.write((await client.kv.get("greeting")).string());
     await client.close();
     await cluster.close();

@@ -1,6 +1,6 @@
 /** The sign-in form, which exchanges a user name and password for a token. */
 
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { ApiError, credentials, requestJson } from "./api.ts";
 import { Button, ErrorNotice, Field, Notice } from "./components/index.ts";
 
@@ -8,7 +8,7 @@ export function SignIn({ isExpired }: { readonly isExpired: boolean }) {
   const form = useRef<HTMLFormElement>(null);
   const [isBusy, setBusy] = useState(false);
   const [error, setError] = useState<unknown>();
-  useEffect(() => {
+  useLayoutEffect(() => {
     document.title = "Sign in · MetaStore";
     form.current?.querySelector("input")?.focus();
   }, []);

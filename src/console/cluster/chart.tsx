@@ -104,7 +104,8 @@ function optionsOf(element: HTMLElement, names: readonly string[], format: Chart
     axes: [
       {
         ...axis,
-        size: 24,
+        size: 26,
+        gap: 9,
         space: 80,
         grid: { show: false },
         values: (_plot, ticks) => ticks.map((seconds) => formatClock(seconds * 1_000)),
@@ -112,7 +113,7 @@ function optionsOf(element: HTMLElement, names: readonly string[], format: Chart
       {
         ...axis,
         size: 52,
-        space: 36,
+        space: 28,
         grid: { stroke: colorOf(element, "--border"), width: 1 },
         values: (_plot, ticks) => ticks.map((value) => (value === 0 ? "0" : format(value))),
       },

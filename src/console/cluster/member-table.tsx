@@ -28,7 +28,7 @@ const stateLabels: Record<MemberState, readonly [string, Tone]> = {
   notStarted: ["Not started", "neutral"],
 };
 
-const numberColumns = ["Applied index", "Lag", "Size", "Fsync p99", "Response"];
+const numberColumns = ["Lag", "Applied index", "Size", "Fsync p99", "Response"];
 
 /** Lists the members. `ownId` is the id of the member that serves this page. */
 export function MemberTable({ model, ownId }: { readonly model: ClusterModel; readonly ownId: string }) {
@@ -36,14 +36,16 @@ export function MemberTable({ model, ownId }: { readonly model: ClusterModel; re
     <Table label="Status of each member">
       <thead>
         <tr>
-          {["Name", "Status", "Role", "Endpoint", "Version"].map((title) => (
-            <th key={title}>{title}</th>
-          ))}
+          <th>Name</th>
+          <th>Status</th>
+          <th>Role</th>
           {numberColumns.map((title) => (
             <th key={title} class="number">
               {title}
             </th>
           ))}
+          <th class="member-endpoint">Endpoint</th>
+          <th>Version</th>
         </tr>
       </thead>
       <tbody>
@@ -82,15 +84,17 @@ function MemberRow({ member, isOwn, nowMs }: RowProps) {
       <td class={role === "leader" ? "member-leader capitalized" : "capitalized"}>
         {role === "unknown" ? "–" : role}
       </td>
-      <td class="mono">{member.endpoint}</td>
-      <td>{member.metastoreVersion ?? "–"}</td>
-      <td class="number">{orDash(status?.applied, formatCount)}</td>
       <td class="number">{orDash(member.lag, formatCount)}</td>
+      <td class="number">{orDash(status?.applied, formatCount)}</td>
       <td class="number">{orDash(status?.dbSizeBytes, formatSize)}</td>
       <td class={(fsyncP99Ms ?? 0) >= highFsyncMs ? "number is-high" : "number"}>
         {orDash(fsyncP99Ms, formatMs)}
       </td>
       <td class="number">{orDash(member.responseMs, formatMs)}</td>
+      <td class="member-endpoint">
+        <span class="mono">{member.endpoint}</span>
+      </td>
+      <td>{member.metastoreVersion ?? "–"}</td>
     </tr>
   );
 }

@@ -1,10 +1,13 @@
 /** The panel that shows one lease and the keys that are attached to it. */
 
-import { useEffect, useRef } from "preact/hooks";
-import type { JsonKey, Lease } from "../../lib/rest/types.ts";
+import { useLayoutEffect, useRef } from "preact/hooks";
+import type { Lease } from "../../lib/rest/types.ts";
 import { formatCount } from "../../monitor/model/index.ts";
 import { ApiError, hasCode, requestJson } from "../api.ts";
 import { Button, Card, EmptyState, ErrorNotice, ErrorState, LoadingState } from "../components/index.ts";
+import { KeyText } from "../keys/display.tsx";
+import { keyOf } from "../keys/model/bytes.ts";
+import { urlOf } from "../keys/place.ts";
 import { Link } from "../router.tsx";
 import { useResource } from "../use-resource.ts";
 import { Countdown, formatDuration, LEASE_POLL_INTERVAL_MS } from "./countdown.tsx";
@@ -12,7 +15,7 @@ import { Countdown, formatDuration, LEASE_POLL_INTERVAL_MS } from "./countdown.t
 export function LeaseDetail({ id, onClose }: { readonly id: string; readonly onClose: () => void }) {
   const panel = useRef<HTMLDivElement>(null);
   // The panel follows the whole list in the tab order, so it takes the focus when it opens.
-  useEffect(() => panel.current?.focus(), [id]);
+  useLayoutEffect(() => panel.current?.focus(), [id]);
   const title = (
     <>
       Lease <span class="mono">{id}</span>
@@ -75,17 +78,15 @@ function LeaseContent({ id }: { readonly id: string }) {
         <p class="muted">No keys are attached to this lease.</p>
       ) : (
         <ul class="lease-keys mono">
-          {keys.map((key) => (
-            <li key={key.key ?? `\0${key.keyB64}`}>
-              <KeyLink jsonKey={key} />
+          {keys.map(keyOf).map((key) => (
+            <li key={key}>
+              <Link href={urlOf({ key })}>
+                <KeyText bytes={key} />
+              </Link>
             </li>
           ))}
         </ul>
       )}
     </div>
   );
-}
-
-function KeyLink({ jsonKey }: { readonly jsonKey: JsonKey }) {
-  return <Link href={`/ui/keys?key=${encodeURIComponent(jsonKey.key ?? "")}`}>{jsonKey.key}</Link>;
 }

@@ -48,7 +48,7 @@ export function LeasesView() {
     navigate(urlOf({ after, id: input.value.trim() }));
   };
   const search = (
-    <form onSubmit={find}>
+    <form class="lease-search" onSubmit={find}>
       <input class="input" type="search" aria-label="Find a lease by ID" placeholder="Find a lease by ID" />
     </form>
   );

@@ -21,7 +21,6 @@ export function launchChromium(): Promise<Browser> {
 
 /**
  * Adds hooks to the current suite that start and stop Chromium, or skip the suite if Chromium is not installed.
- * Members that run from the source serve the console of the last build.
  */
 export function useChromium(): Chromium {
   let browser: Browser | undefined;
@@ -31,8 +30,12 @@ export function useChromium(): Chromium {
     this.timeout(60_000);
     browser = await launchChromium();
   });
-  afterEach(async () => {
+  afterEach(async function () {
     const found = violations.splice(0);
+    if (this.currentTest?.state === "failed") {
+      for (const page of browser?.contexts().flatMap((context) => context.pages()) ?? [])
+        console.log(`text of ${page.url()}:\n${(await page.innerText("body")).slice(0, 2_000)}`);
+    }
     for (const context of browser?.contexts() ?? []) await context.close();
     violations.length = 0;
     assert.deepEqual(found, []);

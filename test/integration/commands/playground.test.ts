@@ -13,6 +13,7 @@ import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
 
 interface Ready {
   readonly endpoints: string;
+  readonly console: string;
   readonly dataDir: string;
   readonly members: readonly { readonly name: string; readonly pid: number; readonly clientUrl: string }[];
 }
@@ -88,6 +89,7 @@ describe("metastore playground", function () {
     await client.kv.put("greeting", "hello");
     assert.equal((await client.kv.get("greeting"))?.string(), "hello");
     client.destroy();
+    assert.match(await (await fetch(ready.console)).text(), /<div id="console">/);
     assert.ok(existsSync(join(ready.dataDir, "n1")));
     child.kill("SIGTERM");
     assert.deepEqual(await once(child, "exit"), [0, null], printed());

@@ -90,7 +90,8 @@ export function createConsoleRouter(read: (() => Promise<ConsoleFiles>) | undefi
 function sendFile(files: ConsoleFiles, req: Request, res: Response): void {
   const isAsset = req.path.startsWith("/assets/");
   const name = isAsset ? req.path.slice("/assets/".length) : "index.html";
-  if (!files.has(`${name}.gz`)) {
+  // Only the original files have a compressed copy. The page must not be cached as an asset.
+  if (!files.has(`${name}.gz`) || (isAsset && name === "index.html")) {
     sendPlainError(res, 404, "404 page not found");
     return;
   }

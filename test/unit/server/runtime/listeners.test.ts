@@ -69,6 +69,16 @@ describe("The server's set of listening ports", () => {
     }
   });
 
+  it("reports a URL that serves the web console, unless --ui=false", async () => {
+    for (const flags of [{}, { "listen-client-http-urls": anyPort }]) {
+      const { addresses } = await listen(flags);
+      assert.match(await (await fetch(addresses.console!)).text(), /<div id="console">/);
+    }
+    const { addresses } = await listen({ ui: false });
+    assert.equal(addresses.console, undefined);
+    assert.equal((await fetch(`http://${addresses.client[0]}/ui`)).status, 404);
+  });
+
   const put = async (endpoints: string): Promise<void> => {
     const client = connect({ endpoints, timeoutMs: 1_000 });
     try {
