@@ -295,8 +295,8 @@ export const limits = {
    */
   httpUnreadBytesMax: 134_217_728,
   /**
-   * Maximum total number of list entries in one JSON gateway request. Without it, a body could hold a million
-   * empty entries.
+   * Maximum total number of list entries in one JSON gateway request or one transaction of the REST API. Without it, a
+   * body could hold a million empty entries.
    */
   httpGatewayRequestEntriesMax: 30_000,
   /**

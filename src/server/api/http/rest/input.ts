@@ -70,10 +70,21 @@ export async function readJson<Body>(
   }
 }
 
-function validate<T>(schema: z.ZodType<T>, input: unknown, subject: string): T {
+/**
+ * Returns the input as the schema converts it, or throws a 400 error that describes its first fault.
+ *
+ * @param parents - The position of `input` within `subject`, if it is only a part of it.
+ */
+export function validate<T>(
+  schema: z.ZodType<T>,
+  input: unknown,
+  subject: string,
+  parents: readonly PropertyKey[] = [],
+): T {
   const result = schema.safeParse(input);
   if (result.success) return result.data;
-  const { path = [], message = "" } = result.error.issues[0] ?? {};
+  const { path: inner = [], message = "" } = result.error.issues[0] ?? {};
+  const path = [...parents, ...inner];
   const where = path.length === 0 ? subject : `${subject} "${z.core.toDotPath(path)}"`;
   throw invalidRequest(`invalid ${where}: ${message.replace(/^Invalid input: /, "")}`, schemaHint);
 }

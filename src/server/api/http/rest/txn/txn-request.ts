@@ -15,6 +15,8 @@ import {
   type TxnRequest,
 } from "../../../../../codec/index.ts";
 import { type ByteString, EMPTY, OPEN_END, prefixEnd } from "../../../../../lib/bytes.ts";
+import { limits } from "../../../../../lib/limits.ts";
+import { validate } from "../input.ts";
 import { invalidRequest } from "../problem.ts";
 import { bytesField, keyFields, leaseIdSchema, valueFields } from "../schemas.ts";
 
@@ -90,11 +92,11 @@ const operationSchema: z.ZodType<Operation> = z
     get: getSchema.optional().describe("Read keys."),
     put: putSchema.optional().describe("Write a key."),
     delete: deleteSchema.optional().describe("Delete keys."),
-    txn: z.lazy(() => txnSchema).optional(),
+    txn: z.lazy(() => documentSchema).optional(),
   })
   .meta({ id: "TxnOperation", description: "An operation. It has exactly one of these fields." });
 
-export const txnSchema: z.ZodType<TxnDocument> = z
+const documentSchema: z.ZodType<TxnDocument> = z
   .strictObject({
     if: z.array(conditionSchema).optional().describe("The conditions."),
     // biome-ignore lint/suspicious/noThenProperty: the format has this field, and its value is never a function.
@@ -102,6 +104,42 @@ export const txnSchema: z.ZodType<TxnDocument> = z
     else: z.array(operationSchema).optional().describe("The operations to run otherwise."),
   })
   .meta({ id: "Txn", description: "A transaction." });
+
+export const txnSchema = z.preprocess((body) => {
+  checkItems(body, [], { itemsLeft: limits.httpGatewayRequestEntriesMax });
+  return body;
+}, documentSchema);
+
+/**
+ * Validates the conditions and operations of a body one at a time, and throws a 400 error at the first invalid one.
+ * Given the whole body, zod would collect every error, which blocks the event loop for seconds if a client sends
+ * thousands of invalid items.
+ */
+function checkItems(txn: unknown, path: readonly PropertyKey[], budget: { itemsLeft: number }): void {
+  const lists = Object(txn);
+  for (const name of ["if", "then", "else"]) {
+    for (const [i, item] of Array.isArray(lists[name]) ? lists[name].entries() : []) {
+      if (--budget.itemsLeft < 0) {
+        const message = `the transaction has more than ${limits.httpGatewayRequestEntriesMax} conditions and operations`;
+        throw invalidRequest(message, "split it into smaller transactions");
+      }
+      const nested = name === "if" ? undefined : item?.txn;
+      const schema = name === "if" ? conditionSchema : operationSchema;
+      const shallow = nested === undefined ? item : { ...item, txn: withoutItems(nested) };
+      if (!schema.safeParse(shallow).success)
+        validate<unknown>(schema, shallow, "request body", [...path, name, i]);
+      if (nested !== undefined) checkItems(nested, [...path, name, i, "txn"], budget);
+    }
+  }
+}
+
+/** Returns a copy of a nested transaction in which all lists are empty. Anything but an object is returned unchanged. */
+function withoutItems(txn: unknown): unknown {
+  if (typeof txn !== "object" || txn === null || Array.isArray(txn)) return txn;
+  return Object.fromEntries(
+    Object.entries(txn).map(([name, value]) => [name, Array.isArray(value) ? [] : value]),
+  );
+}
 
 /**
  * Converts a validated document to a Txn request.

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { parseTxn, toTxnRequest as toCliRequest } from "../../../../../../../src/cli/index.ts";
 import * as library from "../../../../../../../src/client/index.ts";
 import { encodeTxnRequest } from "../../../../../../../src/codec/index.ts";
+import { limits } from "../../../../../../../src/lib/limits.ts";
 import { toTxnRequest, txnSchema } from "../../../../../../../src/server/api/http/rest/txn/txn-request.ts";
 
 const convert = (json: string) => toTxnRequest(txnSchema.parse(JSON.parse(json)));
@@ -44,6 +45,20 @@ describe("The body of POST /v1/txn", () => {
       assert.throws(() => deletion(fields), /every key/);
     const request = { key: "\0", rangeEnd: "\0", prevKv: false };
     assert.deepEqual(deletion('"prefix":true,"all":true'), [{ case: "deleteRange", request }]);
+  });
+
+  it("is rejected at its first invalid item, without examining the later ones", () => {
+    const body = JSON.parse('{"else":[{"txn":{"if":[{"key":"a","mod":1},{"key":1}]}}]}');
+    const later = new Proxy({}, { get: () => assert.fail("a later item was examined") });
+    body.else[0].txn.if.push(later);
+    body.else.push(later);
+    assert.throws(() => txnSchema.parse(body), { status: 400, message: /"else\[0\]\.txn\.if\[1\]\.key"/ });
+  });
+
+  it("is rejected if its lists together have more than limits.httpGatewayRequestEntriesMax items", () => {
+    const half = Array(limits.httpGatewayRequestEntriesMax / 2).fill({});
+    const body = { if: half, else: [{ txn: { if: half } }] };
+    assert.throws(() => txnSchema.parse(body), { status: 400, message: /more than 30000 conditions/ });
   });
 
   for (const [json, message] of [
