@@ -82,6 +82,11 @@ describe("GET /v1/watch", () => {
       assert.deepEqual((await client.received(2)).summary, ["ready 4", "put d"]);
     });
 
+    it("catches up with the leader before it resumes at an id that this member has not reached", async () => {
+      fixture.node.readBarrier = () => put("c");
+      assert.deepEqual((await (await resume("?prefix", "2")).received(1)).summary, ["ready 2"]);
+    });
+
     it("numbers the events of a revision across the fragments of a large response", async () => {
       const client = await watch("?prefix");
       await putAll(fixture.node, ["a", "b", "c"], "v".repeat(1_500_000));
