@@ -175,14 +175,14 @@ export class RandomOperations {
     const entries = [...groupByDelimiter(response["kvs"] ?? [], prefix, delimiter)];
     for (;;) {
       const count = entries.flatMap(([, { kvs }]) => kvs).length;
-      const expected = {
+      const expected: Json = {
         revision: revision || revisionOf(response),
         kvs: [] as Json[],
         prefixes: [] as Json[],
       };
       for (const [name, { isGroup, kvs }] of entries.splice(0, limit)) {
-        if (isGroup) expected.prefixes.push({ ...field("key", name), count: kvs.length });
-        else expected.kvs.push(restKeyValue(kvs[0]!, keysOnly));
+        if (isGroup) expected["prefixes"].push({ ...field("key", name), count: kvs.length });
+        else expected["kvs"].push(restKeyValue(kvs[0]!, keysOnly));
       }
       const { next, ...actual } = rest.json;
       assert.deepEqual(actual, { ...expected, count, more: entries.length > 0 });
