@@ -210,7 +210,7 @@ describe("The web console's keys view", function () {
   });
 
   // This test is last because it enables authentication.
-  it("starts a restricted user at the permitted keys, and offers editing only where it is allowed", async () => {
+  it("starts a restricted user at the permitted keys, limits editing to them, and keeps an edit when the token expires", async () => {
     for (const key of ["team/a/config", "motd", "secret"]) await put(key, `value of ${key}`);
     const { auth } = client;
     await auth.roleAdd("team");
@@ -225,9 +225,12 @@ describe("The web console's keys view", function () {
     }
     await auth.enable();
     await open("key=secret");
-    await page.getByLabel("User").fill("ann");
-    await page.getByLabel("Password").fill("password");
-    await page.keyboard.press("Enter");
+    const signIn = async (password: string) => {
+      await page.getByLabel("User").fill("ann");
+      await page.getByLabel("Password").fill(password);
+      await page.keyboard.press("Enter");
+    };
+    await signIn("password");
     await page.getByText("Your roles do not allow you to read this key.").waitFor();
     assert.deepEqual(await page.getByRole("treeitem").allTextContents(), ["motd", "team/a/"]);
 
@@ -237,6 +240,13 @@ describe("The web console's keys view", function () {
     await row("team/a/").click();
     await row("config").click();
     await edit("changed");
+    const root = cluster.connect({ user: { name: "root", password: "password" } });
+    await root.auth.userChangePassword("ann", "another");
+    // Any request now finds that the token is invalid.
+    await page.evaluate('document.querySelector("dialog .button-primary")?.click()');
+    await signIn("another");
+    await page.getByText("is not finished").waitFor();
+    await page.getByRole("switch").click();
     await confirm("Save");
     await shownValue("changed");
     await page.getByRole("searchbox").fill("sec");
