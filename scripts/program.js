@@ -5,6 +5,7 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { build, commonOptions, defineRequire, excludeUnusedModules } from "./bundling.js";
+import { buildConsole } from "./console.js";
 
 const source = fileURLToPath(new URL("../src", import.meta.url));
 
@@ -24,7 +25,7 @@ const externalX509 = {
     bundle.onResolve({ filter: /^\.\/x509\.ts$/ }, () => ({ path: "./x509.js", external: true })),
 };
 
-/** Writes the program to `root`/dist, and the oclif manifest from which help is rendered to `root`. */
+/** Writes the program and its web console to `root`/dist, and the oclif manifest from which help is rendered to `root`. */
 export async function buildProgram(root) {
   const dist = join(root, "dist");
   const program = join(dist, "program.cjs");
@@ -63,6 +64,7 @@ const moduleUrl = require("node:url").pathToFileURL(__filename).href;`,
     plugins: [excludeUnusedModules],
     banner: { js: defineRequire },
   });
+  await buildConsole(dist);
   await writeManifest(root);
 }
 

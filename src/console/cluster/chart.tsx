@@ -21,6 +21,9 @@ const [WINDOW_SECONDS_MIN, WINDOW_SECONDS_MAX] = [30, 180];
 /** Minimum time between two polls at which a line is interrupted, in seconds. */
 const GAP_SECONDS_MIN = 5;
 
+/** The possible distances between two labels of the value axis. A step of 0.25 would get rounded labels. */
+const valueSteps = [0.1, 1, 10, 100, 1e3, 1e4, 1e5, 1e6].flatMap((power) => [power, 2 * power, 5 * power]);
+
 export function Chart({ times, series, labels, format }: ChartProps) {
   const container = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>(null);
@@ -114,6 +117,7 @@ function optionsOf(element: HTMLElement, names: readonly string[], format: Chart
         ...axis,
         size: 52,
         space: 28,
+        incrs: valueSteps,
         grid: { stroke: colorOf(element, "--border"), width: 1 },
         values: (_plot, ticks) => ticks.map((value) => (value === 0 ? "0" : format(value))),
       },

@@ -95,7 +95,8 @@ function Alarms({ alarms }: { readonly alarms: readonly string[] }) {
   return (
     <Notice tone="bad">
       <strong>
-        {alarms.length === 1 ? "Alarm" : "Alarms"}: {alarms.join(", ")}.
+        {alarms.length === 1 ? "Alarm" : "Alarms"}:{" "}
+        {alarms.map((alarm) => alarm.replace(" ", " on member ")).join(", ")}.
       </strong>{" "}
       {has("NOSPACE") && "The storage quota is exceeded, so the cluster rejects writes that add data. "}
       {has("CORRUPT") && "A member's data is corrupt. "}

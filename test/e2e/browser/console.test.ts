@@ -46,6 +46,13 @@ describe("The web console", function () {
     await row("m1").getByText("No leader").waitFor();
   });
 
+  it("shows an alarm and the member that raised it", async () => {
+    cluster = await startCluster({ flags: { "quota-backend-bytes": 1_000_000 } });
+    await assert.rejects(cluster.connect().kv.put("large", "x".repeat(1_200_000)), /space exceeded/);
+    const page = await chromium.open(urlOf("/ui/cluster"));
+    await page.getByRole("alert").getByText("Alarm: NOSPACE on member m1.").waitFor();
+  });
+
   it("marks its data as out of date while the member is down, and recovers without a reload", async () => {
     await start();
     const page = await chromium.open(urlOf("/ui/cluster"), { viewport: { width: 390, height: 844 } });
