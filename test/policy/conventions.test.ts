@@ -373,7 +373,6 @@ const coveredElsewhere: Record<string, string> = {
   "src/server/storage/disk/rocks/rocks-iterator.ts":
     "test/unit/server/storage/disk/rocks/rocks-database.test.ts",
   "src/server/storage/disk/record-store.ts": "test/unit/server/storage/disk/engine.test.ts",
-  "src/server/storage/disk/history-cursor.ts": "test/unit/server/storage/disk/engine.test.ts",
   "src/server/storage/disk/layer.ts": "test/unit/server/storage/disk/engine.test.ts",
   "src/server/storage/disk/layout.ts": "test/unit/server/storage/disk/engine.test.ts",
   "src/server/storage/member-paths.ts": "test/unit/server/storage/data-dir.test.ts",
