@@ -20,9 +20,9 @@ const views = [
   { path: "/ui/leases", title: "Leases", icon: "clock", View: LeasesView },
 ] as const satisfies readonly (Tab & { View: unknown })[];
 
-/** Interval at which the identity is reloaded, to detect changed permissions and an expired token. */
+/** Interval at which the current user and its permissions are reloaded, to detect changes and an expired token. */
 const IDENTITY_INTERVAL_MS = 10_000;
-/** Interval at which the identity is reloaded while the member does not respond, to detect its return. */
+/** Interval between requests while the member does not respond, to detect when it is back. */
 const RECONNECT_INTERVAL_MS = 1_000;
 
 export function App() {

@@ -17,7 +17,10 @@ export interface Tab {
 
 interface LayoutProps {
   readonly tabs?: readonly Tab[];
-  /** Absent until the user is known. */
+  /**
+   * The current user and the state of the edit switch. Absent while the console is loading or shows the sign-in
+   * form.
+   */
   readonly session?: Session;
   readonly children: ComponentChildren;
 }

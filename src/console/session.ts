@@ -1,4 +1,4 @@
-/** Gives views the signed-in user and the position of the read-only switch. */
+/** Tells views which user is signed in and whether edit mode is on. */
 
 import { createContext } from "preact";
 import { useContext } from "preact/hooks";

@@ -11,17 +11,20 @@ interface ChartProps {
   /** The Unix time of each value, in seconds. */
   readonly times: readonly number[];
   readonly series: readonly Series[];
-  /** The label of each series to draw, by its name. */
+  /** Maps the name of each data series to draw to its label in the legend. */
   readonly labels: Readonly<Record<string, string>>;
   readonly format: (value: number) => string;
 }
 
-/** The time axis grows from the first to the second duration as values arrive, in seconds. */
+/** Minimum and maximum span of the time axis, in seconds. The span grows as values arrive. */
 const [WINDOW_SECONDS_MIN, WINDOW_SECONDS_MAX] = [30, 180];
-/** Minimum time between two polls at which a line is interrupted, in seconds. */
+/** A chart's line has a gap where two consecutive values are at least this many seconds apart. */
 const GAP_SECONDS_MIN = 5;
 
-/** The possible distances between two labels of the value axis. A step of 0.25 would get rounded labels. */
+/**
+ * The allowed steps between labels on the y axis. Steps such as 0.25 are left out, because their labels would be
+ * rounded.
+ */
 const valueSteps = [0.1, 1, 10, 100, 1e3, 1e4, 1e5, 1e6].flatMap((power) => [power, 2 * power, 5 * power]);
 
 export function Chart({ times, series, labels, format }: ChartProps) {
@@ -65,7 +68,7 @@ export function Chart({ times, series, labels, format }: ChartProps) {
   );
 }
 
-/** Converts unknown values to null, at which uPlot interrupts a line. So does the first value after a pause. */
+/** Replaces missing values, and the first value after a pause in polling, with null, which the chart draws as a gap. */
 function withGaps(times: readonly number[], values: Series["history"]): (number | null)[] {
   return times.map((time, i) =>
     time - (times[i - 1] ?? time) >= GAP_SECONDS_MIN ? null : (values[i] ?? null),

@@ -10,13 +10,16 @@ export interface Cluster {
   readonly model: ClusterModel;
   /** The id of the member that serves this page. */
   readonly memberId: string;
-  /** The Unix time of each value in the model's series, in seconds. */
+  /** The time of each data point in the charts, as Unix time in seconds. */
   readonly times: readonly number[];
 }
 
 const POLL_INTERVAL_MS = 1_000;
 
-/** The state after the latest poll. It outlives the view, so that a visit to another view keeps the charts. */
+/**
+ * The cluster's state after the latest poll. It is global, so that the charts keep their data while the user is
+ * in another view.
+ */
 let latest: Cluster | undefined;
 credentials.subscribe(() => {
   latest = undefined;

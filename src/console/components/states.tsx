@@ -52,7 +52,10 @@ interface ErrorStateProps {
   readonly onRetry?: () => void;
 }
 
-/** Replaces data that could not be loaded with the forbidden, disconnected or failed state. */
+/**
+ * Shows why data could not be loaded: permission was denied, the member is unreachable, or the request failed
+ * for another reason.
+ */
 export function ErrorState({ error, forbidden, onRetry }: ErrorStateProps) {
   const retry = onRetry && <Button onClick={onRetry}>Retry</Button>;
   if (error instanceof DisconnectedError) {

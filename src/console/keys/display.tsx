@@ -11,11 +11,14 @@ import { keySegments, type Segment, valueSegments } from "./model/escapes.ts";
 import { diffValues, type Format, type Pages, valuePages } from "./model/lines.ts";
 
 const narrowScreen = matchMedia("(max-width: 860px)");
-/** True if the view shows only one of its two panes. The width is also in keys.css. */
+/**
+ * True if the window is too narrow to show the key tree and the selected key side by side. keys.css uses the
+ * same breakpoint.
+ */
 export const isNarrow = new Store(narrowScreen.matches);
 narrowScreen.addEventListener("change", () => isNarrow.set(narrowScreen.matches));
 
-/** A name with its colon, a string, or a number or literal, in a line of indented JSON. */
+/** Matches one token in a line of JSON, for syntax highlighting: a property name, a string, a number or a literal. */
 const JSON_TOKEN = /("(?:[^"\\]|\\.)*(?:"|\\?$))(?=(:)?)|[\w.+-]+/gs;
 
 function marked(segments: readonly Segment[]): ComponentChildren {

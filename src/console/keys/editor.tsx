@@ -9,11 +9,11 @@ import { type Draft, type Notation, toDraft } from "./model/draft.ts";
 import { parseEscaped } from "./model/escapes.ts";
 
 interface EditorProps {
-  /** The text in the key field. Without it, the form has no such field. */
+  /** The text in the input field for the name of a new key, or undefined to hide that field. */
   readonly keyText: string | undefined;
   readonly onKeyInput: (text: string) => void;
   readonly draft: Draft;
-  /** The bytes that `draft` stands for, or undefined if it is invalid. */
+  /** The editor's text converted to bytes, or undefined if the text is invalid. */
   readonly value: Bytes | undefined;
   readonly onChange: (draft: Draft) => void;
 }

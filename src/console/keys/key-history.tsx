@@ -42,7 +42,10 @@ async function readChange(key: Bytes, revision: number): Promise<Change> {
   return { revision: after?.modRevision ?? revision, before, after };
 }
 
-/** Reads a change from the timeline. The last change before a compaction is readable only at the compaction. */
+/**
+ * Reads a key before and after a change in its history. A change older than `compactRevision` is read at
+ * `compactRevision`, the oldest revision that is still readable.
+ */
 function readListedChange(key: Bytes, revision: number, compactRevision = 0): Promise<Change> {
   return readChange(key, Math.max(revision, compactRevision));
 }

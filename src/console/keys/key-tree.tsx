@@ -18,11 +18,11 @@ const MARGIN_ROWS = 20;
 const HIGHLIGHT_MS = 1_200;
 const TOOLTIP_BYTES_MAX = 1_000;
 const RETRY_INTERVAL_MS = 2_000;
-/** Deeper levels are not indented further. */
+/** Maximum indentation of a row in the key tree, in levels. */
 const INDENT_LEVELS_MAX = 10;
 
 interface KeyTreeProps {
-  /** The prefix to list, or the entries of the top level. Another value resets the tree. */
+  /** The top level of the tree: a prefix to list, or a fixed list of keys and prefixes. Changing it resets the tree. */
   readonly root: Bytes | readonly Scope[];
   readonly selected: Bytes | undefined;
   readonly onSelect: (key: Bytes) => void;
@@ -81,7 +81,7 @@ export function KeyTree({ root, selected, onSelect }: KeyTreeProps) {
   const domId = useId();
   const [, setRenders] = useState(0);
   const render = () => setRenders((count) => count + 1);
-  /** The row with the keyboard focus, and the row at the top of the viewport in the last render. */
+  /** State that persists between renders, such as the row with the keyboard focus and the first visible row. */
   const view = useMemo(() => ({ cursorId: "", shouldScroll: false, rows: tree.rows, top: 0 }), [tree]);
   useMemo(() => {
     if (selected === undefined) return;

@@ -18,7 +18,7 @@ import { URL_KEY_BYTES_MAX } from "./requests.ts";
 
 export type LiveStatus = "connecting" | "live" | "polling" | "reconnecting";
 
-/** The most recent change. Without a `key`, any key may have changed. */
+/** Notifies the components of the keys view that a key has changed. If `key` is absent, any key may have changed. */
 export const changes = new Store<{ readonly key?: Bytes }>({});
 
 /** Above this rate, the view polls the tree for `OVERLOAD_PAUSE_MS` instead of receiving every event. */
@@ -36,7 +36,7 @@ document.addEventListener("visibilitychange", () => isVisible.set(!document.hidd
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
-/** Publishes the events of one watch to `changes` until the stream ends or exceeds the maximum rate. */
+/** Runs one watch and reports each changed key to the view, until the stream ends or events arrive too fast. */
 async function watch(
   scope: Scope,
   signal: AbortSignal,
@@ -77,7 +77,10 @@ async function watch(
   }
 }
 
-/** Publishes changes to the tree's scopes and to the selected key to `changes` while the component is mounted. */
+/**
+ * Watches or polls the keys in the tree and the selected key while the component is mounted, so that the view
+ * reloads what has changed.
+ */
 export function useLiveChanges(
   identity: Identity,
   tree: readonly Scope[],

@@ -11,15 +11,18 @@ export interface Place {
   readonly prefix?: Bytes | undefined;
   /** The selected key. */
   readonly key?: Bytes | undefined;
-  /** Absent for the tab that shows the current value. */
+  /** The open tab of the selected key: "history", or absent for the tab with the current value. */
   readonly tab?: "history" | undefined;
-  /** Absent if the format is detected from the value. */
+  /** The display format that the user has chosen for the value. If absent, the format is detected from the value. */
   readonly format?: Format | undefined;
   /** The change that is selected in the history. Absent for the latest one. */
   readonly revision?: number | undefined;
 }
 
-/** A longer query goes into the URL's fragment, which a reload does not send to the member. */
+/**
+ * Maximum length of a URL's query. Longer parameters go into the fragment, which the browser does not send to
+ * the server.
+ */
 const QUERY_LENGTH_MAX = 4096;
 
 export function urlOf(place: Place): string {
@@ -30,7 +33,10 @@ export function urlOf(place: Place): string {
   return query === "" ? "/ui/keys" : `/ui/keys${query.length > QUERY_LENGTH_MAX ? "#" : "?"}${query}`;
 }
 
-/** Returns the place in the current URL. Invalid parameters are ignored. */
+/**
+ * Returns the state of the keys view, such as the selected key, from the current URL. Invalid parameters are
+ * ignored.
+ */
 export function usePlace(): Place {
   const query = useRoute().query || location.hash.slice(1);
   return useMemo(() => {

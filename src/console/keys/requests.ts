@@ -56,7 +56,10 @@ function valueIn({ value, valueB64 }: JsonValue): Bytes {
 interface ReadOptions {
   /** The revision to read at. The default is the current one. */
   readonly revision?: number;
-  /** An earlier result. It is returned, without transferring the value again, if the key has not changed. */
+  /**
+   * The result of an earlier read of the key. If the key has not changed and fits in a URL, its value is not
+   * transferred again.
+   */
   readonly known?: Stored | null | undefined;
 }
 

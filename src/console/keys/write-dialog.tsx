@@ -24,7 +24,7 @@ interface Intent {
   readonly key: Bytes;
   /** The version that the write replaces, or null if the key must not exist. */
   readonly expected: Stored | null;
-  /** The value to store or to start editing with. Null deletes the key. */
+  /** The value to store, or the initial value in the editor. It is null for a deletion. */
   readonly value: Bytes | null;
   /** The revision whose value is restored. */
   readonly revision?: number;
@@ -48,11 +48,14 @@ interface Write extends Intent {
   readonly draft: Draft | undefined;
   readonly step: Step;
   readonly isBusy?: boolean;
-  /** True once an attempt has ended with an unknown outcome. */
+  /** True if an earlier attempt to send this write may or may not have been applied. */
   readonly wasUnknown?: boolean;
 }
 
-/** The open dialog. It is outside the component tree, so that the text survives an expired sign-in. */
+/**
+ * The state of the open write dialog. It is global, so that the user's text is kept if the token expires and the
+ * user signs in again.
+ */
 const pending = new Store<Write | undefined>(undefined);
 
 /** Opens the dialog for a write. */
@@ -82,7 +85,10 @@ export function PendingWrite({ onCreated }: { readonly onCreated: (key: Bytes) =
   );
 }
 
-/** Reads the key after a write that failed its comparison or has an unknown outcome, and returns the next step. */
+/**
+ * Reads the key after a write that was not confirmed, and returns what the dialog shows next: that the key is
+ * unchanged, that it already has the new value, or a conflict.
+ */
 async function inspect({ key, expected }: Write, value: Bytes | null): Promise<Partial<Write>> {
   const current = await readKey(key);
   if (current?.modRevision === expected?.modRevision) return { step: { name: "unknown", isUnchanged: true } };
@@ -90,7 +96,10 @@ async function inspect({ key, expected }: Write, value: Bytes | null): Promise<P
   return { expected: current, step: { name: "conflict", previous: expected } };
 }
 
-/** Sends the write. Returns the next step, or undefined if the write was applied. */
+/**
+ * Sends the write. Returns undefined if it was applied, and otherwise the dialog's new state, such as an error
+ * or a conflict.
+ */
 async function send(write: Write, value: Bytes | null): Promise<Partial<Write> | undefined> {
   try {
     if (await compareAndSwap(write.key, write.expected, value)) return undefined;

@@ -4,7 +4,7 @@ import { useEffect, useState } from "preact/hooks";
 import type { Lease } from "../../lib/rest/types.ts";
 import { Meter } from "../components/index.ts";
 
-/** Interval at which leases are reloaded. A countdown fills the one second in between. */
+/** Interval at which leases are reloaded from the member. */
 export const LEASE_POLL_INTERVAL_MS = 2_000;
 
 const units = [
@@ -25,8 +25,8 @@ export function formatDuration(seconds: number): string {
 }
 
 /**
- * The countdown stops if the next poll does not arrive. A client may have renewed the lease in the meantime, so
- * only the cluster can report that it has expired.
+ * Shows the remaining time of a lease. It counts down by at most one second after each poll, because a client
+ * may have renewed the lease in the meantime.
  */
 export function Countdown({ lease }: { readonly lease: Lease }) {
   const [aged, setAged] = useState<Lease>();

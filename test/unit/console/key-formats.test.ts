@@ -103,7 +103,7 @@ describe("The web console's editor", () => {
   });
 });
 
-describe("The web console's value pages", () => {
+describe("The web console's value and diff viewers", () => {
   it("divide a large value into bounded pages without losing or splitting a character", () => {
     for (const text of [
       "line\n".repeat(1_700),

@@ -53,7 +53,7 @@ describe("The web console's key tree", () => {
     assert.equal(shown(), "ab");
   });
 
-  it("retries a failed listing only after an invalidation", async () => {
+  it("retries a failed listing of a folder only after the folder is marked as stale", async () => {
     failure = new Error("no leader");
     await show(0, 2);
     assert.deepEqual([tree.root.error, requests.length], [failure, 1]);
@@ -77,7 +77,7 @@ describe("The web console's use of permissions", () => {
     ],
   };
 
-  it("starts the tree at the outermost readable keys and prefixes", () => {
+  it("shows the keys and prefixes that the user may read as the top level of the key tree", () => {
     assert.deepEqual(rootOf(identity, ""), [folder("app/"), key("motd")]);
     assert.deepEqual(rootOf(identity, "ap"), [folder("app/")]);
     assert.equal(rootOf(identity, "app/w"), "app/w");
@@ -90,7 +90,7 @@ describe("The web console's use of permissions", () => {
     assert.equal(isAllowed(identity, "write", key("app/a")), false);
   });
 
-  it("watches the widest permitted scope that contains the selected key", () => {
+  it("watches a readable prefix that contains the selected key, or else only that key", () => {
     const tree = [folder("app/"), key("motd")];
     assert.deepEqual(watchScope(identity, tree, key("app/a")), folder("app/"));
     assert.deepEqual(watchScope(identity, tree, key("motd")), key("motd"));

@@ -10,14 +10,17 @@ import type { Entry } from "./tree.ts";
 /** One key, or with `isFolder` all keys that start with `path`. */
 export type Scope = Pick<Entry, "path" | "isFolder">;
 
-/** Sorts after every byte string, because its character is not a byte. */
+/** The end of a key range without an upper bound. It sorts after every key, because its character code is above 255. */
 const NO_END = "\u0100";
 
 export function contains(outer: Scope, inner: Scope): boolean {
   return outer.isFolder ? inner.path.startsWith(outer.path) : !inner.isFolder && inner.path === outer.path;
 }
 
-/** Returns the first key of a scope and the first key after it. The empty string is not a key. */
+/**
+ * Returns the key range [start, end) that covers one key or a prefix. The empty prefix starts at "\0", the
+ * smallest key.
+ */
 function boundsOf({ path, isFolder }: Scope): [Bytes, Bytes] {
   if (!isFolder) return [path, `${path}\0`];
   const stem = path.replace(/(?<!\xff)\xff+$/, "");
@@ -45,8 +48,9 @@ export function isAllowed(identity: Identity, access: "read" | "write", scope: S
 }
 
 /**
- * Returns the top level of the tree for a search. That is the prefix itself, unless the user may read only some
- * keys and prefixes under it, which are then returned in key order.
+ * Returns what the key tree shows at its top level when the user searches for `prefix`. If the user has read
+ * permission only for individual keys and prefixes under it, returns those in key order. Otherwise returns
+ * `prefix`.
  */
 export function rootOf(identity: Identity, prefix: Bytes): Bytes | Scope[] {
   if (isAllowed(identity, "read", { path: prefix, isFolder: true })) return prefix;
@@ -64,8 +68,8 @@ export function rootOf(identity: Identity, prefix: Bytes): Bytes | Scope[] {
 }
 
 /**
- * Chooses the scope of the view's only watch. It contains the selected key, and as much of the tree as the
- * user's permissions allow. Returns undefined if the user may read neither.
+ * Chooses the key or prefix that the keys view watches. It covers the selected key if the user may read it, and
+ * as much of the key tree as the user's permissions allow. Returns undefined if the user may read neither.
  */
 export function watchScope(
   identity: Identity,

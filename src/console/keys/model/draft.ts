@@ -8,7 +8,10 @@ import { type Bytes, decodeUtf8, encodeUtf8, hexOf } from "./bytes.ts";
 import { escapeValue, parseEscaped, valueSegments } from "./escapes.ts";
 import { detectFormat, isBinary, isJson } from "./lines.ts";
 
-/** The notation "json" is for JSON without white space, which is indented only while it is edited. */
+/**
+ * How the editor represents a value as text. With "json", the value is indented for editing and stored without
+ * white space.
+ */
 export type Notation = "text" | "json" | "escaped" | "hex";
 
 /** The contents of the editor. */
@@ -23,7 +26,7 @@ export interface Draft {
 
 const BOM = "\ufeff";
 
-/** Writes a value in a notation. Returns undefined if the notation cannot represent the value exactly. */
+/** Converts a value to text for the editor. Returns undefined if `notation` cannot represent the value exactly. */
 export function toDraft(value: Bytes, notation: Notation): Draft | undefined {
   if (notation === "escaped") return { notation, text: escapeValue(value) };
   if (notation === "hex") {
@@ -43,7 +46,10 @@ export function toDraft(value: Bytes, notation: Notation): Draft | undefined {
   return !/[\r\0]/.test(text) && fromDraft(draft) === value ? draft : undefined;
 }
 
-/** Writes a value in the most readable notation that shows all of its bytes. */
+/**
+ * Converts a value to text for the editor: JSON or plain text if that shows every byte, and otherwise escaped
+ * text or hex.
+ */
 export function initialDraft(value: Bytes): Draft {
   const plain = toDraft(value, "json") ?? toDraft(value, "text");
   if (plain !== undefined && !valueSegments(plain.text).some(({ isEscape }) => isEscape)) return plain;
@@ -59,7 +65,10 @@ function withoutWhiteSpace(json: string): string {
   });
 }
 
-/** Returns the bytes that a draft stands for, or undefined if its text is not valid in its notation. */
+/**
+ * Converts the editor's text to the bytes to store. Returns undefined if the text is invalid, such as malformed
+ * JSON or hex.
+ */
 export function fromDraft({ notation, text, hasBom, hasCrlf }: Draft): Bytes | undefined {
   if (notation === "escaped") return parseEscaped(text);
   if (/\p{Cs}/u.test(text)) return undefined;

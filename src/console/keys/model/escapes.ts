@@ -1,6 +1,6 @@
 /**
- * A reversible text notation for arbitrary bytes. The console uses it to display keys and values, in its URLs
- * and in its input fields, so every key that is displayed can also be typed.
+ * A reversible text notation for arbitrary bytes. The console uses it to display keys and values and in its
+ * input fields, so every key that is displayed can also be typed.
  *
  * `\xNN` is one byte, `\u{N}` is the UTF-8 encoding of a character, and `\n`, `\r`, `\t` and `\\` have their
  * usual meaning.
@@ -14,14 +14,17 @@ export interface Segment {
   readonly isEscape: boolean;
 }
 
-/** `decodeLossless` represents an invalid byte as the lone surrogate with this code plus the byte. */
+/**
+ * When text is decoded, a byte that is not valid UTF-8 becomes the character with the code `INVALID_BYTE_BASE +
+ * byte`, a lone surrogate.
+ */
 const INVALID_BYTE_BASE = 0xdc00;
 /** A multi-byte sequence of valid UTF-8 (RFC 3629, section 4), or else any byte that is not ASCII. */
 const NON_ASCII =
   /[\xc2-\xdf][\x80-\xbf]|(?:\xe0[\xa0-\xbf]|[\xe1-\xec\xee\xef][\x80-\xbf]|\xed[\x80-\x9f])[\x80-\xbf]|(?:\xf0[\x90-\xbf]|[\xf1-\xf3][\x80-\xbf]|\xf4[\x80-\x8f])[\x80-\xbf]{2}|[\x80-\xff]/g;
 /**
- * Characters that are invisible, look like a space, or change how their neighbours are drawn. Combining marks
- * count only after the third in a row.
+ * Matches characters that are invisible, look like a space, or change how their neighbours are drawn. Also
+ * matches combining marks (such as accents) after the third in a row.
  */
 const HIDDEN = String.raw`(?![ \t\n])[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}\u2800]|(?<=\p{M}{3})\p{M}`;
 const IN_KEY = String.raw`${HIDDEN}|[\\\t\n]|^ | $|(?<= ) `;
@@ -71,13 +74,16 @@ function join(segments: readonly Segment[]): string {
   return segments.map(({ text }) => text).join("");
 }
 
-/** Splits a key, or a part of one, for display on one line. */
+/** Splits a key into runs of ordinary characters and of escape sequences, for display on one line. */
 export function keySegments(key: Bytes): Segment[] {
   const text = decodeLossless(key);
   return split(text, text === text.normalize() ? patterns.key : patterns.decomposedKey);
 }
 
-/** Splits text from `decodeLossless` for display. Backslashes, tabs and line feeds are not escaped. */
+/**
+ * Splits a decoded value into runs of ordinary characters and of escape sequences, for display. Backslashes,
+ * tabs and line feeds are not escaped.
+ */
 export function valueSegments(text: string): Segment[] {
   return split(text, patterns.value);
 }

@@ -10,7 +10,7 @@ export type Format = "text" | "json" | "hex";
 export interface Line {
   /** The line number, or the offset in a hex dump. */
   readonly label: string;
-  /** The contents, in the form that `decodeLossless` returns. */
+  /** The text of the line. Bytes that are not valid UTF-8 are represented by lone surrogates. */
   readonly text: string;
   /** The role of the line in a diff. A note is a remark about the diff and not a part of either value. */
   readonly kind?: "added" | "removed" | "note";

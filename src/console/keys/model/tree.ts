@@ -1,7 +1,7 @@
 /**
  * The model of the key tree. It lists one folder level at a time, in pages, and only where the user is looking:
- * a change marks folders as stale, and `sync` reads again just the stale rows that are on the screen. The cost
- * of a refresh therefore depends neither on the number of keys nor on the rate of writes.
+ * a change marks folders as stale, and `sync` reads again just the stale rows that are on the screen. The number
+ * of requests per refresh therefore depends neither on the number of keys nor on the rate of writes.
  */
 
 import type { Bytes } from "./bytes.ts";
@@ -32,11 +32,14 @@ export type List = (prefix: Bytes, after: Bytes | undefined) => Promise<Page>;
 
 interface Folder {
   readonly prefix: Bytes;
-  /** The loaded entries, each with the folder's `generation` at the time when its listing was requested. */
+  /** The keys and subfolders loaded so far. An entry is stale if its `generation` is lower than the folder's. */
   entries: (Entry & { readonly generation: number })[];
   /** Incremented whenever the folder may have changed. */
   generation: number;
-  /** The `generation` of the latest listing that has finished, or -1. */
+  /**
+   * The value that `generation` had when the last finished request for the folder's entries started, or -1 if
+   * none has finished.
+   */
   listed: number;
   hasMore: boolean;
   count?: number;
@@ -48,7 +51,7 @@ export interface Row {
   readonly id: string;
   readonly entry?: Entry;
   readonly folder: Readonly<Folder>;
-  /** The position in the folder, from 0. */
+  /** The row's index among the entries of its folder. */
   readonly index: number;
   readonly depth: number;
   readonly isExpanded: boolean;
@@ -79,7 +82,7 @@ export class Tree {
   readonly #expanded = new Map<Bytes, Folder>();
   #rows: Row[] | undefined;
 
-  /** @param root - The prefix whose keys are the top level, or fixed entries for the top level. */
+  /** @param root - The top level of the tree: a prefix to list, or a fixed list of keys and folders. */
   constructor(list: List, root: Bytes | readonly Entry[]) {
     this.#list = list;
     this.#isRootFixed = typeof root !== "string";
@@ -163,7 +166,10 @@ export class Tree {
     return starts.size > 0;
   }
 
-  /** Replaces the entries of a folder from `index` up to the end of one page. */
+  /**
+   * Reads one page of a folder's entries, starting at position `index`, and replaces the loaded entries in that
+   * range.
+   */
   async #read(folder: Folder, index: number): Promise<void> {
     const { generation } = folder;
     try {

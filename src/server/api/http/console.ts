@@ -11,12 +11,12 @@ import { readWhole } from "../../../lib/fs/file-operations.ts";
 import { errorCode, type Fs, NodeFs } from "../../../lib/fs/fs.ts";
 import { sendPlainError } from "./errors.ts";
 
-/** The built files by name. Each file is also present with the suffixes of {@link suffixByEncoding}. */
+/** The contents of the web console's files by name, including the compressed copies (`.br` and `.gz`). */
 export type ConsoleFiles = ReadonlyMap<string, Buffer>;
 
 const suffixByEncoding = { br: ".br", gzip: ".gz" };
 
-/** The folder `dist/console/`. The bundles of the server are in `dist/`, and this source file is further away. */
+/** The path of `dist/console/`, which holds the web console's built files. */
 const builtFolder = join(
   fileURLToPath(import.meta.url),
   import.meta.url.endsWith(".ts") ? "../../../../../dist/console" : "../console",

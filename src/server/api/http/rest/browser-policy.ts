@@ -12,7 +12,7 @@ type Middleware = (req: IncomingMessage, res: ServerResponse, next: (error?: unk
 const PREFLIGHT_SECONDS = 600;
 
 /**
- * Returns middleware that adds the security headers, rejects writes from other origins, and implements CORS.
+ * Returns middleware that adds the security headers, rejects writes from unlisted origins, and implements CORS.
  *
  * @param origins - The other origins whose pages may use the API (`--cors`). "*" allows all.
  * @param routes - The routes whose documented headers those pages may send and read.
@@ -46,7 +46,7 @@ export function browserPolicy(origins: readonly string[], routes: readonly Route
 
 /**
  * Returns the error for a write that a page of another origin may not send. CORS alone is not enough, because
- * browsers send a cross-origin POST without a preflight request.
+ * browsers send some cross-origin POSTs, such as forms, without a preflight request.
  */
 function crossOriginError(req: IncomingMessage, origins: readonly string[]): ProblemError | undefined {
   const { origin = "", authorization = "", "sec-fetch-site": site, "content-type": type = "" } = req.headers;

@@ -128,7 +128,7 @@ describe("The files of the web console", () => {
     assert.match(await response.text(), /are missing; .*npm run build/);
   });
 
-  it("are read again after a failure, and then never again", async () => {
+  it("are read from disk again after a failed read, and then served from memory", async () => {
     let reads = 0;
     const url = await serve(() => (++reads === 1 ? Promise.reject(new Error("EMFILE")) : readConsoleFiles()));
     const statuses = [(await fetch(url)).status, (await fetch(url)).status, (await fetch(url)).status];
