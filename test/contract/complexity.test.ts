@@ -281,7 +281,7 @@ for (const engine of ["memory", "rocksdb"] as const) {
 }
 
 describe("A count at a past revision on RocksDB", () => {
-  it("is correct and does not read all of the later history if that is longer than the range", async function () {
+  it("is correct and does not read all later changes if they outnumber the keys in the range", async function () {
     skipIf(this, rocksSkipReason);
     const driver = await MeteredStore.open("rocksdb");
     try {

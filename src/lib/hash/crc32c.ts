@@ -14,16 +14,19 @@ import { type Crc, createCrc } from "./crc.ts";
 const crc32cByTable = createCrc(0x82f6_3b78);
 
 const WORD_BYTES = 8;
-/** Number of words that remain of a folded block. */
+/** Number of 64-bit words to which a block of input is shortened before its CRC is computed with table lookups. */
 const REMAINDER_WORDS = 209;
-/** Minimum input size for folding. Table lookups are faster for less. */
+/** Minimum input size, in bytes, for the fast CRC algorithm (folding). Shorter inputs use only table lookups. */
 const FOLD_BYTES_MIN = 8_192;
 const FOLD_BYTES_MAX = 65_536;
 
 /** CRC-32C (Castagnoli), which etcd's API uses for its hashes (Maintenance.HashKV). */
 export const crc32c = createFoldingCrc();
 
-/** Keeps the buffers in a closure, where they stay constants after bundling. V8 then folds twice as fast. */
+/**
+ * Creates the CRC-32C function. Its buffers are in a closure so that they stay constants after bundling, which lets
+ * V8 run its main loop twice as fast.
+ */
 function createFoldingCrc(): Crc {
   // The block that is being folded is preceded by `REMAINDER_WORDS` words that are always zero.
   const words = new BigInt64Array(REMAINDER_WORDS + FOLD_BYTES_MAX / WORD_BYTES);
@@ -31,7 +34,7 @@ function createFoldingCrc(): Crc {
   const remainder = new BigInt64Array(REMAINDER_WORDS);
   const remainderBytes = new Uint8Array(remainder.buffer);
 
-  /** Folds the first `count` words of `block` into `remainder`. */
+  /** Shortens the first `count` words of `block` to a `remainder` that has the same CRC (see the file comment). */
   const fold = (count: number): void => {
     // Because of the leading zeros, the words that remain start at index `count`.
     for (let i = REMAINDER_WORDS; i < count; i++) {

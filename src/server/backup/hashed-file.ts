@@ -1,6 +1,6 @@
 /**
- * Ties the two passes over a backup together. The SHA-256 needs the file in order, but the records are read in
- * the order of the B+ tree. A checksum of each block shows that the second pass gets the bytes that were hashed.
+ * Detects whether a backup file changes between the pass that computes its SHA-256 and the pass that reads its
+ * records. The second pass does not read in file order, so it verifies a checksum of each block instead.
  */
 
 import { UsageError } from "../../lib/errors.ts";

@@ -294,7 +294,7 @@ export async function writeSnapshot(
   return backup;
 }
 
-/** Yields the chunks of a stored snapshot, with no lease in the records that `orphans` identifies. */
+/** Yields the chunks of a stored snapshot, with the keys in `orphans` detached from their missing leases. */
 async function* withoutLeases(
   store: FileSnapshotStore,
   metadata: SnapshotMetadata,

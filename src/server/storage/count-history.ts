@@ -65,8 +65,8 @@ export class CountHistory {
   }
 
   /**
-   * Returns true if it is certain that no key in a range has been deleted since `revision`. The parameters are
-   * those of growthSince().
+   * Returns true if it is certain that no key in a range has been deleted since `revision`. Returns false if finding
+   * out would mean examining more than `changesMax` key creations and deletions.
    */
   hasNoDeletionsSince({ start, end }: KeyInterval, revision: number, changesMax: number): boolean {
     if (!this.#isListed(revision, changesMax)) return false;
@@ -77,7 +77,10 @@ export class CountHistory {
     return true;
   }
 
-  /** Returns whether all creations and deletions since `revision` are listed, and number at most `changesMax`. */
+  /**
+   * Returns whether this history holds every key creation and deletion after `revision`, and there are at most
+   * `changesMax` of them.
+   */
   #isListed(revision: number, changesMax: number): boolean {
     if (revision < this.#baseRevision) return false;
     const last = this.#keys.length - 1;

@@ -14,7 +14,7 @@ import type { EngineView, VersionedRecord } from "../storage/index.ts";
 export class PreviousValues implements PreviousSource {
   /** Previous values that were loaded from disk. If set, lookups use them instead of the store. */
   view: EngineView | undefined = undefined;
-  /** The result of the next lookup, if the caller already has it. */
+  /** The previous value (`prev_kv`) for the next event, if the caller already has it. Setting it saves a lookup. */
   known: VersionedRecord | undefined = undefined;
   readonly #source: PreviousSource;
   readonly #pinnedRevision: number | undefined;

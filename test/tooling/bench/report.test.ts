@@ -64,7 +64,7 @@ describe("The benchmark report", () => {
     assert.deepEqual(lossesIn(run), ["- **put, 100 clients** (memory): CPU 110 / 100 µs †"]);
   });
 
-  it("estimates the cores at which etcd draws level only for workloads that saturate a single member", () => {
+  it("estimates how many cores etcd needs to match MetaStore only for workloads that saturate a single member", () => {
     const points: Partial<Point>[] = [{}, { clients: 1 }, { members: 3 }, { workload: "put-paced" }];
     const rows = etcdRowsOf(runOf(...points.map((point) => resultOf(point, {}))));
     assert.deepEqual(rows.map(levelCoresOf), [4, undefined, undefined, undefined]);
@@ -77,7 +77,7 @@ describe("The benchmark report", () => {
     assert.match(report, /requests failed\*\* in: put, 100 clients \(MetaStore\)\./);
   });
 
-  it("has a chart in which a loss extends to the left as far as an equal gain extends to the right", () => {
+  it("has a chart in which half of etcd's throughput gets a bar as long as double, in the opposite direction", () => {
     const barOf = (perSecond: number): { x: number; width: number } => {
       const chart = chartOf(runOf(resultOf({}, { perSecond })));
       const [, x, width] = /<rect x="(\d+)" y="\d+" width="(\d+)" height="10"/.exec(chart) ?? [];

@@ -75,7 +75,10 @@ const restTarget = /^\/v1(?:[/?]|$)/;
 /** Matches the request targets that belong to the web console. */
 const consoleTarget = /^\/ui(?:[/?]|$)/;
 
-/** Matches the other request targets that are not keys on `--port`. Such keys are available under `/v1/keys/`. */
+/**
+ * Matches the health, version and metrics endpoints. On `--port`, keys with these names are available under
+ * `/v1/keys/`.
+ */
 const statusTarget = /^\/(?:health|version|metrics|(?:livez|readyz)(?:\/[^/?]*)?)(?:\?|$)/;
 
 /** Returns the handler of `/v3/...`, or undefined if the port has none. */

@@ -13,8 +13,8 @@ import type { CallContext } from "../transport/transport.ts";
 import { withDiskReadBudget } from "./kv/disk-reads.ts";
 
 /**
- * A page without values may pass over this many times as many bytes of values as a page with values holds. It needs
- * a limit too, because the disk engine loads each value with its metadata.
+ * Factor by which a keys-only page of a key's history may exceed the usual limit on value bytes. It still needs a
+ * limit, because the disk engine loads the values even if they are not returned.
  */
 const KEYS_ONLY_FACTOR = 16;
 

@@ -42,9 +42,9 @@ export class BoltReader {
    */
   readonly #runBytesMax: number;
   readonly #buckets = new Map<string, PageLocation>();
-  /** The pages that were read last, starting with page `id`. */
+  /** The most recently read run of database pages, and the id of the first of them. */
   #window = { id: 0, bytes: Buffer.alloc(0) };
-  /** The leaf that `last` found. It can be large, so it is kept for the traversal of its bucket. */
+  /** The leaf page that holds a bucket's last key, as read by `last()`. It can be large, so it is kept for reuse. */
   #lastLeaf: { readonly location: PageLocation; readonly page: Buffer } | undefined;
 
   private constructor(file: Pick<FsFile, "read">, meta: BoltMeta, runBytesMax: number) {

@@ -167,7 +167,7 @@ export class HistoryCache {
   readonly #records: VersionedRecord[] = [];
   /** For each element of `#records`, the record that it superseded, or undefined if its key did not exist. */
   readonly #superseded: (VersionedRecord | undefined)[] = [];
-  /** The cache holds all records after this position. */
+  /** The position in the key history after which all records are cached. */
   #start: RecordPosition;
   #sizeBytes = 0;
 
@@ -211,7 +211,7 @@ export class HistoryCache {
     return this.#records.slice(from, end);
   }
 
-  /** Implements `EngineLoader.cachedPrevious`. */
+  /** Returns the previous version of the key of each record in `page`, or undefined unless all of them are cached. */
   previousOf(page: readonly VersionedRecord[]): (VersionedRecord | undefined)[] | undefined {
     const [first] = page;
     if (first === undefined || !isBefore(this.#start, first)) return undefined;
@@ -226,8 +226,9 @@ export class HistoryCache {
   }
 
   /**
-   * Returns the record that a key had at `revision`, given its newest record, or undefined if that is not cached.
-   * If the key was created later, returns the record of that creation, so the caller must check its revision.
+   * Returns the version that a key had at `revision`, by stepping back from its `newest` version. Returns undefined
+   * if the cache cannot supply it. If the key was created after `revision`, returns its first version, so the caller
+   * must check the result's revision.
    */
   rewind(newest: VersionedRecord | undefined, revision: number): VersionedRecord | undefined {
     let record = newest;

@@ -112,7 +112,7 @@ export class KeyCounts {
     return { count, rest };
   }
 
-  /** Returns the bounds of the bucket that contains `key`, and its number of keys. */
+  /** Returns the bounds and the key count of the bucket (a range of adjacent keys) that contains `key`. */
   bucketOf(key: ByteString): Uncounted & { readonly count: number } {
     const index = this.#indexOf(key);
     const { start, count } = this.#buckets[index] as Bucket;

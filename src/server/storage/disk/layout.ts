@@ -216,7 +216,7 @@ function readNumber(bytes: Buffer, at: number): number {
   return high === 0 ? low : high * TWO_32 + low;
 }
 
-/** Reads a lease id. Most keys have none, and share one bigint zero. */
+/** Reads a lease id. Returns the constant `0n` for a key without a lease, which avoids allocating a bigint. */
 function readLease(bytes: Buffer, at: number): bigint {
   return readUint32(bytes, at) === 0 && readUint32(bytes, at + 4) === 0 ? 0n : bytes.readBigInt64BE(at);
 }

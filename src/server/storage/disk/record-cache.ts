@@ -11,7 +11,7 @@ const OVERHEAD_BYTES = 256;
 /** Maximum number of keys that a range read takes from the cache. Such a read does not yield to the event loop. */
 export const CACHED_KEYS_MAX = 4_096;
 
-/** One half of the cache. `keys` lists the keys of `records` in order. */
+/** One of the cache's two generations, young or old. `keys` lists the keys of `records` in order. */
 class Half {
   readonly records = new Map<ByteString, VersionedRecord>();
   readonly keys = new SortedMap<true>();
@@ -43,9 +43,9 @@ export class RecordCache {
   #young = new Half();
   #old = new Half();
   #youngSizeBytes = 0;
-  /** The highest revision of any record that was stored or rejected. */
+  /** The highest revision of any record that was added to the cache or was too large to add. */
   #newestRevision = 0;
-  /** No record above this revision has been evicted, or rejected for its size. */
+  /** Upper bound on the revisions of the records that were evicted or were too large to cache. */
   #evictedRevision = 0;
 
   constructor(sizeBytesMax: number) {
@@ -95,8 +95,8 @@ export class RecordCache {
   }
 
   /**
-   * Stores a record that was read from the database, unless a put may have superseded it. The caller must
-   * ensure that any later change of the key is a put above `revision`, and was passed to set().
+   * Caches a record that was read from the database at `revision`, unless it may be outdated. The caller must ensure
+   * that the key has not been deleted since, and that every later put was passed to set().
    */
   fill(record: VersionedRecord, revision: number): void {
     if (revision >= this.#evictedRevision && this.get(record.key) === undefined) this.set(record);
@@ -164,7 +164,10 @@ export function cachedRange(
   return records;
 }
 
-/** Returns the number of live keys in a part of one bucket, or undefined if the cache lacks any key of the bucket. */
+/**
+ * Returns the number of keys in the key range `part`, counted in the cache. `part` must lie in one of the ranges
+ * (buckets) that `counts` tracks. Returns undefined unless all keys of that bucket are cached.
+ */
 export function cachedCount(cache: RecordCache, counts: KeyCounts, part: Uncounted): number | undefined {
   const { start, end, count } = counts.bucketOf(part.start);
   return cache.count(start, end) === count ? cache.count(part.start, part.end) : undefined;

@@ -215,8 +215,9 @@ function newestKeys(point: ReadPoint, interval: KeyInterval): KeyScan {
 }
 
 /**
- * Scans the newest records of the keys in a range. At a past revision, no key of the range may have been
- * deleted since. The old versions are then needed only from the first key that has a newer record.
+ * Scans a key range through the index of current versions. Old versions are read only from the first key that
+ * changed after the requested revision. The caller must ensure that no key in the range was deleted after that
+ * revision.
  */
 async function scanNewest(point: ReadPoint, options: ScanOptions, visit: VisitRecord): Promise<void> {
   const { interval, revision, limit } = options;
@@ -473,14 +474,17 @@ function fittingCount(last: readonly (Buffer | undefined)[]): number {
   return Math.max(1, Math.min(PAGE_KEYS, Math.floor((PAGE_BYTES * last.length) / lastBytes)));
 }
 
-/** Returns how many pairs a range scan should request first. One key beyond the limit shows that more follow. */
+/**
+ * Returns how many key-value pairs a range scan should request first. It requests one beyond the limit to learn
+ * whether more follow.
+ */
 function firstPageSize(limit: number): number {
   return limit === 0 ? PAGE_KEYS : Math.min(PAGE_KEYS_MAX, limit + 1);
 }
 
 /**
- * Returns how many pairs a range scan should request after it requested `size` and received `page`. If the
- * byte limit shortened the page, only the remainder is requested, because the scan may need no more.
+ * Returns how many key-value pairs a range scan should request next, after it requested `size` and received `page`.
+ * After a short page it requests only the missing pairs, because it may need no more.
  */
 function nextPageSize(size: number, page: readonly DiskPair[]): number {
   return page.length < size ? size - page.length : Math.min(PAGE_KEYS_MAX, 2 * size);
@@ -528,8 +532,8 @@ class Pages {
   }
 
   /**
-   * Continues at the database key `start`. The pairs from there on come from the database's current state,
-   * which may be newer than that of the earlier pairs.
+   * Moves the scan forward to the database key `start`. This opens a new iterator, which may see newer data than the
+   * previous one.
    */
   skipTo(start: Buffer): void {
     this.close();
@@ -547,7 +551,7 @@ class Pages {
     return this.#page[this.#at];
   }
 
-  /** Fetches and returns the next page. Its first pair becomes the current one. */
+  /** Fetches and returns the next page of key-value pairs, and moves the cursor to the first of them. */
   async nextPage(): Promise<DiskPair[]> {
     this.#page = await this.#iterator.next(this.#size, PAGE_BYTES);
     this.#size = nextPageSize(this.#size, this.#page);

@@ -38,7 +38,10 @@ export async function readSuperseded(
   const values = await getSome(versions, (version) => version && layout.record(version));
   return values.map((value, index) => value && decodeRecord(versions[index] as Garbage, value));
 
-  /** Returns the database value for each item, or undefined if the item has no database key or no value. */
+  /**
+   * Reads the database key of each item in one call. The result is undefined for an item that has no key or whose
+   * key is not found.
+   */
   async function getSome<T>(items: readonly T[], keyOf: (item: T) => Buffer | undefined) {
     const keys = items.map(keyOf);
     const found = await database.getMany(keys.filter((key) => key !== undefined));

@@ -51,7 +51,7 @@ const PAGE_BYTES_MAX = 1_048_576;
 const CHANGES_PER_KEY = 16;
 /** Number of records in one read of the history, when a count at a past revision is derived from it. */
 const HISTORY_PAGE_RECORDS = 256;
-/** Reading this many bytes of values takes about as long as reading one more small record. */
+/** Number of value bytes that take about as long to read from disk as one small record. */
 const VALUE_BYTES_PER_RECORD = 2_048;
 
 /** The records of the disk engine in revision order. */
@@ -209,8 +209,8 @@ export class ViewReader {
   }
 
   /**
-   * Loads the key versions that can be found through the write that replaced them, as far as the memory limit
-   * allows. Returns the requests that remain.
+   * Loads old key versions for the requests that identify the write that replaced them, which is faster than a
+   * search by key. Stays within the memory limit, and returns the requests that were not served.
    */
   async #readSuperseded(
     point: ReadPoint,
@@ -297,9 +297,8 @@ export class ViewReader {
   }
 
   /**
-   * Scans a range like scan() in scan.ts, but from the cache if that holds all the records. Otherwise the
-   * records that are read are added to the cache, provided that all live keys fit in it. In a larger
-   * store, lists would evict the keys that are used most.
+   * Scans a key range, from the cache if it holds all the records and otherwise from the database. Records from the
+   * database are cached only if the whole store fits in the cache, so that lists do not evict frequently used keys.
    */
   async #scan(point: ReadPoint, options: ScanOptions, visit: VisitRecord): Promise<void> {
     const { interval, limit } = options;

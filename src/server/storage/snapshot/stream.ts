@@ -109,7 +109,10 @@ export async function readSnapshot(
   }
 }
 
-/** Yields an empty buffer without reading anything, and then the snapshot's verified chunks. */
+/**
+ * Yields the snapshot's verified chunks, preceded by one empty buffer. The caller takes that buffer to start the
+ * generator, so that its `finally` block closes the input even if no chunk is read.
+ */
 async function* readChunks(
   reader: SnapshotReader,
   name: string,

@@ -14,7 +14,10 @@ import { type RestOptions, routeExecutor } from "./rest-api.ts";
 import { runCall } from "./rest-call.ts";
 import type { Reply } from "./route.ts";
 
-/** Creates the handler of the aliases. It rejects, without responding, if a request fails. */
+/**
+ * Creates the handler of the short paths on `--port`, such as `GET /KEY`. If a request fails, the handler rejects
+ * and the caller must send the error.
+ */
 export function createAliases(
   options: RestOptions,
 ): (req: IncomingMessage, res: ServerResponse) => Promise<void> {

@@ -89,7 +89,10 @@ export function validate<T>(
   throw invalidRequest(`invalid ${where}: ${message.replace(/^Invalid input: /, "")}`, schemaHint);
 }
 
-/** Converts the text of an option to its declared type. Other text is returned unchanged and fails validation. */
+/**
+ * Decodes a query option and converts it to its declared type. Text that cannot be converted stays a string, so that
+ * validation rejects it.
+ */
 function typed(encoded: string, { type, format }: z.core.JSONSchema.JSONSchema): unknown {
   // URLSearchParams and curl encode a space as "+". In a time, it can only be the sign of the offset.
   const text = decode(format === "date-time" ? encoded : encoded.replaceAll("+", " "));

@@ -48,7 +48,7 @@ export function invalidRequest(message: string, hint: string): ProblemError {
   return new ProblemError(400, "invalid-request", message, hint);
 }
 
-/** The problem codes that are not simply the error's name in kebab case. */
+/** The `code` of a REST error response, for the errors whose code is not simply their name in kebab case. */
 const codeByError: Partial<Record<ErrorName, string>> = {
   compacted: "revision-compacted",
   userEmpty: "unauthenticated",
@@ -111,7 +111,10 @@ export function sendProblem(req: IncomingMessage, res: ServerResponse, error: un
   sendBody(res, "application/problem+json", `${JSON.stringify(problem)}\n`);
 }
 
-/** A Basic challenge makes a browser prompt for a password, which a page with its own sign-in form must avoid. */
+/**
+ * Returns the scheme for the WWW-Authenticate header. Clients that use tokens get Bearer, because Basic would make a
+ * browser prompt for a password.
+ */
 function challengeFor({ headers }: IncomingMessage): string {
   const usesTokens =
     headers["x-requested-with"] !== undefined || /^Bearer /i.test(headers.authorization ?? "");

@@ -1,4 +1,4 @@
-/** Runs a REST request as a call: with the user's credentials, an audit record and metrics. */
+/** Wraps the handling of a REST request in authentication, audit logging and metrics. */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type GrpcCode, grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";

@@ -15,7 +15,7 @@ import type { CallContext, MethodTable, TransportObserver } from "../../transpor
 /** The parts of a member that the REST API uses. */
 export interface RestServices {
   readonly operations: Operations;
-  /** The gRPC method handlers, for calls that `Operations` does not offer. */
+  /** The gRPC method handlers, for the routes that call them directly. */
   readonly methods: MethodTable;
   /** Maximum size of a request, in bytes (`--max-request-bytes`). */
   readonly requestBytesMax: number;
@@ -33,7 +33,7 @@ export interface RestServices {
 export interface RestRequest<Query = unknown, Body = unknown, Params = unknown> extends RestServices {
   readonly req: IncomingMessage;
   readonly res: ServerResponse;
-  /** The credentials and the audit record of the request, in the form that `Operations` takes. */
+  /** The request's credentials and audit record, which are passed to each operation on the store. */
   readonly call: CallContext;
   /** The key from the path or from `?key=`. Empty if the request has none. */
   readonly key: ByteString;
@@ -52,20 +52,20 @@ export interface Reply {
   readonly contentType?: string;
 }
 
-/** The documentation of one response status. */
+/** The OpenAPI description of a route's response with one HTTP status. */
 export interface ResponseDescription {
   readonly description: string;
   /** The schema of the body. A schema with `.meta({ id })` becomes a named component. */
   readonly schema?: z.ZodType;
   /** The media type of the body. The default is `application/json` if there is a schema. */
   readonly contentType?: string;
-  /** True if the body is raw bytes instead of JSON for some requests. */
+  /** True if the response body is raw bytes instead of JSON for some requests. */
   readonly mayBeBytes?: boolean;
   /** Descriptions of the response headers, by name. */
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-/** One method on one path. */
+/** A REST route: one HTTP method on one path, with its schemas, documentation and handler. */
 export interface Route<Query = unknown, Body = unknown, Params = unknown> {
   /** A GET route also serves HEAD. */
   readonly method: "GET" | "PUT" | "POST" | "DELETE";
@@ -73,7 +73,7 @@ export interface Route<Query = unknown, Body = unknown, Params = unknown> {
   readonly path: string;
   /** The OpenAPI operation id, such as "getKey". */
   readonly id: string;
-  /** The section of the reference page, such as "Keys". */
+  /** The OpenAPI tag, such as "Keys", under which the API reference lists the route. */
   readonly tag: string;
   readonly summary: string;
   readonly description: string;

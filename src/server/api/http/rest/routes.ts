@@ -11,7 +11,7 @@ import type { Route } from "./route.ts";
 import { txnRoutes } from "./txn/txn-routes.ts";
 import { watchRoutes } from "./watch/watch-routes.ts";
 
-/** All routes, in the order of the reference page. */
+/** All REST routes, in the order in which the API reference lists them. */
 export const routes: readonly Route[] = [
   ...keyRoutes,
   ...watchRoutes,

@@ -84,8 +84,8 @@ export async function readFromDisk<T>(
 }
 
 /**
- * Runs a sequence of disk reads that holds at most `reservedBytes` in memory. It waits for that much memory in the
- * budget of the range reads.
+ * Runs `read` after reserving `reservedBytes` in the memory budget of range reads from disk. `read` must not hold
+ * more than that.
  */
 export async function withDiskReadBudget<T>(
   clock: Clock,

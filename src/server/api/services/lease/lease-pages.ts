@@ -12,7 +12,9 @@ import { limits } from "../../../../lib/limits.ts";
 import type { Operations } from "../../operations.ts";
 import type { CallContext } from "../../transport/transport.ts";
 
-/** Number of ids or keys that are examined before yielding to the event loop, which takes about a millisecond. */
+/**
+ * Number of lease ids or keys to examine between yields to the event loop. Examining them takes about a millisecond.
+ */
 const ITEMS_PER_SLICE = 5_000;
 /** Number of leases whose remaining time one request fetches from the leader concurrently. */
 const LOOKUPS_IN_FLIGHT = 50;
@@ -27,7 +29,7 @@ export interface LeasePage {
   readonly leases: readonly LeaseTimeToLiveResponse[];
   /** Number of leases in the cluster. */
   readonly count: number;
-  /** The `after` of the next page, or undefined if this page is the last. */
+  /** The `after` option that requests the next page, or undefined if this page is the last. */
   readonly next: bigint | undefined;
 }
 
@@ -90,7 +92,10 @@ export async function pageOfKeys(
   return { keys: items.slice(0, count), more: more || count < items.length };
 }
 
-/** The TTL cannot show whether a lease exists, because it is also negative between expiry and revocation. */
+/**
+ * Returns whether the lease exists. It checks the granted TTL, because the remaining TTL is also negative between
+ * expiry and revocation.
+ */
 function exists({ grantedTtl }: LeaseTimeToLiveResponse): boolean {
   return grantedTtl > 0;
 }
@@ -105,7 +110,7 @@ function* selectPage<T extends bigint | string>(
   { after, limit }: PageRequest<T>,
 ): Steps<{ readonly items: T[]; readonly more: boolean }> {
   const items: T[] = [];
-  /** The smallest item that is known to be beyond the page. */
+  // The smallest item that is known to be beyond the page.
   let end: T | undefined;
   const trim = (): void => {
     items.sort((left, right) => (left < right ? -1 : 1));

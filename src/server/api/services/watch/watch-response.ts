@@ -33,7 +33,10 @@ const NOTHING: WatchResponse = {
 
 interface LastDelivery {
   readonly delivery: WatchDelivery;
-  /** Undefined if the events were encoded directly into the response. */
+  /**
+   * Each event in encoded form, for reuse by other watchers. Undefined if the events were encoded directly into the
+   * response.
+   */
   readonly encodedEvents: readonly Uint8Array[] | undefined;
   readonly messages: readonly Buffer[];
 }

@@ -90,7 +90,10 @@ export class RocksIterator implements DiskIterator {
     return pairs;
   }
 
-  /** Removes and returns the first pairs that have been read from RocksDB, up to a number and about a size. */
+  /**
+   * Removes and returns up to `countMax` key-value pairs from the read-ahead buffer. Stops once they reach
+   * `sizeBytesMax`.
+   */
   #takeAhead(countMax: number, sizeBytesMax: number): DiskPair[] {
     const end = Math.min(this.#ahead.length, countMax);
     let count = 0;

@@ -61,7 +61,7 @@ for (const engine of ["in memory", "on disk"]) {
       assert.deepEqual(await page(1), [[], false]);
     });
 
-    it("ends with the change that is current at the compact revision, unless that is an older deletion", async () => {
+    it("includes a deletion at the compact revision, but not after a later revision is compacted", async () => {
       await writeTwoLives();
       node.kv.compact(4);
       assert.deepEqual((await read()).changes, ["7 deleted", "6=c", "4 deleted"]);

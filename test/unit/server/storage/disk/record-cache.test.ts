@@ -45,7 +45,7 @@ describe("RecordCache", () => {
     assert.equal(cache.get(record("a", 2).key), undefined);
   });
 
-  it("is not filled with a record that an evicted put may have superseded", () => {
+  it("does not cache a record read from disk if a newer version of its key may have been evicted", () => {
     const cache = new RecordCache(SIZE_BYTES);
     const outdated = record("a", 2);
     cache.set(record("a", 3));

@@ -32,7 +32,7 @@ const reopen = (database: MeteredDatabase, cacheSizeBytes: number): Promise<Disk
 describe("Range reads from the disk engine's cache", function () {
   this.timeout(60_000);
 
-  it("do not read the database for a page at a past revision, after puts and creations", async () => {
+  it("serve a page at a past revision without the database if keys were only created or updated since", async () => {
     const { database, engine, driver } = await openFilled(1_500);
     for (const value of ["second", "third"]) await driver.txn(putsOf(300, 400, value));
     await driver.txn(txnOf({ success: [op.put(`${keyOf(350)}-new`, "v")] }));
@@ -52,7 +52,7 @@ describe("Range reads from the disk engine's cache", function () {
     assert.ok(database.iterators > iterators);
   });
 
-  it("are possible after the first list since a restart, if all keys fit in the cache", async () => {
+  it("serve a repeated list after a restart, but only if all keys fit in the cache", async () => {
     const { database } = await openFilled(1_000);
     for (const [cacheSizeBytes, isCached] of [
       [8 << 20, true],

@@ -13,7 +13,10 @@ import { type memberSampleSchema, type memberSchema, statusReportSchema } from "
 /** A `MemberSample` in JSON, in which undefined fields are absent. */
 type Sample = z.infer<typeof memberSampleSchema>;
 
-/** The text for a timeout. The dashboards recognize it (`monitor/failure-text.ts`). */
+/**
+ * The `failure` text of a member whose status request timed out. The dashboards match on it
+ * (`monitor/failure-text.ts`).
+ */
 const timedOutText = "request timed out";
 
 /**

@@ -11,7 +11,7 @@ import { invalidRequest, ProblemError } from "../problem.ts";
 import type { RestRequest } from "../route.ts";
 import { jsonKey, jsonKeyValue } from "../schemas.ts";
 
-/** The options that select the state to read. */
+/** The query options that select the revision and the consistency of a read. */
 export interface ReadOptions {
   readonly revision?: number | undefined;
   /** An RFC 3339 time. */
@@ -27,12 +27,14 @@ export interface ListOptions extends ReadOptions {
   readonly cursor?: string | undefined;
 }
 
-/** The syntax of a cursor: a revision, and the last entry of the previous page in base64url. */
+/**
+ * The syntax of a key listing's pagination cursor: a revision, and the last entry of the previous page in base64url.
+ */
 export const cursorPattern = /^([1-9]\d{0,14})\.([A-Za-z0-9_-]+)$/;
 
 /**
- * Number of keys in the first read from disk and in the read after a skipped group. It is small because the values
- * may be large, or the next key may start another group. Each further read is twice as large.
+ * Number of keys in the first read of a listing that reads from disk or has a delimiter. It is small because values
+ * may be large, and keys that the delimiter groups together are skipped. Later reads double in size.
  */
 const PROBE_KEYS = 8;
 
@@ -81,8 +83,8 @@ export async function listKeys(request: RestRequest<ListOptions>): Promise<KeyLi
 const noKeys = { key: "\x01" as ByteString, rangeEnd: "\x01" as ByteString };
 
 /**
- * Collects up to `range.limit` entries from the start of `range`. The keys of a group are counted and skipped, not
- * read, so the cost depends on the number of entries.
+ * Reads one page of a listing: up to `range.limit` keys and groups. A group is the keys that share a prefix up to
+ * the delimiter, like a directory. Its keys are counted and skipped, so a large group needs few reads.
  */
 async function readPage(
   request: RestRequest<ListOptions>,

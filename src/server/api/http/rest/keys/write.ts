@@ -85,7 +85,7 @@ async function write(request: RestRequest, put: PutRequest, conditions: Compare[
   }
 }
 
-/** Grants a lease for `put`, and revokes it if the put is known to have failed. */
+/** Grants a lease and passes it to `put`. Revokes the lease if the put is known to have failed. */
 async function withNewLease(
   { operations, call, log }: RestRequest,
   ttlSeconds: number,

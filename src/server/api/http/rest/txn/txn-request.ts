@@ -133,7 +133,10 @@ function checkItems(txn: unknown, path: readonly PropertyKey[], budget: { itemsL
   }
 }
 
-/** Returns a copy of a nested transaction in which all lists are empty. Anything but an object is returned unchanged. */
+/**
+ * Returns a copy of a nested transaction without its conditions and operations, so that its own fields can be
+ * validated separately. A value that is not an object is returned unchanged.
+ */
 function withoutItems(txn: unknown): unknown {
   if (typeof txn !== "object" || txn === null || Array.isArray(txn)) return txn;
   return Object.fromEntries(

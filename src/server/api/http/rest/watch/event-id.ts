@@ -5,12 +5,14 @@
 
 import { type ByteString, fromBytes, toBytes } from "../../../../../lib/bytes.ts";
 
-/** Maximum number of a key's bytes in an id. A whole key could exceed the size limit of request headers. */
+/**
+ * Maximum number of a key's bytes in a watch's event id. A whole key could make the Last-Event-ID header too large.
+ */
 const KEY_BYTES_MAX = 48;
 
 /**
- * A position among the changes. The client has all changes up to `revision`, and the first `count` events of
- * the next revision.
+ * A position in a watch's stream of changes. The client has received all changes up to `revision`, and the first
+ * `count` events of the next revision.
  */
 export interface ChangePosition {
   readonly phase: "changes";
@@ -19,8 +21,8 @@ export interface ChangePosition {
 }
 
 /**
- * A position among the initial values, which are read at `revision`. The client has all keys before `from`, and
- * the next `count` keys. `from` does not include the watched prefix.
+ * A position in a watch stream while the keys that existed at `revision` are being sent (`?initial`). The client has
+ * received all keys before `from`, and the next `count` keys. `from` does not include the watched prefix.
  */
 export interface InitialPosition {
   readonly phase: "initial";
@@ -31,21 +33,27 @@ export interface InitialPosition {
 
 export type Position = ChangePosition | InitialPosition;
 
-/** The id of the last event of a watch that cannot continue without a gap. */
+/** The event id that marks a watch as impossible to resume. A reconnect with this id gets status 410. */
 export const ENDED_ID = "ended";
 
-/** Returns the position that follows all changes up to `revision`. */
+/** Returns the stream position of a client that has received all changes up to `revision`. */
 export function afterRevision(revision: number): ChangePosition {
   return { phase: "changes", revision, count: 0 };
 }
 
-/** Returns the position that follows the next initial value. `suffix` is that value's key without the watched prefix. */
+/**
+ * Advances a watch stream's position past one existing key (`?initial`). `suffix` is that key without the watched
+ * prefix.
+ */
 export function afterInitialKey(position: InitialPosition, suffix: ByteString): InitialPosition {
   const from = suffix.slice(0, KEY_BYTES_MAX) as ByteString;
   return { ...position, from, count: from === position.from ? position.count + 1 : 1 };
 }
 
-/** Formats a position as `REVISION`, `REVISION+COUNT` or, among the initial values, `REVISION+COUNT@KEY`. */
+/**
+ * Formats a position in a watch stream as an event id: `REVISION`, `REVISION+COUNT`, or `REVISION+COUNT@KEY` while
+ * the existing keys are being sent (`?initial`).
+ */
 export function formatEventId(position: Position): string {
   const { revision, count } = position;
   if (position.phase === "initial")

@@ -11,13 +11,16 @@ const BATCH_LENGTH = 65_536;
 
 /** One block of an event stream. A block without `event` only updates the client's last event id. */
 export interface EventBlock {
-  /** The first block of a connection needs an id. By the HTML standard, it would otherwise clear the client's id. */
+  /**
+   * The SSE event id. The first block of a connection must have one, or an EventSource would forget its last event
+   * id.
+   */
   readonly id?: string;
   readonly event?: "put" | "delete" | "ready" | "compacted" | "problem";
   readonly data?: object;
 }
 
-/** The response of a watch. The first write also sends the status 200 and the headers. */
+/** The HTTP response of a watch, as Server-Sent Events. The first write also sends status 200 and the headers. */
 export class EventStream {
   readonly #res: ServerResponse;
   readonly #clock: Clock;
@@ -30,7 +33,10 @@ export class EventStream {
     this.#output = new StreamBackpressure(res, clock, onStalled);
   }
 
-  /** Sends blocks, and takes them from `blocks` only as fast as the client reads. Stops if the connection closes. */
+  /**
+   * Sends Server-Sent Events, taking them from `blocks` only as fast as the client reads. Stops if the connection
+   * closes.
+   */
   async send(blocks: Iterable<EventBlock>): Promise<void> {
     let text = "";
     for (const block of blocks) {
@@ -67,12 +73,15 @@ export class EventStream {
   }
 }
 
-/** Sends the last block of an event stream, which may also be its first, and ends the response. */
+/** Sends the final Server-Sent Event and ends the response. Also works if nothing has been sent yet. */
 export function endEventStream(res: ServerResponse, block: EventBlock): void {
   res.end(begin(res) + format(block));
 }
 
-/** Sets the status and the headers unless that has been done. Returns the text that must precede the next block. */
+/**
+ * Writes the response headers if they have not been sent, and then returns the SSE `retry:` line that starts the
+ * stream. Otherwise returns an empty string.
+ */
 function begin(res: ServerResponse): string {
   if (res.headersSent) return "";
   res.writeHead(200, {

@@ -152,7 +152,7 @@ export class LocalCall implements DuplexStream, CallContext {
     this.#onMessage = fn;
   }
 
-  /** Ignores the listener, because a local call never half-closes. */
+  /** Does nothing, because an in-process caller never half-closes its request stream. */
   onHalfClose(): void {}
 
   pause(): void {

@@ -62,7 +62,10 @@ export class WatchSession {
   #call: LocalCall | undefined;
   /** The error that ends the stream as soon as the queued events have been sent. */
   #failure: Error | undefined;
-  /** The revision of the latest event from the Watch call, and the number of its events so far. */
+  /**
+   * The revision of the latest event from the gRPC watch. `#count` is the number of events received for that
+   * revision.
+   */
   #revision = 0;
   #count = 0;
 
@@ -75,7 +78,8 @@ export class WatchSession {
 
   /**
    * Streams events from `resumeAt`, or from the start that the query selects. Resolves when the client has left or
-   * the history that it needs is gone. Rejects, without ending the response, if the watch fails.
+   * the watch has ended permanently, for example after a compaction. On any other failure it rejects without ending
+   * the response.
    */
   async run(resumeAt: Position | undefined): Promise<void> {
     const { req, res, call, clock, operations } = this.#request;
@@ -105,7 +109,10 @@ export class WatchSession {
     }
   }
 
-  /** Authorizes the watch and returns its first position. Throws `compacted` if the history lacks that position. */
+  /**
+   * Authorizes the watch and returns the position at which its stream starts. Throws `compacted` if the store's
+   * history does not contain that position.
+   */
   async #locate(resumeAt: Position | undefined): Promise<Position> {
     const { operations, call, query } = this.#request;
     const { node } = operations;
@@ -195,7 +202,9 @@ export class WatchSession {
     if (res.destroyed) throw new RequestError("watchCanceled");
   }
 
-  /** Converts a watch response, and leaves out the events that the client received before `start`. */
+  /**
+   * Converts a gRPC watch response to Server-Sent Events, without the events that the client already had at `start`.
+   */
   *#blocksOf(
     { created, events, fragment, header }: WatchResponse,
     start: ChangePosition,

@@ -28,7 +28,7 @@ describe("Errors of the REST API", () => {
     }
   });
 
-  it("have no outcome for a read", async () => {
+  it("omit the `outcome` field if the failed request was a read", async () => {
     fixture.node.barrierError = new RequestError("timeout");
     const { headers, text } = await fixture.call("GET", "/v1/keys/k");
     assert.deepEqual([JSON.parse(text).outcome, headers["retry-after"]], [undefined, "1"]);

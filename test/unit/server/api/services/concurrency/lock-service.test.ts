@@ -57,7 +57,7 @@ describe("Lock service", () => {
     assert.deepEqual(order, ["db/b2", "db/c3"]);
   });
 
-  it("passes exactly one read barrier to hand the lock to the next waiter", async () => {
+  it("needs only one linearizable read (read barrier) to hand the lock to the next waiter", async () => {
     const { key } = await lock(0xa1n);
     const waiting = lock(0xb2n);
     await until(() => node.barriers === 1);

@@ -93,7 +93,7 @@ for (const kind of ["memory", "disk"] as const) {
       kv.range = range;
     });
 
-    it("does not first read a large list as a medium one if that read would be expensive", async () => {
+    it("skips the trial read with the key limit of medium responses if that read would be expensive", async () => {
       const { kv } = node;
       const { range } = kv;
       const limits: number[] = [];

@@ -314,7 +314,7 @@ describe("RocksDatabase", () => {
       assert.deepEqual(seen, { hasBlockCache: false, iteratorLimitMax: 2 });
     });
 
-    it("fetches no more pairs than the first request of a scan needs, and continues after them", async () => {
+    it("prefetches no more key-value pairs than a scan first requested, and can still continue after them", async () => {
       const { load, seen } = await observeBinding();
       const database = await openRocksDatabase({ path, ...sizes }, load);
       const operations = Array.from({ length: 1_000 }, (_, i) => ({ key: keyAt(i), value: valueAt(i) }));

@@ -98,7 +98,7 @@ describe("Collection of all members' status", () => {
     assert.equal(node.calls, 1);
   });
 
-  it("marks a member as late only the first time that it exceeds clusterStatusTimeoutMs", async () => {
+  it("marks a member as late at its first status timeout, but not at the next one in a row", async () => {
     await collector.status();
     node.respond = timeOut;
     for (const isLate of [true, false]) {

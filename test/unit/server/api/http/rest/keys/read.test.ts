@@ -75,7 +75,7 @@ describe("Reading keys over REST", () => {
     assert.equal(JSON.parse((await get(`?prefix&cursor=${next}`)).text).code, "revision-compacted");
   });
 
-  it("skips the keys of a group instead of reading them", async () => {
+  it("counts the keys under each common prefix of a listing with ?delimiter, without reading them all", async () => {
     for (let i = 0; i < 3_000; i++) store(`${i % 3}/${i}`);
     const { kv } = fixture.node;
     const range = kv.range.bind(kv);
@@ -119,7 +119,7 @@ describe("Reading keys over REST", () => {
     ]);
   });
 
-  it("reads the store as it was at a time", async () => {
+  it("returns the keys as they were at the time given in ?at", async () => {
     const { node } = fixture;
     const codeAt = async (time: string) => JSON.parse((await get(`k?at=${time}`)).text).code;
     assert.equal(await codeAt("2030-01-01T00:30:00Z"), "times-not-recorded");

@@ -31,7 +31,7 @@ describe("Writing keys over REST", () => {
     assert.equal(await leaseOf("k"), undefined);
   });
 
-  it("responds with 404 if the lease does not exist, or if ?keepLease has no key to keep it for", async () => {
+  it("responds with 404 if the lease does not exist, or if ?keepLease is given for a missing key", async () => {
     for (const [target, expected] of [
       ["k?lease=5", "lease-not-found"],
       ["k?keepLease", "key-not-found"],

@@ -29,7 +29,7 @@ describe("GET /v1/watch", () => {
     fixture.node.propose({ kind: "compaction", request: { revision, physical: false } });
 
   describe("events", () => {
-    it("sends ready, then the changes to the key and no others", async () => {
+    it("sends a ready event, then the changes to the watched key and no others", async () => {
       const client = await watch("a");
       await put("ab");
       await put("a");
@@ -62,7 +62,7 @@ describe("GET /v1/watch", () => {
       );
     });
 
-    it("cannot be made to send other events by line breaks in a value, and sends other bytes in base64", async () => {
+    it("escapes line breaks in a value so that they cannot inject events, and sends a non-UTF-8 key in base64", async () => {
       const client = await watch("%FF");
       const value = "\n\nevent: compacted\r\rdata: {}\n\n";
       await fixture.node.propose({
@@ -106,7 +106,7 @@ describe("GET /v1/watch", () => {
       }
     });
 
-    it("rejects an invalid request with 400, and ends the response to HEAD", async () => {
+    it("rejects an invalid request with 400, and responds to HEAD without leaving a stream open", async () => {
       for (const target of ["", "a?initial&revision=1", "a?revision=0"])
         assert.equal((await watch(target)).response.statusCode, 400, target);
       for (const id of ["x", "1+1@YQ"]) assert.equal((await resume("a", id)).response.statusCode, 400, id);
@@ -131,7 +131,7 @@ describe("GET /v1/watch", () => {
     });
 
     for (const id of ["1", "2+1", "2+1@YQ", "99"])
-      it(`sends compacted if the history lacks the position ${id}, and responds to the reconnect with 410`, async () => {
+      it(`sends a compacted event if it cannot resume at Last-Event-ID ${id}, and responds to the reconnect with 410`, async () => {
         for (let i = 0; i < 3; i++) await put("a", "b");
         await compact(3);
         const client = await (await resume("?prefix&initial", id)).closed();
@@ -151,7 +151,7 @@ describe("GET /v1/watch", () => {
       return client;
     }
 
-    it("holds little more than watchQueueBytesMax, and later receives every event", async () => {
+    it("makes the server buffer little more than watchQueueBytesMax, and later receives every event", async () => {
       const client = await stalled();
       const { bytes } = responseBudgetOf(fixture.clock);
       assert.ok(
@@ -162,7 +162,7 @@ describe("GET /v1/watch", () => {
       assert.deepEqual((await client.received(41)).summary, ["ready 1", ...keys.map((key) => `put ${key}`)]);
     });
 
-    it("receives compacted if the events that it missed are compacted", async () => {
+    it("receives a compacted event if the changes that it missed have been compacted", async () => {
       const client = await stalled();
       await compact(41);
       client.response.resume();
@@ -244,7 +244,7 @@ describe("GET /v1/watch", () => {
       assert.equal((await watch("a", { authorization: `Bearer ${token}` })).response.statusCode, 401);
     });
 
-    it("responds to an EventSource with 200 if its password cannot be verified at the moment", async () => {
+    it("sends an EventSource status 200 and a problem event if its password cannot be verified because there is no leader", async () => {
       fixture.node.barrierError = new RequestError("noLeader");
       const client = await watch("a", { authorization: `Basic ${btoa("root:root")}` });
       assert.deepEqual((await client.closed()).summary, ["problem no-leader"]);
