@@ -215,6 +215,12 @@ export const extendedSuites = (seed: string): readonly Suite[] => [
     command: script("test:memory", "--engine rocksdb --quota 300 --size 1000,100000,1000000"),
   },
   { name: "Container image and Helm chart", command: script("test:deploy") },
+  {
+    name: "REST responses conform to the OpenAPI document",
+    command: script("test:openapi", `--minutes 2 --seed ${seed}`),
+    requires: ["schemathesis"],
+    isOneTest: true,
+  },
   { name: "Hostile clients", command: script("test:hostile") },
   { name: "HTTP/2 conformance (h2spec)", command: script("test:h2spec") },
   {
