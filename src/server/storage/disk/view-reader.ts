@@ -44,6 +44,11 @@ const LOOKUP_KEYS_MAX = 128;
  */
 const PAGE_BYTES_MAX = 1_048_576;
 /**
+ * Approximate maximum size, in bytes, of the records that a range scan holds before it adds them to the cache.
+ * The memory limit of a keys-only read does not cover their values.
+ */
+const FILL_BYTES_MAX = 1_048_576;
+/**
  * Chooses between two ways to count the keys of a range at a past revision. The count is derived from the
  * current count if at most about this many keys were created or deleted since then, per key in the range.
  * Otherwise the range is scanned.
@@ -313,17 +318,27 @@ export class ViewReader {
     if (cached) return void cached.every((record) => visit(record.key, record));
     const isFilling = this.#cache.canHold(this.#counts.total, this.#history.totals.sizeInUseBytes);
     const appends = this.#appendCount();
-    const read: VersionedRecord[] = [];
+    let keysLeft = isFilling ? CACHED_KEYS_MAX : 0;
+    let read: VersionedRecord[] = [];
+    let readBytes = 0;
+    const fill = (): void => {
+      // A large command may have added more changes to `revision` itself during the scan.
+      const isComplete = revision < point.revision || appends === this.#appendCount();
+      const unchangedUpTo = isComplete ? revision : revision - 1;
+      if (read.length > 0 && hasNoDeletionsSince(unchangedUpTo))
+        for (const record of read) this.#cache.fill(record, unchangedUpTo);
+      read = [];
+      readBytes = 0;
+    };
     await scan(point, { ...options, hasNoDeletions }, (key, record) => {
-      if (isFilling && read.length < CACHED_KEYS_MAX) read.push(record);
+      if (keysLeft-- > 0) {
+        read.push(record);
+        readBytes += costOf(record);
+        if (readBytes >= FILL_BYTES_MAX) fill();
+      }
       return visit(key, record);
     });
-    if (read.length === 0) return;
-    // A large command may have added more changes to `revision` itself during the scan.
-    const isComplete = revision < point.revision || appends === this.#appendCount();
-    const unchangedUpTo = isComplete ? revision : revision - 1;
-    if (hasNoDeletionsSince(unchangedUpTo))
-      for (const record of read) this.#cache.fill(record, unchangedUpTo);
+    fill();
   }
 
   async #readPage(

@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
 import { createPrng } from "../../../../../src/lib/prng.ts";
 import type { DiskEngine } from "../../../../../src/server/storage/disk/engine.ts";
 import { CACHED_KEYS_MAX } from "../../../../../src/server/storage/disk/record-cache.ts";
@@ -64,6 +66,29 @@ describe("Range reads from the disk engine's cache", function () {
       assert.deepEqual(await list(engine, 0, 1_000, 2, 0), first);
       assert.equal(database.iterators === iterators, isCached);
     }
+  });
+
+  it("are prepared without keeping the values that a keys-only read has passed in memory", async () => {
+    setFlagsFromString("--expose-gc");
+    const collectGarbage = runInNewContext("gc") as () => void;
+    const { database, engine, driver } = await openFilled(400);
+    // The 40 MB of old values do not fit in the cache, but the current values do.
+    for (const value of ["v".repeat(100_000), "v"]) await driver.txn(putsOf(0, 400, value));
+    await engine.sync();
+    const heapSizes: number[] = [];
+    const getMany = database.getMany.bind(database);
+    database.getMany = (keys) => {
+      if (database.lookups % 10 === 0) {
+        collectGarbage();
+        heapSizes.push(process.memoryUsage().heapUsed);
+      }
+      return getMany(keys);
+    };
+    const interval = { start: bytes(keyOf(0)), end: bytes(keyOf(400)) };
+    await engine.loader.view([{ kind: "range", interval, revision: 3, limit: 0, isKeysOnly: true }]);
+    assert.ok(heapSizes.length >= 3);
+    const growthBytes = heapSizes.at(-1)! - heapSizes[0]!;
+    assert.ok(growthBytes < 8 << 20, `the heap grew by ${growthBytes} bytes`);
   });
 
   it("match the memory engine during random writes, with cold, partial and complete caches", async () => {
