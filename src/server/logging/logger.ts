@@ -31,12 +31,14 @@ export interface ServerLog extends Logger {
   forModule(name: string): Logger;
   /** Number of failed writes to the log's outputs, for example to a full disk. */
   readonly linesLost: number;
+  /** Closes the outputs. Lines that are logged afterwards are dropped. */
   close(): void;
 }
 
 /** Creates the logger and opens its outputs. Throws Node's error if a file cannot be opened. */
 export function createServerLog(options: ServerLogOptions): ServerLog {
   let linesLost = 0;
+  let isClosed = false;
   const opened =
     options.destination === undefined
       ? options.outputs.map((output) => {
@@ -51,6 +53,8 @@ export function createServerLog(options: ServerLogOptions): ServerLog {
   const targets: readonly LogDestination[] =
     options.destination === undefined ? opened : [options.destination];
   const write = (line: string): void => {
+    // Work that outlives the member, such as loading a module, may still log. A closed stream would throw.
+    if (isClosed) return;
     const shown = options.format === "console" ? consoleLine(line) : line;
     for (const target of targets) target.write(shown);
   };
@@ -73,6 +77,7 @@ export function createServerLog(options: ServerLogOptions): ServerLog {
       return linesLost;
     },
     close() {
+      isClosed = true;
       // Writes are synchronous, so only lines that failed can still be buffered. flushSync() is not used,
       // because it would retry them forever on a full disk.
       for (const stream of opened) stream.end();

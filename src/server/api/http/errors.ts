@@ -90,6 +90,7 @@ const hints: Partial<Record<RequestError["code"], string>> = {
   requestTooLarge: "store a smaller value, or restart the server with a larger --max-request-bytes",
   timeout: "a write may or may not have been applied; read the key before retrying",
   leaseNotFound: "the lease has expired or was revoked; grant a new one with POST /v1/leases",
+  leaseTtlTooLarge: "use a shorter time to live",
   tooManyOps: "split the transaction, or restart the members with a larger --max-txn-ops",
   txnKeysTooMany: "use smaller key ranges, or split the transaction",
   duplicateKey: "write each key at most once in a branch of the transaction",

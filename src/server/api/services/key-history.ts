@@ -27,6 +27,14 @@ export interface HistoryRequest {
   readonly keysOnly: boolean;
 }
 
+export interface HistoryOptions {
+  readonly clock: Clock;
+  /** Maximum size of a value, in bytes (--max-request-bytes). */
+  readonly valueBytesMax: number;
+  /** Delays the read after it has been authorized. Changes that are made in the meantime are not returned. */
+  readonly waitForTurn?: () => Promise<void>;
+}
+
 export interface HistoryPage {
   /** The store's revision when the read began. */
   readonly revision: number;
@@ -41,14 +49,12 @@ export interface HistoryPage {
 /**
  * Returns one page of a key's history, including deletions and the values from before them. The read is
  * linearizable, and the caller must have permission to read the key.
- *
- * @param options - `valueBytesMax` is the maximum size of a value (--max-request-bytes).
  */
 export async function readHistory(
   operations: Operations,
   request: HistoryRequest,
   call: CallContext,
-  { clock, valueBytesMax }: { readonly clock: Clock; readonly valueBytesMax: number },
+  { clock, valueBytesMax, waitForTurn }: HistoryOptions,
 ): Promise<HistoryPage> {
   const { node, guard } = operations;
   call.audit?.setRequest(request);
@@ -56,10 +62,11 @@ export async function readHistory(
   await node.readBarrier();
   // Besides its contents, a page loads the value that fills it and the value that shows whether more follow.
   const reservedBytes = limits.httpPageBytesMax + 2 * valueBytesMax;
-  return await operations.authorizeRead({ key: request.key, rangeEnd: EMPTY }, call, () => {
+  return await operations.authorizeRead({ key: request.key, rangeEnd: EMPTY }, call, async () => {
     const revision = node.kv.currentRevision;
+    await waitForTurn?.();
     const read = () => readPage(node.kv, request, revision);
-    return node.kv.isInMemory ? read() : withDiskReadBudget(clock, reservedBytes, read);
+    return await (node.kv.isInMemory ? read() : withDiskReadBudget(clock, reservedBytes, read));
   });
 }
 

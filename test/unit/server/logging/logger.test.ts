@@ -103,6 +103,20 @@ describe("createServerLog", () => {
     log.close();
   });
 
+  it("drops the lines that are logged after it has been closed", () => {
+    const folder = mkdtempSync(join(tmpdir(), "metastore-log-"));
+    try {
+      const path = join(folder, "server.log");
+      const { log } = fileLog(path);
+      const child = log.forModule("api");
+      log.close();
+      child.error("late");
+      assert.equal(readFileSync(path, "utf8"), "");
+    } finally {
+      rmSync(folder, { recursive: true, force: true });
+    }
+  });
+
   it("throws if a file cannot be opened", () => {
     assert.throws(() => fileLog(tmpdir()), /EISDIR|illegal operation/i);
   });

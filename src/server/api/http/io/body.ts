@@ -18,6 +18,8 @@ export function readBody(
   clock: Clock,
 ): Promise<Buffer> {
   return new Promise((resolve, reject) => {
+    // The client may have left while its password was verified. No further event would then arrive.
+    if (req.destroyed) throw clientGone();
     const rejectBody = (reason: HttpError): void => {
       // The rest of the body is still arriving, so the connection cannot be reused. The headers may already
       // have been sent if the call timed out while the client kept sending.

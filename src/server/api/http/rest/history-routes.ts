@@ -6,6 +6,7 @@ import type { History, HistoryChange } from "../../../../lib/rest/types.ts";
 import type { VersionedRecord } from "../../../storage/index.ts";
 import { readHistory } from "../../services/key-history.ts";
 import { invalidRequest } from "./problem.ts";
+import { waitForResponseTurn } from "./rest-call.ts";
 import { defineRoute, type Route } from "./route.ts";
 import {
   flagOption,
@@ -60,10 +61,16 @@ const getHistory = defineRoute({
     keysOnly: flagOption("Leave out the values."),
   }),
   responses: { 200: { description: "One page of changes.", schema: historySchema } },
-  async handle({ operations, call, key, query: { limit, before, keysOnly }, clock, requestBytesMax }) {
+  async handle(request) {
+    const { operations, call, key, query, clock, requestBytesMax } = request;
+    const { limit, before, keysOnly } = query;
     if (key === "")
       throw invalidRequest("the key is empty", "add the key to the path, as in /v1/history/KEY");
-    const options = { clock, valueBytesMax: requestBytesMax };
+    const options = {
+      clock,
+      valueBytesMax: requestBytesMax,
+      waitForTurn: () => waitForResponseTurn(request),
+    };
     const page = await readHistory(operations, { key, before, limit, keysOnly }, call, options);
     const { revision, records, more, compactRevision } = page;
     const { commitTimes } = operations.node;

@@ -7,8 +7,9 @@ import type { CallContext, TransportObserver } from "../../transport/transport.t
 import { HttpError, sendBody, toHttpError } from "../errors.ts";
 import { commonNameOf, isCrossOrigin } from "../gateway/caller.ts";
 import { GatewayCall } from "../gateway/gateway-call.ts";
+import { responseYieldQueueOf } from "../io/yield-queue.ts";
 import { ProblemError } from "./problem.ts";
-import type { Reply, RestServices, Route } from "./route.ts";
+import type { Reply, RestRequest, RestServices, Route } from "./route.ts";
 
 const unobserved: TransportObserver = { started() {}, received() {}, sent() {}, handled() {} };
 
@@ -45,6 +46,15 @@ export async function runCall(
     call.audit?.finish({ status: toHttpError(error, silentLogger).status });
     throw error;
   }
+}
+
+/**
+ * Waits for an event-loop iteration in which no other large response is built. Reads that share a read barrier
+ * otherwise resume together, and many large ones would block Raft for seconds. Rejects if the client has left.
+ */
+export async function waitForResponseTurn({ call, clock }: RestRequest): Promise<void> {
+  await responseYieldQueueOf(clock).next(clock);
+  if (call.isCancelled) throw new StatusError(grpcCode.canceled, "the client closed the connection");
 }
 
 /** Hides the values of options such as `?password=`. No route accepts them, but a client may send them by mistake. */

@@ -7,7 +7,9 @@ import type { KeyList } from "../../../../../lib/rest/types.ts";
 import type { ServerNode } from "../../../../node/index.ts";
 import { clusterVersionCommitTimes } from "../../../../state/index.ts";
 import { readChunk } from "../../../services/kv/range-stream.ts";
+import { LARGE_BYTES } from "../../io/chunked-json.ts";
 import { invalidRequest, ProblemError } from "../problem.ts";
+import { waitForResponseTurn } from "../rest-call.ts";
 import type { RestRequest } from "../route.ts";
 import { jsonKey, jsonKeyValue } from "../schemas.ts";
 
@@ -52,7 +54,10 @@ export async function readKey(request: RestRequest<ReadOptions>) {
   const range = rangeRequest({ key, rangeEnd: EMPTY }, query);
   return await operations.range(range, call, async () => {
     const selected = selectedRevision(operations.node, query);
-    const { header, kvs } = await operations.node.kv.range({ ...range, revision: selected });
+    const { header, kvs } = await readBatch(request, { ...range, revision: selected, limit: 1 }, true);
+    // A value from disk must not wait, because no budget would count it. The reads from disk are limited instead.
+    if (operations.node.kv.isInMemory && (kvs[0]?.value.length ?? 0) >= LARGE_BYTES)
+      await waitForResponseTurn(request);
     const revision = header?.revision ?? 0;
     return { kv: kvs[0], revision, readRevision: selected || revision };
   });
@@ -70,13 +75,18 @@ export async function listKeys(request: RestRequest<ListOptions>): Promise<KeyLi
     return at < 0 ? undefined : (key.slice(0, at + delimiter.length) as ByteString);
   };
   const range = { ...rangeRequest(whole, query), limit };
-  return await operations.range(range, call, () => {
+  const read = (): Promise<KeyList> => {
     const first = { ...range, revision: selectedRevision(operations.node, query) };
     if (query.after === undefined || query.after < whole.key) return readPage(request, first, groupOf);
     const group = groupOf(query.after);
     const key = group === undefined ? keyAfter(query.after) : prefixEnd(group);
     // No key sorts after a group that consists of 0xff bytes, so the range is made empty.
     return readPage(request, key === OPEN_END ? { ...first, ...noKeys } : { ...first, key }, groupOf);
+  };
+  return await operations.range(range, call, async () => {
+    await waitForResponseTurn(request);
+    // The user may have lost the permission while the request waited.
+    return await operations.authorizeRead(whole, call, read);
   });
 }
 

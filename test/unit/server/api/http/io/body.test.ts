@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { SystemClock } from "../../../../../../src/lib/clock.ts";
@@ -61,6 +62,12 @@ describe("Reading the body of an HTTP request", () => {
     broken.req.destroy(new Error("ECONNRESET"));
     await assert.rejects(second, hasStatus(499));
   });
+
+  it("fails with status 499 if the connection has closed before the read begins", async () => {
+    const { req, res } = exchange();
+    await once(req.destroy(), "close");
+    await assert.rejects(readBody(req, res, 10, clock), hasStatus(499));
+  }).timeout(2_000);
 });
 
 describe("declaredLength", () => {

@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
+import { setImmediate } from "node:timers/promises";
 import fc from "fast-check";
+import { createDeferred } from "../../../../../../../src/lib/async/deferred.ts";
 import { type ByteString, EMPTY } from "../../../../../../../src/lib/bytes.ts";
 import { RequestError } from "../../../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../../../src/lib/limits.ts";
@@ -29,6 +31,50 @@ describe("Reading keys over REST", () => {
     assert.equal(status, 200, text);
     return JSON.parse(text);
   };
+
+  for (const path of ["keys/big", "keys/big?prefix", "history/big"]) {
+    it(`does not build concurrent large responses in one event-loop iteration: ${path}`, async () => {
+      store("big", "x".repeat(200_000));
+      const count = 5;
+      const barrier = createDeferred<void>();
+      let waitingCount = 0;
+      fixture.node.readBarrier = () => {
+        if (++waitingCount === count) barrier.resolve();
+        return barrier.promise;
+      };
+      const responses = Array.from({ length: count }, () => fixture.call("GET", `/v1/${path}`));
+      await barrier.promise;
+      await setImmediate();
+      const handledCount = fixture.observed.filter((line) => line.startsWith("handled")).length;
+      for (const { status } of await Promise.all(responses)) assert.equal(status, 200);
+      assert.ok(handledCount <= 1, `${handledCount} responses were built`);
+    });
+  }
+
+  it("limits the number of values that concurrent requests load from disk", async () => {
+    const { kv } = fixture.node;
+    store("a");
+    const count = Math.ceil(limits.loadedResponseBytesMax / 1_572_864) + 5;
+    const [barrier, disk] = [createDeferred<void>(), createDeferred<void>()];
+    let [waitingCount, loadingCount] = [0, 0];
+    fixture.node.readBarrier = () => {
+      if (++waitingCount === count) barrier.resolve();
+      return barrier.promise;
+    };
+    const range = kv.range.bind(kv);
+    Object.defineProperty(kv, "isInMemory", { value: false });
+    kv.range = (request) => {
+      loadingCount++;
+      return disk.promise.then(() => range(request));
+    };
+    const responses = Array.from({ length: count }, () => get("a"));
+    await barrier.promise;
+    await setImmediate();
+    const concurrentCount = loadingCount;
+    disk.resolve();
+    for (const { text } of await Promise.all(responses)) assert.equal(text, "v");
+    assert.ok(concurrentCount > 0 && concurrentCount < count, `${concurrentCount} values were loading`);
+  });
 
   it("returns every key or group exactly once, for any prefix, delimiter, start and page size", async () => {
     const text = (minLength: number, maxLength: number) =>
