@@ -51,6 +51,12 @@ credentials.subscribe(() => {
   else sessionStorage.setItem(TOKEN_ITEM, token);
 });
 
+// The Back button can restore a page with its variables, although the user has since signed out on another page.
+addEventListener("pageshow", () => {
+  const token = sessionStorage.getItem(TOKEN_ITEM) ?? undefined;
+  if (token !== credentials.value.token) credentials.set({ token, isExpired: false });
+});
+
 /** Maximum wait for the headers of a response. It exceeds the server's default request timeout. */
 const RESPONSE_TIMEOUT_MS = 15_000;
 

@@ -1,7 +1,7 @@
 /** What a view shows instead of data, or above it: loading, empty, forbidden, disconnected and failed. */
 
 import type { ComponentChildren } from "preact";
-import { ApiError, DisconnectedError } from "../api.ts";
+import { ApiError, DisconnectedError, hasCode } from "../api.ts";
 import { Button, type Tone } from "./controls.tsx";
 import { Icon, type IconName } from "./icon.tsx";
 
@@ -41,6 +41,9 @@ export function EmptyState({ title, icon = "info", action, children }: EmptyStat
 }
 
 function describe(error: unknown): string {
+  // The server's hint for a timeout is about the outcome of a write, even if the request was a read.
+  if (hasCode(error, "timeout") && error.problem.outcome === undefined)
+    return `${sentence(error.problem.detail)} The cluster may have no leader or be overloaded; see the cluster view.`;
   if (error instanceof ApiError) return `${sentence(error.problem.detail)} ${sentence(error.problem.hint)}`;
   return sentence(error instanceof Error ? error.message : String(error));
 }

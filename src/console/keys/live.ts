@@ -165,7 +165,8 @@ export function useLiveResource<T>(
   useEffect(() => {
     const controller = new AbortController();
     const refresh = coalesce(async () => {
-      const result = await load(state.data).then(
+      // After an outage, the cluster may have been restored from a snapshot and have other data at a revision.
+      const result = await load(state.error === undefined ? state.data : undefined).then(
         (data) => ({ data, error: undefined }),
         (error: Error) => ({ error }),
       );

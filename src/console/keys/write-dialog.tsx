@@ -32,7 +32,7 @@ interface Intent {
 
 type Step =
   | { readonly name: "editing" | "confirming" }
-  /** The write was rejected and not applied. */
+  /** The write was not sent, or was rejected and not applied. */
   | { readonly name: "failed"; readonly error: unknown }
   /** The key was changed by another write. `expected` is now its new version, and `previous` the one before. */
   | { readonly name: "conflict"; readonly previous: Stored | null }
@@ -85,35 +85,42 @@ export function PendingWrite({ onCreated }: { readonly onCreated: (key: Bytes) =
   );
 }
 
-/**
- * Reads the key after a write that was not confirmed, and returns what the dialog shows next: that the key is
- * unchanged, that it already has the new value, or a conflict.
- */
-async function inspect({ key, expected }: Write, value: Bytes | null): Promise<Partial<Write>> {
+/** Reads the key. Returns the next step if the key is no longer as the write expects, and otherwise undefined. */
+async function inspect({ key, expected }: Write, value: Bytes | null): Promise<Partial<Write> | undefined> {
   const current = await readKey(key);
-  if (current?.modRevision === expected?.modRevision) return { step: { name: "unknown", isUnchanged: true } };
+  // A cluster that was restored from a snapshot can have another value at the same revision.
+  if (current?.modRevision === expected?.modRevision && current?.value === expected?.value) return undefined;
   if ((current?.value ?? null) === value) return { step: { name: "matches" } };
   return { expected: current, step: { name: "conflict", previous: expected } };
 }
 
 /**
- * Sends the write. Returns undefined if it was applied, and otherwise the dialog's new state, such as an error
- * or a conflict.
+ * Sends the write. Returns the next step, or undefined if the write was applied.
+ *
+ * A browser resends a request if a reused connection breaks, and the page sees only the last response. A rejection
+ * therefore does not prove that the write was not applied. Only a conflict that is found before sending does.
  */
 async function send(write: Write, value: Bytes | null): Promise<Partial<Write> | undefined> {
   try {
+    const next = await inspect(write, value);
+    if (next !== undefined) return next;
+  } catch (error) {
+    return { step: { name: write.wasUnknown ? "unknown" : "failed", error } };
+  }
+  let rejection: ApiError | undefined;
+  try {
     if (await compareAndSwap(write.key, write.expected, value)) return undefined;
   } catch (error) {
-    const isRejected = error instanceof ApiError && error.problem.outcome !== "unknown";
-    if (isRejected && !write.wasUnknown) return { step: { name: "failed", error } };
-    return { step: { name: "unknown", error }, wasUnknown: true };
+    if (!(error instanceof ApiError) || error.problem.outcome === "unknown")
+      return { step: { name: "unknown", error }, wasUnknown: true };
+    rejection = error;
   }
-  const next = await inspect(write, value).catch(() => undefined);
-  if (next !== undefined && next.step?.name !== "unknown") return next;
-  if (write.wasUnknown) return { step: { name: "unknown" } };
-  return {
-    step: { name: "failed", error: new Error("the key has changed in the meantime; try again to see how") },
-  };
+  const next = await inspect(write, value).catch((error) => ({ step: { name: "unknown" as const, error } }));
+  // An earlier copy may still be in progress, unless the reason for the rejection applies to that copy too.
+  const isPermanent = rejection !== undefined && ![429, 503].includes(rejection.problem.status);
+  if (next === undefined && isPermanent && !write.wasUnknown)
+    return { step: { name: "failed", error: rejection } };
+  return { step: { name: "unknown", isUnchanged: true, error: rejection }, ...next, wasUnknown: true };
 }
 
 const titles = {
@@ -163,7 +170,7 @@ function WriteDialog({
     const next = await inspect(write, value ?? null).catch((error) => ({
       step: { name: "unknown" as const, error },
     }));
-    update({ ...next, isBusy: false });
+    update({ step: { name: "unknown", isUnchanged: true }, ...next, isBusy: false });
   };
 
   const typedKey = parseEscaped(keyText);
@@ -273,9 +280,11 @@ function Review({ write, value }: { readonly write: Write; readonly value: Bytes
       {step.name === "unknown" && (
         <Notice tone="warning">
           <strong>The outcome is unknown.</strong>{" "}
-          {step.isUnchanged
-            ? "The key has not changed so far, but the write may still be applied. Trying again is safe, because it too requires the key to be unchanged."
-            : "The write may or may not have been applied."}
+          {!step.isUnchanged
+            ? "The write may or may not have been applied."
+            : expected === null
+              ? "The key does not exist now. The write may still be applied, or another client may have deleted the key after the write."
+              : "The key has not changed so far, but the write may still be applied. Trying again is safe, because it too requires the key to be unchanged."}
         </Notice>
       )}
       {step.name === "unknown" && step.error !== undefined && <ErrorNotice error={step.error} />}
@@ -314,7 +323,7 @@ function Conflict({
       <Notice tone="warning">
         <strong>{what}</strong>{" "}
         {wasUnknown
-          ? "The key's history shows whether your write was applied before that."
+          ? "Your write may have been applied before that; see the key's history."
           : "Your change was not applied."}
         {draft && " Your text is still in the editor."}
       </Notice>

@@ -145,6 +145,12 @@ describe("The web console", function () {
     await root.auth.userChangePassword("shop", "new-secret");
     await page.getByText("Your session has expired.").waitFor();
     await signIn("new-secret");
+    await page.getByRole("button", { name: "Sign out" }).waitFor();
+    // Playwright disables the back/forward cache. This imitates the Back button after a sign-out on a later page.
+    await page.evaluate(
+      'sessionStorage.clear(); dispatchEvent(new PageTransitionEvent("pageshow", { persisted: true }))',
+    );
+    await signIn("new-secret");
     await page.getByRole("button", { name: "Sign out" }).click();
     await page.getByRole("heading", { name: "Sign in" }).waitFor();
     assert.deepEqual(await storedTokens(), []);

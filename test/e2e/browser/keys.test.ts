@@ -1,7 +1,7 @@
 /** Tests the web console's keys view in Chromium, against a real member. */
 
 import assert from "node:assert/strict";
-import type { Page } from "playwright-core";
+import type { Page, Route } from "playwright-core";
 import type { MetaStoreClient } from "../../../src/index.ts";
 import type { TestCluster } from "../../../src/testing/index.ts";
 import { prefix, startCluster } from "./built-package.ts";
@@ -102,7 +102,7 @@ describe("The web console's keys view", function () {
     await edit("one\nmine\n");
     await client.kv.put("edit/a", "theirs", { lease });
     await button("Save").click();
-    await page.getByRole("alert").getByText("The key was changed").waitFor();
+    await page.getByRole("alert").getByText("Your change was not applied.").waitFor();
     assert.equal(await storedText("edit/a"), "theirs");
     await assertAccessibleInBothThemes(page);
 
@@ -132,6 +132,73 @@ describe("The web console's keys view", function () {
     await button("Check the key").click();
     await page.getByText("The key now has this value.").waitFor();
     assert.equal((await stored("lost/a"))?.version, 2);
+  });
+
+  it("does not report an applied write as failed if the browser resends it and the copy is rejected", async () => {
+    await put("resent/a", "old");
+    await open("key=resent/a");
+    await page.getByRole("switch").click();
+    /** Saves `text`. The member applies the request, but the page gets only the response from `respond`. */
+    async function saveResent(text: string, respond: (route: Route) => Promise<void>): Promise<void> {
+      await edit(text);
+      await page.route(/keepLease/, (route) => route.fetch().then(() => respond(route)), { times: 1 });
+      await button("Save").click();
+    }
+    const json = { status: 429, code: "too-many-requests", detail: "too many requests", hint: "wait" };
+    await saveResent("first", (route) =>
+      route.fulfill({ status: json.status, contentType: "application/problem+json", json }),
+    );
+    await page.getByText("The key now has this value.").waitFor();
+    await confirm("Close");
+    await shownValue("first");
+
+    await saveResent("second", (route) => put("resent/a", "theirs").then(() => route.continue()));
+    assert.match(await page.getByRole("alert").innerText(), /may have been applied before that/);
+    assert.equal((await stored("resent/a"))?.version, 4);
+  });
+
+  it("does not send a write if the key cannot be read first, and does not report its outcome as unknown", async () => {
+    await put("unsent/a", "old");
+    await open("key=unsent/a");
+    await page.getByRole("switch").click();
+    await edit("new");
+    const json = { status: 503, code: "timeout", detail: "timed out", hint: "a write may have been applied" };
+    await page.route(/keys\/\?key=unsent\/a$/, (route) =>
+      route.fulfill({ status: json.status, contentType: "application/problem+json", json }),
+    );
+    await button("Save").click();
+    assert.match(await page.getByRole("alert").innerText(), /^Timed out\. The cluster may have no leader/);
+    assert.equal(await storedText("unsent/a"), "old");
+  });
+
+  it("reads the value again after an outage, because a restored cluster can reuse a revision", async () => {
+    await put("restored/a", "before");
+    await open("key=restored/a");
+    await shownValue("before");
+    await cluster.members[0].kill();
+    await page.waitForEvent("requestfailed", (request) => request.url().endsWith("key=restored/a"));
+    await page.route(/keys\/\?key=restored\/a$/, async (route) => {
+      const response = await route.fetch().catch(() => undefined);
+      await (response?.ok() ? route.fulfill({ response, body: "after!" }) : route.continue());
+    });
+    await cluster.members[0].restart();
+    await shownValue("after!");
+  });
+
+  it("does not claim that a key is unchanged if it may have been created and deleted again", async () => {
+    await open("key=gone/a");
+    await page.getByRole("switch").click();
+    await button("Create the key").click();
+    await button("Review").click();
+    await page.route(/keys\/\?key=gone/, async (route) => {
+      if (route.request().method() !== "PUT") return route.continue();
+      await route.fetch();
+      await client.kv.delete("gone/a");
+      await route.abort();
+    });
+    await button("Create").click();
+    await button("Check the key").click();
+    await page.getByText("another client may have deleted the key").waitFor();
   });
 
   it("shows diffs, restores an old version and a deleted value, and reports compacted revisions", async () => {

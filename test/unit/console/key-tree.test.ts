@@ -53,6 +53,21 @@ describe("The web console's key tree", () => {
     assert.equal(shown(), "ab");
   });
 
+  it("expands a folder that has no siblings, until the user collapses it", async () => {
+    const contents: Record<string, string[]> = { "": ["/"], "/": ["/a/"], "/a/": ["/a/b/", "/a/c/"] };
+    tree = new Tree(
+      async (prefix) => ({ entries: contents[prefix]!.map(folder), hasMore: false, count: 2 }),
+      "",
+    );
+    const paths = () => tree.rows.map(({ entry }) => entry?.path);
+    await show(0, 9);
+    assert.deepEqual(paths(), ["/", "/a/", "/a/b/", "/a/c/"]);
+    tree.setExpanded("/", false);
+    tree.invalidate();
+    await show(0, 9);
+    assert.deepEqual(paths(), ["/"]);
+  });
+
   it("retries a failed listing of a folder only after the folder is marked as stale", async () => {
     failure = new Error("no leader");
     await show(0, 2);

@@ -182,6 +182,9 @@ export class Tree {
       if (following.length === 0) folder.hasMore = page.hasMore;
       folder.count = folder.entries.slice(0, index).reduce((sum, { count = 1 }) => sum + count, page.count);
       folder.error = undefined;
+      // If all keys start with "/registry/", for example, the user need not expand two folders to see anything.
+      const only = folder.listed < 0 && fresh.length === 1 && !page.hasMore ? fresh[0] : undefined;
+      if (only?.isFolder) this.setExpanded(only.path, true);
     } catch (error) {
       folder.error = error;
     }
