@@ -277,7 +277,7 @@ describe("startServer", () => {
     );
   });
 
-  it("serves metrics and the key API on separate ports with --listen-metrics-urls and --port", async () => {
+  it("serves metrics and the short key paths (/KEY) on separate ports with --listen-metrics-urls and --port", async () => {
     const server = await fixture.start({
       "listen-metrics-urls": "http://127.0.0.1:0",
       port: 0,

@@ -187,14 +187,14 @@ describe("loadConfig", () => {
     load({ flags: secure, env: { ETCD_PEER_CERT_ALLOWED_CN: "" } });
   });
 
-  it("allows CORS origins for the key API only if --cors is set", () => {
+  it("allows CORS origins for the REST API only if --cors is set", () => {
     assert.deepEqual([load().corsOrigins, load().keyApiCorsOrigins], [["*"], []]);
     const config = load({ flags: { cors: "http://a,http://b" } });
     assert.deepEqual(config.keyApiCorsOrigins, ["http://a", "http://b"]);
     assert.deepEqual(load({ flags: { "host-whitelist": "a, b" } }).hostWhitelist, ["a", "b"]);
   });
 
-  it("allows localhost, the member's own host names and --host-whitelist as Host headers for the HTTP key API", () => {
+  it("allows localhost, the member's own host names and --host-whitelist as Host headers for the REST API", () => {
     assert.deepEqual(load().keyApiHosts, ["localhost"]);
     const flags = {
       "listen-client-urls": "http://0.0.0.0:2379",

@@ -233,7 +233,7 @@ describe("The server's set of listening ports", () => {
     assert.equal((await fetch(`http://127.0.0.1:${port}/version`)).status, 200);
   });
 
-  it("serves the key API only on its own port, and not on metrics or client URLs", async () => {
+  it("serves the short key paths (/KEY) only on --port, and not on metrics or client URLs", async () => {
     const { addresses } = await listen({ port: 0, "listen-metrics-urls": `${anyPort},${anyPort}` });
     assert.equal(addresses.metrics.length, 2);
     for (const at of addresses.metrics) {

@@ -52,7 +52,7 @@ describe("createHttpApp", () => {
     }
   });
 
-  it("responds with 501 to JSON gateway paths on the port of the key API", async () => {
+  it("responds with 501 to JSON gateway paths on the --port listener", async () => {
     const fixture = await start({ surface: "keys" });
     for (const path of ["/v3/kv/range", "/v3beta/kv/put", "/v3", "/v3?prefix"]) {
       const response = await fixture.call("POST", path, { body: "{}" });

@@ -106,7 +106,7 @@ describe("The files of the web console", () => {
     assert.equal((await fixture.call("GET", "/ui")).status, 200);
   });
 
-  it("cannot be overwritten through the key API", async () => {
+  it("cannot be overwritten by a PUT to the same path on --port", async () => {
     const { status, headers } = await (await start({ surface: "keys" })).call("PUT", "/ui/x", { body: "v" });
     assert.deepEqual([status, headers.allow], [405, "GET, HEAD"]);
   });

@@ -39,7 +39,7 @@ describe("CORS headers of HTTP responses", () => {
   });
 });
 
-describe("Host header check on the HTTP key API's port", () => {
+describe("Host header check of the REST API", () => {
   let fixture: HttpFixture;
   before(async () => {
     fixture = await HttpFixture.start({ surface: "keys", hostWhitelist: ["localhost", "member-1"] });

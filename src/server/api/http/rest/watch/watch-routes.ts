@@ -36,7 +36,7 @@ const watchKeys = defineRoute({
   headers: { "Last-Event-ID": "The id of the last event that was received. The stream resumes after it." },
   responses: {
     200: {
-      description: "A stream that stays open until the client closes it.",
+      description: "A stream of Server-Sent Events.",
       contentType: "text/event-stream",
     },
   },
