@@ -88,7 +88,8 @@ const hints: Partial<Record<RequestError["code"], string>> = {
   noSpace:
     'delete unneeded keys and run "metastore compact now", or restart the members with a larger --quota-backend-bytes',
   requestTooLarge: "store a smaller value, or restart the server with a larger --max-request-bytes",
-  timeout: "a write may or may not have been applied; read the key before retrying",
+  timeout:
+    "a read can be retried; a write may or may not have been applied, so read the key before retrying it",
   leaseNotFound: "the lease has expired or was revoked; grant a new one with POST /v1/leases",
   leaseTtlTooLarge: "use a shorter time to live",
   tooManyOps: "split the transaction, or restart the members with a larger --max-txn-ops",
@@ -103,7 +104,8 @@ const hints: Partial<Record<RequestError["code"], string>> = {
   tooManyRequests: "the server is overloaded; retry in a moment",
   noLeader:
     "the cluster currently has no leader; retry in a moment, or add ?serializable=true to read possibly stale data",
-  leaderChanged: "a write may or may not have been applied; read the key before retrying",
+  leaderChanged:
+    "a read can be retried; a write may or may not have been applied, so read the key before retrying it",
   stopped: "the server is shutting down; use another member, or retry after it has restarted",
   memberNotFound: 'list the members with "metastore member list" or GET /v1/members',
   peerUrlExists: 'another member already uses this peer URL; check with "metastore member list"',
