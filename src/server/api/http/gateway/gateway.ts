@@ -17,7 +17,7 @@ import type {
   UnaryHandler,
 } from "../../transport/transport.ts";
 import { sendBody, sendPlainError } from "../errors.ts";
-import { readBody } from "../io/body.ts";
+import { readBodyForParsing } from "../io/body.ts";
 import { LARGE_BYTES } from "../io/chunked-json.ts";
 import { isWebSocketHandshake } from "../io/upgrade.ts";
 import { jsonBytesMax } from "../io/value-limit.ts";
@@ -141,7 +141,7 @@ async function serveUnary(routed: RoutedRequest, handle: UnaryHandler): Promise<
 /** Reads a request body that holds one message, and converts it to protobuf. */
 async function readRequest(routed: RoutedRequest, call: GatewayCall): Promise<Buffer> {
   const { req, res, requestType, messageBytesMax, clock } = routed;
-  const body = await readBody(req, res, messageBytesMax, clock);
+  const body = await readBodyForParsing(req, res, messageBytesMax, clock);
   return call.countReceived(fromJson(requestType, parseBody(body) ?? {}));
 }
 

@@ -4,6 +4,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Clock } from "../../../../lib/clock.ts";
 import { HttpError } from "../errors.ts";
 import { requestBodyBudgetOf } from "./body-budget.ts";
+import { requestYieldQueueOf } from "./yield-queue.ts";
 
 /**
  * Reads the raw bytes of a request body, ignoring its content type. Never buffers more than `bytesMax` bytes.
@@ -53,6 +54,31 @@ export function readBody(
       resolve(body.end());
     });
   });
+}
+
+/** Size from which a JSON body waits before it is parsed. Validating this many bytes can take a few milliseconds. */
+const YIELD_BYTES = 8_192;
+
+/**
+ * Reads a JSON body as {@link readBody} does, but returns at most one large body per event-loop iteration. Bodies are
+ * parsed before authentication, so any client could otherwise block the member by completing many of them together.
+ */
+export async function readBodyForParsing(
+  req: IncomingMessage,
+  res: ServerResponse,
+  bytesMax: number,
+  clock: Clock,
+): Promise<Buffer> {
+  let body: Buffer | undefined = await readBody(req, res, bytesMax, clock);
+  if (body.length < YIELD_BYTES) return body;
+  const release = requestBodyBudgetOf(clock).hold(body.length, () => {
+    body = undefined;
+  });
+  await requestYieldQueueOf(clock).next(clock);
+  release();
+  if (res.destroyed) throw clientGone();
+  if (body === undefined) throw tooSlow();
+  return body;
 }
 
 function tooLarge(bytesMax: number): HttpError {

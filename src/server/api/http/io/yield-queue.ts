@@ -1,5 +1,5 @@
 /**
- * Spreads the JSON gateway's expensive parsing and conversion work over event-loop iterations, so that other
+ * Spreads expensive parsing and conversion of JSON over event-loop iterations, so that other
  * requests and Raft messages are handled in between.
  */
 
@@ -24,8 +24,8 @@ export class YieldQueue {
 }
 
 /**
- * A member's queue in which streaming calls to the JSON gateway wait to parse their requests. Responses
- * have their own queue, so that a flood of requests does not delay them.
+ * A member's queue in which JSON requests wait to be parsed. Responses have their own queue, so that a
+ * flood of requests does not delay them.
  */
 export const requestYieldQueueOf = perMember(() => new YieldQueue());
 /** A member's queue for converting large responses to JSON. */

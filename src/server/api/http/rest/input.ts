@@ -5,7 +5,7 @@ import { z } from "zod";
 import { type ByteString, EMPTY } from "../../../../lib/bytes.ts";
 import { DecodeError } from "../../../../lib/errors.ts";
 import { parseBody } from "../gateway/json-splitter.ts";
-import { readBody } from "../io/body.ts";
+import { readBodyForParsing } from "../io/body.ts";
 import { decodePercent, parseOptions } from "../io/request-target.ts";
 import { jsonBytesMax } from "../io/value-limit.ts";
 import { invalidRequest } from "./problem.ts";
@@ -61,7 +61,7 @@ export async function readJson<Body>(
   res: ServerResponse,
   { requestBytesMax, clock }: RestServices,
 ): Promise<Body> {
-  const bytes = await readBody(req, res, jsonBytesMax(requestBytesMax), clock);
+  const bytes = await readBodyForParsing(req, res, jsonBytesMax(requestBytesMax), clock);
   try {
     return validate(schema, bytes.length === 0 ? {} : parseBody(bytes), "request body");
   } catch (error) {

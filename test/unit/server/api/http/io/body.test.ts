@@ -2,9 +2,16 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
+import { setImmediate } from "node:timers/promises";
 import { SystemClock } from "../../../../../../src/lib/clock.ts";
+import { limits } from "../../../../../../src/lib/limits.ts";
 import { HttpError } from "../../../../../../src/server/api/http/errors.ts";
-import { declaredLength, readBody } from "../../../../../../src/server/api/http/io/body.ts";
+import {
+  declaredLength,
+  readBody,
+  readBodyForParsing,
+} from "../../../../../../src/server/api/http/io/body.ts";
+import { requestBodyBudgetOf } from "../../../../../../src/server/api/http/io/body-budget.ts";
 
 const clock = new SystemClock();
 
@@ -68,6 +75,36 @@ describe("Reading the body of an HTTP request", () => {
     await once(req.destroy(), "close");
     await assert.rejects(readBody(req, res, 10, clock), hasStatus(499));
   }).timeout(2_000);
+});
+
+describe("Reading a body that will be parsed", () => {
+  function upload(length: number): Promise<Buffer> {
+    const { req, res } = exchange();
+    const body = readBodyForParsing(req, res, length, clock);
+    req.push(Buffer.alloc(length));
+    req.push(null);
+    return body;
+  }
+
+  it("returns small bodies immediately, and one large body per event-loop iteration", async () => {
+    const returned: number[] = [];
+    const uploads = [100_000, 100_001, 100_002, 100_003, 10].map(async (length) => {
+      returned.push((await upload(length)).length);
+    });
+    await setImmediate();
+    assert.ok(returned.includes(10) && returned.length <= 2, `returned ${returned}`);
+    await Promise.all(uploads);
+    assert.deepEqual(returned, [10, 100_000, 100_001, 100_002, 100_003]);
+  });
+
+  it("rejects a waiting body with 503 if all bodies together exceed their memory budget", async () => {
+    const [first, second] = [upload(100_000), upload(100_000)];
+    await first;
+    const count = Math.ceil(limits.httpUnfinishedBytesMax / 100_000);
+    const releases = Array.from({ length: count }, () => requestBodyBudgetOf(clock).hold(100_000, () => {}));
+    for (const release of releases) release();
+    await assert.rejects(second, hasStatus(503));
+  });
 });
 
 describe("declaredLength", () => {
