@@ -80,7 +80,7 @@ function revisionOfTag(tag: string): number | undefined {
   if (digits === undefined) {
     if (/^(?:W\/)?"[^"]*"$/.test(tag)) return undefined;
     throw invalidRequest(
-      `${JSON.stringify(tag)} is not a valid entity tag`,
+      `the entity tag ${tag} is not a quoted string`,
       'put the revision in double quotes, for example If-Match: "42"',
     );
   }

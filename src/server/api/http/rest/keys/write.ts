@@ -52,6 +52,12 @@ export function keyNotFound(key: ByteString, revision: number, readRevision = re
 export async function putKey(request: RestRequest<PutOptions>): Promise<Reply> {
   const { key, query, req, res, clock } = request;
   requireKey(key);
+  // RFC 9110, section 14.5, requires this rejection, so that a resumed upload cannot replace a value with a fragment.
+  if (req.headers["content-range"] !== undefined)
+    throw invalidRequest(
+      "a PUT cannot change a part of a value",
+      "send the whole value, without Content-Range",
+    );
   if ([query.ttl !== undefined, query.lease !== undefined, query.keepLease].filter(Boolean).length > 1)
     throw invalidRequest("the options ttl, lease and keepLease cannot be combined", "use only one of them");
   const ttlSeconds = query.ttl === undefined ? undefined : Math.ceil(parseDuration(query.ttl) / 1_000);

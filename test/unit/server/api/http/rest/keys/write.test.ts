@@ -41,6 +41,11 @@ describe("Writing keys over REST", () => {
     }
   });
 
+  it("rejects a PUT with Content-Range, instead of storing the fragment as the whole value", async () => {
+    assert.equal((await put("k", { "Content-Range": "bytes 4-4/5" })).status, 400);
+    assert.equal((await fixture.call("GET", "/v1/keys/k")).status, 404);
+  });
+
   it("rejects invalid or conflicting lease options without granting a lease", async () => {
     for (const options of [
       "ttl=0",
