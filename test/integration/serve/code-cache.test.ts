@@ -11,12 +11,19 @@ function cacheFiles(folder: string): Map<string, number> {
 }
 
 describe("V8 code cache", () => {
+  const userCacheHome = process.env.XDG_CACHE_HOME;
   let folder: string;
   beforeEach(async () => {
+    // The developer's own cache directory may already hold a cache of this build, which would then be used.
+    process.env.XDG_CACHE_HOME = temporaryFolder();
     folder = join(await buildCli(), "dist", "cache");
     rmSync(folder, { recursive: true, force: true });
   });
-  afterEach(() => rmSync(folder, { recursive: true, force: true }));
+  afterEach(() => {
+    rmSync(folder, { recursive: true, force: true });
+    if (userCacheHome === undefined) delete process.env.XDG_CACHE_HOME;
+    else process.env.XDG_CACHE_HOME = userCacheHome;
+  });
 
   const runs = async (env: Record<string, string> = {}): Promise<void> => {
     const { exitCode, stderr } = await metastore(["help", "exit-codes"], { env });
