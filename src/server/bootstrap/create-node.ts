@@ -11,7 +11,7 @@ import { newClusterOf } from "./cluster-bootstrap.ts";
 import { writeDataLossMarker } from "./data-loss-marker.ts";
 import type { OpenedMember } from "./first-start.ts";
 import type { RecoveredLog } from "./force-new-cluster.ts";
-import { runtimeMemberIdOf } from "./ids.ts";
+import { memberIdGenerator } from "./ids.ts";
 import type { MemberStorage } from "./open-storage.ts";
 import type { StartContext } from "./start-context.ts";
 
@@ -104,7 +104,7 @@ export function createNode(
     recovered: { hardState, entries, snapshot: opened.snapshotRecord },
     bootstrap: begin?.kind === "bootstrap" ? begin.changes : undefined,
     initialPeers: begin === undefined || begin.kind === "restart" ? [] : begin.members,
-    newMemberId: (urls) => runtimeMemberIdOf(urls, Math.floor(clock.wallMs() / 1e3)),
+    newMemberId: memberIdGenerator(clock),
     reconfiguration: { isStrict: isStrictReconfig, learnersMax },
     ...{ isPreVote, isElectionTickAdvanced, catchUpEntries: snapshotCatchUpEntries },
     onRestored: () => watchHub.storeReplaced(),

@@ -4,6 +4,7 @@
  */
 
 import { createHash } from "node:crypto";
+import type { Clock } from "../../lib/clock.ts";
 
 /** Computes the id of one of a new cluster's initial members from its peer URLs and the cluster token. */
 export function memberIdOf(peerUrls: readonly string[], clusterToken: string): bigint {
@@ -11,11 +12,12 @@ export function memberIdOf(peerUrls: readonly string[], clusterToken: string): b
 }
 
 /**
- * Returns the id of a member that is added to a running cluster. The timestamp distinguishes it from an
- * earlier member with the same URLs.
+ * Returns a function that creates the id of a member that is added to a running cluster. The id includes the time
+ * and a counter, so that it differs from the id of an earlier member with the same URLs.
  */
-export function runtimeMemberIdOf(peerUrls: readonly string[], wallSeconds: number): bigint {
-  return memberIdOf(peerUrls, String(wallSeconds));
+export function memberIdGenerator(clock: Clock): (peerUrls: readonly string[]) => bigint {
+  let count = 0;
+  return (peerUrls) => memberIdOf(peerUrls, `${clock.wallMs()} ${count++}`);
 }
 
 /** Returns the id of the cluster that has these founding members. */

@@ -137,6 +137,17 @@ describe("startServer", () => {
       assert.equal(listed.find(({ id }) => id === member.id)?.isLearner, true);
   });
 
+  it("adds a member again immediately after a member with the same peer URL was removed", async () => {
+    const { cluster } = fixture.connect(await fixture.start());
+    const ids = new Set<bigint>();
+    for (let i = 0; i < 5; i++) {
+      const { member } = await cluster.memberAdd(["http://127.0.0.1:1"], { learner: true });
+      await cluster.memberRemove(member.id);
+      ids.add(member.id);
+    }
+    assert.equal(ids.size, 5);
+  });
+
   it("rejects --force-new-cluster on another member's data directory and leaves the membership unchanged", async () => {
     const first = await fixture.start();
     const peerUrl = "http://127.0.0.1:46017";
