@@ -1,4 +1,4 @@
-/** Tells views which user is signed in and whether edit mode is on. */
+/** Provides the signed-in user and the state of edit mode to the views. */
 
 import { createContext } from "preact";
 import { useContext } from "preact/hooks";

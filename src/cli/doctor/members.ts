@@ -177,7 +177,9 @@ export async function checkLag(examination: Examination): Promise<Outcome[]> {
   const outcomes = behind.map(({ member: { label }, hasLeader, missing, waitedMs }): Outcome => {
     if (!hasLeader) return { notChecked: `${label} knows no leader` };
     if (waitedMs < lagMsMin)
-      return { notChecked: `there was too little time to tell whether ${label} is lagging; raise --timeout` };
+      return {
+        notChecked: `there was too little time to determine whether ${label} is lagging; raise --timeout`,
+      };
     return {
       id: "member-lagging",
       member: label,

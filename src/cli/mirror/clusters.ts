@@ -57,7 +57,7 @@ export async function assertDistinct({ source, destination, range }: Clusters): 
     if (error.code !== "PERMISSION_DENIED") throw error;
     throw new UsageError(
       `--from and --to have the same cluster ID, ${to.clusterId.toString(16)}, and may be the same cluster`,
-      "the mirror tells the clusters apart by creating a temporary lease at the destination, which was denied; use a user that may create leases, or add --force-write if the context is read-only",
+      "the mirror distinguishes the clusters by creating a temporary lease at the destination, which was denied; use a user that may create leases, or add --force-write if the context is read-only",
     );
   });
   // After a linearizable read, the member has applied the grant if it belongs to the same cluster.

@@ -27,7 +27,9 @@ const sections: Readonly<Record<Row["section"], readonly [title: string, descrip
 compare-and-swap updates, 125 gets, and a list of one resource in pages of 500 at the revision of the first page. Three prefix watches per
 resource receive every update with \`prev_kv\`, and every second round compacts. Both servers run the same number of rounds. Throughput and
 latency are those of the updates. CPU is that of the whole mix per update, and counts until the last compaction has finished. Memory is the
-resident size after a run.`,
+resident size after a run.
+
+The objects fit in the RocksDB engine's cache, and none is deleted. Lists and watches that have to read the database cost more.`,
   ],
   small: [
     "Small values",

@@ -129,7 +129,7 @@ export class WaitQueue {
     call: CallContext,
   ): Promise<EnqueuedWaiter> {
     // If an earlier call with the same lease has already created the key, it is written again. The new mod
-    // revision tells the earlier call not to delete the key if that call fails.
+    // revision keeps the earlier call from deleting the key if that call fails.
     const key = `${prefixOf(name)}${fromUtf8(lease.toString(16))}` as ByteString;
     const put = { key, value: value ?? EMPTY, lease, prevKv: false, ignoreValue: false, ignoreLease: false };
     const rewrite = { ...put, ignoreValue: value === undefined };
