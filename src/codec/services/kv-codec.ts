@@ -38,6 +38,26 @@ export function writeRangeRequest(writer: Writer, message: RangeRequest): void {
   writer.bytes(0x0a, message.key);
 }
 
+/** Returns a Range request with the given fields, and the protobuf defaults for all others. */
+export function createRangeRequest(fields: Partial<RangeRequest>): RangeRequest {
+  return {
+    key: EMPTY,
+    rangeEnd: EMPTY,
+    limit: 0,
+    revision: 0,
+    sortOrder: 0,
+    sortTarget: 0,
+    serializable: false,
+    keysOnly: false,
+    countOnly: false,
+    minModRevision: 0,
+    maxModRevision: 0,
+    minCreateRevision: 0,
+    maxCreateRevision: 0,
+    ...fields,
+  };
+}
+
 export function readRangeRequest(reader: Reader): RangeRequest {
   const message: RangeRequest = {
     key: EMPTY,

@@ -4,9 +4,8 @@
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { alarmType, sortOrder, sortTarget } from "../../../codec/index.ts";
+import { alarmType, createRangeRequest } from "../../../codec/index.ts";
 import { AssertionError } from "../../../lib/assert.ts";
-import { EMPTY } from "../../../lib/bytes.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { ServerNode } from "../../node/index.ts";
 import { sendBody, sendPlainError } from "./errors.ts";
@@ -187,19 +186,5 @@ async function failureOf(run: () => Promise<void>): Promise<string | undefined> 
 }
 
 async function readLocal(node: ServerNode): Promise<void> {
-  await node.kv.range({
-    key: EMPTY,
-    rangeEnd: EMPTY,
-    limit: 1,
-    revision: 0,
-    sortOrder: sortOrder.none,
-    sortTarget: sortTarget.key,
-    serializable: true,
-    keysOnly: true,
-    countOnly: false,
-    minModRevision: 0,
-    maxModRevision: 0,
-    minCreateRevision: 0,
-    maxCreateRevision: 0,
-  });
+  await node.kv.range(createRangeRequest({ limit: 1, serializable: true, keysOnly: true }));
 }

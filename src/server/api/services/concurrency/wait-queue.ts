@@ -10,6 +10,7 @@ import {
   type Compare,
   compareResult,
   compareTarget,
+  createRangeRequest,
   eventType,
   type KeyValue,
   type RangeRequest,
@@ -137,7 +138,11 @@ export class WaitQueue {
     const request: TxnRequest = {
       compare: [isCreatedAt(key, 0)],
       success: [{ case: "put", request: put }, oldest],
-      failure: [{ case: "put", request: rewrite }, oldest, { case: "range", request: range({ key }) }],
+      failure: [
+        { case: "put", request: rewrite },
+        oldest,
+        { case: "range", request: createRangeRequest({ key }) },
+      ],
     };
     const response = await this.#txn(request, call);
     const found = response.succeeded ? undefined : firstOf(response, 2);
@@ -158,7 +163,7 @@ export class WaitQueue {
     call: CallContext,
   ): Promise<ResponseHeader | undefined> {
     const prefix = prefixOf(name);
-    const predecessor = range({
+    const predecessor = createRangeRequest({
       key: prefix,
       rangeEnd: prefixEnd(prefix),
       maxCreateRevision: createRevision - 1,
@@ -174,7 +179,7 @@ export class WaitQueue {
       await this.#untilDeleted(kvs[0].key, header?.revision ?? 0, call);
     }
     // The previous read has passed a read barrier, so this one is at least as recent without another.
-    const { kvs, header } = await this.#read(range({ key, serializable: true }), caller, call);
+    const { kvs, header } = await this.#read(createRangeRequest({ key, serializable: true }), caller, call);
     if (kvs[0]?.createRevision !== createRevision) throw new StatusError(grpcCode.unknown, expiredMessage);
     return header;
   }
@@ -330,26 +335,7 @@ function cleanupOf(name: ByteString, waiter: EnqueuedWaiter): TxnRequest {
 export function oldestOf(name: ByteString): RangeRequest {
   const key = prefixOf(name);
   const order = { sortOrder: sortOrder.ascend, sortTarget: sortTarget.create, limit: 1 };
-  return range({ key, rangeEnd: prefixEnd(key), ...order });
-}
-
-function range(fields: Partial<RangeRequest>): RangeRequest {
-  return {
-    key: EMPTY,
-    rangeEnd: EMPTY,
-    limit: 0,
-    revision: 0,
-    sortOrder: 0,
-    sortTarget: 0,
-    serializable: false,
-    keysOnly: false,
-    countOnly: false,
-    minModRevision: 0,
-    maxModRevision: 0,
-    minCreateRevision: 0,
-    maxCreateRevision: 0,
-    ...fields,
-  };
+  return createRangeRequest({ key, rangeEnd: prefixEnd(key), ...order });
 }
 
 /**

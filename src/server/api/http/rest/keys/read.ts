@@ -1,6 +1,6 @@
 /** Reads a key, or one page of the keys under a prefix, for `GET /v1/keys`. */
 
-import { type KeyValue, type RangeRequest, sortOrder, sortTarget } from "../../../../../codec/index.ts";
+import { createRangeRequest, type KeyValue, type RangeRequest } from "../../../../../codec/index.ts";
 import { type ByteString, EMPTY, keyAfter, OPEN_END, prefixEnd } from "../../../../../lib/bytes.ts";
 import { limits } from "../../../../../lib/limits.ts";
 import type { KeyList } from "../../../../../lib/rest/types.ts";
@@ -167,12 +167,8 @@ function rangeRequest(range: Pick<RangeRequest, "key" | "rangeEnd">, options: Re
       "the option at cannot be combined with revision or serializable",
       "remove one of them",
     );
-  return {
-    ...{ key: range.key, rangeEnd: range.rangeEnd, limit: 0, revision, serializable },
-    // The store omits the lease of a key in a keys-only read, so the values are read and dropped here.
-    ...{ keysOnly: false, countOnly: false, sortOrder: sortOrder.none, sortTarget: sortTarget.key },
-    ...{ minModRevision: 0, maxModRevision: 0, minCreateRevision: 0, maxCreateRevision: 0 },
-  };
+  // The store omits the lease of a key in a keys-only read, so the values are read even if they are not returned.
+  return createRangeRequest({ key: range.key, rangeEnd: range.rangeEnd, revision, serializable });
 }
 
 /** Returns the revision that `revision` or `at` selects, or 0 for the current one. */

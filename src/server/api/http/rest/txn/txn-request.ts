@@ -9,9 +9,8 @@ import {
   type CompareUnion,
   compareResult,
   compareTarget,
+  createRangeRequest,
   type RequestOp,
-  sortOrder,
-  sortTarget,
   type TxnRequest,
 } from "../../../../../codec/index.ts";
 import { type ByteString, EMPTY, OPEN_END, prefixEnd } from "../../../../../lib/bytes.ts";
@@ -204,11 +203,7 @@ function toOperation(operation: Operation, path: string): RequestOp {
 
 function toGet(get: z.output<typeof getSchema>, path: string): RequestOp {
   const { revision = 0, limit = 0, keysOnly = false, countOnly = false } = get;
-  const request = {
-    ...{ ...toRange(get, path), revision, limit, keysOnly, countOnly },
-    ...{ serializable: false, sortOrder: sortOrder.none, sortTarget: sortTarget.key },
-    ...{ minModRevision: 0, maxModRevision: 0, minCreateRevision: 0, maxCreateRevision: 0 },
-  };
+  const request = createRangeRequest({ ...toRange(get, path), revision, limit, keysOnly, countOnly });
   return { case: "range", request };
 }
 

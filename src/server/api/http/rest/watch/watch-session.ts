@@ -1,6 +1,7 @@
 /** Serves one connection of `GET /v1/watch`: finds where to start, then sends the initial values and the changes. */
 
 import {
+  createRangeRequest,
   decodeRangeStreamResponse,
   decodeWatchResponse,
   type Event,
@@ -8,8 +9,6 @@ import {
   encodeWatchRequest,
   eventType,
   type KeyValue,
-  sortOrder,
-  sortTarget,
   type WatchResponse,
 } from "../../../../../codec/index.ts";
 import { type ByteString, EMPTY, prefixEnd } from "../../../../../lib/bytes.ts";
@@ -143,11 +142,9 @@ export class WatchSession {
     const { revision } = start;
     const from = query.prefix && start.from !== EMPTY ? ((key + start.from) as ByteString) : this.#range.key;
     // The values are read even if they are not sent, because a keys-only read omits the leases.
-    const request = encodeRangeRequest({
-      ...{ ...this.#range, key: from, revision, keysOnly: false, serializable: true },
-      ...{ limit: 0, countOnly: false, sortOrder: sortOrder.none, sortTarget: sortTarget.key },
-      ...{ minModRevision: 0, maxModRevision: 0, minCreateRevision: 0, maxCreateRevision: 0 },
-    });
+    const request = encodeRangeRequest(
+      createRangeRequest({ ...this.#range, key: from, revision, serializable: true }),
+    );
     const call = this.#open("/etcdserverpb.KV/RangeStream", request);
     let position = start;
     let skipCount = start.count;
