@@ -19,7 +19,7 @@ import { startWrite } from "./write-dialog.tsx";
 
 export function KeyDetail({ path: key, place }: { readonly path: Bytes; readonly place: Place }) {
   const { identity, isEditing } = useSession();
-  const { data, error, reload } = useLiveResource<Stored | null>(key, (known) => readKey(key, { known }));
+  const { data, error, reload } = useLiveResource(key, () => readKey(key));
   // The last value stays visible while the member is unreachable, because the layout already reports that.
   const stored = error === undefined || error instanceof DisconnectedError ? data : undefined;
   const canWrite = isEditing && isAllowed(identity, "write", { path: key, isFolder: false });

@@ -1,7 +1,7 @@
 /** The history tab: a timeline of the changes to a key, and the diff of the selected change. */
 
 import { useState } from "preact/hooks";
-import type { History, HistoryChange } from "../../lib/rest/types.ts";
+import type { HistoryChange } from "../../lib/rest/types.ts";
 import { hasCode } from "../api.ts";
 import { Badge, Button, EmptyState, ErrorState, LoadingState, Notice } from "../components/index.ts";
 import { Link } from "../router.tsx";
@@ -33,10 +33,10 @@ interface Change {
 const timeFormat = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium" });
 
 async function readChange(key: Bytes, revision: number): Promise<Change> {
-  const after = await readKey(key, { revision });
+  const after = await readKey(key, revision);
   if (after?.version === 1 || revision === 1)
     return { revision: after?.modRevision ?? revision, before: null, after };
-  const before = await readKey(key, { revision: (after?.modRevision ?? revision) - 1 }).catch((error) =>
+  const before = await readKey(key, (after?.modRevision ?? revision) - 1).catch((error) =>
     hasCode(error, "revision-compacted") ? undefined : Promise.reject(error),
   );
   return { revision: after?.modRevision ?? revision, before, after };
@@ -63,20 +63,15 @@ function Timeline(props: KeyHistoryProps) {
   const { path: key, place } = props;
   // The `before` option of each page that the user has moved to. The last one is shown.
   const [pages, setPages] = useState<readonly number[]>([]);
-  const { data, error, reload } = useLiveResource<{ history: History; first: Change | undefined }>(
-    key,
-    async (previous) => {
-      const history = await readHistory(key, pages.at(-1));
-      const revision = history.changes[0]?.revision;
-      if (revision === previous?.first?.revision) return { history, first: previous?.first };
-      return {
-        history,
-        first:
-          revision === undefined ? undefined : await readListedChange(key, revision, history.compactRevision),
-      };
-    },
-    [pages],
-  );
+  const { data, error, reload } = useLiveResource(key, async () => {
+    const history = await readHistory(key, pages.at(-1));
+    const revision = history.changes[0]?.revision;
+    return {
+      history,
+      first:
+        revision === undefined ? undefined : await readListedChange(key, revision, history.compactRevision),
+    };
+  }, [pages]);
   if (data === undefined) return error ? <ErrorState error={error} onRetry={reload} /> : <LoadingState />;
   const {
     history: { changes, next, compactRevision },

@@ -157,7 +157,7 @@ export function coalesce(task: () => Promise<void>, signal: AbortSignal): () => 
  */
 export function useLiveResource<T>(
   key: Bytes,
-  load: (previous: T | undefined) => Promise<T>,
+  load: () => Promise<T>,
   inputs: readonly unknown[] = [],
 ): Resource<T> {
   const state = useMemo<{ data?: T; error?: Error | undefined }>(() => ({}), [key, ...inputs]);
@@ -165,8 +165,7 @@ export function useLiveResource<T>(
   useEffect(() => {
     const controller = new AbortController();
     const refresh = coalesce(async () => {
-      // After an outage, the cluster may have been restored from a snapshot and have other data at a revision.
-      const result = await load(state.error === undefined ? state.data : undefined).then(
+      const result = await load().then(
         (data) => ({ data, error: undefined }),
         (error: Error) => ({ error }),
       );

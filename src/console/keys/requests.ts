@@ -1,7 +1,7 @@
 /** The requests of the keys view. They convert between byte strings and the formats of the REST API. */
 
 import type { History, JsonValue, KeyList, KeyValue } from "../../lib/rest/types.ts";
-import { ApiError, DisconnectedError, hasCode, request, requestJson } from "../api.ts";
+import { DisconnectedError, hasCode, request, requestJson } from "../api.ts";
 import { type Bytes, fromArray, keyOf, percentEncode, toArray } from "./model/bytes.ts";
 import { DELIMITER, type Entry, type Page } from "./model/tree.ts";
 
@@ -53,18 +53,8 @@ function valueIn({ value, valueB64 }: JsonValue): Bytes {
   return keyOf(valueB64 === undefined ? { key: value ?? "" } : { keyB64: valueB64 });
 }
 
-interface ReadOptions {
-  /** The revision to read at. The default is the current one. */
-  readonly revision?: number;
-  /**
-   * The result of an earlier read of the key. If the key has not changed and fits in a URL, its value is not
-   * transferred again.
-   */
-  readonly known?: Stored | null | undefined;
-}
-
-/** Reads a key. Returns null if it does not exist. */
-export async function readKey(key: Bytes, { revision, known }: ReadOptions = {}): Promise<Stored | null> {
+/** Reads a key at `revision`, by default the current one. Returns null if the key does not exist. */
+export async function readKey(key: Bytes, revision?: number): Promise<Stored | null> {
   if (key.length > URL_KEY_BYTES_MAX) {
     // biome-ignore lint/suspicious/noThenProperty: the name is part of the REST API.
     const kv = (await transact({ then: [{ get: { keyB64: btoa(key), revision } }] })).results[0]?.get?.kvs[0];
@@ -73,7 +63,6 @@ export async function readKey(key: Bytes, { revision, known }: ReadOptions = {})
   try {
     const response = await request(
       `/v1/keys/?key=${percentEncode(key)}${revision === undefined ? "" : `&revision=${revision}`}`,
-      { headers: known ? { "If-None-Match": `"${known.modRevision}"` } : {} },
     );
     const body = await response.arrayBuffer().catch((error) => Promise.reject(new DisconnectedError(error)));
     const header = (name: string) => response.headers.get(`X-Metastore-${name}`) ?? undefined;
@@ -85,7 +74,6 @@ export async function readKey(key: Bytes, { revision, known }: ReadOptions = {})
       lease: header("Lease"),
     };
   } catch (error) {
-    if (known && error instanceof ApiError && error.problem.status === 304) return known;
     if (hasCode(error, "key-not-found")) return null;
     throw error;
   }

@@ -171,19 +171,31 @@ describe("The web console's keys view", function () {
     assert.equal(await storedText("unsent/a"), "old");
   });
 
-  it("reads the value again after an outage, because a restored cluster can reuse a revision", async () => {
-    await put("restored/a", "before");
-    await open("key=restored/a");
-    await shownValue("before");
-    await cluster.members[0].kill();
-    await page.waitForEvent("requestfailed", (request) => request.url().endsWith("key=restored/a"));
-    await page.route(/keys\/\?key=restored\/a$/, async (route) => {
-      const response = await route.fetch().catch(() => undefined);
-      await (response?.ok() ? route.fulfill({ response, body: "after!" }) : route.continue());
+  for (const [tab, query] of [
+    ["value", ""],
+    ["history", "&tab=history"],
+  ]) {
+    it(`updates the ${tab} tab if the cluster is replaced by one with another value at the same revision`, async () => {
+      await using original = await startCluster({ members: 1 });
+      await using replacement = await startCluster({ members: 1 });
+      const before = await original.connect().kv.put("a", "original value");
+      const after = await replacement.connect().kv.put("a", "replacement value");
+      assert.equal(after.header.revision, before.header.revision);
+      page = await chromium.open(`http://${original.endpoints[0]}/ui/keys?key=a${query}`);
+      await page.getByText("original value").waitFor();
+      await page.getByText("Live", { exact: true }).waitFor();
+
+      // Redirecting new requests replaces the cluster without a failed request, which is also what a hidden tab sees.
+      await page.route(/\/v1\//, (route) =>
+        route.continue({
+          url: route.request().url().replace(original.endpoints[0]!, replacement.endpoints[0]!),
+        }),
+      );
+      // An event on the watch that is still open makes the console read the key again.
+      await original.connect().kv.put("a", "original value");
+      await page.getByText("replacement value").waitFor();
     });
-    await cluster.members[0].restart();
-    await shownValue("after!");
-  });
+  }
 
   it("does not claim that a key is unchanged if it may have been created and deleted again", async () => {
     await open("key=gone/a");
