@@ -63,6 +63,8 @@ interface LinesProps {
 
 function Lines({ label, pages, format, isDiff }: LinesProps) {
   const [wanted, setWanted] = useState(0);
+  // The unconfirmed text of the part field is state, because a render would otherwise overwrite it.
+  const [typed, setTyped] = useState<string>();
   const index = Math.min(wanted, pages.count - 1);
   const lines = useMemo(
     () =>
@@ -104,10 +106,13 @@ function Lines({ label, pages, format, isDiff }: LinesProps) {
               type="number"
               min={1}
               max={pages.count}
-              value={index + 1}
-              onChange={({ currentTarget }) =>
-                setWanted(Math.max(0, Math.trunc(Number(currentTarget.value)) - 1))
-              }
+              value={typed ?? index + 1}
+              onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+              onChange={({ currentTarget }) => {
+                setWanted(Math.max(0, Math.trunc(Number(currentTarget.value)) - 1));
+                setTyped(undefined);
+              }}
+              onBlur={() => setTyped(undefined)}
             />{" "}
             of {pages.count}
           </label>

@@ -288,6 +288,19 @@ describe("The web console's keys view", function () {
     await row("large").waitFor();
   });
 
+  it("keeps a part number that the user is typing when the value changes", async () => {
+    await put("parts", "x".repeat(100_000));
+    await open("key=parts");
+    const part = page.getByRole("spinbutton");
+    await part.fill("3");
+    await put("parts", `changed${"x".repeat(100_000)}`);
+    await shownValue("changed");
+    assert.equal(await part.inputValue(), "3");
+    await page.keyboard.press("Enter");
+    await button("Next part").click();
+    assert.equal(await part.inputValue(), "4");
+  });
+
   // This test is last because it enables authentication.
   it("starts a restricted user at the permitted keys, limits editing to them, and keeps an edit when the token expires", async () => {
     for (const key of ["team/a/config", "motd", "secret"]) await put(key, `value of ${key}`);
