@@ -47,7 +47,8 @@ describe("The web console", function () {
   });
 
   it("shows an alarm and the member that raised it", async () => {
-    cluster = await startCluster({ flags: { "quota-backend-bytes": 1_000_000 } });
+    // The store stays empty, so the member would otherwise clear the alarm after five seconds.
+    cluster = await startCluster({ flags: { "quota-backend-bytes": 1_000_000, "quota-auto-clear": false } });
     await assert.rejects(cluster.connect().kv.put("large", "x".repeat(1_200_000)), /space exceeded/);
     const page = await chromium.open(urlOf("/ui/cluster"));
     await page.getByRole("alert").getByText("Alarm: NOSPACE on member m1.").waitFor();

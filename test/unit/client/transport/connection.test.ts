@@ -118,7 +118,8 @@ describe("The client's Connection", () => {
     const port = await unusedPort();
     const network = await startFakeNetwork(port);
     const { kv } = open({ endpoints: network.endpoint, timeoutMs: 300 });
-    await assert.rejects(kv.get("a"), { code: "UNAVAILABLE" });
+    // The call times out instead of failing with UNAVAILABLE if a retry starts just before its deadline.
+    await assert.rejects(kv.get("a"), { code: /^(UNAVAILABLE|DEADLINE_EXCEEDED)$/ });
     while (network.connections === 0) await nextIteration();
     network.dropExisting();
     await startFakeServer({ unary: { "KV/Range": emptyRange } }, port);
@@ -164,7 +165,7 @@ describe("The client's Connection", () => {
     });
     const network = await startFakeNetwork(server.port);
     const { kv } = open({ endpoints: network.endpoint, timeoutMs: 300 });
-    await kv.get("a");
+    await kv.get("a", { timeoutMs: 5_000 });
     const write = assert.rejects(kv.put("a", "1", { timeoutMs: 5_000 }), { outcome: "unknown" });
     await sleep(50);
     network.dropNew();

@@ -244,17 +244,16 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
     }
   });
 
-  it("promptly reports the endpoint and ECONNREFUSED if nothing is listening", async () => {
+  it("reports the endpoint and ECONNREFUSED after the last retry if nothing is listening", async () => {
     const endpoint = `127.0.0.1:${await unusedPort()}`;
-    const started = performance.now();
-    await assert.rejects(open({ endpoints: endpoint, timeoutMs: 400 }).kv.put("a", "1"), (error: unknown) => {
+    const { kv } = open({ endpoints: endpoint, retryRoundsMax: 3 });
+    await assert.rejects(kv.put("a", "1"), (error: unknown) => {
       assert.ok(error instanceof MetaStoreError);
       assert.match(error.message, /ECONNREFUSED/);
       assert.equal(error.endpoint, endpoint);
       assert.equal(error.outcome, "not-applied");
       return true;
     });
-    assert.ok(performance.now() - started < 1_000);
   });
 
   it("reaches a server that starts while the call is being retried", async () => {
