@@ -63,6 +63,8 @@ function flagsGiven(execArgv: readonly string[]): string[] {
 }
 
 async function peakBytes(nodeFlags: readonly string[]): Promise<number> {
-  const { stdout } = await run(process.execPath, [...nodeFlags, "--import", "tsx", churn]);
+  // The default young generation of newer Node versions is so large that the workload's objects can die in it.
+  const flags = ["--max-semi-space-size=1", ...nodeFlags];
+  const { stdout } = await run(process.execPath, [...flags, "--import", "tsx", churn]);
   return Number(stdout);
 }

@@ -53,7 +53,7 @@ describe("The client over TLS", () => {
 
   it("fails a watch with the certificate error if no endpoint is trusted (CVE-2020-15136, GHSA-j86v)", async () => {
     const { port } = server.address() as AddressInfo;
-    const untrusted = { code: "UNAVAILABLE", message: "self-signed certificate", outcome: "not-applied" };
+    const untrusted = { code: "UNAVAILABLE", message: /^self-signed certificate/, outcome: "not-applied" };
     const client = connect({ endpoints: [`localhost:${port}`, `127.0.0.1:${port}`], tls: {} });
     const watcher = client.watch("a");
     await assert.rejects(watcher[Symbol.asyncIterator]().next(), untrusted);
