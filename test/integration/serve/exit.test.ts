@@ -67,13 +67,15 @@ describe("Exit of CLI commands", function () {
   });
 
   it("a command that is stopped by a signal leaves shared pipes in blocking mode for the next program", async () => {
-    const watching = `timeout 4 "${process.execPath}" "${run}" watch x`;
+    // Without --foreground, timeout sends SIGTERM twice, and the second signal can kill the CLI before it cleans up.
+    const metastore = `timeout --foreground 4 "${process.execPath}" "${run}"`;
+    const watching = `${metastore} watch x`;
     const writing = await shell(`(${watching}; head -c 300000 /dev/zero) | (sleep 6; wc -c)`, env);
     assert.deepEqual([writing.stderr, String(writing.stdout).trim()], ["", "300000"]);
-    const putting = `timeout 4 "${process.execPath}" "${run}" put x -`;
+    const putting = `${metastore} put x -`;
     const reading = await shell(`(sleep 6; echo rest) | (${putting}; cat)`, env);
     assert.deepEqual([reading.stderr, String(reading.stdout)], ["", "rest\n"]);
-    const polling = `timeout 4 "${process.execPath}" "${run}" cluster status --watch > /dev/null`;
+    const polling = `${metastore} cluster status --watch > /dev/null`;
     const after = await shell(`(sleep 6; echo rest) | (${polling}; cat)`, env);
     assert.deepEqual([after.stderr, String(after.stdout)], ["", "rest\n"]);
   });
