@@ -95,8 +95,10 @@ describe("The link to another member", () => {
   });
 
   it("logs each connect and disconnect, but a repeated connection failure only once", async () => {
-    const a = await fixture.member(1n);
-    const b = await fixture.member(2n);
+    // A timeout on a busy host would be logged as an additional failure or disconnect.
+    const limits = { dialTimeoutMs: 10_000, linkHeartbeatMs: 5_000 };
+    const a = await fixture.member(1n, { limits });
+    const b = await fixture.member(2n, { limits });
     // Member b has a leader and does not know a, so it responds with 404 to every attempt.
     startWithPeers(a, [a, b]);
     b.network.start(b.handler);
