@@ -45,21 +45,12 @@ const put: codec.PutRequest = {
   ignoreValue: false,
   ignoreLease: false,
 };
-const range: codec.RangeRequest = {
+const range = codec.createRangeRequest({
   key: KEY,
   rangeEnd: "k/000043" as ByteString,
   limit: 100,
-  revision: 0,
-  sortOrder: 0,
-  sortTarget: 0,
   serializable: true,
-  keysOnly: false,
-  countOnly: false,
-  minModRevision: 0,
-  maxModRevision: 0,
-  minCreateRevision: 0,
-  maxCreateRevision: 0,
-};
+});
 
 function keyValue(i: number): codec.KeyValue {
   return {

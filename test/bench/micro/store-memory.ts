@@ -5,7 +5,7 @@
  *
  * Keys have 35 bytes, resemble those of Kubernetes and are inserted in scattered order. Values have 64 bytes.
  */
-import type { RangeRequest } from "../../../src/codec/index.ts";
+import { createRangeRequest, type RangeRequest } from "../../../src/codec/index.ts";
 import type { ByteString } from "../../../src/lib/bytes.ts";
 import { Store } from "../../../src/server/mvcc/index.ts";
 import { MemoryEngine } from "../../../src/server/storage/index.ts";
@@ -18,21 +18,7 @@ const yieldControl = (): Promise<void> => new Promise((resolve) => setImmediate(
 
 const open = bytes("\0");
 const put = { lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
-const range: RangeRequest = {
-  key: open,
-  rangeEnd: bytes(""),
-  limit: 0,
-  revision: 0,
-  sortOrder: 0,
-  sortTarget: 0,
-  serializable: false,
-  keysOnly: false,
-  countOnly: false,
-  minModRevision: 0,
-  maxModRevision: 0,
-  minCreateRevision: 0,
-  maxCreateRevision: 0,
-};
+const range = createRangeRequest({ key: open });
 
 /**
  * Runs `operation` `count` times and returns the CPU time per run in nanoseconds, including garbage

@@ -7,6 +7,7 @@ import {
   type Compare,
   compareResult,
   compareTarget,
+  createRangeRequest,
   type Event,
   eventType,
   type KeyValue,
@@ -37,21 +38,7 @@ export function leaseId(text: string): bigint {
 }
 
 export function rangeRequest(key: string, rangeEnd: string, revision: number): RangeRequest {
-  return {
-    key: fromUtf8(key),
-    rangeEnd: endOf(rangeEnd),
-    limit: 0,
-    revision,
-    sortOrder: 0,
-    sortTarget: 0,
-    serializable: false,
-    keysOnly: false,
-    countOnly: false,
-    minModRevision: 0,
-    maxModRevision: 0,
-    minCreateRevision: 0,
-    maxCreateRevision: 0,
-  };
+  return createRangeRequest({ key: fromUtf8(key), rangeEnd: endOf(rangeEnd), revision });
 }
 
 export function txnRequest({ compares, success, failure }: TxnModel): TxnRequest {

@@ -1,31 +1,17 @@
 /** Builders for KV and watch requests with default field values. */
 
-import type {
-  PutRequest,
-  RangeRequest,
-  TxnRequest,
-  WatchCreateRequest,
+import {
+  createRangeRequest,
+  type PutRequest,
+  type RangeRequest,
+  type TxnRequest,
+  type WatchCreateRequest,
 } from "../../../../src/codec/index.ts";
 import { EMPTY, fromUtf8 } from "../../../../src/lib/bytes.ts";
 import type { FakeNode } from "./fake-node.ts";
 
 export function rangeRequest(key: string, fields: Partial<RangeRequest> = {}): RangeRequest {
-  return {
-    key: fromUtf8(key),
-    rangeEnd: EMPTY,
-    limit: 0,
-    revision: 0,
-    sortOrder: 0,
-    sortTarget: 0,
-    serializable: false,
-    keysOnly: false,
-    countOnly: false,
-    minModRevision: 0,
-    maxModRevision: 0,
-    minCreateRevision: 0,
-    maxCreateRevision: 0,
-    ...fields,
-  };
+  return createRangeRequest({ key: fromUtf8(key), ...fields });
 }
 
 export function putRequest(key: string, value: string, fields: Partial<PutRequest> = {}): PutRequest {
