@@ -16,7 +16,7 @@ import type { StreamLimit } from "../stream-limit.ts";
 import type { ConnectionLimiter } from "../transport/connection-limiter.ts";
 import type { WaitForPendingWrites } from "../transport/transport.ts";
 import { declaredLength } from "./io/body.ts";
-import { hasSentBytes, InFlightResponses } from "./io/in-flight-responses.ts";
+import { hasResponse, hasSentBytes, InFlightResponses } from "./io/in-flight-responses.ts";
 import { inRequestOrder } from "./io/pipelining.ts";
 import { handshakeResponse, SelectiveUpgradeRequest } from "./io/upgrade.ts";
 import { exposeWriteProgress } from "./io/write-progress.ts";
@@ -109,7 +109,7 @@ export class HttpServer {
     });
     this.#server.on("upgrade", (req, socket, head) => {
       // A handshake cannot be pipelined, because the earlier response still needs the connection.
-      if (this.#responses.isBusy(socket)) socket.destroy();
+      if (hasResponse(socket)) socket.destroy();
       else ordered(req, handshakeResponse(req, head));
     });
     this.#server.on("clientError", (error: NodeJS.ErrnoException, socket) =>

@@ -95,11 +95,6 @@ export class InFlightResponses {
     return false;
   }
 
-  /** Returns whether any request on this connection is still waiting for the end of its response. */
-  isBusy(socket: Duplex): boolean {
-    return (this.#connections.get(socket)?.size ?? 0) > 0;
-  }
-
   /** Closes keep-alive connections that have served a request and have no response in flight. */
   closeIdle(): void {
     for (const [socket, responses] of this.#connections)
@@ -146,4 +141,12 @@ export class InFlightResponses {
 export function hasSentBytes(socket: Duplex): boolean {
   const { bytesWritten } = socket as Partial<Socket>;
   return bytesWritten !== undefined && bytesWritten > 0;
+}
+
+/**
+ * Returns whether a response owns the connection. That includes the responses that Node sends by itself, such
+ * as 417, for which it emits no event. Node has no public property for this.
+ */
+export function hasResponse(socket: Duplex): boolean {
+  return Boolean((socket as { _httpMessage?: unknown })._httpMessage);
 }

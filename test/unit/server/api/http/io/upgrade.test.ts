@@ -33,4 +33,9 @@ describe("A request with an Upgrade header on the client port", () => {
     const watch = "POST /v3/watch HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\n{}";
     assert.equal(await fixture.raw(watch + handshake("/v3/watch")), "");
   });
+
+  it("closes the connection if the handshake is pipelined behind a request that Node answers by itself", async () => {
+    for (const first of ["GET / HTTP/1.1\r\nHost: a\r\nExpect: x\r\n\r\n", "GET / HTTP/1.1\r\n\r\n"])
+      assert.doesNotMatch(await fixture.raw(first + handshake("/v3/watch")), /HTTP\/1.1 101/);
+  });
 });
