@@ -28,7 +28,6 @@ import {
   type OpenedWal,
   openWal,
   pathsIn,
-  recoveryHint,
   WalDir,
   type WalOptions,
   type WalSync,
@@ -145,19 +144,23 @@ export async function openMemberStorage(options: MemberStorageOptions): Promise<
     const { wal } = opened;
     resources.add(() => wal.close());
     const snapshots = new FileSnapshotStore({ fs, directory: paths.snapshots, ...identity });
-    if (walDir !== undefined) await assertSnapshotExists(snapshots, opened, walDir);
-    // Remove obsolete snapshots first, because recovery may need the disk space.
-    await removeObsoleteSnapshots(snapshots, opened, log);
     const { state, durable, close: closeState } = await options.openState(paths.database, engine);
     resources.add(() => closeState(isStateKept));
     await recover(state, durable, snapshots, opened, options);
     // This comes after all checks. Otherwise a rejected WAL directory would make the right one look stale.
     await walDir?.beginWriting();
+    await removeObsoleteSnapshots(snapshots, opened, log);
     const check = clock.every(LOCK_CHECK_MS, () => void wal.checkHeld());
     resources.add(async () => check.cancel());
     const term = Math.max(opened.hardState.term, opened.entries.at(-1)?.term ?? 0);
     return {
-      ...{ identity, opened, snapshots, paths, state, durable, close },
+      identity,
+      opened,
+      snapshots,
+      paths,
+      state,
+      durable,
+      close,
       isPristine: isPristineRaftState(opened.snapshotRecord !== undefined, term),
       markVersion: (clusterVersion) => directory.raiseFormat(dataFormatOf(clusterVersion)),
       discardOnClose: () => {
@@ -169,22 +172,6 @@ export async function openMemberStorage(options: MemberStorageOptions): Promise<
     await close().catch(() => undefined);
     throw error;
   }
-}
-
-/**
- * Throws StorageFailure if the WAL in --wal-dir continues from a snapshot that is missing from the data
- * directory. That means that one of the two directories is an outdated copy.
- */
-async function assertSnapshotExists(
-  snapshots: FileSnapshotStore,
-  { snapshotRecord }: OpenedWal,
-  walDir: WalDir,
-): Promise<void> {
-  if (snapshotRecord === undefined || (await snapshots.has(snapshotRecord))) return;
-  throw new StorageFailure(
-    `the log in ${walDir.path} continues from a snapshot at index ${snapshotRecord.index}, which the data directory does not have`,
-    `The WAL directory or the data directory is an outdated copy. Check that the right volumes are mounted. ${recoveryHint}`,
-  );
 }
 
 /**
@@ -264,7 +251,13 @@ function walOptions(
   walDir?: WalDir,
 ): WalOptions {
   return {
-    ...{ fs, clock, log, segmentBytes, onSync, onFailure, ...identity },
+    fs,
+    clock,
+    log,
+    segmentBytes,
+    onSync,
+    onFailure,
+    ...identity,
     directory: walDir?.path ?? path,
     assertHeld: () => directory.assertHeld().then(() => walDir?.assertHeld()),
   };

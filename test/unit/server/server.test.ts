@@ -119,6 +119,17 @@ describe("startServer", () => {
     assert.equal((await again.kv.get("k1"))?.value.toString(), "rewritten");
   });
 
+  it("restarts after a snapshot with RocksDB and a separate WAL directory", async function () {
+    skipIf(this, rocksSkipReason);
+    const flags = { storage: "rocksdb", "wal-dir": join(fixture.folder, "wal"), "snapshot-count": "10" };
+    const first = await fixture.start(flags);
+    const client = fixture.connect(first);
+    for (let i = 0; i < 200; i++) await client.kv.put(`k${i}`, `${i}`);
+    await first.close();
+    const again = fixture.connect(await fixture.start(flags));
+    assert.equal((await again.kv.get("k199"))?.value.toString(), "199");
+  });
+
   it("upgrades a single-member cluster to the latest cluster version before it serves clients", async () => {
     const server = await fixture.start();
     const metadata = readFileSync(join(fixture.folder, "data", "member", "metadata"), "utf8");
@@ -172,8 +183,11 @@ describe("startServer", () => {
       string,
     ];
     const flags = (name: string, url: string, token: string) => ({
-      ...{ name, "data-dir": join(fixture.folder, name), "initial-cluster-token": token },
-      ...{ "listen-peer-urls": url, "initial-advertise-peer-urls": url },
+      name,
+      "data-dir": join(fixture.folder, name),
+      "initial-cluster-token": token,
+      "listen-peer-urls": url,
+      "initial-advertise-peer-urls": url,
       "initial-cluster": `first=${first},second=${second}`,
     });
     const starts = [flags("first", first, "t"), flags("second", second, "t")];
@@ -206,7 +220,8 @@ describe("startServer", () => {
     const stopWaiting = new AbortController();
     const ownLog = join(fixture.folder, "waiting.log");
     const mistyped = {
-      ...{ ...at(free!), "initial-cluster": `default=${free},second=${unreachable}` },
+      ...at(free!),
+      "initial-cluster": `default=${free},second=${unreachable}`,
       "log-outputs": ownLog,
     };
     const waiting = startServer(fixture.config(mistyped), stopWaiting.signal);

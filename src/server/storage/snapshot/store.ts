@@ -120,11 +120,6 @@ export class FileSnapshotStore {
     return this.#remove((index, term, isTemp) => isTemp || index !== current?.index || term !== current.term);
   }
 
-  /** Returns whether the file of the given snapshot exists. */
-  async has(metadata: SnapshotMetadata): Promise<boolean> {
-    return (await this.#options.fs.stat(this.#path(metadata))) !== undefined;
-  }
-
   async #remove(
     isUnwanted: (index: number, term: number, isTemp: boolean) => boolean,
     throttle?: Throttle,

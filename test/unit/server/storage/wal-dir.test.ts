@@ -14,7 +14,12 @@ import { usageError } from "../config/config-fixture.ts";
 
 function open(fs: Fs, walDir: string | undefined, path = "/data"): Promise<MemberStorage> {
   return openMemberStorage({
-    ...{ fs, path, walDir, clock: new SimClock(), log: silentLogger, segmentBytes: 4_096 },
+    fs,
+    path,
+    walDir,
+    clock: new SimClock(),
+    log: silentLogger,
+    segmentBytes: 4_096,
     engine: "memory",
     identify: async () => ({ clusterId: 1n, memberId: 2n }),
     openState: async () => inMemory(createState()),
@@ -103,7 +108,7 @@ describe("A separate WAL directory (--wal-dir)", () => {
     await storage.close();
     const newer = "0000000000000009-0000000000000001.snap";
     fs.place(`/data/member/snap/${newer}`, Buffer.alloc(1));
-    await assert.rejects(open(fs, "/wal"), /continues from a snapshot at index 1/);
+    await assert.rejects(open(fs, "/wal"), /cannot read the snapshot .*, which the log refers to/);
     assert.deepEqual(await fs.readDirectory("/data/member/snap"), [newer]);
   });
 
