@@ -38,11 +38,24 @@ cpSync(join(root, "test"), join(build, "test"), {
 });
 
 run("c8/bin/c8.js", [
-  ...["--exclude-after-remap", "--reports-dir", report, "--temp-directory", join(root, "coverage", "raw")],
-  ...["--reporter", "text", "--reporter", "json"],
+  "--exclude-after-remap",
+  "--reports-dir",
+  report,
+  "--temp-directory",
+  join(root, "coverage", "raw"),
+  "--reporter",
+  "text",
+  "--reporter",
+  "json",
   ...folders.flatMap((folder) => ["--include", `src/server/${folder}/**`]),
-  ...[process.execPath, join(root, "node_modules/mocha/bin/mocha.js"), "--no-config", "--timeout", "20000"],
-  ...["--reporter", "dot", "--enable-source-maps"],
+  process.execPath,
+  join(root, "node_modules/mocha/bin/mocha.js"),
+  "--no-config",
+  "--timeout",
+  "20000",
+  "--reporter",
+  "dot",
+  "--enable-source-maps",
   ...folders.map((folder) => `coverage/build/test/unit/server/${folder}/**/*.test.js`),
   "coverage/build/test/contract/**/*.test.js",
 ]);

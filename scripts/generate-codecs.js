@@ -149,7 +149,9 @@ function schemaCode(services) {
     return pathsOf(method).map((path) => [path, [`/${nameOf(method.parent)}/${method.name}`, ...types]]);
   });
   const rowOf = ({ id, name, type, resolvedType, repeated, partOf }) => [
-    ...[id, name, resolvedType ? nameOf(resolvedType) : type],
+    id,
+    name,
+    resolvedType ? nameOf(resolvedType) : type,
     ...(repeated ? ["list"] : partOf ? ["oneof"] : []),
   ];
   const types = typesOf(methods);

@@ -196,7 +196,8 @@ async function remove(
 function partialDeleteError(error: MetaStoreError, deleted: number): ExplainedError {
   const more = error.outcome === "unknown" ? ", possibly more" : "";
   return new ExplainedError(error, {
-    ...{ outcome: "unknown", retryable: false },
+    outcome: "unknown",
+    retryable: false,
     why: `deleted before the failure: ${countText(deleted, "key")}${more}`,
   });
 }

@@ -100,7 +100,9 @@ For compatibility with etcd, "grpc-proxy start" is also accepted. etcd's --names
     const upstream = new ProxyUpstream(endpoints, options.tls);
     const advertised = flags["advertise-client-url"] ?? flags["listen-addr"];
     const proxy = new GrpcProxy({
-      ...{ upstream, tls, advertisedUrl: advertised === "" ? undefined : advertised },
+      upstream,
+      tls,
+      advertisedUrl: advertised === "" ? undefined : advertised,
       checkHealth: () => members.checkHealth(),
       warn: (message) => out.notice(message),
     });

@@ -304,8 +304,13 @@ function logReady(
   { client, keys, metrics, console }: ServerAddresses,
 ): void {
   log.info("ready to serve client requests", {
-    ...{ name, memberId: memberId.toString(16), clusterId: clusterId.toString(16) },
-    ...{ client, keys, metrics, console },
+    name,
+    memberId: memberId.toString(16),
+    clusterId: clusterId.toString(16),
+    client,
+    keys,
+    metrics,
+    console,
   });
 }
 

@@ -33,9 +33,19 @@ const defaultFlags = { "heartbeat-interval": 20, "election-timeout": 200, "bcryp
  * addresses and files.
  */
 const reservedFlags = [
-  ...["name", "id", "data-dir", "config-file", "log-outputs", "cluster", "join", "initial-cluster"],
-  ...["grpc-addr", "listen-client-urls", "advertise-client-urls"],
-  ...["listen-peer-urls", "initial-advertise-peer-urls"],
+  "name",
+  "id",
+  "data-dir",
+  "config-file",
+  "log-outputs",
+  "cluster",
+  "join",
+  "initial-cluster",
+  "grpc-addr",
+  "listen-client-urls",
+  "advertise-client-urls",
+  "listen-peer-urls",
+  "initial-advertise-peer-urls",
 ];
 
 /**
@@ -178,7 +188,9 @@ class Cluster implements TestCluster {
     const { flags = {} } = this.#options;
     const scheme = "cert-file" in flags || String(flags["auto-tls"]) === "true" ? "https" : "http";
     return {
-      ...{ ...defaultFlags, ...flags, name },
+      ...defaultFlags,
+      ...flags,
+      name,
       "data-dir": join(this.#directory, name),
       "listen-client-urls": `${scheme}://127.0.0.1:0`,
       "advertise-client-urls": `${scheme}://${endpoint}`,

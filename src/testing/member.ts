@@ -78,8 +78,10 @@ export class Member implements TestMember {
     const listening = createDeferred<void>();
     let isListening = false;
     const incarnation = new Incarnation({
-      ...{ flags: this.#host.flagsFor(this), log: this.#host.log },
-      ...{ fs: new ScratchFs(), segmentBytes: SEGMENT_BYTES },
+      flags: this.#host.flagsFor(this),
+      log: this.#host.log,
+      fs: new ScratchFs(),
+      segmentBytes: SEGMENT_BYTES,
       onPeerPorts: (id, [port]) => {
         this.id = id;
         if (this.#incarnation === incarnation) this.#peerProxy.targetPort = port;

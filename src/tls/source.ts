@@ -66,7 +66,9 @@ export interface TlsRules {
 
 /** Default cipher suites, in order of preference. All have forward secrecy and authenticated encryption. */
 const CIPHERS = [
-  ...["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"],
+  "TLS_AES_128_GCM_SHA256",
+  "TLS_AES_256_GCM_SHA384",
+  "TLS_CHACHA20_POLY1305_SHA256",
   ...["AES128-GCM-SHA256", "AES256-GCM-SHA384", "CHACHA20-POLY1305"].flatMap((cipher) => [
     `ECDHE-ECDSA-${cipher}`,
     `ECDHE-RSA-${cipher}`,

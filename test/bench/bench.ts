@@ -139,7 +139,9 @@ async function compareServers(
 function measureTransports(settings: ComparisonSettings): Promise<void> {
   const server = metaStore({ engine: "memory" });
   const over = ({ title }: ServerUnderTest): Pairing => ({
-    ...{ label: `memory / ${title}`, subject: server.title, base: title },
+    label: `memory / ${title}`,
+    subject: server.title,
+    base: title,
   });
   const pairings = [{ ...over(bareGrpcJs), targetOf: () => transportTarget }, over(bareBuiltIn)];
   const points: Point[] = [{ workload: "put", clients: 100, members: 1 }];
@@ -153,7 +155,9 @@ function measureGrowth(engine: Engine, settings: ComparisonSettings): Promise<vo
   );
   const [base = "", ...larger] = servers.map(({ title }) => title);
   const pairings = larger.map((subject) => ({
-    ...{ label: `${engine}, ${subject} / ${base}`, subject, base },
+    label: `${engine}, ${subject} / ${base}`,
+    subject,
+    base,
     targetOf: () => growthTarget,
   }));
   // Reads run first, because puts add history to the store.

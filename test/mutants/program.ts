@@ -16,8 +16,15 @@ export async function bundleProgram(entry: string, mutants: readonly number[] = 
   const name = `${basename(entry, ".ts")}-${mutants.join("-") || "whole"}-${process.pid}.mjs`;
   const outfile = join(root, "node_modules", ".cache", "metastore-test", name);
   await build({
-    ...{ entryPoints: [entry], outfile, bundle: true, packages: "external", sourcemap: "inline" },
-    ...{ platform: "node", format: "esm", target: "node20", logLevel: "warning" },
+    entryPoints: [entry],
+    outfile,
+    bundle: true,
+    packages: "external",
+    sourcemap: "inline",
+    platform: "node",
+    format: "esm",
+    target: "node20",
+    logLevel: "warning",
     plugins: mutants.length === 0 ? [] : [mutantPlugin(mutants)],
   });
   return outfile;

@@ -64,7 +64,9 @@ class SilentReporter extends Mocha.reporters.Base {
 /** Runs one test file and stops at the first failure. */
 async function findByTests(file: string): Promise<Finding | undefined> {
   const mocha = new Mocha({
-    ...{ bail: true, timeout: TEST_TIMEOUT_MS, reporter: SilentReporter },
+    bail: true,
+    timeout: TEST_TIMEOUT_MS,
+    reporter: SilentReporter,
     rootHooks: mochaHooks,
   });
   mocha.addFile(resolve(file));

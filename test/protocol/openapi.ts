@@ -59,8 +59,12 @@ async function main(): Promise<number> {
     writeFileSync(join(folder, "hooks.py"), hooks);
     console.log(restrictions);
     const args = [
-      ...["run", `http://${server.endpoint}/v1/openapi.json`, `--checks=${checks.join(",")}`],
-      ...[`--max-time=${seconds}`, `--seed=${flags.seed}`, "--continue-on-failure"],
+      "run",
+      `http://${server.endpoint}/v1/openapi.json`,
+      `--checks=${checks.join(",")}`,
+      `--max-time=${seconds}`,
+      `--seed=${flags.seed}`,
+      "--continue-on-failure",
     ];
     const env = { ...process.env, SCHEMATHESIS_HOOKS: join(folder, "hooks.py") };
     const [code] = await once(spawn(program, args, { cwd: folder, env, stdio: "inherit" }), "close");

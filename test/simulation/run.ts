@@ -131,7 +131,8 @@ function duration(text: string): number {
 /** Returns the arguments that, together with a seed, determine a simulation. */
 function simulationArgs({ safetyMs, members, faults, storage, leaseholders, isHarsh }: Options): string[] {
   return [
-    ...["--time", `${safetyMs / 1000}s`],
+    "--time",
+    `${safetyMs / 1000}s`,
     ...(members === undefined ? [] : ["--members", String(members)]),
     ...(faults === undefined ? [] : ["--faults", faults.join(",")]),
     ...(storage === "memory" ? [] : ["--storage", storage]),
@@ -154,7 +155,14 @@ async function runSeed(seed: number, options: Options): Promise<Report> {
   try {
     const onTrace = isTraced ? (line: string): void => console.log(line) : undefined;
     const { traceHash, virtualMs, events, counts } = await runSimulation({
-      ...{ seed, safetyMs, members, faults, storage, leaseholders, isHarsh, onTrace },
+      seed,
+      safetyMs,
+      members,
+      faults,
+      storage,
+      leaseholders,
+      isHarsh,
+      onTrace,
     });
     return { seed, failure: undefined, traceHash, virtualMs, events, counts: counts.entries() };
   } catch (error) {

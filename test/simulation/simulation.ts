@@ -132,28 +132,27 @@ export class Simulation {
     };
     this.transport = new ClientTransport(this.time, new Random(seed, "door"), () => this.cluster.members());
     this.#greedyClient = new GreedyClient({
-      ...{
-        transport: this.transport,
-        time: this.time,
-        recorder: this.#recorder,
-        violationRecorder: this.violationRecorder,
-        counts: this.counts,
-      },
+      transport: this.transport,
+      time: this.time,
+      recorder: this.#recorder,
+      violationRecorder: this.violationRecorder,
+      counts: this.counts,
       random: new Random(seed, "greedy client"),
     });
     this.operator = new Operator(this, new Random(seed, "operator"));
     this.cluster = new Cluster({
-      ...{
-        seed,
-        storage: run.storage ?? "memory",
-        founders,
-        time: this.time,
-        network: this.network,
-        counts: this.counts,
-        settings: this.settings,
-      },
-      ...{ invariants: this.#invariants, golden: this.#golden, violationRecorder: this.violationRecorder },
-      ...{ seams: run.seams ?? {}, operatorHooks: this.operator },
+      seed,
+      storage: run.storage ?? "memory",
+      founders,
+      time: this.time,
+      network: this.network,
+      counts: this.counts,
+      settings: this.settings,
+      invariants: this.#invariants,
+      golden: this.#golden,
+      violationRecorder: this.violationRecorder,
+      seams: run.seams ?? {},
+      operatorHooks: this.operator,
       onTrace: run.onTrace,
     });
     const flags = founders.map((id) => flagsOf(id, founders, "new"));
@@ -213,7 +212,9 @@ export class Simulation {
     const { seed } = this.#run;
     const { clients, watchers, leaseholders, keys, thinkMs } = this.settings;
     const common = {
-      ...{ transport: this.transport, time: this.time, recorder: this.#recorder },
+      transport: this.transport,
+      time: this.time,
+      recorder: this.#recorder,
       isOver: () => this.#isOver,
     };
     for (let id = 1; id <= clients; id++) {

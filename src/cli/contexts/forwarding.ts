@@ -24,7 +24,12 @@ const suggestedCommand =
 export function flagWords(flags: ConnectionFlagValues): string[] {
   const { context, config, cacert, cert, key, timeout } = flags;
   const values = {
-    ...{ context, config, endpoints: flags.endpoints?.join(","), cacert, cert, key },
+    context,
+    config,
+    endpoints: flags.endpoints?.join(","),
+    cacert,
+    cert,
+    key,
     user: flags.user?.split(":")[0],
     // The suggested command would wait for stdin without a prompt.
     "password-file": flags["password-file"] === "-" ? undefined : flags["password-file"],

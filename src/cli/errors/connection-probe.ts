@@ -89,7 +89,10 @@ export function probeTls(
     const socket = connectTls({
       ...address,
       ...trustAnchorOptions(ca),
-      ...{ cert, key, ALPNProtocols: [protocol], rejectUnauthorized: false },
+      cert,
+      key,
+      ALPNProtocols: [protocol],
+      rejectUnauthorized: false,
       ...(servername === undefined ? {} : { servername }),
     });
     const end = (): void => {
@@ -135,8 +138,12 @@ export function fetchClientUrls(address: Address, tls?: TlsOptions): Promise<rea
     const options = {
       ...("path" in address ? { socketPath: address.path } : address),
       ...trustAnchorOptions(ca),
-      ...{ cert, key, rejectUnauthorized: insecureSkipVerify !== true },
-      ...{ path: "/members", timeout: probeTimeoutMs, agent: false },
+      cert,
+      key,
+      rejectUnauthorized: insecureSkipVerify !== true,
+      path: "/members",
+      timeout: probeTimeoutMs,
+      agent: false,
     };
     const sendRequest: typeof getSecurely = tls === undefined ? get : getSecurely;
     const request = sendRequest(options, (response) => {

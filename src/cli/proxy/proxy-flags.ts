@@ -7,20 +7,39 @@ import { Flags } from "@oclif/core";
 import { UsageError } from "../../lib/errors.ts";
 
 const ignoredValues = [
-  ...["data-dir", "metrics-addr", "max-recv-bytes", "max-send-bytes", "max-concurrent-streams"],
-  ...["dial-keepalive-time", "dial-keepalive-timeout", "resolver-ttl", "self-signed-cert-validity"],
-  ...["grpc-keepalive-interval", "grpc-keepalive-min-time", "grpc-keepalive-timeout"],
+  "data-dir",
+  "metrics-addr",
+  "max-recv-bytes",
+  "max-send-bytes",
+  "max-concurrent-streams",
+  "dial-keepalive-time",
+  "dial-keepalive-timeout",
+  "resolver-ttl",
+  "self-signed-cert-validity",
+  "grpc-keepalive-interval",
+  "grpc-keepalive-min-time",
+  "grpc-keepalive-timeout",
 ] as const;
 const ignoredSwitches = [
-  ...["debug", "enable-pprof", "experimental-enable-grpc-logging", "permit-without-stream"],
+  "debug",
+  "enable-pprof",
+  "experimental-enable-grpc-logging",
+  "permit-without-stream",
 ] as const;
 /**
  * Flags of `etcd grpc-proxy` that this proxy rejects. It does not implement them, and ignoring them would
  * silently drop behaviour that the user relies on.
  */
 const unsupportedFlags = [
-  ...["auto-tls", "client-crl-file", "discovery-srv", "discovery-srv-name", "experimental-leasing-prefix"],
-  ...["experimental-serializable-ordering", "insecure-discovery", "listen-cipher-suites", "namespace"],
+  "auto-tls",
+  "client-crl-file",
+  "discovery-srv",
+  "discovery-srv-name",
+  "experimental-leasing-prefix",
+  "experimental-serializable-ordering",
+  "insecure-discovery",
+  "listen-cipher-suites",
+  "namespace",
   "resolver-prefix",
 ] as const;
 

@@ -87,7 +87,7 @@ export class ProxyListener {
     this.#http = createHttpServer(onRequest);
     // Node enforces its header and request timeouts only on a server that has emitted "listening".
     this.#http.emit("listening");
-    const options = { ...{ settings, maxSessionMemory: SESSION_MEGABYTES_MAX }, ...resets };
+    const options = { settings, maxSessionMemory: SESSION_MEGABYTES_MAX, ...resets };
     this.#http2 = createHttp2Server(options);
     const onStream = (...[call, headers, , fields]: StreamEvent): void => onCall(call, headers, fields);
     this.#http2.on("stream", onStream);

@@ -143,7 +143,8 @@ export class ProxyUpstream {
       ...(path === undefined ? {} : { path }),
       ...(tls && {
         ...trustAnchorOptions(tls.ca),
-        ...{ cert: tls.cert, key: tls.key },
+        cert: tls.cert,
+        key: tls.key,
         rejectUnauthorized: tls.insecureSkipVerify !== true,
       }),
     });
@@ -196,7 +197,8 @@ function wrapSession(session: ClientHttp2Session, onDrain: () => void): MemberCo
     for (const watch of watches) watch.close(constants.NGHTTP2_CANCEL);
   };
   return {
-    ...{ closed, draining: Promise.race([closed, drainStarted.promise]) },
+    closed,
+    draining: Promise.race([closed, drainStarted.promise]),
     drain,
     recordCancellation: (startMs) => {
       silentSinceMs ??= startMs;

@@ -60,7 +60,9 @@ Running members reload their certificates automatically. To renew certificates, 
       peerCa,
       certificates,
     } = await makeCertificates(owners, {
-      ...{ folder: flags.dir, days: flags.days, isOverwriting: flags.overwrite },
+      folder: flags.dir,
+      days: flags.days,
+      isOverwriting: flags.overwrite,
     });
     const dateOf = ({ expiresWallMs }: { readonly expiresWallMs: number }): string =>
       new Date(expiresWallMs).toISOString().slice(0, 10);
@@ -70,7 +72,10 @@ Running members reload their certificates automatically. To renew certificates, 
         authority: recordOf(clientCa),
         ...(peerCa && { peerAuthority: recordOf(peerCa) }),
         certificates: certificates.map((each) => ({
-          ...{ name: each.name, hosts: [...each.hosts], cert: each.certPath, key: each.keyPath },
+          name: each.name,
+          hosts: [...each.hosts],
+          cert: each.certPath,
+          key: each.keyPath,
           ends: dateOf(each),
         })),
       });

@@ -119,7 +119,9 @@ Clients may have seen revisions newer than the snapshot. To avoid reusing those,
     const restoring = server.BackupFile.named(fs, args.file, takeStdin, signal).then((backup) =>
       server
         .restoreSnapshot({
-          ...{ fs, backup, bumpRevision },
+          fs,
+          backup,
+          bumpRevision,
           skipsHashCheck: flags["skip-hash-check"] === true,
           dataDir: flags["data-dir"],
           input: {

@@ -93,7 +93,10 @@ export async function* backupOfStopped(
   const openState = async (database: string, kind: EngineKind): Promise<MemberState> => {
     if (kind === "rocksdb") scratch = await makeScratchCopy(fs, database, scratchParent);
     return await createMemberState({
-      ...{ kind, path: scratch ?? database, cacheSizeBytes: limits.storageCacheBytesMin, clock },
+      kind,
+      path: scratch ?? database,
+      cacheSizeBytes: limits.storageCacheBytesMin,
+      clock,
       observer: { hashed() {}, compactionPaused() {}, compactionFinished() {} },
       onFailure: (error) => {
         failure ??= error;

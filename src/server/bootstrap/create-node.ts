@@ -33,7 +33,11 @@ export function openNetwork(
 ): Promise<SocketPeerNetwork> {
   const members = (): readonly Member[] => node()?.members() ?? [];
   return createPeerNetwork({
-    ...{ identity, clock, prng, log: log.forModule("peer"), tls: tls.peer },
+    identity,
+    clock,
+    prng,
+    log: log.forModule("peer"),
+    tls: tls.peer,
     listen: config.peers.listeners,
     isIdFromFlags: newClusterOf(config.peers).identity.memberId === identity.memberId,
     markSuperseded: () =>
@@ -83,14 +87,24 @@ export function createNode(
   const { quotaBytes, memory, peers } = config;
   const { isStrictReconfig, learnersMax, isPreVote, isElectionTickAdvanced, snapshotCatchUpEntries } = peers;
   const watchHub = new WatchHub({
-    ...{ source: store.watchSource, clock, prng, catchUp: watchCatchUpLimits },
-    ...{ progressIntervalMs: config.watchProgressIntervalMs, watcherBytesMax: config.memory.storeBytes / 2 },
+    source: store.watchSource,
+    clock,
+    prng,
+    catchUp: watchCatchUpLimits,
+    progressIntervalMs: config.watchProgressIntervalMs,
+    watcherBytesMax: config.memory.storeBytes / 2,
   });
   if (failpointHooks !== undefined) store.onCommit(() => failpointHooks.revisionWritten());
   store.onCommit((revision, records) => watchHub.notify(revision, records));
   const node = new MemberNode({
     ...identity,
-    ...{ name: config.name, clock, prng, log: log.forModule("node"), network, state, watchHub },
+    name: config.name,
+    clock,
+    prng,
+    log: log.forModule("node"),
+    network,
+    state,
+    watchHub,
     ...(config.log.format === "console" ? { raftLog: demoteInfoToDebug(log.forModule("raft")) } : {}),
     ...(durable === undefined ? {} : { durable }),
     wal: failpointHooks?.log(opened.wal) ?? opened.wal,
@@ -98,21 +112,28 @@ export function createNode(
     ...(failpointHooks === undefined
       ? {}
       : {
-          ...{ beforeApply: failpointHooks.beforeApply, beforeDefragment: failpointHooks.beforeDefragment },
-          ...{ beforeReady: failpointHooks.beforeReady, beforeRenewal: failpointHooks.beforeRenewal },
+          beforeApply: failpointHooks.beforeApply,
+          beforeDefragment: failpointHooks.beforeDefragment,
+          beforeReady: failpointHooks.beforeReady,
+          beforeRenewal: failpointHooks.beforeRenewal,
         }),
     recovered: { hardState, entries, snapshot: opened.snapshotRecord },
     bootstrap: begin?.kind === "bootstrap" ? begin.changes : undefined,
     initialPeers: begin === undefined || begin.kind === "restart" ? [] : begin.members,
     newMemberId: memberIdGenerator(clock),
     reconfiguration: { isStrict: isStrictReconfig, learnersMax },
-    ...{ isPreVote, isElectionTickAdvanced, catchUpEntries: snapshotCatchUpEntries },
+    isPreVote,
+    isElectionTickAdvanced,
+    catchUpEntries: snapshotCatchUpEntries,
     onRestored: () => watchHub.storeReplaced(),
     heartbeatMs: config.heartbeatIntervalMs,
     electionMs: config.electionTimeoutMs,
     requestSizeBytesMax: config.requestSizeBytesMax,
-    ...{ quotaBytes, memory, appliedLogBytesMax: memory.appliedLogBytes },
-    ...{ snapshotEntriesMin: config.snapshotCount, snapshotLogBytesMin: SNAPSHOT_LOG_BYTES_MIN },
+    quotaBytes,
+    memory,
+    appliedLogBytesMax: memory.appliedLogBytes,
+    snapshotEntriesMin: config.snapshotCount,
+    snapshotLogBytesMin: SNAPSHOT_LOG_BYTES_MIN,
     slowApplyMs: config.slowApplyMs,
     observer: metrics.timings,
     onFatal,

@@ -70,7 +70,13 @@ export async function openMember(
   };
   const open = (identify: () => Promise<MemberIdentity>): Promise<MemberStorage> =>
     openMemberStorage({
-      ...{ fs, clock, log: log.forModule("storage"), path: dataDir, walDir, engine, onFailure },
+      fs,
+      clock,
+      log: log.forModule("storage"),
+      path: dataDir,
+      walDir,
+      engine,
+      onFailure,
       identify: () => assertEngineAvailable(engine).then(identify),
       openState: (path) =>
         createMemberState({
@@ -135,8 +141,12 @@ export async function recoverLog(
   );
   // This runs last, so that a rejected start leaves the membership in the log unchanged.
   return await forceNewCluster({
-    ...{ isForced: config.forceNewCluster, storage, clock, log: log.forModule("storage") },
-    ...{ fetchMembers, failure },
+    isForced: config.forceNewCluster,
+    storage,
+    clock,
+    log: log.forModule("storage"),
+    fetchMembers,
+    failure,
   });
 }
 

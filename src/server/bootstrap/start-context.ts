@@ -77,7 +77,16 @@ export async function createStartContext(
     config.failpoints &&
     (await (await import("../failpoints/index.ts")).openFailpoints(config.failpoints, clock, prng, log));
   return {
-    ...{ config, clock, fs, log, prng, metrics, tls, failpointHooks, tracing, embedding },
+    config,
+    clock,
+    fs,
+    log,
+    prng,
+    metrics,
+    tls,
+    failpointHooks,
+    tracing,
+    embedding,
     queryMembers: (urls, timeoutMs) => fetchMembers(urls, tls.peer, timeoutMs, clock),
   };
 }

@@ -34,8 +34,6 @@ const alarmNames = new Map([
 
 /**
  * Registers the Prometheus metrics whose values are read from the running member at scrape time.
- *
- * Long: this function exceeds the usual length limit because it has one entry per metric.
  */
 export function registerNodeMetrics(
   registry: MetricsRegistry,

@@ -40,8 +40,6 @@ const operationNames: Readonly<Record<CommandKind, string>> = {
 /**
  * Registers the Prometheus metrics for the duration of server operations, and returns the callbacks that
  * update them.
- *
- * Long: this function exceeds the usual length limit because it lists every metric and every callback.
  */
 export function registerTimings(registry: MetricsRegistry, clock: Pick<Clock, "wallMs">): TimingHooks {
   const histogram = (

@@ -147,12 +147,17 @@ export class NodeParts {
     this.leaderOperations = this.#newLeaderOperations();
     if (options.isPreVote) this.fastElection = this.#newFastElection();
     this.noQuorumWarning = new NoQuorumWarning({
-      ...{ memberId, clock, log, isConnected },
+      memberId,
+      clock,
+      log,
+      isConnected,
       members: () => state.membership.list(),
       hasLeader: () => this.raw.leader !== 0n,
     });
     this.versionUpgrade = new ClusterVersionUpgrade({
-      ...{ memberId, raw: this.raw, state },
+      memberId,
+      raw: this.raw,
+      state,
       versionKnown: (member) => this.network.versionKnown(member),
       propose: (version) => this.#host.proposeAsLeader({ kind: "clusterVersion", version }),
     });
@@ -201,7 +206,10 @@ export class NodeParts {
 
   #newCommitTimeProposer(): CommitTimeProposer {
     return new CommitTimeProposer({
-      ...{ memberId: this.#memberId, clock: this.#clock, raw: this.raw, state: this.#state },
+      memberId: this.#memberId,
+      clock: this.#clock,
+      raw: this.raw,
+      state: this.#state,
       wallClockOf: (peer, timeoutMs) => wallClockOf(this.network, peer, timeoutMs),
       wake: () => this.raftLoop.wake(),
     });
@@ -209,7 +217,9 @@ export class NodeParts {
 
   #newForwarded(): ForwardedProposals {
     return new ForwardedProposals({
-      ...{ memberId: this.#memberId, clock: this.#clock, log: this.#log },
+      memberId: this.#memberId,
+      clock: this.#clock,
+      log: this.#log,
       isLeader: () => this.raw.isLeader,
       isMember: (id) => this.#state.membership.get(id) !== undefined,
       incarnationOf: (member) => this.#state.incarnationOf(member),
@@ -220,14 +230,12 @@ export class NodeParts {
   #newApplier(incarnation: Omit<CommandId, "sequence">): Applier {
     const { observer, slowApplyMs } = this.#options;
     return new Applier({
-      ...{
-        state: this.#state,
-        clock: this.#clock,
-        log: this.#log,
-        incarnation,
-        slowMs: slowApplyMs,
-        observer,
-      },
+      state: this.#state,
+      clock: this.#clock,
+      log: this.#log,
+      incarnation,
+      slowMs: slowApplyMs,
+      observer,
       sink: {
         matches: (sequence, data) => this.proposals.matches(sequence, data),
         cachedCommand: (sequence) => this.proposals.cachedCommand(sequence),
@@ -264,9 +272,17 @@ export class NodeParts {
   #newLeaderOperations(): LeaderOperations {
     const { reconfiguration, newMemberId, heartbeatMs, requestSizeBytesMax } = this.#options;
     return new LeaderOperations({
-      ...{ memberId: this.#memberId, state: this.#state, clock: this.#clock, log: this.#log },
-      ...{ raw: this.raw, network: this.network, proposer: this.proposer },
-      ...{ reconfiguration, newMemberId, heartbeatMs, requestSizeBytesMax },
+      memberId: this.#memberId,
+      state: this.#state,
+      clock: this.#clock,
+      log: this.#log,
+      raw: this.raw,
+      network: this.network,
+      proposer: this.proposer,
+      reconfiguration,
+      newMemberId,
+      heartbeatMs,
+      requestSizeBytesMax,
       electionTicks: this.electionTicks,
       timeoutMs: this.timeoutMs,
       propose: (command, caller, call) => this.#host.propose(command, caller, call),
@@ -280,7 +296,9 @@ export class NodeParts {
 
   #newFastElection(): FastElection {
     return new FastElection({
-      ...{ memberId: this.#memberId, raw: this.raw, clock: this.#clock },
+      memberId: this.#memberId,
+      raw: this.raw,
+      clock: this.#clock,
       wake: () => this.raftLoop.wake(),
       slotMs: this.#options.heartbeatMs,
     });
@@ -298,7 +316,10 @@ export class NodeParts {
     const { durable, snapshots, wal, snapshotEntriesMin, snapshotLogBytesMin, observer, memory } =
       this.#options;
     return new Snapshotter({
-      ...{ clock: this.#clock, log: this.#log, wal, appliedLogBytesMax: this.#appliedLogBytesMax },
+      clock: this.#clock,
+      log: this.#log,
+      wal,
+      appliedLogBytesMax: this.#appliedLogBytesMax,
       store: durable === undefined ? snapshots : syncedStore(durable, snapshots),
       entriesMin: snapshotEntriesMin,
       logBytesMin: snapshotLogBytesMin,
@@ -312,7 +333,11 @@ export class NodeParts {
   #newSnapshotTransfer(): SnapshotTransfer {
     const { snapshots, wal, durable, memory } = this.#options;
     return new SnapshotTransfer({
-      ...{ log: this.#log, network: this.network, state: this.#state, store: snapshots, wal },
+      log: this.#log,
+      network: this.network,
+      state: this.#state,
+      store: snapshots,
+      wal,
       snapshotter: this.snapshotter,
       open: () => this.#openState(),
       committed: () => this.raw.committed,
@@ -345,7 +370,11 @@ export class NodeParts {
             this.#host.isEnded() ? undefined : applyNow(committed),
           );
     return new RaftLoop({
-      ...{ raw: this.raw, stable, writer: wal, clock: this.#clock, memberId: this.#memberId },
+      raw: this.raw,
+      stable,
+      writer: wal,
+      clock: this.#clock,
+      memberId: this.#memberId,
       durableCommit: hardState.commit,
       changeIndex: entries.findLast(({ type }) => type !== entryType.normal)?.index ?? 0,
       entriesKept: () => (this.#state.membership.size > 1 ? catchUpEntries : 0),

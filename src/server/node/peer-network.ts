@@ -167,15 +167,13 @@ export interface IdentityInfo {
  * read its Raft log.
  */
 export const unknownIdentityInfo: IdentityInfo = {
-  ...{
-    clusterFingerprint: "",
-    fingerprintOnDisk: "",
-    isRestored: false,
-    lastIndex: 0,
-    isReplayed: false,
-    hasRemovedMembers: false,
-    isEmpty: false,
-  },
+  clusterFingerprint: "",
+  fingerprintOnDisk: "",
+  isRestored: false,
+  lastIndex: 0,
+  isReplayed: false,
+  hasRemovedMembers: false,
+  isEmpty: false,
   hasStarted: () => false,
   isOnlyVoterWithout: () => false,
 };

@@ -78,19 +78,26 @@ class Network implements SocketPeerNetwork {
     this.#options = options;
     this.#limits = limits;
     this.#admission = new Admission({
-      ...{ ...options, limits, hasPeerTls: tls !== undefined },
+      ...options,
+      limits,
+      hasPeerTls: tls !== undefined,
       process: `${prng.below(0x4000_0000).toString(36)}-${prng.below(0x4000_0000).toString(36)}`,
       silenceMs: (peer) => this.#links.get(peer)?.silenceMs,
     });
     this.#dialer = new Dialer(tls);
     this.#snapshotHandler = new SnapshotHandler({ self: identity.memberId, clock, limits, log, observer });
     this.#snapshots = new SendScheduler({
-      ...{ dialer: this.#dialer, clock, limits, log, observer },
+      dialer: this.#dialer,
+      clock,
+      limits,
+      log,
+      observer,
       headersFor: (peer) => encodeHandshake(this.#admission.handshakeFor(peer)),
       onEnd: (peer, succeeded) => this.#handler?.snapshotSent(peer, succeeded),
     });
     this.#server = new PeerServer({
-      ...{ ...options, limits },
+      ...options,
+      limits,
       admit: (request) => this.#admit(request),
       onStream: (from, upgraded) => this.#linkTo(from).attach(upgraded),
       onSnapshot: (from, request, response) =>
@@ -223,8 +230,15 @@ class Network implements SocketPeerNetwork {
     const link =
       this.#links.get(peer) ??
       new PeerLink({
-        ...{ peer, self: identity.memberId, clock, prng, log, observer },
-        ...{ admission: this.#admission, dialer: this.#dialer, limits: this.#limits },
+        peer,
+        self: identity.memberId,
+        clock,
+        prng,
+        log,
+        observer,
+        admission: this.#admission,
+        dialer: this.#dialer,
+        limits: this.#limits,
         handler: () => this.#handler,
         onConnected: () => this.#snapshots.resetBackoff(peer),
       });
@@ -276,8 +290,11 @@ class Network implements SocketPeerNetwork {
     if (this.#rejectionsLogged.has(key) || this.#rejectionsLogged.size >= REJECTIONS_LOGGED_MAX) return;
     this.#rejectionsLogged.add(key);
     this.#options.log.warn("rejected a peer connection", {
-      ...{ peer: hexId(from), peerUrls: peerUrls.join(",") },
-      ...{ remoteAddress: request.socket.remoteAddress ?? "", rule, reason: message },
+      peer: hexId(from),
+      peerUrls: peerUrls.join(","),
+      remoteAddress: request.socket.remoteAddress ?? "",
+      rule,
+      reason: message,
     });
   }
 

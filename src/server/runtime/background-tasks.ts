@@ -28,7 +28,9 @@ export async function startBackgroundTasks(
       ? undefined
       : new AutoCompactor(node, autoCompaction, clock, log.forModule("compactor"));
   const quota = new QuotaMonitor(node, {
-    ...{ clock, log: quotaLog, memory: quotaMarker },
+    clock,
+    log: quotaLog,
+    memory: quotaMarker,
     isClearing: config.isQuotaAlarmClearing,
   });
   const corruptionCheck = new CorruptionCheck(node, clock, log.forModule("corruption"));

@@ -89,7 +89,8 @@ export class HttpHandlers {
         surface === "client"
           ? jsonBytesMax(this.#messageBytesMax)
           : config.requestSizeBytesMax - limits.httpWriteOverheadBytes,
-      ...{ clock, log },
+      clock,
+      log,
     });
   }
 
@@ -122,13 +123,21 @@ export class HttpHandlers {
     const isCertificateUser = (): boolean =>
       config.authentication.isCertificateUser && operations.node.authorizer.users.isEnabled;
     const gateway = {
-      ...{ methods, isCertificateUser, observer, clock, log },
+      methods,
+      isCertificateUser,
+      observer,
+      clock,
+      log,
       messageBytesMax: this.#messageBytesMax,
       acceptsCertificateUser: config.isGatewayCertificateUser,
     };
     const isKeys = surface === "keys";
     const rest = {
-      ...{ operations, methods, observer, clock, log },
+      operations,
+      methods,
+      observer,
+      clock,
+      log,
       acceptsCertificateUser: config.isGatewayCertificateUser,
       corsOrigins: config.keyApiCorsOrigins,
       hosts: [...config.keyApiHosts, hostname()],
@@ -136,7 +145,11 @@ export class HttpHandlers {
       requestBytesMax: config.requestSizeBytesMax,
     };
     return {
-      ...{ node: operations.node, surface, metrics, health: metrics.health, log },
+      node: operations.node,
+      surface,
+      metrics,
+      health: metrics.health,
+      log,
       hasConsole: config.hasConsole,
       serverVersion: ETCD_API_VERSION,
       corsOrigins: isKeys ? config.keyApiCorsOrigins : config.corsOrigins,

@@ -114,14 +114,19 @@ async function createSharedServices(
   const streamLimit = new StreamLimit(streamsMaxOf(config.memory.storeBytes), clock, log);
   const auditLog = openAuditLog(options);
   const methods = createMethodTable(operations, {
-    ...{ txnOpsMax, auditLog, tracer, clock, log },
+    txnOpsMax,
+    auditLog,
+    tracer,
+    clock,
+    log,
     requestBytesMax: config.requestSizeBytesMax,
     spillFiles: new SpillFiles(fs, join(config.dataDir, "member", "backup"), freeBytesAt, log),
   });
   const observer = withSlowRequestLog(metrics.transport, {
     slowMs: config.slowRequestMs,
     isUnary: (path) => methods.get(path)?.kind === "unary",
-    ...{ clock, log },
+    clock,
+    log,
   });
   return {
     operations,
@@ -147,7 +152,9 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
     config.clientHttpListeners.length === 0 ? httpHandlers.open("client", undefined) : undefined;
   const transport = createTransport(shared, sharedHttp, options.earlyPorts ?? []);
   const separate = separateHttpListeners(config).map(({ at, surface }) => ({
-    ...{ at, surface, port: at.port },
+    at,
+    surface,
+    port: at.port,
     endpoint: httpHandlers.open(surface, at),
   }));
   const close = async (graceMs: number, waitForPendingWrites?: WaitForPendingWrites): Promise<void> => {
@@ -229,7 +236,11 @@ function createTransport(
     keepalive: config.keepalive,
     onHead: config.isHeaderDebugged ? (head) => process.stderr.write(headerDebugText(head)) : undefined,
     onHttp1: sharedHttp === undefined ? undefined : (socket) => sharedHttp.serve(socket),
-    ...{ observer, connectionLimiter, streamLimit, clock, log },
+    observer,
+    connectionLimiter,
+    streamLimit,
+    clock,
+    log,
   });
 }
 
@@ -240,7 +251,10 @@ function addressesOf(
   earlyPorts: EarlyPorts,
 ): Pick<TransportOptions, keyof TransportAddress | "alsoListen"> {
   const [first, ...alsoListen] = clientListeners.map(({ host, port, path, isTls, acceptsPlaintext }, i) => ({
-    ...{ host, port, path, acceptsPlaintext },
+    host,
+    port,
+    path,
+    acceptsPlaintext,
     tls: isTls ? tls : undefined,
     startupListener: earlyPorts[i],
   }));

@@ -48,7 +48,8 @@ export async function openMemberTls(config: Config, fs: Fs, clock: Clock, log: L
   const client = await open("client", config.tls, clientSide, advertiseClientUrls);
   const peer = await open("peer", peers.tls, peers.listeners, peers.self.peerUrls);
   return {
-    ...{ client, peer },
+    client,
+    peer,
     watch() {
       client?.watch();
       peer?.watch();

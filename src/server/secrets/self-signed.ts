@@ -52,7 +52,9 @@ export async function selfSignedPair(options: SelfSignedOptions): Promise<PairFi
   log.warn(
     "generated a self-signed certificate: traffic is encrypted, but this member's identity cannot be verified",
     {
-      ...{ flag, path: pair.cert.path, until: new Date(endWallMs).toISOString() },
+      flag,
+      path: pair.cert.path,
+      until: new Date(endWallMs).toISOString(),
     },
   );
   return pair;

@@ -119,7 +119,8 @@ export class TlsReloader implements TlsSource {
       log.info("reloaded the TLS certificates; new connections use them", { files: paths });
     } catch (error) {
       log.warn("failed to reload the changed TLS files; keeping the previous certificates", {
-        ...{ files: paths, error },
+        files: paths,
+        error,
       });
     }
     const connections = await closeRejectedConnections(this, previous, clock);

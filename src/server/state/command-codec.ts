@@ -164,7 +164,6 @@ function writeCommand(writer: Writer, command: Command): void {
 
 /**
  * Decodes the command in a Raft log entry.
- * Long: this function exceeds the usual length limit because it has one `case` for each protobuf field.
  * @throws DecodeError if the data is malformed or has an unknown field. Ignoring such a field could make this
  *   member diverge from newer members. Unknown fields inside an embedded etcd request are allowed.
  */

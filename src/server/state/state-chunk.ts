@@ -109,10 +109,7 @@ function writeMeta(writer: Writer, meta: StateMeta): void {
   writer.int64(0x08, meta.currentRevision);
 }
 
-/**
- * Decodes a snapshot's metadata.
- * Long: this function exceeds the usual length limit because it has one `case` for each protobuf field.
- */
+/** Decodes a snapshot's metadata. */
 function readMeta(reader: Reader): StateMeta {
   const meta = {
     currentRevision: 0,

@@ -43,8 +43,12 @@ const CLOSE_TIMEOUT_MS = 2_000;
 const WARNING_INTERVAL_MS = 60_000;
 /** The status codes that OpenTelemetry's conventions count as server errors rather than client errors. */
 const serverErrorCodes: ReadonlySet<GrpcCode> = new Set([
-  ...[grpcCode.unknown, grpcCode.deadlineExceeded, grpcCode.unimplemented],
-  ...[grpcCode.internal, grpcCode.unavailable, grpcCode.dataLoss],
+  grpcCode.unknown,
+  grpcCode.deadlineExceeded,
+  grpcCode.unimplemented,
+  grpcCode.internal,
+  grpcCode.unavailable,
+  grpcCode.dataLoss,
 ]);
 
 /** Starts the exporter. Throws UsageError if the OpenTelemetry packages are not installed. */

@@ -319,8 +319,14 @@ export class WatchHub implements WatchHubContract {
   ): void {
     watcher.stream.forget(watcher);
     watcher.stream.deliver({
-      ...{ watchId: watcher.id, created: false, canceled: true, events: [], fragment: false },
-      ...{ revision: 0, compactRevision: 0, cancelReason: "" },
+      watchId: watcher.id,
+      created: false,
+      canceled: true,
+      events: [],
+      fragment: false,
+      revision: 0,
+      compactRevision: 0,
+      cancelReason: "",
       ...fields,
     });
   }

@@ -35,11 +35,13 @@ export function clusterFooter(view: ScreenView): Footer {
     return visiblePrompt(lines, { columns: size.columns, rows: size.rows - 1 });
   }
   const shortcuts = [
-    ...["↑↓ select", "⏎ details"],
+    "↑↓ select",
+    "⏎ details",
     ...(abilities.canMoveLeader ? ["m move leader"] : []),
     ...(abilities.canInjectFaults ? ["x kill/start", "p pause"] : []),
     ...(abilities.canBrowse ? ["Tab keys"] : []),
-    ...["? help", "q quit"],
+    "? help",
+    "q quit",
   ];
   const shown = message(view);
   const lines =

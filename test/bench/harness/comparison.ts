@@ -92,7 +92,9 @@ export async function deployFor(
 export function loadOf(serverUnderTest: ServerUnderTest, point: Point, settings: ComparisonSettings): Load {
   const { generatorName, keys, valueBytes } = workloads[point.workload];
   return {
-    ...{ workload: generatorName ?? point.workload, clients: point.clients, seconds: settings.seconds },
+    workload: generatorName ?? point.workload,
+    clients: point.clients,
+    seconds: settings.seconds,
     keys: keys ?? serverUnderTest.keys ?? settings.keys,
     ...(valueBytes === undefined ? {} : { valueBytes }),
   };

@@ -118,7 +118,10 @@ class SingleDeployment extends ProbedDeployment implements Deployment {
       folder,
       bareCommand: (clientPort) =>
         commandLine(serverUnderTest, {
-          ...{ folder, clientPort, security, ...ports },
+          folder,
+          clientPort,
+          security,
+          ...ports,
           nodeFlags: nodeFlagsOf(serverUnderTest, folder),
         }),
     });
@@ -174,7 +177,8 @@ class ClusterDeployment extends ProbedDeployment implements Deployment {
     if (options.security !== "plaintext") throw new Error("TLS is supported only with a single member");
     const { folder } = options;
     const cluster = await Cluster.start({
-      ...{ kind, folder },
+      kind,
+      folder,
       // All members get the same flags, so the operating system chooses their HTTP ports.
       flags: kind === "etcd" ? [...flags, ...etcdHttpFlags(0)] : flags,
       ...(program === undefined ? {} : { program }),

@@ -54,8 +54,11 @@ export function withoutProbe(
 ): MeasuredServer {
   const nothing = async (): Promise<undefined> => undefined;
   return {
-    ...{ endpoint: server.endpoint, clientFlags: server.clientFlags ?? [] },
-    ...{ usage: () => server.usage(), begin: nothing, end: nothing },
+    endpoint: server.endpoint,
+    clientFlags: server.clientFlags ?? [],
+    usage: () => server.usage(),
+    begin: nothing,
+    end: nothing,
   };
 }
 
@@ -125,14 +128,16 @@ export class LoadGenerator {
   async measure(server: MeasuredServer, load: Load): Promise<Measurement> {
     const isWatch = load.workload === "watch";
     const { result, cpuMs, runtimeStats } = await this.#run(server, [
-      ...["--workload", load.workload],
-      ...["--clients", String(isWatch ? 1 : load.clients), "--watchers", String(isWatch ? load.clients : 1)],
-      ...[
-        "--seconds",
-        String(load.seconds),
-        "--warmup",
-        String(Math.min(RAMP_UP_SECONDS_MAX, load.seconds / 2)),
-      ],
+      "--workload",
+      load.workload,
+      "--clients",
+      String(isWatch ? 1 : load.clients),
+      "--watchers",
+      String(isWatch ? load.clients : 1),
+      "--seconds",
+      String(load.seconds),
+      "--warmup",
+      String(Math.min(RAMP_UP_SECONDS_MAX, load.seconds / 2)),
       ...dataFlags(load),
       ...flag("--rate", load.rate),
       ...flag("--pause", load.pauseMs === undefined ? undefined : load.pauseMs / 1_000),

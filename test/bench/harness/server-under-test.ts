@@ -52,7 +52,7 @@ export function metaStore(options: MetaStoreOptions): ServerUnderTest {
     kind: "metastore",
     ...(program === undefined ? {} : { program }),
     ...(keys === undefined ? {} : { keys }),
-    flags: [...QUOTA_FLAGS, ...["--storage", engine]],
+    flags: [...QUOTA_FLAGS, "--storage", engine],
   };
 }
 
@@ -119,10 +119,18 @@ export function commandLine(serverUnderTest: ServerUnderTest, launch: LaunchOpti
   const urls = launch.security === "plaintext" ? url : `${url},https://127.0.0.1:${launch.tlsPort}`;
   const peerUrl = `http://127.0.0.1:${launch.peerPort}`;
   const flags = [
-    ...["--data-dir", join(launch.folder, "data")],
-    ...["--listen-client-urls", urls, "--advertise-client-urls", urls],
-    ...["--listen-peer-urls", peerUrl, "--initial-advertise-peer-urls", peerUrl],
-    ...["--initial-cluster", `default=${peerUrl}`],
+    "--data-dir",
+    join(launch.folder, "data"),
+    "--listen-client-urls",
+    urls,
+    "--advertise-client-urls",
+    urls,
+    "--listen-peer-urls",
+    peerUrl,
+    "--initial-advertise-peer-urls",
+    peerUrl,
+    "--initial-cluster",
+    `default=${peerUrl}`,
     ...securityFlags[launch.security],
     ...serverUnderTest.flags,
   ];

@@ -66,8 +66,12 @@ async function member(id: bigint): Promise<{ network: SocketPeerNetwork; handler
     serverVersion: "3.7.0",
     versionKnown: 1,
     status: () => ({
-      ...{ members: () => [], isRemoved: () => false, clusterVersion: 0 },
-      ...{ identityInfo: unknownIdentityInfo, isHealthy: true, hasLeaderContact: true },
+      members: () => [],
+      isRemoved: () => false,
+      clusterVersion: 0,
+      identityInfo: unknownIdentityInfo,
+      isHealthy: true,
+      hasLeaderContact: true,
     }),
     observer,
   });

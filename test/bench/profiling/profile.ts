@@ -57,8 +57,15 @@ async function run(workload: WorkloadName, folder: string): Promise<Measurement>
   const generator = LoadGenerator.prepare(folder);
   const point = { workload, clients, members: Number(flags.members) };
   const settings: ComparisonSettings = {
-    ...{ generator, folder: join(folder, "server"), to: "all", isTls: flags.tls, isProfiled: true },
-    ...{ seconds: Number(flags.seconds), keys: Number(flags.keys), repeat: 1, rate: undefined },
+    generator,
+    folder: join(folder, "server"),
+    to: "all",
+    isTls: flags.tls,
+    isProfiled: true,
+    seconds: Number(flags.seconds),
+    keys: Number(flags.keys),
+    repeat: 1,
+    rate: undefined,
   };
   const deployment = await deployFor(server, point, settings);
   try {
@@ -90,10 +97,7 @@ function print(root: Frame, { count, cpuUs, perSecond, runtimeStats }: Measureme
     ...markdownTable(
       ["stage", "µs per request", "share", "µs including calls into Node"],
       [
-        ...stages.map(([stage, us]) => [
-          ...[stage, perCall(us), share(us)],
-          perCall(withNode.get(stage) ?? 0),
-        ]),
+        ...stages.map(([stage, us]) => [stage, perCall(us), share(us), perCall(withNode.get(stage) ?? 0)]),
         ["total", perCall(busyUs), share(busyUs), perCall(busyUs)],
       ],
     ),

@@ -49,7 +49,9 @@ export function conditionsOf(
     cores: availableParallelism(),
     machine: `${cpus()[0]?.model.trim().replaceAll("(R)", "")}, ${Math.round(totalmem() / 2 ** 30)} GiB, ${process.platform}`,
     versions: [...etcd, `Node ${process.version}`, generator.title].join(", "),
-    ...{ seconds, repeat, planned },
+    seconds,
+    repeat,
+    planned,
   };
 }
 

@@ -25,7 +25,9 @@ const etcdPairings: readonly Pairing[] = [
 ];
 
 export const enginePairing: Pairing = {
-  ...{ label: "RocksDB / memory", subject: serverTitles.rocksdb, base: serverTitles.memory },
+  label: "RocksDB / memory",
+  subject: serverTitles.rocksdb,
+  base: serverTitles.memory,
   targetOf: engineTargetOf,
 };
 
@@ -87,7 +89,10 @@ export function rowsOf(outcomes: readonly Outcome[], pairings: readonly Pairing[
 
 function measurer<T>(runs: readonly T[], baseRuns: readonly T[]) {
   return (name: MeasureName, unit: string, pick: (run: T) => number): Measure => ({
-    ...{ name, unit, own: medianOf(runs.map(pick)), base: medianOf(baseRuns.map(pick)) },
+    name,
+    unit,
+    own: medianOf(runs.map(pick)),
+    base: medianOf(baseRuns.map(pick)),
     ratio: ratioOf(runs, baseRuns, pick),
   });
 }

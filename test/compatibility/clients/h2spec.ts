@@ -60,8 +60,14 @@ async function check(program: string, endpoint: string, isTls: boolean): Promise
   const colon = endpoint.lastIndexOf(":");
   const output = await run(program, [
     ...flags.only.split(","),
-    ...["--host", endpoint.slice(0, colon), "--port", endpoint.slice(colon + 1)],
-    ...["--path", flags.path, "--timeout", flags.timeout],
+    "--host",
+    endpoint.slice(0, colon),
+    "--port",
+    endpoint.slice(colon + 1),
+    "--path",
+    flags.path,
+    "--timeout",
+    flags.timeout,
     ...(flags.strict ? ["--strict"] : []),
     ...(isTls ? ["--tls", "--insecure"] : []),
   ]);

@@ -55,7 +55,9 @@ export function openPrograms(server = join(repositoryRoot, "bin", "run.js")): Pr
   symlinkSync(join(module, configSample), join(folder, configSample));
   return {
     suites: suiteNames.map((name) => ({ name, program: join(cache, `${name}.test`) })),
-    ...{ binFolder, workFolder, certFolder },
+    binFolder,
+    workFolder,
+    certFolder,
     remove: () => rmSync(folder, { recursive: true, force: true }),
   };
 }

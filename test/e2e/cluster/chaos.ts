@@ -52,7 +52,11 @@ async function main(): Promise<number> {
     let report: ChaosReport | undefined;
     try {
       report = await chaosRound({
-        ...{ kind, folder: roundFolder, seed, log, areReadsStale: flags.canary },
+        kind,
+        folder: roundFolder,
+        seed,
+        log,
+        areReadsStale: flags.canary,
         seconds: Math.min(Number(flags.seconds), Math.max(5, (endMs - performance.now()) / 1_000)),
         ...(flags["acknowledged-min"] === undefined
           ? {}

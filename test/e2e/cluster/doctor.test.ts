@@ -247,8 +247,10 @@ describe("The diagnostic command 'metastore doctor' on a real cluster", function
     const url = `https://127.0.0.1:${await freePort()}`;
     const { endpoint } = await startTestServer({
       flags: [
-        ...[`--listen-peer-urls=${url}`, `--initial-advertise-peer-urls=${url}`],
-        ...[`--peer-cert-file=${folder}/n1-peer.pem`, `--peer-key-file=${folder}/n1-peer.key`],
+        `--listen-peer-urls=${url}`,
+        `--initial-advertise-peer-urls=${url}`,
+        `--peer-cert-file=${folder}/n1-peer.pem`,
+        `--peer-key-file=${folder}/n1-peer.key`,
         `--peer-trusted-ca-file=${folder}/peer-ca.pem`,
       ],
     });

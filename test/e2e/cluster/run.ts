@@ -43,7 +43,9 @@ async function main(): Promise<number> {
     let result: ScenarioResult;
     try {
       const options: ScenarioOptions = {
-        ...{ kind, folder: scenarioFolder, seed: Number(flags.seed) },
+        kind,
+        folder: scenarioFolder,
+        seed: Number(flags.seed),
         ...(flags.program === undefined ? {} : { program: flags.program }),
         ...(flags.storage === undefined ? {} : { storage: storageOf(flags.storage) }),
         log: (text: string) => console.log(`  ${text}`),

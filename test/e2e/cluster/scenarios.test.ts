@@ -19,7 +19,10 @@ describe(`Cluster of real processes (${kind}, METASTORE_SEED=${seed})`, () => {
   });
   afterEach(() => rmSync(folder, { recursive: true, force: true }));
   const options = (): ScenarioOptions => ({
-    ...{ kind, folder, seed, log: () => {} },
+    kind,
+    folder,
+    seed,
+    log: () => {},
     ...(program === undefined ? {} : { program }),
   });
 

@@ -15,9 +15,15 @@ describe("RocksDB engine with a 100 MB heap", () => {
     const server = await ServerProcess.prepare({ kind: "bare", folder, bareCommand: () => [] });
     const url = `http://${server.endpoint}`;
     server.setCommand([
-      ...[process.execPath, "--max-old-space-size=100", join(repositoryRoot, "bin", "run.js"), "serve"],
-      ...["--storage=rocksdb", "--storage-cache-bytes=8388608", `--data-dir=${join(folder, "data")}`],
-      ...[`--listen-client-urls=${url}`, `--advertise-client-urls=${url}`],
+      process.execPath,
+      "--max-old-space-size=100",
+      join(repositoryRoot, "bin", "run.js"),
+      "serve",
+      "--storage=rocksdb",
+      "--storage-cache-bytes=8388608",
+      `--data-dir=${join(folder, "data")}`,
+      `--listen-client-urls=${url}`,
+      `--advertise-client-urls=${url}`,
     ]);
     try {
       server.spawn();

@@ -31,8 +31,13 @@ describe("Snapshot catch-up under a steady write load", function () {
       const folder = mkdtempSync(join(tmpdir(), "metastore-catch-up-"));
       const flags = [`--snapshot-catchup-entries=${CATCH_UP_ENTRIES}`];
       const cluster = await Cluster.start({
-        ...{ kind: "metastore", size: 3, folder, storage, flags },
-        ...{ electionTimeoutMs: 5_000, isProxied: false },
+        kind: "metastore",
+        size: 3,
+        folder,
+        storage,
+        flags,
+        electionTimeoutMs: 5_000,
+        isProxied: false,
       });
       try {
         const leader = await cluster.waitForLeader(TIMEOUT_MS);

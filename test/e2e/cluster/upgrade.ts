@@ -110,8 +110,15 @@ async function upgrade(
     console.log(`  ${((performance.now() - beganMs) / 1_000).toFixed(1)} s: ${text}`);
   try {
     return await rollingUpgrade({
-      ...{ kind: "metastore", folder, storage, log, before, after, finalVersion },
-      ...{ seed: Number(flags.seed), seconds: 60 * Number(flags.minutes) },
+      kind: "metastore",
+      folder,
+      storage,
+      log,
+      before,
+      after,
+      finalVersion,
+      seed: Number(flags.seed),
+      seconds: 60 * Number(flags.minutes),
     });
   } catch (error) {
     return resultFromError(error);

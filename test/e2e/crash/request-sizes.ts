@@ -174,7 +174,9 @@ async function run(storage: "memory" | "rocksdb", seed: number, rounds: number):
   const folder = mkdtempSync(join(tmpdir(), "metastore-requests-"));
   const nodeFlags = [`--max-old-space-size=${HEAP_MEGABYTES}`];
   const server = await ServerProcess.start({
-    ...{ kind: "metastore", folder, nodeFlags },
+    kind: "metastore",
+    folder,
+    nodeFlags,
     flags: [`--storage=${storage}`],
   });
   const prng = createPrng(seed);

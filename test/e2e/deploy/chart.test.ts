@@ -15,25 +15,25 @@ const allFeatures = [
   ...["tls", "tls.certManager", "auth", "backup", "serviceMonitor", "prometheusRule"].map(
     (key) => `${key}.enabled=true`,
   ),
-  ...["auth.rootPasswordSecret=root", "backup.existingClaim=backups"],
+  "auth.rootPasswordSecret=root",
+  "backup.existingClaim=backups",
 ];
 const variants: Record<string, readonly string[]> = {
   "the default values": [],
   "all features": allFeatures,
   "one member and custom settings": [
     ...allFeatures,
-    ...["replicas=1", "antiAffinity=preferred", "storage.className=fast", "storage.quotaBytes=8589934592"],
-    ...[
-      "tls.certManager.clientIssuerRef.name=company",
-      "tls.serverSecret=server",
-      "image.pullSecrets={registry}",
-    ],
-    ...[
-      "extraEnv[0].name=ETCD_LOG_LEVEL",
-      "extraEnv[0].value=debug",
-      "podLabels.team=a",
-      "priorityClassName=high",
-    ],
+    "replicas=1",
+    "antiAffinity=preferred",
+    "storage.className=fast",
+    "storage.quotaBytes=8589934592",
+    "tls.certManager.clientIssuerRef.name=company",
+    "tls.serverSecret=server",
+    "image.pullSecrets={registry}",
+    "extraEnv[0].name=ETCD_LOG_LEVEL",
+    "extraEnv[0].value=debug",
+    "podLabels.team=a",
+    "priorityClassName=high",
   ],
 };
 
@@ -42,7 +42,8 @@ function permissiveDefinition(group: string, kind: string): string {
   const plural = `${kind.toLowerCase()}s`;
   const schema = { openAPIV3Schema: { type: "object", "x-kubernetes-preserve-unknown-fields": true } };
   return JSON.stringify({
-    ...{ apiVersion: "apiextensions.k8s.io/v1", kind: "CustomResourceDefinition" },
+    apiVersion: "apiextensions.k8s.io/v1",
+    kind: "CustomResourceDefinition",
     metadata: { name: `${plural}.${group}` },
     spec: {
       group,

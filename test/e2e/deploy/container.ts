@@ -30,7 +30,9 @@ export interface ContainerOptions {
 function runtimeConfig(id: string, options: ContainerOptions): object {
   const { image, network, host, command, env, uid, memoryBytes, mounts } = options;
   const bind = ({ source, destination, isReadOnly }: Mount) => ({
-    ...{ source, destination, type: "bind" },
+    source,
+    destination,
+    type: "bind",
     options: ["bind", isReadOnly ? "ro" : "rw"],
   });
   return {

@@ -399,8 +399,15 @@ describe("CLI commands against a single server", function () {
     ]);
     assert.equal(lines, "PUT\tw/a\t1\nPUT\tw/b\t2\n");
     const initial = await text([
-      ...["watch", "w/", "--prefix", "--initial", "--control", "-o", "jsonl"],
-      ...["--until-rev", String(last)],
+      "watch",
+      "w/",
+      "--prefix",
+      "--initial",
+      "--control",
+      "-o",
+      "jsonl",
+      "--until-rev",
+      String(last),
     ]);
     const types = initial
       .trim()

@@ -151,8 +151,14 @@ describe("metastore grpc-proxy", function () {
     await metastore(["cert", "init", "proxy=127.0.0.1", "client", "--dir", folder]);
     const file = (name: string): string => join(folder, name);
     const secured = await startProxy(
-      ...["--endpoints", server.endpoint, "--trusted-ca-file", file("ca.pem")],
-      ...["--cert-file", file("proxy.pem"), "--key-file", file("proxy.key")],
+      "--endpoints",
+      server.endpoint,
+      "--trusted-ca-file",
+      file("ca.pem"),
+      "--cert-file",
+      file("proxy.pem"),
+      "--key-file",
+      file("proxy.key"),
     );
     const trust = ["--endpoints", `https://${secured}`, "--cacert", file("ca.pem")];
     const known = ["--cert", file("client.pem"), "--key", file("client.key")];
@@ -164,8 +170,13 @@ describe("metastore grpc-proxy", function () {
     const folder = temporaryFolder();
     await metastore(["cert", "init", "root", "--dir", folder]);
     const { exitCode, stderr } = await metastore([
-      ...["grpc-proxy", "--cacert", join(folder, "ca.pem")],
-      ...["--cert", join(folder, "root.pem"), "--key", join(folder, "root.key")],
+      "grpc-proxy",
+      "--cacert",
+      join(folder, "ca.pem"),
+      "--cert",
+      join(folder, "root.pem"),
+      "--key",
+      join(folder, "root.key"),
     ]);
     assert.equal(exitCode, 2);
     assert.match(stderr, /every client of the proxy would be authenticated as that user/);

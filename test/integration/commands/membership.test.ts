@@ -98,7 +98,7 @@ describe("The CLI commands for membership and leadership", function () {
   }
 
   const replaceNine = () =>
-    run(fake.endpoint, "member", "replace", "m9", ...["--name", "n4", "--peer-urls", "http://h:4"]);
+    run(fake.endpoint, "member", "replace", "m9", "--name", "n4", "--peer-urls", "http://h:4");
 
   it("replace a member even if the response to the promotion is lost", async () => {
     await startWithMemberNine();

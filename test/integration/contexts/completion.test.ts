@@ -63,12 +63,13 @@ describe("Shell completion", function () {
 printf 'ARGS'; printf '«%s»' "$@"; echo END`;
     writeFileSync(join(folder, "metastore"), standIn, { mode: 0o755 });
     env = {
-      ...{ HOME: folder, XDG_CONFIG_HOME: folder, XDG_DATA_HOME: folder, LC_ALL: "C.UTF-8" },
-      ...{
-        METASTORE_CONFIG: config,
-        METASTORE_COMPLETE_TIMEOUT: "60s",
-        PATH: `${folder}:${process.env["PATH"]}`,
-      },
+      HOME: folder,
+      XDG_CONFIG_HOME: folder,
+      XDG_DATA_HOME: folder,
+      LC_ALL: "C.UTF-8",
+      METASTORE_CONFIG: config,
+      METASTORE_COMPLETE_TIMEOUT: "60s",
+      PATH: `${folder}:${process.env["PATH"]}`,
     };
   });
   after(async () => {

@@ -47,10 +47,24 @@ for (const kind of ["metastore", "etcd"] as const) {
         "metastore diff --rev 2..4 /cfg/ ; metastore rollback --prefix /cfg/ --to-rev 2 --dry-run",
       );
       assert.deepEqual(stdout.split("\n"), [
-        ...["--- /cfg/a\trevision 2", "+++ /cfg/a\trevision 4", "@@ -1 +1 @@", "-1", "+2"],
-        ...["--- /dev/null\trevision 2", "+++ /cfg/b\trevision 4", "@@ -0,0 +1 @@", "+x"],
-        ...["--- /dev/null\trevision 5", "+++ /cfg/a\trevision 2", "@@ -0,0 +1 @@", "+1"],
-        ...["--- /cfg/b\trevision 5", "+++ /dev/null\trevision 2", "@@ -1 +0,0 @@", "-x", ""],
+        "--- /cfg/a\trevision 2",
+        "+++ /cfg/a\trevision 4",
+        "@@ -1 +1 @@",
+        "-1",
+        "+2",
+        "--- /dev/null\trevision 2",
+        "+++ /cfg/b\trevision 4",
+        "@@ -0,0 +1 @@",
+        "+x",
+        "--- /dev/null\trevision 5",
+        "+++ /cfg/a\trevision 2",
+        "@@ -0,0 +1 @@",
+        "+1",
+        "--- /cfg/b\trevision 5",
+        "+++ /dev/null\trevision 2",
+        "@@ -1 +0,0 @@",
+        "-x",
+        "",
       ]);
       assert.equal((await client.kv.range("/")).header.revision, 5);
     });

@@ -40,7 +40,9 @@ async function clientHistory(client: MetaStoreClient, key: string) {
     if (change.type === "compacted") return { changes, compactRevision: change.revision };
     const { type, revision, time, kv } = change;
     changes.push({
-      ...{ type, revision, ...(time && { time: time.toISOString() }) },
+      type,
+      revision,
+      ...(time && { time: time.toISOString() }),
       ...(type === "put" && { ...field("value", kv.value.toString("latin1")), version: kv.version }),
       ...(kv.lease !== 0n && { lease: BigInt.asUintN(64, kv.lease).toString(16) }),
     });

@@ -17,9 +17,34 @@ import {
 } from "./store-pair.ts";
 
 export const keys = [
-  ...["a", "a/", "a//b", "a/b", "a/b/c", "a/c", "a0", "/", "/a", "//", ".", "..", "a/../b", "a/\0", "\0"],
-  ...["a b+c", "a?prefix&b=#", "%2F", "a/\r\n", '"\\', "__proto__", "\xc3\xa9/\xc3\xa9", "\xef\xbb\xbfa"],
-  ...["a/\xff", "a\xff\xff", "\xed\xa0\x80", "\xff", "\xff\xff/a"],
+  "a",
+  "a/",
+  "a//b",
+  "a/b",
+  "a/b/c",
+  "a/c",
+  "a0",
+  "/",
+  "/a",
+  "//",
+  ".",
+  "..",
+  "a/../b",
+  "a/\0",
+  "\0",
+  "a b+c",
+  "a?prefix&b=#",
+  "%2F",
+  "a/\r\n",
+  '"\\',
+  "__proto__",
+  "\xc3\xa9/\xc3\xa9",
+  "\xef\xbb\xbfa",
+  "a/\xff",
+  "a\xff\xff",
+  "\xed\xa0\x80",
+  "\xff",
+  "\xff\xff/a",
 ];
 const prefixes = ["", "a", "a/", "a/b", "/", ".", "\0", "\xc3", "a\xff", "\xff"];
 const delimiters = ["", "/", "/", "//", "b", "\xff", "\xa9"];
@@ -225,7 +250,10 @@ export class RandomOperations {
     const { remainingSeconds, ...actual } = rest.json;
     assert.ok(remainingSeconds > 0 && remainingSeconds <= 3_600);
     assert.deepEqual(actual, {
-      ...{ id, ttlSeconds: Number(lease["grantedTTL"]), keyCount: attached.length, more: false },
+      id,
+      ttlSeconds: Number(lease["grantedTTL"]),
+      keyCount: attached.length,
+      more: false,
       keys: attached.map((key) => field("key", key)),
     });
     return rest;

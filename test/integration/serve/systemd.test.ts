@@ -52,8 +52,11 @@ describe("systemd readiness notification", function () {
   }
 
   const serve = (port: number, ...flags: string[]) => [
-    ...["serve", "--log-format=json", `--data-dir=${temporaryFolder()}`],
-    ...[`--listen-client-urls=http://127.0.0.1:${port}`, ...flags],
+    "serve",
+    "--log-format=json",
+    `--data-dir=${temporaryFolder()}`,
+    `--listen-client-urls=http://127.0.0.1:${port}`,
+    ...flags,
   ];
 
   it("a member sends READY=1 only after it has joined a quorum", async function () {

@@ -17,8 +17,13 @@ export function createAdmission(options: {
 }): Admission {
   const { id, clusterId, isConnected, ...rest } = options;
   return new Admission({
-    ...{ ...rest, identity: { memberId: id, clusterId }, limits: peerLimits },
-    ...{ serverVersion: "3.7.0", ownUrls: [], hasPeerTls: false, isIdFromFlags: true },
+    ...rest,
+    identity: { memberId: id, clusterId },
+    limits: peerLimits,
+    serverVersion: "3.7.0",
+    ownUrls: [],
+    hasPeerTls: false,
+    isIdFromFlags: true,
     silenceMs: (peer) => (isConnected(peer) ? 0 : undefined),
   });
 }

@@ -221,8 +221,10 @@ export class SimNetwork {
         target.process.run(() => {
           const { clusterId, members, identityInfo } = target.selfReport;
           const response = {
-            ...{ clusterId, memberId: target.id, members: members() },
-            ...{ clusterFingerprint: identityInfo().clusterFingerprint },
+            clusterId,
+            memberId: target.id,
+            members: members(),
+            clusterFingerprint: identityInfo().clusterFingerprint,
           };
           process.post(latencyMs, `members of ${url}`, () => {
             timer.cancel();
@@ -415,29 +417,32 @@ class SimPeerNetwork implements PeerNetwork {
     this.#id = id;
     this.#process = process;
     this.#admission = createAdmission({
-      ...{
-        id,
-        process: `${id}-${network.processesStarted++}`,
-        clock: process.clock,
-        versionKnown: build.versionKnown,
-      },
-      ...{ clusterId: selfReport.clusterId, isConnected: (peer) => network.isConnected(id, peer) },
+      id,
+      process: `${id}-${network.processesStarted++}`,
+      clock: process.clock,
+      versionKnown: build.versionKnown,
+      clusterId: selfReport.clusterId,
+      isConnected: (peer) => network.isConnected(id, peer),
       status: () => ({
-        ...{
-          members: selfReport.members,
-          isRemoved,
-          clusterVersion: build.clusterVersion(),
-          identityInfo: selfReport.identityInfo(),
-        },
-        ...{ isHealthy: selfReport.hasLeaderContact(), hasLeaderContact: selfReport.hasLeaderContact() },
+        members: selfReport.members,
+        isRemoved,
+        clusterVersion: build.clusterVersion(),
+        identityInfo: selfReport.identityInfo(),
+        isHealthy: selfReport.hasLeaderContact(),
+        hasLeaderContact: selfReport.hasLeaderContact(),
       }),
     });
   }
 
   start(handler: PeerHandler): void {
     this.#endpoint = {
-      ...{ id: this.#id, process: this.#process, handler, isRemoved: this.#isRemoved },
-      ...{ build: this.#build, selfReport: this.#selfReport, admission: this.#admission },
+      id: this.#id,
+      process: this.#process,
+      handler,
+      isRemoved: this.#isRemoved,
+      build: this.#build,
+      selfReport: this.#selfReport,
+      admission: this.#admission,
     };
     this.#network.register(this.#endpoint);
     const endpoint = this.#endpoint;

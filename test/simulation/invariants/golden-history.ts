@@ -101,7 +101,11 @@ function eventOf(record: VersionedRecord, revision: number): EventSeen {
   }
   const { createRevision, version } = record;
   const kv = {
-    ...{ key, value: toUtf8(record.value), createRevision, modRevision: revision, version },
+    key,
+    value: toUtf8(record.value),
+    createRevision,
+    modRevision: revision,
+    version,
     lease: leaseText(record.lease),
   };
   return { type: "put", kv, prev: undefined };

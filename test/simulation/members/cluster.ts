@@ -148,8 +148,16 @@ export class Cluster {
   add(flags: InitialMembers): void {
     const id = idAt(flags.self.peerUrls);
     const host: Host = {
-      ...{ id, flags, runs: 0, versionKnown: clusterVersionBaseline, member: undefined, backup: undefined },
-      ...{ isRemoved: false, isDiskFailing: false, isHeld: false, isStray: false },
+      id,
+      flags,
+      runs: 0,
+      versionKnown: clusterVersionBaseline,
+      member: undefined,
+      backup: undefined,
+      isRemoved: false,
+      isDiskFailing: false,
+      isHeld: false,
+      isStray: false,
       ...this.#emptyDisk(id, 0),
     };
     this.#hosts.set(id, host);
@@ -320,7 +328,13 @@ export class Cluster {
     };
     const onFatal = (error: Error): void => this.#died(host, member, error);
     const member: FullMember = this.#process(
-      ...[host.id, name, host, flags, host.versionKnown, onOpened, onFatal],
+      host.id,
+      name,
+      host,
+      flags,
+      host.versionKnown,
+      onOpened,
+      onFatal,
     );
     host.member = member;
     member.start().then(
@@ -353,18 +367,22 @@ export class Cluster {
         : { random: new Random(seed, `unrest of ${name}`), ...latencySpikes };
     const process = new SimProcess(time, name, clock, schedulingFaults);
     return new FullMember({
-      ...{
-        id,
-        process,
-        fs,
-        database,
-        random,
-        settings,
-        network,
-        flags,
-        foundingMembers: this.#foundingMembers,
-      },
-      ...{ invariants, golden, violationRecorder, seams, versionKnown, onOpened, onFatal },
+      id,
+      process,
+      fs,
+      database,
+      random,
+      settings,
+      network,
+      flags,
+      foundingMembers: this.#foundingMembers,
+      invariants,
+      golden,
+      violationRecorder,
+      seams,
+      versionKnown,
+      onOpened,
+      onFatal,
       log: onTrace === undefined ? silentLogger : traceLog(onTrace, () => `${time.nowMs} ${name}`),
       nowMs: () => time.nowMs,
     });

@@ -129,7 +129,13 @@ class RaftSimulation {
       this.#disks.set(id, disk);
     }
     const member = new RaftMember({
-      ...{ id, process, disk, random, isNew, settings: this.#settings, invariants: this.#invariants },
+      id,
+      process,
+      disk,
+      random,
+      isNew,
+      settings: this.#settings,
+      invariants: this.#invariants,
       network: this.#network.connect(id, process),
       events: {
         acknowledged: (_, data, index) => this.#acknowledged.set(data, index),

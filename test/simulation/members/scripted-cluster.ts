@@ -379,28 +379,22 @@ export class ScriptedCluster {
   #admissionOf(member: ScriptedMember): Admission {
     const { id, run } = member;
     return createAdmission({
-      ...{
-        id,
-        clusterId: CLUSTER_ID,
-        process: `${id}-${run}`,
-        clock: this.clock,
-        versionKnown: clusterVersionKnown,
-      },
+      id,
+      clusterId: CLUSTER_ID,
+      process: `${id}-${run}`,
+      clock: this.clock,
+      versionKnown: clusterVersionKnown,
       isConnected: (peer) =>
         this.members.some((each) => each.id === peer && this.#connected.has(pairOf(member, each))),
       status: () => {
         const { node } = member;
         return {
-          ...{
-            members: () => node.members(),
-            isRemoved: (peer) => node.isRemoved(peer),
-            identityInfo: node.identityInfo,
-          },
-          ...{
-            clusterVersion: node.clusterVersion,
-            isHealthy: true,
-            hasLeaderContact: node.hasLeaderContact,
-          },
+          members: () => node.members(),
+          isRemoved: (peer) => node.isRemoved(peer),
+          identityInfo: node.identityInfo,
+          clusterVersion: node.clusterVersion,
+          isHealthy: true,
+          hasLeaderContact: node.hasLeaderContact,
         };
       },
     });

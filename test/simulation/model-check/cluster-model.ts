@@ -53,8 +53,13 @@ type Kind = (typeof kinds)[number];
 
 /** The bound that each kind of event counts against. */
 const bounded: Readonly<Partial<Record<Kind, keyof Bounds>>> = {
-  ...{ lose: "losses", timeOut: "timeOuts", crash: "crashes", crashWritten: "crashes" },
-  ...{ propose: "proposals", remove: "removals", snapshot: "snapshots" },
+  lose: "losses",
+  timeOut: "timeOuts",
+  crash: "crashes",
+  crashWritten: "crashes",
+  propose: "proposals",
+  remove: "removals",
+  snapshot: "snapshots",
 };
 
 /** An event, encoded as a small integer from its kind, the member it affects, and a second member (or 0). */
@@ -137,7 +142,12 @@ export class ClusterModel {
     this.#members.set(
       id,
       new ExploredMember({
-        ...{ id, disk, send, nextOrder, invariants: this.#invariants, settings: this.#settings },
+        id,
+        disk,
+        send,
+        nextOrder,
+        invariants: this.#invariants,
+        settings: this.#settings,
       }),
     );
   }

@@ -341,26 +341,31 @@ export class ExploredMember {
     const peers = this.raw.isLeader ? this.raw.status().peers : [];
     const { hardState, snapshot } = this.disk;
     return [
-      ...[term, vote, leader, role, granted, rejected, log.committed, log.applied, log.applying],
-      ...[
-        log.unstable.offset,
-        log.unstable.offsetInProgress,
-        first,
-        entriesText(entries),
-        this.raw.confState.voters,
-      ],
+      term,
+      vote,
+      leader,
+      role,
+      granted,
+      rejected,
+      log.committed,
+      log.applied,
+      log.applying,
+      log.unstable.offset,
+      log.unstable.offsetInProgress,
+      first,
+      entriesText(entries),
+      this.raw.confState.voters,
       ...peers.map(
         (peer) => `${peer.match}.${peer.next}.${peer.state}.${peer.isPaused}.${peer.pendingSnapshot}`,
       ),
       ...(this.raw.isLeader ? [pendingConfIndex] : []),
-      ...[
-        hardState.term,
-        hardState.vote,
-        hardState.commit,
-        snapshot.metadata.index,
-        entriesText(this.disk.entries),
-      ],
-      ...[this.#applied.index, this.#applying?.entries.length],
+      hardState.term,
+      hardState.vote,
+      hardState.commit,
+      snapshot.metadata.index,
+      entriesText(this.disk.entries),
+      this.#applied.index,
+      this.#applying?.entries.length,
       ...this.#writes.map(({ batch, waiting }) => `${entriesText(batch.entries)}/${waiting}`),
     ].join(" ");
   }

@@ -3,8 +3,13 @@
 import type { Bounds, ModelSettings } from "./cluster-model.ts";
 
 const none: Bounds = {
-  ...{ delays: 0, timeOuts: 0, crashes: 0, losses: 0 },
-  ...{ proposals: 0, removals: 0, snapshots: 0 },
+  delays: 0,
+  timeOuts: 0,
+  crashes: 0,
+  losses: 0,
+  proposals: 0,
+  removals: 0,
+  snapshots: 0,
 };
 
 export interface Scene {
@@ -15,7 +20,10 @@ export interface Scene {
 export const sceneOf = (name: string, bounds: Partial<Bounds>, rest: Partial<ModelSettings> = {}): Scene => ({
   name,
   settings: {
-    ...{ isPreVote: false, isQuorumChecked: false, isApplySlow: false, ...rest },
+    isPreVote: false,
+    isQuorumChecked: false,
+    isApplySlow: false,
+    ...rest,
     bounds: { ...none, ...bounds },
   },
 });

@@ -154,7 +154,11 @@ export class KvClient {
     if (outcome.kind !== "completed") return;
     const { header, kvs } = outcome.value;
     recorder.serializable.push({
-      ...{ client: this.#id, callMs, returnMs: time.nowMs, key: "k", rangeEnd: "l" },
+      client: this.#id,
+      callMs,
+      returnMs: time.nowMs,
+      key: "k",
+      rangeEnd: "l",
       revision: header?.revision ?? 0,
       kvs: kvs.map(keyValueSeen),
     });

@@ -30,7 +30,10 @@ const startErrors = {
 
 /** Error codes which mean that a retried membership change has already been made. */
 const doneBefore: ReadonlySet<string> = new Set([
-  ...["memberNotFound", "memberExists", "memberNotLearner", "peerUrlExists"],
+  "memberNotFound",
+  "memberExists",
+  "memberNotLearner",
+  "peerUrlExists",
 ]);
 
 const CALL_TIMEOUT_MS = 9_000;

@@ -107,8 +107,12 @@ function operationOf(operation: WriteOrRead): RequestOp {
     case "put": {
       const { key, value, lease } = operation;
       const request = {
-        ...{ key: fromUtf8(key), value: fromUtf8(value), lease: leaseId(lease) },
-        ...{ prevKv: false, ignoreValue: false, ignoreLease: false },
+        key: fromUtf8(key),
+        value: fromUtf8(value),
+        lease: leaseId(lease),
+        prevKv: false,
+        ignoreValue: false,
+        ignoreLease: false,
       };
       return { case: "put", request };
     }

@@ -69,8 +69,12 @@ export function checkLinearizable<State, Request, Response, Op extends TimedOper
 ): LinearizabilityVerdict<State, Op> {
   const sorted = [...operations].sort((left, right) => left.callMs - right.callMs);
   const items = sorted.map((op, index) => ({
-    ...{ op, index, callMs: op.callMs, returnMs: op.returnMs },
-    ...{ previous: undefined, next: undefined },
+    op,
+    index,
+    callMs: op.callMs,
+    returnMs: op.returnMs,
+    previous: undefined,
+    next: undefined,
   }));
   // Try operations with an unknown outcome last, because most of them explain nothing.
   const completed = new OpenItems<Op>(items.filter((item) => item.returnMs !== Number.POSITIVE_INFINITY));

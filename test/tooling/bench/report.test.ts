@@ -13,8 +13,17 @@ import { etcdRowsOf } from "../../bench/report/rows.ts";
 import { levelCoresOf } from "../../bench/report/summary.ts";
 
 const measurement = (changes: Partial<Measurement> = {}): Measurement => ({
-  ...{ perSecond: 1_000, cpuUs: 100, p50Us: 1_000, p99Us: 2_000, maxUs: 1, callMaxUs: 1, generatorCpuUs: 1 },
-  ...{ residentBytes: 2 ** 20, count: 1_000, seconds: 1, errors: 0 },
+  perSecond: 1_000,
+  cpuUs: 100,
+  p50Us: 1_000,
+  p99Us: 2_000,
+  maxUs: 1,
+  callMaxUs: 1,
+  generatorCpuUs: 1,
+  residentBytes: 2 ** 20,
+  count: 1_000,
+  seconds: 1,
+  errors: 0,
   runtimeStats: { mainThreadMs: 25, lagP999Ms: 1, lagMaxMs: 1, gcMs: 1, gcMaxMs: 1 },
   ...changes,
 });
@@ -27,8 +36,14 @@ const resultOf = (point: Partial<Point>, ...changes: Partial<Measurement>[]): Re
 
 const runOf = (...outcomes: Outcome[]): Run => ({
   conditions: {
-    ...{ date: "2026-01-01", commit: "abc", cores: 2, machine: "a machine", versions: "etcd 3" },
-    ...{ seconds: 1, repeat: 1, planned: outcomes.map(titleOfOutcome) },
+    date: "2026-01-01",
+    commit: "abc",
+    cores: 2,
+    machine: "a machine",
+    versions: "etcd 3",
+    seconds: 1,
+    repeat: 1,
+    planned: outcomes.map(titleOfOutcome),
   },
   outcomes,
 });
@@ -44,7 +59,8 @@ describe("The benchmark report", () => {
       resultOf({ workload: "during-backup" }, { perSecond: 500 }),
       resultOf({ workload: "put-paced" }, { perSecond: 999 }),
       {
-        ...{ keys: 0, loads: {} },
+        keys: 0,
+        loads: {},
         restarts: {
           "MetaStore on RocksDB": [{ ms: 2_000, residentBytes: 2 ** 21 }],
           etcd: [{ ms: 1_000, residentBytes: 2 ** 20 }],

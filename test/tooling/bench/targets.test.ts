@@ -4,8 +4,18 @@ import { planOf, workloads } from "../../bench/harness/plan.ts";
 import { etcdTargetOf, targetText, verdict } from "../../bench/report/targets.ts";
 
 const run = (perSecond: number, cpuUs: number, p50Us = 1): Measurement => ({
-  ...{ perSecond, cpuUs, p50Us, p99Us: 1, maxUs: 1, callMaxUs: 1, generatorCpuUs: 1 },
-  ...{ residentBytes: 1, count: 1, seconds: 1, errors: 0, runtimeStats: undefined },
+  perSecond,
+  cpuUs,
+  p50Us,
+  p99Us: 1,
+  maxUs: 1,
+  callMaxUs: 1,
+  generatorCpuUs: 1,
+  residentBytes: 1,
+  count: 1,
+  seconds: 1,
+  errors: 0,
+  runtimeStats: undefined,
 });
 
 describe("Benchmark targets", () => {

@@ -19,11 +19,16 @@ const register: SequentialModel<number, Request, number> = {
 };
 
 const write = (callMs: number, returnMs: number, value: number): Op => ({
-  ...{ callMs, returnMs, request: { write: value } },
+  callMs,
+  returnMs,
+  request: { write: value },
   response: returnMs === Number.POSITIVE_INFINITY ? undefined : value,
 });
 const read = (callMs: number, returnMs: number, response: number): Op => ({
-  ...{ callMs, returnMs, request: "read", response },
+  callMs,
+  returnMs,
+  request: "read",
+  response,
 });
 const verdict = (operations: readonly Op[]): string => checkLinearizable(register, operations).kind;
 

@@ -36,7 +36,12 @@ const saw = (revision: number, ...kvs: [string, string, number, number?, number?
   kind: "range",
   revision,
   kvs: kvs.map(([key, value, modRevision, createRevision = modRevision, version = 1]) => ({
-    ...{ key, value, createRevision, modRevision, version, lease: "" },
+    key,
+    value,
+    createRevision,
+    modRevision,
+    version,
+    lease: "",
   })),
 });
 /** One operation: call time, return time, request and response. */

@@ -47,7 +47,12 @@ const events = (...list: (readonly EventSeen[])[]): WatchSeen => ({
   events: list.flat(),
 });
 const watch = (responses: WatchSeen[], changed: Partial<WatchHistory> = {}): WatchHistory => ({
-  ...{ client: 1, key: "a", rangeEnd: "\0", startRevision: 2, prevKv: true, responses },
+  client: 1,
+  key: "a",
+  rangeEnd: "\0",
+  startRevision: 2,
+  prevKv: true,
+  responses,
   ...changed,
 });
 const violated = (history: WatchHistory): string[] => [

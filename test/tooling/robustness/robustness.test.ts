@@ -5,8 +5,13 @@ import { engines, faults, planRuns } from "../../compatibility/robustness/plan.t
 import { hasPassed, isCaughtBy, type Result, validators } from "../../compatibility/robustness/verdict.ts";
 
 const success: Result = {
-  ...{ operations: 1, historicalReads: 1, watchEvents: 1, snapshotTransfer: false },
-  ...{ linearizable: "Success", watch: "Success", serializable: "Success" },
+  operations: 1,
+  historicalReads: 1,
+  watchEvents: 1,
+  snapshotTransfer: false,
+  linearizable: "Success",
+  watch: "Success",
+  serializable: "Success",
 };
 
 describe("The runner of etcd's robustness tests", () => {

@@ -81,7 +81,10 @@ describe("The web console's key tree", () => {
 
 describe("The web console's use of permissions", () => {
   const identity: Identity = {
-    ...{ authEnabled: true, user: "ann", isRoot: false, roles: [] },
+    authEnabled: true,
+    user: "ann",
+    isRoot: false,
+    roles: [],
     permissions: [
       { access: "read", match: "key", key: "motd" },
       { access: "readwrite", match: "prefix", key: "app/web/" },

@@ -290,8 +290,11 @@ describe("Three-member cluster under write load", function () {
     const urls = (await freePorts(3)).map((port) => `http://127.0.0.1:${port}`);
     const start = (url: string, at: number) =>
       fixture.start({
-        ...{ name: `m${at}`, "data-dir": join(fixture.folder, `m${at}`), "bcrypt-cost": 4 },
-        ...{ "listen-peer-urls": url, "initial-advertise-peer-urls": url },
+        name: `m${at}`,
+        "data-dir": join(fixture.folder, `m${at}`),
+        "bcrypt-cost": 4,
+        "listen-peer-urls": url,
+        "initial-advertise-peer-urls": url,
         "initial-cluster": urls.map((each, its) => `m${its}=${each}`).join(","),
       });
     clients = (await Promise.all(urls.map(start))).map(

@@ -59,8 +59,12 @@ describe("A server that is set up like etcd", function () {
   it("serves health probes, but no keys, to a client certificate that names no user", async () => {
     const [cert, key] = [tlsFile("cert"), tlsFile("key")];
     const { addresses } = await fixture.start({
-      ...{ "listen-client-urls": "https://127.0.0.1:0", "cert-file": cert, "key-file": key },
-      ...{ "trusted-ca-file": cert, "client-cert-auth": true, "bcrypt-cost": 4 },
+      "listen-client-urls": "https://127.0.0.1:0",
+      "cert-file": cert,
+      "key-file": key,
+      "trusted-ca-file": cert,
+      "client-cert-auth": true,
+      "bcrypt-cost": 4,
     });
     const tls = { ca: readFileSync(cert), cert: readFileSync(cert), key: readFileSync(key) };
     const client = connect({ endpoints: addresses.client[0]!, tls });

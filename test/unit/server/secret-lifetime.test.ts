@@ -16,7 +16,9 @@ describe("Passwords sent to a server", function () {
   before(async () => {
     folder = mkdtempSync(join(tmpdir(), "metastore-secrets-"));
     server = await ServerProcess.start({
-      ...{ kind: "metastore", folder, nodeFlags: ["--heapsnapshot-signal=SIGUSR2"] },
+      kind: "metastore",
+      folder,
+      nodeFlags: ["--heapsnapshot-signal=SIGUSR2"],
       flags: ["--bcrypt-cost=4", "--log-level=debug", "--audit-log=audit.log"],
     });
   });

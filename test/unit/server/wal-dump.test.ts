@@ -83,7 +83,11 @@ describe("The dump of a member's write-ahead log", () => {
       append(wal, 1, 2, 3, [change(confChangeType.addNode, 0xan), empty, garbage, put(7)]),
     );
     assert.deepEqual(JSON.parse(JSON.stringify(dump)), {
-      ...{ clusterId: "c", memberId: "a", commitIndex: 3, complete: true, snapshots: [] },
+      clusterId: "c",
+      memberId: "a",
+      commitIndex: 3,
+      complete: true,
+      snapshots: [],
       entries: [
         {
           index: 1,
@@ -111,9 +115,14 @@ describe("The dump of a member's write-ahead log", () => {
       change(confChangeType.addNode, 0xan),
       change(confChangeType.addNode, 0xbn),
       command({ kind: "clusterVersion", version: clusterVersions.length - 1 }, 1),
-      ...[put(3), put(2), put(3)],
-      ...[put(1, 2), put(4, 1)],
-      ...[put(1, 1, 0xbn), change(confChangeType.removeNode, 0xbn), put(2, 1, 0xbn)],
+      put(3),
+      put(2),
+      put(3),
+      put(1, 2),
+      put(4, 1),
+      put(1, 1, 0xbn),
+      change(confChangeType.removeNode, 0xbn),
+      put(2, 1, 0xbn),
     ];
     const { entries } = await dumpOf((wal) => append(wal, 1, 1, contents.length, contents));
     assert.deepEqual(

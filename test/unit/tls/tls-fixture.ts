@@ -23,7 +23,10 @@ const DAY_MS = 86_400_000;
 export function certificate(name: string, request: Partial<CertificateRequest> = {}): Promise<CertifiedKey> {
   const startWallMs = Date.now() - 1_000;
   return generateCertificate({
-    ...{ name, hosts: ["127.0.0.1", "localhost"], startWallMs, endWallMs: startWallMs + DAY_MS },
+    name,
+    hosts: ["127.0.0.1", "localhost"],
+    startWallMs,
+    endWallMs: startWallMs + DAY_MS,
     ...request,
   });
 }

@@ -21,7 +21,10 @@ import { splitJsonObject } from "./json-splitter.ts";
  * but the last has `"more": true`, so that `import` can detect a truncated file.
  */
 export const jsonLines: Format = {
-  ...{ opening: "", separator: "\n", closing: "\n", empty: "" },
+  opening: "",
+  separator: "\n",
+  closing: "\n",
+  empty: "",
   write: (kv, _prefix, isLast) => toJson(toPutRecord(kv, { hasMore: !isLast })),
   read: (chunks, sink) =>
     forEachLine(chunks, (text, line) => {
@@ -37,7 +40,10 @@ export const jsonLines: Format = {
  * a range response with a `kvs` array.
  */
 export const jsonObject: Format = {
-  ...{ opening: "{\n", separator: ",\n", closing: "\n}\n", empty: "{}\n" },
+  opening: "{\n",
+  separator: ",\n",
+  closing: "\n}\n",
+  empty: "{}\n",
   write: ({ key, value }) => `  ${toJson(keyText(key))}: ${toJson(toMappedValue(value))}`,
   read: readObject,
 };

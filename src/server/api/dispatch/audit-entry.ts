@@ -74,8 +74,12 @@ export class AuditEntry {
   finish(outcome: LogFields): void {
     const common = { msg: this.#method, user: clip(this.user), from: this.#peer };
     this.#sink.write({
-      ...{ ...common, request: this.#request?.json, truncated: this.#request?.isTruncated || undefined },
-      ...{ ...outcome, result: this.result, tookMs: this.#clock.nowMs() - this.#startMs },
+      ...common,
+      request: this.#request?.json,
+      truncated: this.#request?.isTruncated || undefined,
+      ...outcome,
+      result: this.result,
+      tookMs: this.#clock.nowMs() - this.#startMs,
     });
     if (this.#longTxn?.isExecuted) {
       for (const operations of describeOperations(this.#longTxn.request, this.#longTxn.response))

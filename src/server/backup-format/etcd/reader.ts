@@ -120,7 +120,9 @@ async function readMetadata(bolt: BoltReader): Promise<EtcdMetadata> {
       },
     },
     meta: {
-      ...{ currentRevision, compactRevision, finishedCompactRevision },
+      currentRevision,
+      compactRevision,
+      finishedCompactRevision,
       leaseTimeMs: origin?.leaseTimeMs ?? 0,
       alarms: await alarmsIn(bolt),
       members,

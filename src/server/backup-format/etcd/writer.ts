@@ -127,7 +127,10 @@ function metaPairs(
     [
       metaKey.origin,
       encodeOrigin({
-        ...{ clusterId, memberId, memberName, productVersion },
+        clusterId,
+        memberId,
+        memberName,
+        productVersion,
         takenAtMs,
         leaseTimeMs,
         index,

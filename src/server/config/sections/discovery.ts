@@ -64,7 +64,8 @@ export function discoveryOf(settings: Settings): Discovery | undefined {
   assertExclusive(settings, "discovery-endpoints", ["initial-cluster", "cluster"]);
   const name = settings.text("discovery-user");
   return {
-    ...{ token, endpoints },
+    token,
+    endpoints,
     tls: tlsOf(settings, endpoints),
     user: name === "" ? undefined : userOf(name, settings.text("discovery-password")),
     dialTimeoutMs: settings.intervalMs("discovery-dial-timeout", 2_000),

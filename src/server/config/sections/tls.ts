@@ -48,19 +48,31 @@ export interface PairFiles {
  */
 const flagsOf = {
   client: {
-    ...{ cert: "cert-file", key: "key-file", auto: "auto-tls" },
-    ...{ ca: "trusted-ca-file", auth: "client-cert-auth", crl: "client-crl-file" },
+    cert: "cert-file",
+    key: "key-file",
+    auto: "auto-tls",
+    ca: "trusted-ca-file",
+    auth: "client-cert-auth",
+    crl: "client-crl-file",
     allowedHosts: "client-cert-allowed-hostname",
   },
   peer: {
-    ...{ cert: "peer-cert-file", key: "peer-key-file", auto: "peer-auto-tls" },
-    ...{ ca: "peer-trusted-ca-file", auth: "peer-client-cert-auth", crl: "peer-crl-file" },
-    ...{ allowedHosts: "peer-cert-allowed-hostname", allowedNames: "peer-cert-allowed-cn" },
-    ...{ diallingCert: "peer-client-cert-file", diallingKey: "peer-client-key-file" },
+    cert: "peer-cert-file",
+    key: "peer-key-file",
+    auto: "peer-auto-tls",
+    ca: "peer-trusted-ca-file",
+    auth: "peer-client-cert-auth",
+    crl: "peer-crl-file",
+    allowedHosts: "peer-cert-allowed-hostname",
+    allowedNames: "peer-cert-allowed-cn",
+    diallingCert: "peer-client-cert-file",
+    diallingKey: "peer-client-key-file",
   },
 } as const;
 
-type Flags = (typeof flagsOf)["client" | "peer"] & Partial<(typeof flagsOf)["peer"]>;
+type Flags = (typeof flagsOf)["client" | "peer"] &
+  Partial<Record<PeerOnlyKey, (typeof flagsOf)["peer"][PeerOnlyKey]>>;
+type PeerOnlyKey = Exclude<keyof (typeof flagsOf)["peer"], keyof (typeof flagsOf)["client"]>;
 
 /**
  * Reads the TLS settings for client or for peer connections. Returns undefined if no certificate is
@@ -138,7 +150,8 @@ function rulesOf(settings: Settings, flags: Flags): Omit<TlsRules, keyof Protoco
   return {
     // As in etcd, setting a trusted CA is enough to require client certificates.
     isClientCertRequired: settings.boolean(flags.auth) || settings.text(flags.ca) !== "",
-    ...{ allowedNames, allowedHosts },
+    allowedNames,
+    allowedHosts,
     isSanCheckSkipped:
       flags.allowedNames !== undefined && settings.boolean("peer-skip-client-san-verification"),
   };

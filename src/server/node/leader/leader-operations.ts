@@ -72,7 +72,9 @@ export class LeaderOperations {
     this.#options = options;
     this.leases = newLeaseManager(options);
     this.#changes = new MemberChanges({
-      ...{ memberId, membership, newMemberId: options.newMemberId },
+      memberId,
+      membership,
+      newMemberId: options.newMemberId,
       ...options.reconfiguration,
       connectedForMs: (member) => {
         const sinceMs = connectedSinceMs(member);
@@ -82,7 +84,9 @@ export class LeaderOperations {
       propose: (type, id, change, call) => this.#requestChange(type, id, change, call),
     });
     this.#autoPromotion = new LearnerAutoPromotion({
-      ...{ raw, membership, log },
+      raw,
+      membership,
+      log,
       isConnected: (member) => connectedSinceMs(member) !== undefined,
       promote: (member) => this.#changes.promote(member),
     });
@@ -221,8 +225,16 @@ function newLeaseManager(options: LeaderOperationsOptions): LeaseManager {
   const { memberId, raw, state, clock, log, timeoutMs, requestSizeBytesMax } = options;
   const { propose, proposeAsLeader, readBarrier, beforeRenewal, electionTicks, heartbeatMs } = options;
   return new LeaseManager({
-    ...{ lessor: state.lessor, clock, log, memberId, timeoutMs, requestSizeBytesMax },
-    ...{ propose, proposeAsLeader, readBarrier, beforeRenewal },
+    lessor: state.lessor,
+    clock,
+    log,
+    memberId,
+    timeoutMs,
+    requestSizeBytesMax,
+    propose,
+    proposeAsLeader,
+    readBarrier,
+    beforeRenewal,
     isLeaderOf: (term) => raw.isLeader && raw.term === term,
     loggedIndex: () => raw.lastIndex,
     appliedIndex: () => state.appliedIndex,

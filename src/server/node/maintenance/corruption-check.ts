@@ -205,7 +205,8 @@ export class CorruptionCheck {
       `${problem}: raising the CORRUPT alarm, which blocks writes (see docs/operations/troubleshooting.md)`,
       {
         ...(memberId === 0n ? {} : { member: memberId.toString(16) }),
-        ...{ revision, hashes },
+        revision,
+        hashes,
       },
     );
     await this.#node.propose(

@@ -276,9 +276,16 @@ export class Admission {
     const { identityInfo, hasLeaderContact } = this.#options.status();
     const reportsProcess = rejection === undefined || rejection.rule === "duplicate-peer";
     return {
-      ...{ clusterId: identity.clusterId, from: identity.memberId, to: peer },
-      ...{ serverVersion, versionKnown, peerUrls: ownUrls, process, hasLeaderContact },
-      ...{ fingerprint: identityInfo.clusterFingerprint, lastIndex: identityInfo.lastIndex },
+      clusterId: identity.clusterId,
+      from: identity.memberId,
+      to: peer,
+      serverVersion,
+      versionKnown,
+      peerUrls: ownUrls,
+      process,
+      hasLeaderContact,
+      fingerprint: identityInfo.clusterFingerprint,
+      lastIndex: identityInfo.lastIndex,
       hasReceiverStarted: rejection === undefined && identityInfo.hasStarted(peer),
       connectedProcess: (reportsProcess ? this.#liveProcess(peer) : undefined) ?? "",
     };
@@ -316,7 +323,10 @@ export class Admission {
     for (const id of this.#processes.keys()) if (!isConnected(id)) this.#processes.delete(id);
     const provisional = [...this.#processes.keys()].filter((id) => id !== peer.from && !this.#known.has(id));
     return {
-      ...{ options, status, peer, credential },
+      options,
+      status,
+      peer,
+      credential,
       isKnown: this.#known.has(peer.from),
       isSettled: status.hasLeaderContact && this.#processes.get(peer.from) !== peer.process,
       provisionalPeers: provisional.length,
@@ -334,7 +344,8 @@ export class Admission {
     this.#processes.set(peer.from, peer.process);
     const urls = isKnown && credential === "member" ? peer.peerUrls : [];
     return {
-      ...{ isAdmitted: true, peer: peer.from },
+      isAdmitted: true,
+      peer: peer.from,
       replacesProcess: previous !== undefined && previous !== peer.process,
       announcedUrls: urls.filter((url) => !this.#options.hasPeerTls || /^(https|unixs):/.test(url)),
     };

@@ -82,7 +82,9 @@ export function decodeHandshake(headers: IncomingHttpHeaders): Handshake {
   };
   const id = (name: string): bigint => BigInt(`0x0${text(name, /^[0-9a-f]{1,16}$/)}`);
   return {
-    ...{ clusterId: id(CLUSTER_HEADER), from: id(FROM_HEADER), to: id("X-Raft-To") },
+    clusterId: id(CLUSTER_HEADER),
+    from: id(FROM_HEADER),
+    to: id("X-Raft-To"),
     serverVersion: text("X-Server-Version"),
     versionKnown: readCount(headers, "x-metastore-version-known"),
     peerUrls: text("X-Peer-URLs").split(",").filter(Boolean),

@@ -86,12 +86,16 @@ export class Connection {
     this.sinceMs = clock.nowMs();
     this.heardMs = this.sinceMs;
     this.#writer = new StreamWriter(socket, {
-      ...{ limits, queueBytesMax: queueBytesMaxOf(channel, limits), onOversized },
+      limits,
+      queueBytesMax: queueBytesMaxOf(channel, limits),
+      onOversized,
       onSent: (bytes) => observer.sent(peer, bytes),
     });
     this.#reader = new FrameReader(limits.frameBytesMax, (payload) => this.#onFrame(payload));
     this.calls = new Calls({
-      ...{ clock, limits, write: (frame) => this.#writeCall(frame) },
+      clock,
+      limits,
+      write: (frame) => this.#writeCall(frame),
       execute: (method, body) => handler.handleCall(peer, method, body),
       onFailure: (method, error) =>
         log.error("failed to handle an RPC from a peer", { peer: hexId(peer), method, error }),

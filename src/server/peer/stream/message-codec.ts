@@ -99,10 +99,7 @@ export class MessageReader {
     this.#entriesLeft = entriesMax;
   }
 
-  /**
-   * Decodes one Raft message.
-   * Long: this function exceeds the usual length limit because it has one `case` for each protobuf field.
-   */
+  /** Decodes one Raft message. */
   readonly read = (reader: Reader): Message => {
     let type: number = messageType.hup;
     let to = 0n;

@@ -145,7 +145,12 @@ export class PeerLink {
     const { peer, admission, dialer, clock, prng, limits, handler } = this.#options;
     for (const channel of channels) {
       const streamDialer = new StreamDialer({
-        ...{ channel, dialer, clock, prng, limits, urls: () => this.urls },
+        channel,
+        dialer,
+        clock,
+        prng,
+        limits,
+        urls: () => this.urls,
         headers: () => encodeHandshake(admission.handshakeFor(peer)),
         checkResponse: (url, handshake, status) => this.#checkResponse(url, handshake, status),
         onConnected: (upgraded) => this.attach(upgraded),
@@ -186,7 +191,14 @@ export class PeerLink {
       ...(url === undefined ? { by: "the peer" } : { url }),
     };
     const connection: Connection = new Connection({
-      ...{ ...upgraded, peer, self, clock, limits, log, observer, handler: handler() as PeerHandler },
+      ...upgraded,
+      peer,
+      self,
+      clock,
+      limits,
+      log,
+      observer,
+      handler: handler() as PeerHandler,
       onOversized: ({ type, entries }) => {
         log.error("dropped a Raft message that exceeds the frame limits", {
           ...fields,

@@ -403,7 +403,9 @@ export class RecordStore {
   records(fromRevision: number, toRevision: number): RecordCursor {
     const { database, layout } = this.#options;
     const history = {
-      ...{ database, layout, cache: this.historyCache },
+      database,
+      layout,
+      cache: this.historyCache,
       layers: () => this.#layers,
       written: () => this.#written,
       end: () => (this.#isClosed ? "closed" : this.#isRetired ? "replaced" : undefined),

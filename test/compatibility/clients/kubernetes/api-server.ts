@@ -54,20 +54,21 @@ export class ApiServer {
     const accountKey = file("accounts.key", privateKey);
     const { ca, cert, key } = store.filesOf(user);
     const flags = {
-      ...{
-        "etcd-servers": store.endpoints.join(),
-        "etcd-cafile": ca,
-        "etcd-certfile": cert,
-        "etcd-keyfile": key,
-      },
-      ...{ "etcd-compaction-interval": COMPACTION, "bind-address": "127.0.0.1", "secure-port": port },
-      ...{ "cert-dir": folder, "service-cluster-ip-range": "10.0.0.0/24" },
-      ...{ "service-account-key-file": accountKey, "service-account-signing-key-file": accountKey },
-      ...{ "service-account-issuer": "https://trial", "disable-admission-plugins": "ServiceAccount" },
-      ...{
-        "authorization-mode": "AlwaysAllow",
-        "token-auth-file": file("tokens.csv", `${TOKEN},trial,trial\n`),
-      },
+      "etcd-servers": store.endpoints.join(),
+      "etcd-cafile": ca,
+      "etcd-certfile": cert,
+      "etcd-keyfile": key,
+      "etcd-compaction-interval": COMPACTION,
+      "bind-address": "127.0.0.1",
+      "secure-port": port,
+      "cert-dir": folder,
+      "service-cluster-ip-range": "10.0.0.0/24",
+      "service-account-key-file": accountKey,
+      "service-account-signing-key-file": accountKey,
+      "service-account-issuer": "https://trial",
+      "disable-admission-plugins": "ServiceAccount",
+      "authorization-mode": "AlwaysAllow",
+      "token-auth-file": file("tokens.csv", `${TOKEN},trial,trial\n`),
     };
     const log = openSync(join(folder, "kube-apiserver.log"), "a");
     const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
@@ -82,7 +83,9 @@ export class ApiServer {
   get kubeconfig(): string {
     const cluster = { server: `https://127.0.0.1:${this.#port}`, "insecure-skip-tls-verify": true };
     return JSON.stringify({
-      ...{ apiVersion: "v1", kind: "Config", "current-context": "test" },
+      apiVersion: "v1",
+      kind: "Config",
+      "current-context": "test",
       clusters: [{ name: "test", cluster }],
       users: [{ name: "test", user: { token: TOKEN } }],
       contexts: [{ name: "test", context: { cluster: "test", user: "test" } }],

@@ -72,17 +72,22 @@ export class Store {
     const { ca, cert, key } = this.filesOf(name);
     const peer = this.filesOf(`${name}-peer`);
     const flags = {
-      ...{ name, "data-dir": this.#dataDirOf(member), "snapshot-count": 2_000 },
-      ...{ "listen-client-urls": clientUrl, "advertise-client-urls": clientUrl },
-      ...{ "listen-peer-urls": peerUrl, "initial-advertise-peer-urls": peerUrl },
+      name,
+      "data-dir": this.#dataDirOf(member),
+      "snapshot-count": 2_000,
+      "listen-client-urls": clientUrl,
+      "advertise-client-urls": clientUrl,
+      "listen-peer-urls": peerUrl,
+      "initial-advertise-peer-urls": peerUrl,
       "initial-cluster": this.#initialCluster,
-      ...{ "trusted-ca-file": ca, "cert-file": cert, "key-file": key, "client-cert-auth": true },
-      ...{
-        "peer-trusted-ca-file": join(this.#certificates, "peer-ca.pem"),
-        "peer-cert-file": peer.cert,
-        "peer-key-file": peer.key,
-        "peer-client-cert-auth": true,
-      },
+      "trusted-ca-file": ca,
+      "cert-file": cert,
+      "key-file": key,
+      "client-cert-auth": true,
+      "peer-trusted-ca-file": join(this.#certificates, "peer-ca.pem"),
+      "peer-cert-file": peer.cert,
+      "peer-key-file": peer.key,
+      "peer-client-cert-auth": true,
     };
     const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
     const log = openSync(join(this.#folder, `${name}.log`), "a");
@@ -142,8 +147,17 @@ export class Store {
     for (const member of this.#members) {
       const { name, peerUrl } = member;
       await run([
-        ...["snapshot", "restore", backup, "--data-dir", this.#dataDirOf(member), "--name", name],
-        ...["--initial-cluster", this.#initialCluster, "--initial-advertise-peer-urls", peerUrl],
+        "snapshot",
+        "restore",
+        backup,
+        "--data-dir",
+        this.#dataDirOf(member),
+        "--name",
+        name,
+        "--initial-cluster",
+        this.#initialCluster,
+        "--initial-advertise-peer-urls",
+        peerUrl,
       ]);
     }
   }

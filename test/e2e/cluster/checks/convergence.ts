@@ -78,7 +78,12 @@ export async function readHistory(
   const recorder = new Recorder();
   const singleMember = Object.create(cluster, { upMembers: { get: () => [member] } }) as Cluster;
   const watch = new WatchClient({
-    ...{ cluster: singleMember, recorder, seed: 1, key: "\0", rangeEnd: "\0", prevKv: false },
+    cluster: singleMember,
+    recorder,
+    seed: 1,
+    key: "\0",
+    rangeEnd: "\0",
+    prevKv: false,
     startRevision: () => after + 1,
     onEvents: (events, atMs) => recorder.log.append(events, atMs),
   });

@@ -150,15 +150,24 @@ export class Member {
 function commandLine(options: MemberOptions, clientPort: number): string[] {
   const clientUrl = `http://127.0.0.1:${clientPort}`;
   const flags = [
-    ...["--name", options.name],
-    ...["--data-dir", join(options.folder, "data")],
-    ...["--listen-client-urls", clientUrl],
-    ...["--advertise-client-urls", clientUrl],
-    ...["--listen-peer-urls", `http://127.0.0.1:${options.peerPort}`],
-    ...["--initial-advertise-peer-urls", options.advertisedPeerUrl],
-    ...["--initial-cluster", options.initialCluster],
-    ...["--initial-cluster-state", options.initialClusterState],
-    ...["--initial-cluster-token", options.token],
+    "--name",
+    options.name,
+    "--data-dir",
+    join(options.folder, "data"),
+    "--listen-client-urls",
+    clientUrl,
+    "--advertise-client-urls",
+    clientUrl,
+    "--listen-peer-urls",
+    `http://127.0.0.1:${options.peerPort}`,
+    "--initial-advertise-peer-urls",
+    options.advertisedPeerUrl,
+    "--initial-cluster",
+    options.initialCluster,
+    "--initial-cluster-state",
+    options.initialClusterState,
+    "--initial-cluster-token",
+    options.token,
     ...options.flags,
   ];
   if (options.kind === "metastore") {

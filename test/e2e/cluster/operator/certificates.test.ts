@@ -54,9 +54,14 @@ describe("Certificate rotation", function () {
       return member.start({
         // The test uses the plaintext port to check that the member is ready.
         "listen-client-urls": `${member.clientUrl},https://127.0.0.1:${ports[i]}`,
-        ...{ "initial-cluster": cluster, "initial-advertise-peer-urls": urlOf(member) },
-        ...{ "cert-file": pair.cert, "key-file": pair.key, "trusted-ca-file": pair.ca },
-        ...{ "peer-cert-file": pair.cert, "peer-key-file": pair.key, "peer-trusted-ca-file": pair.ca },
+        "initial-cluster": cluster,
+        "initial-advertise-peer-urls": urlOf(member),
+        "cert-file": pair.cert,
+        "key-file": pair.key,
+        "trusted-ca-file": pair.ca,
+        "peer-cert-file": pair.cert,
+        "peer-key-file": pair.key,
+        "peer-trusted-ca-file": pair.ca,
       });
     };
     await Promise.all(members.map(start));

@@ -59,9 +59,14 @@ describe("Member identity check at startup", function () {
     for (const { name, peerUrl, process, dataDir, isJoining, isForced, token } of started) {
       const clientUrl = `http://${process.endpoint}`;
       const flags = {
-        ...{ name, "data-dir": dataDir, storage, "initial-cluster": initialCluster() },
-        ...{ "listen-peer-urls": peerUrl, "initial-advertise-peer-urls": peerUrl },
-        ...{ "listen-client-urls": clientUrl, "advertise-client-urls": clientUrl },
+        name,
+        "data-dir": dataDir,
+        storage,
+        "initial-cluster": initialCluster(),
+        "listen-peer-urls": peerUrl,
+        "initial-advertise-peer-urls": peerUrl,
+        "listen-client-urls": clientUrl,
+        "advertise-client-urls": clientUrl,
         "initial-cluster-state": isJoining === true ? "existing" : "new",
         ...(token !== undefined && { "initial-cluster-token": token }),
       };

@@ -49,12 +49,16 @@ export class OperatedMember {
   async start(flags: Readonly<Record<string, string>>): Promise<void> {
     const { clientUrl } = this;
     const all = {
-      ...{ name: this.name, "data-dir": join(this.#process.folder, "data") },
-      ...{ "listen-client-urls": clientUrl, "advertise-client-urls": clientUrl },
+      name: this.name,
+      "data-dir": join(this.#process.folder, "data"),
+      "listen-client-urls": clientUrl,
+      "advertise-client-urls": clientUrl,
       ...flags,
     };
     this.#process.setCommand([
-      ...[process.execPath, join(repositoryRoot, "bin", "run.js"), "serve"],
+      process.execPath,
+      join(repositoryRoot, "bin", "run.js"),
+      "serve",
       ...Object.entries(all).map(([flag, value]) => `--${flag}=${value}`),
     ]);
     this.#process.spawn();

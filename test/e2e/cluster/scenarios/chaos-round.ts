@@ -69,7 +69,10 @@ export async function chaosRound(options: ChaosOptions): Promise<ChaosReport> {
   return withCluster(await Cluster.start(clusterOptions(options, size, { snapshotCount })), (cluster) =>
     withWorkload(
       Workload.start(cluster, {
-        ...{ clients, seed: seeds.workload, leaseClients: 2, watchers: 4 },
+        clients,
+        seed: seeds.workload,
+        leaseClients: 2,
+        watchers: 4,
         areReadsStale: options.areReadsStale ?? false,
       }),
       async (workload) => ({
@@ -89,7 +92,8 @@ async function underFaults(
   const { recorder } = workload;
   const began = performance.now();
   const nemesis = new Nemesis({
-    ...{ cluster, seed },
+    cluster,
+    seed,
     log: (text) => options.log(`  ${((performance.now() - began) / 1_000).toFixed(1)} s: ${text}`),
     loggedRevision: () => workload.loggedRevision,
     compact: (member, revision) => workload.compact(member, revision),
@@ -120,9 +124,16 @@ async function underFaults(
   violations.push(...describeViolations(verdict, recorder));
   if (violations.length > 0) writeHistory(options.folder, workload);
   return {
-    ...{ seed: options.seed, violations, verdict, firstWriteMs, acknowledged, acknowledgedPerSecond },
-    ...{ faults: nemesis.counts, faultsSkipped: nemesis.skippedCount },
-    ...{ counts: recorder.counts, errors: recorder.errors },
+    seed: options.seed,
+    violations,
+    verdict,
+    firstWriteMs,
+    acknowledged,
+    acknowledgedPerSecond,
+    faults: nemesis.counts,
+    faultsSkipped: nemesis.skippedCount,
+    counts: recorder.counts,
+    errors: recorder.errors,
   };
 }
 

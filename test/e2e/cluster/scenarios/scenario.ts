@@ -33,7 +33,10 @@ export function clusterOptions(
 ): ClusterOptions {
   const { kind, folder, seed, program, nodeFlags, storage } = options;
   return {
-    ...{ kind, folder, seed, size },
+    kind,
+    folder,
+    seed,
+    size,
     ...(program === undefined ? {} : { program }),
     ...(nodeFlags === undefined ? {} : { nodeFlags }),
     ...(storage === undefined ? {} : { storage }),

@@ -49,8 +49,17 @@ export const chaosMix: OperationMix = {
 };
 
 export const writesOnly: OperationMix = {
-  ...{ put: 1, delete: 0, deleteRange: 0, cas: 0, create: 0, txn: 0 },
-  ...{ range: 0, rangeAll: 0, oldRange: 0, serializable: 0, lease: 0 },
+  put: 1,
+  delete: 0,
+  deleteRange: 0,
+  cas: 0,
+  create: 0,
+  txn: 0,
+  range: 0,
+  rangeAll: 0,
+  oldRange: 0,
+  serializable: 0,
+  lease: 0,
 };
 
 export interface KeyClientOptions {
@@ -203,7 +212,13 @@ export class KeyClient {
       const { revision, kvs } = response;
       const returnMs = performance.now();
       this.#recorder.serializableReads.push({
-        ...{ client: this.#client, callMs, returnMs, key, rangeEnd, revision, kvs },
+        client: this.#client,
+        callMs,
+        returnMs,
+        key,
+        rangeEnd,
+        revision,
+        kvs,
       });
       this.#recorder.count("serializable", "ok");
     } catch (error) {

@@ -45,14 +45,21 @@ export class Workload {
     const seed = (): number => prng.below(2 ** 31);
     const shared = { cluster, recorder };
     this.#logWatcher = new WatchClient({
-      ...{ ...shared, seed: seed(), key: ALL_KEYS, rangeEnd: ALL_KEYS, prevKv: true, startRevision: () => 1 },
+      ...shared,
+      seed: seed(),
+      key: ALL_KEYS,
+      rangeEnd: ALL_KEYS,
+      prevKv: true,
+      startRevision: () => 1,
       onEvents: (events, atMs) => recorder.log.append(events, atMs),
     });
     for (let i = 0; i < (options.watchers ?? 2); i++) {
       const watchPrng = createPrng(seed());
       this.#watchers.push(
         new WatchClient({
-          ...{ ...shared, seed: seed(), prevKv: i % 2 === 1 },
+          ...shared,
+          seed: seed(),
+          prevKv: i % 2 === 1,
           ...(i % 3 === 2
             ? { key: `${KEY_PREFIX}1`, rangeEnd: "" }
             : { key: KEY_PREFIX, rangeEnd: KEY_PREFIX_END }),
@@ -68,7 +75,10 @@ export class Workload {
     const isStopped = (): boolean => this.#isStopped;
     for (let i = 0; i < options.clients; i++) {
       const client = new KeyClient({
-        ...{ ...shared, seed: seed(), mix: options.mix ?? chaosMix, keyCount: options.keyCount ?? 8 },
+        ...shared,
+        seed: seed(),
+        mix: options.mix ?? chaosMix,
+        keyCount: options.keyCount ?? 8,
         pauseMs: options.pauseMs ?? 10,
         areReadsStale: options.areReadsStale ?? false,
         ...(options.members === undefined ? {} : { members: options.members }),

@@ -4,7 +4,9 @@ import type { Member } from "../../../../src/client/index.ts";
 
 function members(count: number, learner?: bigint): Member[] {
   return Array.from({ length: count }, (_, i) => ({
-    ...{ id: BigInt(i + 1), name: `m${i + 1}`, clientUrls: [] },
+    id: BigInt(i + 1),
+    name: `m${i + 1}`,
+    clientUrls: [],
     peerUrls: [`http://h:${i + 1}`],
     isLearner: BigInt(i + 1) === learner,
   }));

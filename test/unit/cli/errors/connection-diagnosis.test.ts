@@ -36,8 +36,10 @@ describe("withDiagnosis (the CLI's explanation of connection failures)", () => {
 
   it("adds no explanation to the error if the failed request is a write that may have been applied", async () => {
     const failure = new library.MetaStoreError({
-      ...{ grpc: 14, message: "read ECONNRESET", endpoint: await secure("localhost.cert") },
-      ...{ outcome: "unknown", retryable: true },
+      grpc: 14,
+      message: "read ECONNRESET",
+      endpoint: await secure("localhost.cert"),
+      outcome: "unknown",
     });
     const options = { endpoints: failure.endpoint };
     assert.equal(await withDiagnosis(failure, { options, library }), failure);

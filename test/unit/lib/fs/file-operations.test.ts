@@ -43,7 +43,7 @@ describe("Gradual deletion of a large file", () => {
   it("truncates the file by 4 MiB at a time, with an fsync after each step", async () => {
     const { fs, done } = await setUp(9 * MIB);
     await freeInSteps(fs, "/a");
-    assert.deepEqual(done, [...[`truncate ${5 * MIB}`, "sync", `truncate ${MIB}`, "sync"], "unlink /a"]);
+    assert.deepEqual(done, [`truncate ${5 * MIB}`, "sync", `truncate ${MIB}`, "sync", "unlink /a"]);
     assert.deepEqual(await fs.readDirectory("/"), []);
   });
 

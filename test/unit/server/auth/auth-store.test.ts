@@ -12,7 +12,9 @@ import {
 
 const tokenKey = "secret" as ByteString;
 const permission = (key: string, rangeEnd = "", permType: number = permissionType.readWrite) => ({
-  ...{ permType, key: key as ByteString, rangeEnd: rangeEnd as ByteString },
+  permType,
+  key: key as ByteString,
+  rangeEnd: rangeEnd as ByteString,
 });
 const rootUser = [
   authChange("userAdd", { name: "root", passwordHash: "$" }),
@@ -194,7 +196,10 @@ describe("AuthStore", () => {
     const many = new AuthStore();
     many.restore(
       encodeAuthRecords({
-        ...{ isEnabled: false, revision: 2, tokenKey: EMPTY, users: [] },
+        isEnabled: false,
+        revision: 2,
+        tokenKey: EMPTY,
+        users: [],
         roles: [
           { name: "r", permissions: Array.from({ length: limits.authRecordsMax - 2 }, (_, at) => grant(at)) },
         ],

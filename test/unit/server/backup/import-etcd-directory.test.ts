@@ -121,7 +121,12 @@ describe("Importing a data directory that etcdutl has restored", function () {
       await importEtcdDirectory({ fs, log: silentLogger, path, engine: "memory" });
     const state = createState();
     const storage = await openMemberStorage({
-      ...{ fs, path, engine: "memory", clock: new SimClock(), log: silentLogger, segmentBytes: 16_384 },
+      fs,
+      path,
+      engine: "memory",
+      clock: new SimClock(),
+      log: silentLogger,
+      segmentBytes: 16_384,
       identify: () => Promise.reject(new Error("the member would start without data")),
       openState: async () => inMemory(state),
       onSync: () => {},
@@ -266,8 +271,11 @@ describe("Importing a data directory that etcdutl has restored", function () {
       bareCommand: () => [],
     });
     etcd.setCommand([
-      ...[findProgram("etcd")!, `--data-dir=${dataDir}`, `--listen-peer-urls=${own}`],
-      ...[`--listen-client-urls=${client}`, `--advertise-client-urls=${client}`],
+      findProgram("etcd")!,
+      `--data-dir=${dataDir}`,
+      `--listen-peer-urls=${own}`,
+      `--listen-client-urls=${client}`,
+      `--advertise-client-urls=${client}`,
     ]);
     const sizeOf = (name: string) => statSync(join(dataDir, name), { throwIfNoEntry: false })?.size;
     etcd.spawn();

@@ -39,7 +39,9 @@ describe("Backup of a stopped member", () => {
       assert.equal(storage.opened.hardState.commit, 4);
       assert.ok(storage.state.appliedIndex <= 4, "an uncommitted entry must not reach the member's database");
       await replayLog({
-        ...{ state: storage.state, clock: fixture.clock, log: silentLogger },
+        state: storage.state,
+        clock: fixture.clock,
+        log: silentLogger,
         entries: storage.opened.entries.slice(0, 4),
       });
       assert.equal(storage.state.store.currentRevision, 2);

@@ -173,12 +173,15 @@ describe("decideClusterStart", () => {
 
   it("explains why this member cannot form a new cluster when its peers are already running one", async () => {
     const { identity } = await decideClusterStart({
-      ...{ initial: initial(ports, 1, "new"), onDisk: undefined, fetchMembers: unreachable },
+      initial: initial(ports, 1, "new"),
+      onDisk: undefined,
+      fetchMembers: unreachable,
     });
     const two = [remoteMember(7n, 24_381, "n2"), remoteMember(8n, 24_382, "n3")];
     const start = (clusterId: bigint, members: readonly Member[]) =>
       decideClusterStart({
-        ...{ initial: initial(ports, 1, "new"), onDisk: undefined },
+        initial: initial(ports, 1, "new"),
+        onDisk: undefined,
         fetchMembers: async () => ({ clusterId, members }),
       });
     // Possible causes: a replacement that reuses a founding member's flags, a missing --join, a different
@@ -293,7 +296,9 @@ describe("decideClusterStart, when joining an existing cluster", () => {
         members: urls.includes("http://127.0.0.1:24380") ? three.slice(1) : three,
       });
     const start = await decideClusterStart({
-      ...{ initial: initial(ports, 3, "existing"), onDisk: undefined, fetchMembers },
+      initial: initial(ports, 3, "existing"),
+      onDisk: undefined,
+      fetchMembers,
     });
     assert.deepEqual(start.identity, { memberId: 30n, clusterId: 99n });
   });
@@ -302,7 +307,8 @@ describe("decideClusterStart, when joining an existing cluster", () => {
     const more = remoteMember(40n, 24_383, "d");
     const start = (first: readonly Member[], otherId: bigint) =>
       decideClusterStart({
-        ...{ initial: initial(ports, 3, "existing"), onDisk: undefined },
+        initial: initial(ports, 3, "existing"),
+        onDisk: undefined,
         fetchMembers: async (urls) =>
           urls.includes("http://127.0.0.1:24380")
             ? { clusterId: 99n, members: first }

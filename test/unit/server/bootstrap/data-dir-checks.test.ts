@@ -10,8 +10,11 @@ import type { InitialMember } from "../../../../src/server/config/sections/membe
 const url = (host: number): string => `http://10.0.0.${host}:2380`;
 const members = (names: readonly string[]): Member[] =>
   names.map((name, i) => ({
-    ...{ id: BigInt(i + 1), name, peerUrls: [url(i + 1)] },
-    ...{ clientUrls: [], isLearner: false },
+    id: BigInt(i + 1),
+    name,
+    peerUrls: [url(i + 1)],
+    clientUrls: [],
+    isLearner: false,
   }));
 const three = members(["m1", "m2", "m3"]);
 

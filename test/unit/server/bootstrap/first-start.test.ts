@@ -15,9 +15,16 @@ const flagged: MemberIdentity = { clusterId: 0xc2n, memberId: 0x52n };
 
 const openIn = (fs: SimFs) => (identify: () => Promise<MemberIdentity>) =>
   openMemberStorage({
-    ...{ fs, identify, path: "/data", engine: "memory", clock: new SimClock(), log: silentLogger },
+    fs,
+    identify,
+    path: "/data",
+    engine: "memory",
+    clock: new SimClock(),
+    log: silentLogger,
     openState: async () => inMemory(createState()),
-    ...{ segmentBytes: 16_384, onSync: () => {}, onFailure: () => {} },
+    segmentBytes: 16_384,
+    onSync: () => {},
+    onFailure: () => {},
   });
 
 const decided = async (): Promise<ClusterStart> => ({ kind: "join", identity: flagged, members: [] });
@@ -68,7 +75,10 @@ describe("Opening a data directory left by an earlier start", () => {
 
   it("joins the existing cluster instead of bootstrapping a new one if the member has already voted in an election", async () => {
     const bootstrap = async (): Promise<ClusterStart> => ({
-      ...{ kind: "bootstrap", identity: flagged, members: [], changes: [] },
+      kind: "bootstrap",
+      identity: flagged,
+      members: [],
+      changes: [],
     });
     const fs = await leftBehind({ term: 7, vote: 7n, commit: 0 }, []);
     const { storage, begin } = await openByFlags(openIn(fs), bootstrap);

@@ -13,7 +13,9 @@ export function load({ flags = {}, env = {}, files = {}, isTerminal = false }: G
   return loadConfig({
     // Use fixed memory that fits every quota in these tests, so that they do not depend on the host.
     memory: { totalBytes: 2 ** 37, heapBytes: 2 ** 36 },
-    ...{ flags, env, isTerminal },
+    flags,
+    env,
+    isTerminal,
     readFile(path) {
       const text = files[path];
       if (text === undefined) throw new Error(`ENOENT: no such file, open '${path}'`);

@@ -172,9 +172,14 @@ describe("loadConfig", () => {
 
   it("rejects an empty list of allowed certificate names in a flag, but ignores an empty environment variable", () => {
     const secure = {
-      ...{ "listen-client-urls": "https://localhost:1", "listen-peer-urls": "https://localhost:2" },
-      ...{ "cert-file": "c", "key-file": "k", "trusted-ca-file": "ca" },
-      ...{ "peer-cert-file": "c", "peer-key-file": "k", "peer-trusted-ca-file": "ca" },
+      "listen-client-urls": "https://localhost:1",
+      "listen-peer-urls": "https://localhost:2",
+      "cert-file": "c",
+      "key-file": "k",
+      "trusted-ca-file": "ca",
+      "peer-cert-file": "c",
+      "peer-key-file": "k",
+      "peer-trusted-ca-file": "ca",
     };
     for (const name of [
       "client-cert-allowed-hostname",

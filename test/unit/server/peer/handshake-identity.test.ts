@@ -9,7 +9,9 @@ const identityWith = (
   started: readonly bigint[] = [],
   fingerprintOnDisk: string | undefined = clusterFingerprint,
 ) => ({
-  ...{ ...unknownIdentityInfo, clusterFingerprint, fingerprintOnDisk },
+  ...unknownIdentityInfo,
+  clusterFingerprint,
+  fingerprintOnDisk,
   hasStarted: (peer: bigint) => started.includes(peer),
 });
 

@@ -75,8 +75,12 @@ describe("The HTTP server on the peer port", () => {
   it("responds to /health with 503 if the member is unhealthy", async () => {
     const { url } = await fixture.member(1n, {
       status: () => ({
-        ...{ members: () => [], isRemoved: () => false, clusterVersion: 0 },
-        ...{ identityInfo: unknownIdentityInfo, isHealthy: false, hasLeaderContact: false },
+        members: () => [],
+        isRemoved: () => false,
+        clusterVersion: 0,
+        identityInfo: unknownIdentityInfo,
+        isHealthy: false,
+        hasLeaderContact: false,
       }),
     });
     const health = await fetch(`${url}/health`);

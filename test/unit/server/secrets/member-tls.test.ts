@@ -29,9 +29,11 @@ describe("Member with --auto-tls and --peer-auto-tls", () => {
 
   it("serves TLS with a generated certificate for its listen and advertised hosts", async () => {
     const server = await fixture.start({
-      ...{ "auto-tls": true, "listen-client-urls": "https://127.0.0.1:0" },
+      "auto-tls": true,
+      "listen-client-urls": "https://127.0.0.1:0",
       "advertise-client-urls": "https://a.example:2379",
-      ...{ "peer-auto-tls": true, "listen-peer-urls": "https://127.0.0.1:0" },
+      "peer-auto-tls": true,
+      "listen-peer-urls": "https://127.0.0.1:0",
     });
     const ca = readFileSync(join(fixture.folder, "data", "fixtures", "client", "cert.pem"));
     assert.equal(new X509Certificate(ca).subjectAltName, "IP Address:127.0.0.1, DNS:a.example");
@@ -60,15 +62,20 @@ describe("Member with TLS on all ports", () => {
     ports = await freePorts(5);
     const [clients, http, metrics, peers] = ports.map((port) => `https://127.0.0.1:${port}`);
     await fixture.start({
-      ...{ "cert-file": file("cert"), "key-file": file("key"), "trusted-ca-file": file("ca") },
-      ...{ "peer-cert-file": file("cert"), "peer-key-file": file("key"), "peer-trusted-ca-file": file("ca") },
-      ...{ "client-crl-file": file("crl"), "peer-crl-file": file("crl") },
-      ...{
-        "listen-client-urls": clients!,
-        "listen-client-http-urls": http!,
-        "listen-metrics-urls": metrics!,
-      },
-      ...{ "listen-peer-urls": peers!, "initial-advertise-peer-urls": peers!, port: String(ports[4]) },
+      "cert-file": file("cert"),
+      "key-file": file("key"),
+      "trusted-ca-file": file("ca"),
+      "peer-cert-file": file("cert"),
+      "peer-key-file": file("key"),
+      "peer-trusted-ca-file": file("ca"),
+      "client-crl-file": file("crl"),
+      "peer-crl-file": file("crl"),
+      "listen-client-urls": clients!,
+      "listen-client-http-urls": http!,
+      "listen-metrics-urls": metrics!,
+      "listen-peer-urls": peers!,
+      "initial-advertise-peer-urls": peers!,
+      port: String(ports[4]),
     });
   });
   after(() => fixture.end());

@@ -11,7 +11,9 @@ describe("TlsReloader", () => {
   const rules = { isClientCertRequired: false };
   const files = {
     pair: { cert: { flag: "--cert-file", path: "/cert" }, key: { flag: "--key-file", path: "/key" } },
-    ...{ diallingPair: undefined, ca: undefined, crl: undefined },
+    diallingPair: undefined,
+    ca: undefined,
+    crl: undefined,
   };
   let fs: SimFs;
   let clock: SimClock;

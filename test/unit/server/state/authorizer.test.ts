@@ -96,9 +96,18 @@ function randomOperation(prng: Prng, depth: number): { operation: RequestOp; acc
 
 function rangeRequest(range: { key: ByteString; rangeEnd: ByteString }) {
   return {
-    ...{ ...range, limit: 0, revision: 0, sortOrder: 0, sortTarget: 0 },
-    ...{ serializable: false, keysOnly: false, countOnly: false },
-    ...{ minModRevision: 0, maxModRevision: 0, minCreateRevision: 0, maxCreateRevision: 0 },
+    ...range,
+    limit: 0,
+    revision: 0,
+    sortOrder: 0,
+    sortTarget: 0,
+    serializable: false,
+    keysOnly: false,
+    countOnly: false,
+    minModRevision: 0,
+    maxModRevision: 0,
+    minCreateRevision: 0,
+    maxCreateRevision: 0,
   };
 }
 
@@ -108,7 +117,10 @@ function randomTxn(prng: Prng, depth: number): { request: TxnRequest; accesses: 
     Array.from({ length: prng.below(3) }, () => randomOperation(prng, depth)),
   ) as [ReturnType<typeof randomOperation>[], ReturnType<typeof randomOperation>[]];
   const compare = conditions.map((range) => ({
-    ...{ ...range, result: 0, target: 0, union: { case: "version", value: 0 } as const },
+    ...range,
+    result: 0,
+    target: 0,
+    union: { case: "version", value: 0 } as const,
   }));
   return {
     request: {
@@ -147,7 +159,9 @@ function randomCheck(
   const { authorizer } = state;
   const id = BigInt(1 + prng.below(3));
   const ofCommand = (request: Command, accesses: Access[]) => ({
-    ...{ request, accesses, check: () => authorizer.assertCommand(request, alice) },
+    request,
+    accesses,
+    check: () => authorizer.assertCommand(request, alice),
   });
   const kind = prng.below(10);
   if (kind === 0)
@@ -226,14 +240,12 @@ describe("Authorizer", () => {
   const put = (key: string, lease = 0n): Command => ({
     kind: "put",
     request: {
-      ...{
-        key: key as ByteString,
-        value: EMPTY,
-        lease,
-        prevKv: false,
-        ignoreValue: false,
-        ignoreLease: false,
-      },
+      key: key as ByteString,
+      value: EMPTY,
+      lease,
+      prevKv: false,
+      ignoreValue: false,
+      ignoreLease: false,
     },
   });
   const onlyRoot: Command[] = [

@@ -88,13 +88,21 @@ const ownCommands: fc.Arbitrary<Sample>[] = [
       command: {
         kind: "auth",
         change: authChange(authChangeKinds[kind - 1] as AuthChangeKind, {
-          ...{ name, role, hasNoPassword, passwordHash: "$2b$", tokenKey: "\xff\0" as ByteString },
+          name,
+          role,
+          hasNoPassword,
+          passwordHash: "$2b$",
+          tokenKey: "\xff\0" as ByteString,
           permission: permission as unknown as Permission | undefined,
         }),
       },
       wire: {
         auth: {
-          ...{ kind: String(kind), name, role, password_hash: "$2b$", has_no_password: hasNoPassword },
+          kind: String(kind),
+          name,
+          role,
+          password_hash: "$2b$",
+          has_no_password: hasNoPassword,
           permission: permission === undefined ? null : toWire("authpb.Permission", permission, false),
           token_key: Buffer.from([0xff, 0]),
         },

@@ -105,8 +105,11 @@ describe("Membership", () => {
     members.applyConfChange(change(updateNode, 4n, { peerUrls: ["http://moved:2380"] }));
     assert.deepEqual(members.pendingVoters, [4n, 5n]);
     members.check(addLearnerNode, 6n, {
-      ...{ id: { proposer: 0n, incarnationId: 0, sequence: 0 }, peerUrls: [] },
-      ...{ isPromotion: false, isPendingVoter: false, learnersMax: 2 },
+      id: { proposer: 0n, incarnationId: 0, sequence: 0 },
+      peerUrls: [],
+      isPromotion: false,
+      isPendingVoter: false,
+      learnersMax: 2,
     });
     members.applyConfChange(change(addNode, 4n, { isPromotion: true }));
     members.applyConfChange(change(removeNode, 5n));

@@ -17,7 +17,9 @@ import { createState } from "../../../simulation/members/state-member.ts";
 const id = { proposer: 1n, incarnationId: 50, sequence: 1 };
 const normal = (index: number, data: Uint8Array): Entry => ({ term: 2, index, type: entryType.normal, data });
 const founder = (nodeId: bigint): Entry => ({
-  ...{ term: 1, index: Number(nodeId), type: entryType.confChange },
+  term: 1,
+  index: Number(nodeId),
+  type: entryType.confChange,
   data: encodeConfChange({
     type: confChangeType.addNode,
     nodeId,
@@ -25,7 +27,9 @@ const founder = (nodeId: bigint): Entry => ({
   }),
 });
 const attributes = (memberId: bigint): Command => ({
-  ...{ kind: "memberAttributes", memberId, name: `m${memberId}` },
+  kind: "memberAttributes",
+  memberId,
+  name: `m${memberId}`,
   clientUrls: [],
 });
 

@@ -291,13 +291,20 @@ describe("Progress notifications on a watch stream", () => {
     let checks = 0;
     const clock = new ManualClock();
     const host = {
-      ...{ clock, prng: createPrng(7), progressIntervalMs: 1_000, currentRevision: 5, notifiedRevision: 5 },
+      clock,
+      prng: createPrng(7),
+      progressIntervalMs: 1_000,
+      currentRevision: 5,
+      notifiedRevision: 5,
       freeBytes: Number.POSITIVE_INFINITY,
       get hasPendingLargeCommit() {
         checks++;
         return false;
       },
-      ...{ enter: () => {}, leave: () => {}, delivered: () => {}, closed: () => {} },
+      enter: () => {},
+      leave: () => {},
+      delivered: () => {},
+      closed: () => {},
     };
     const sink = new RecordingSink();
     const stream = new HubStream(host, sink);

@@ -161,9 +161,12 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
     this.#liveness = new PeerLiveness(options.clock, options.keepalive.timeoutMs, () => this.destroy());
     this.sender.settings(
       [
-        ...[setting.maxConcurrentStreams, options.concurrentStreamsMax],
-        ...[setting.initialWindowSize, STREAM_WINDOW_BYTES],
-        ...[setting.maxHeaderListSize, options.headerBytesMax],
+        setting.maxConcurrentStreams,
+        options.concurrentStreamsMax,
+        setting.initialWindowSize,
+        STREAM_WINDOW_BYTES,
+        setting.maxHeaderListSize,
+        options.headerBytesMax,
       ],
       CONNECTION_WINDOW_BYTES,
     );

@@ -63,7 +63,9 @@ export class GatewayStream implements DuplexStream {
     this.#splitter = new JsonSplitter(options.messageBytesMax, () => this.end(tooSlow()), options.clock);
     const { req, res, responseType: type, clock } = options;
     this.#writer = new NdjsonWriter({
-      ...{ res: res, type, clock },
+      res: res,
+      type,
+      clock,
       onDrain: () => this.#onDrain?.(),
       onError: (error) => this.#fail(error),
       onStalled: () => logStalled(options.log, this.context, this.queuedBytes),

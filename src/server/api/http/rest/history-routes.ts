@@ -90,7 +90,9 @@ function jsonChange(record: VersionedRecord, timeMs: number | undefined, keysOnl
   const time = timeMs ? { time: new Date(timeMs).toISOString() } : {};
   if (record.tombstone) return { type: "delete", revision, ...time };
   return {
-    ...{ type: "put", revision, ...time },
+    type: "put",
+    revision,
+    ...time,
     ...(!keysOnly && jsonValue(value)),
     version,
     ...(lease !== 0n && { lease: hexId(lease) }),

@@ -107,7 +107,9 @@ const getLease = defineRoute({
     const page = await pageOfKeys(lease.keys, { limit, after }, clock);
     const json: Lease = {
       ...jsonLease(lease),
-      ...{ keys: page.keys.map(jsonKey), keyCount: lease.keys.length, more: page.more },
+      keys: page.keys.map(jsonKey),
+      keyCount: lease.keys.length,
+      more: page.more,
     };
     return { status: 200, json };
   },

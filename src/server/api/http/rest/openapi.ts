@@ -104,7 +104,10 @@ function operationOf(route: Route, convert: Converter) {
     ([name, description]): Parameter => ({ name, in: "header", required: false, description, schema: text }),
   );
   return {
-    ...{ operationId: route.id, tags: [route.tag], summary: route.summary, description: route.description },
+    operationId: route.id,
+    tags: [route.tag],
+    summary: route.summary,
+    description: route.description,
     parameters: [
       ...parametersOf(route.params, "path", convert),
       ...parametersOf(route.query, "query", convert),

@@ -90,8 +90,12 @@ export function toProblem(error: unknown, log: Logger, isWrite = false): Problem
   // The HTTP layer throws an HttpError only if it knows that nothing was written.
   const isUncertain = isWrite && error !== httpError && (uncertainCodes.has(code) || code === "internal");
   return {
-    ...{ type: "about:blank", title: STATUS_CODES[status] ?? "Error", status },
-    ...{ detail: message.replace(/^etcdserver: (?:mvcc: )?/, ""), code, hint },
+    type: "about:blank",
+    title: STATUS_CODES[status] ?? "Error",
+    status,
+    detail: message.replace(/^etcdserver: (?:mvcc: )?/, ""),
+    code,
+    hint,
     ...(isUncertain ? { outcome: "unknown" } : {}),
   };
 }

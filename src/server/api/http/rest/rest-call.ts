@@ -26,7 +26,10 @@ export async function runCall(
 ): Promise<void> {
   const metadata = new Map(Object.entries(routeMetadata));
   const call: GatewayCall & CallContext = new GatewayCall(req, res, {
-    ...{ path: rpc ?? "", metadata, timeoutMs: undefined, clock: services.clock },
+    path: rpc ?? "",
+    metadata,
+    timeoutMs: undefined,
+    clock: services.clock,
     // A browser presents its certificate for any page, so a page of another origin must bring a token.
     commonName: services.acceptsCertificateUser && !isCrossOrigin(req) ? commonNameOf(req) : undefined,
     observer: rpc === undefined ? unobserved : services.observer,

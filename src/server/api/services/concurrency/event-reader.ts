@@ -33,8 +33,14 @@ export class EventReader {
     this.#call = call;
     this.#stream = hub.openStream({ send: (delivery) => this.#receive(delivery), isInternal: true });
     this.#stream.create({
-      ...{ key, rangeEnd, startRevision, watchId: 0 },
-      ...{ progressNotify: false, prevKv: false, fragment: false, filters: [] },
+      key,
+      rangeEnd,
+      startRevision,
+      watchId: 0,
+      progressNotify: false,
+      prevKv: false,
+      fragment: false,
+      filters: [],
     });
   }
 

@@ -41,7 +41,6 @@ import { createSnapshotStream } from "./snapshot-stream.ts";
 export const EMPTY_STORE_BYTES = 4_096;
 
 /** Creates the handlers of etcd's Maintenance service. */
-// Long: the function defines a short handler for each RPC.
 export function createMaintenanceService(context: ServiceContext): Record<string, MethodHandler> {
   const { node, guard, operations } = context;
   const currentHeader = () => headerAt(node.kv.currentRevision, node);

@@ -68,7 +68,10 @@ describe("The audit log", () => {
       { key: "a" },
     ]);
     assert.deepEqual(column("msg", "user", "from", "code", "result").at(-1), [
-      ...[PUT, "root", "127.0.0.1:1", "OK"],
+      PUT,
+      "root",
+      "127.0.0.1:1",
+      "OK",
       { revision: node.kv.currentRevision },
     ]);
     assert.doesNotMatch(JSON.stringify(lines), /secret|\$2/);

@@ -212,8 +212,19 @@ export function headerBlock(fields: readonly string[]): Buffer {
 }
 
 export const requestFields = (path: string, ...more: string[]): string[] => [
-  ...[":method", "POST", ":scheme", "http", ":path", path, ":authority", "peer"],
-  ...["content-type", "application/grpc", "te", "trailers", ...more],
+  ":method",
+  "POST",
+  ":scheme",
+  "http",
+  ":path",
+  path,
+  ":authority",
+  "peer",
+  "content-type",
+  "application/grpc",
+  "te",
+  "trailers",
+  ...more,
 ];
 
 export function headersFrame(stream: number, fields: readonly string[], flags = 0): Buffer {
@@ -246,8 +257,16 @@ export function contentOf(length: number): Buffer {
 }
 
 const typeNames = [
-  ...["DATA", "HEADERS", "PRIORITY", "RST_STREAM", "SETTINGS", "PUSH_PROMISE", "PING", "GOAWAY"],
-  ...["WINDOW_UPDATE", "CONTINUATION"],
+  "DATA",
+  "HEADERS",
+  "PRIORITY",
+  "RST_STREAM",
+  "SETTINGS",
+  "PUSH_PROMISE",
+  "PING",
+  "GOAWAY",
+  "WINDOW_UPDATE",
+  "CONTINUATION",
 ];
 
 function codeName(code: number): string {

@@ -9,7 +9,10 @@ describe("gRPC status trailers", () => {
     const trailers = ["grpc-status", "5", "grpc-message", "not here"];
     assert.deepEqual(trailersOf({ code: 5, text: "not here" }), trailers);
     assert.deepEqual(trailersOnly({ code: 5, text: "not here" }), [
-      ...[":status", "200", "content-type", "application/grpc"],
+      ":status",
+      "200",
+      "content-type",
+      "application/grpc",
       ...trailers,
     ]);
   });

@@ -73,7 +73,10 @@ describe("HttpStream (plain HTTP requests over HTTP/2)", () => {
     for (const name of ["connection", "keep-alive", "transfer-encoding"])
       assert.equal(headers[name], undefined);
     assert.deepEqual(JSON.parse(body.toString()), {
-      ...{ method: "GET", url: "/a?b=c%20d", host: "there:1", x: "yes" },
+      method: "GET",
+      url: "/a?b=c%20d",
+      host: "there:1",
+      x: "yes",
     });
   });
 
@@ -86,7 +89,8 @@ describe("HttpStream (plain HTTP requests over HTTP/2)", () => {
     const content = contentOf(300_000);
     for (const length of [String(content.length), undefined]) {
       const stream = session.request({
-        ...{ ":path": "/", ":method": "POST" },
+        ":path": "/",
+        ":method": "POST",
         ...(length === undefined ? {} : { "content-length": length }),
       });
       stream.end(content);

@@ -53,9 +53,15 @@ describe("The files of the web console", () => {
     const { headers } = await (await start({ surface: "client", corsOrigins: ["*"] })).call("GET", "/ui");
     assert.deepEqual(String(headers["content-security-policy"]).split(";"), [
       "default-src 'none'",
-      ...["script-src 'self'", "style-src 'self'", "img-src 'self'", "connect-src 'self'"],
-      ...["base-uri 'none'", "form-action 'none'", "frame-ancestors 'none'"],
-      ...["require-trusted-types-for 'script'", "trusted-types 'none'"],
+      "script-src 'self'",
+      "style-src 'self'",
+      "img-src 'self'",
+      "connect-src 'self'",
+      "base-uri 'none'",
+      "form-action 'none'",
+      "frame-ancestors 'none'",
+      "require-trusted-types-for 'script'",
+      "trusted-types 'none'",
     ]);
     assert.equal(headers["x-content-type-options"], "nosniff");
     assert.equal(headers["referrer-policy"], "no-referrer");

@@ -103,7 +103,12 @@ export class HttpFixture {
     const table = { txnOpsMax: 128, requestBytesMax, clock, log };
     const methods = createMethodTable(operations, table);
     const rest = {
-      ...{ operations, methods, requestBytesMax, observer: this.observer, clock, log },
+      operations,
+      methods,
+      requestBytesMax,
+      observer: this.observer,
+      clock,
+      log,
       acceptsCertificateUser: false,
       corsOrigins: options.corsOrigins ?? [],
       hosts: options.hostWhitelist ?? ["*"],

@@ -17,13 +17,11 @@ describe("An HTTP server that allows two requests in flight", () => {
     waiting = [];
     endpoint = new HttpServer({
       listener: (req, res) => void (req.url === "/wait" ? waiting.push(res) : res.end()),
-      ...{
-        address: { host: "127.0.0.1", port: 0 },
-        tls: undefined,
-        bodyBytesMax: 0,
-        clock,
-        log: silentLogger,
-      },
+      address: { host: "127.0.0.1", port: 0 },
+      tls: undefined,
+      bodyBytesMax: 0,
+      clock,
+      log: silentLogger,
       streamLimit: new StreamLimit(8, clock, silentLogger),
     });
     port = await endpoint.listen();

@@ -84,9 +84,19 @@ describe("Reading a bbolt database file", function () {
     root.add(bytesEntry(Buffer.from("key"), bucket), bucketElement);
     const bytes = fileWith(
       Buffer.concat(root.encode(2).pieces),
-      ...[branch(3, 4, 5, 6), branch(4, 17, 9, 10, 11, 14), branch(5, 7), branch(6, 15)],
-      ...[leaf(7, "f"), free, leaf(9, "b"), leaf(10, "c"), leaf(11, long), leaf(14, "e"), leaf(15, "g")],
-      ...[free, leaf(17, "a")],
+      branch(3, 4, 5, 6),
+      branch(4, 17, 9, 10, 11, 14),
+      branch(5, 7),
+      branch(6, 15),
+      leaf(7, "f"),
+      free,
+      leaf(9, "b"),
+      leaf(10, "c"),
+      leaf(11, long),
+      leaf(14, "e"),
+      leaf(15, "g"),
+      free,
+      leaf(17, "a"),
     );
     const reads: [firstPage: number, pages: number][] = [];
     const read = (target: Uint8Array, position: number): Promise<number> => {
@@ -103,8 +113,10 @@ describe("Reading a bbolt database file", function () {
   it("uses the meta page with the later transaction, or the other one if that is torn", async () => {
     const pages = [leaf(2, "old"), leaf(3, "new")];
     const metaOf = (rootId: number, transaction: number) => ({
-      ...{ pageBytes: PAGE_BYTES, pageCount: 4 },
-      ...{ rootId, transaction },
+      pageBytes: PAGE_BYTES,
+      pageCount: 4,
+      rootId,
+      transaction,
     });
     const torn = encodeMetaPage(1, metaOf(3, 9));
     torn[40] = torn[40]! ^ 1;

@@ -31,8 +31,13 @@ const record = (revision: number, changed = {}) =>
   [
     encodeRevision(revision),
     encodeKeyValue({
-      ...{ key: fromUtf8("k"), value: EMPTY, lease: 0n, version: 1 },
-      ...{ createRevision: revision, modRevision: revision, ...changed },
+      key: fromUtf8("k"),
+      value: EMPTY,
+      lease: 0n,
+      version: 1,
+      createRevision: revision,
+      modRevision: revision,
+      ...changed,
     }),
   ] as const;
 
@@ -65,8 +70,14 @@ describe("The reader of etcd database files", () => {
 
   it("ignores the source member recorded in a backup if the backup's index or revision has changed since it was taken", async () => {
     const origin = {
-      ...{ clusterId: 0xc1n, memberId: 0x51n, memberName: "n1", productVersion: "0.1.0" },
-      ...{ takenAtMs: 5, leaseTimeMs: 6, index: 7, revision: 8 },
+      clusterId: 0xc1n,
+      memberId: 0x51n,
+      memberName: "n1",
+      productVersion: "0.1.0",
+      takenAtMs: 5,
+      leaseTimeMs: 6,
+      index: 7,
+      revision: 8,
     };
     const of = async (index: bigint, revision: number) =>
       (

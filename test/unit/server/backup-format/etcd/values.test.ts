@@ -60,8 +60,14 @@ describe("Encoding of values in etcd's database file", () => {
 
   it("rejects malformed backup metadata, member records and ids", () => {
     const origin = {
-      ...{ clusterId: id, memberId: 1n, memberName: "n1", productVersion: "0.1.0" },
-      ...{ takenAtMs: 5, leaseTimeMs: 6, index: 7, revision: 8 },
+      clusterId: id,
+      memberId: 1n,
+      memberName: "n1",
+      productVersion: "0.1.0",
+      takenAtMs: 5,
+      leaseTimeMs: 6,
+      index: 7,
+      revision: 8,
     };
     assert.deepEqual(decodeOrigin(encodeOrigin(origin)), origin);
     for (const text of [

@@ -74,7 +74,8 @@ describe("encodeBackup", () => {
     const before = decodeAuthRecords(state.authorizer.users.encoded());
     const after = decodeAuthRecords(authRecordsOf(authBuckets(state.authorizer.users.encoded())));
     assert.deepEqual(after, {
-      ...{ ...before, tokenKey: EMPTY },
+      ...before,
+      tokenKey: EMPTY,
       users: before.users.map((user) => ({ ...user, since: 6 })),
     });
     assert.equal(authRecordsOf(authBuckets(EMPTY)), EMPTY);

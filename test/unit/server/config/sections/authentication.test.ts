@@ -28,7 +28,10 @@ describe("authenticationOf", () => {
   it("parses etcd's JWT options in --auth-token", () => {
     const text = "jwt,pub-key=a.pem,priv-key=b.pem,sign-method=RS256,ttl=5s";
     assert.deepEqual(read({ "auth-token": text }).jwt, {
-      ...{ signMethod: "RS256", ttlMs: 5_000, publicKeyFile: "a.pem", privateKeyFile: "b.pem" },
+      signMethod: "RS256",
+      ttlMs: 5_000,
+      publicKeyFile: "a.pem",
+      privateKeyFile: "b.pem",
     });
     assert.equal(read({ "auth-token": "jwt,priv-key=b,sign-method=EdDSA" }).jwt?.ttlMs, 300_000);
   });

@@ -4,7 +4,10 @@ import { NoQuorumWarning } from "../../../../../src/server/node/leader/no-quorum
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 const members = [1n, 2n, 3n].map((id) => ({
-  ...{ id, name: `m${id}`, clientUrls: [], isLearner: false },
+  id,
+  name: `m${id}`,
+  clientUrls: [],
+  isLearner: false,
   peerUrls: [`http://h:${id}`],
 }));
 

@@ -14,8 +14,11 @@ import { createState } from "../../../../simulation/members/state-member.ts";
 const id = { proposer: 1n, incarnationId: 50, sequence: 1 };
 const members = [1n, 2n, 3n].map(
   (each): Member => ({
-    ...{ id: each, name: "", peerUrls: [`http://m${each}:2380`] },
-    ...{ clientUrls: [], isLearner: false },
+    id: each,
+    name: "",
+    peerUrls: [`http://m${each}:2380`],
+    clientUrls: [],
+    isLearner: false,
   }),
 );
 const entry = (index: number, term: number) => ({ index, term, type: 0, data: new Uint8Array(0) }) as const;
@@ -27,7 +30,9 @@ function setUp(options: { readonly snapshotIndex?: number; readonly commit?: num
   const log = new MemoryLog();
   if (snapshotIndex > 0) log.reset(snapshotIndex, 4);
   const checks = new IdentityChecks({
-    ...{ memberId: 1n, state, log },
+    memberId: 1n,
+    state,
+    log,
     recovered: {
       hardState: { commit },
       entries: [],

@@ -28,7 +28,9 @@ function setUp() {
   membership.setAttributes(2n, "m2", []);
   const fixture = { match: 100, isConnected: true, promoted: 0, failure: undefined as Error | undefined };
   const raw = {
-    ...{ isLeader: true, hasPendingConfChange: false, committed: 100 },
+    isLeader: true,
+    hasPendingConfChange: false,
+    committed: 100,
     status: () => ({ peers: [{ id: 2n, match: fixture.match }] }) as unknown as RaftStatus,
   };
   const voters = new LearnerAutoPromotion({

@@ -203,21 +203,28 @@ describe("Transfer of Raft snapshots between members", () => {
   it("does not store a snapshot that is malformed or whose message Raft would reject", async () => {
     const { transfer, events, fixture } = setUp();
     const meta = {
-      ...{ currentRevision: 4, compactRevision: 0, finishedCompactRevision: 0, leaseTimeMs: 0 },
-      ...{
-        alarms: [],
-        members: [],
-        removed: [],
-        clusterVersion: 0,
-        appliedSequences: [],
-        clusterFingerprint: "",
-      },
+      currentRevision: 4,
+      compactRevision: 0,
+      finishedCompactRevision: 0,
+      leaseTimeMs: 0,
+      alarms: [],
+      members: [],
+      removed: [],
+      clusterVersion: 0,
+      appliedSequences: [],
+      clusterFingerprint: "",
       auth: EMPTY,
       pendingVoters: [],
     };
     const record = {
-      ...{ key: fromUtf8("a"), value: fromUtf8("b"), lease: 0n, version: 1, sub: 0, tombstone: false },
-      ...{ createRevision: 5, modRevision: 5 },
+      key: fromUtf8("a"),
+      value: fromUtf8("b"),
+      lease: 0n,
+      version: 1,
+      sub: 0,
+      tombstone: false,
+      createRevision: 5,
+      modRevision: 5,
     };
     const chunk = (each: Partial<StateChunk>): Buffer =>
       encodeStateChunk({ meta: undefined, leases: [], records: [], ...each });

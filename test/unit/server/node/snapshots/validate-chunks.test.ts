@@ -11,19 +11,25 @@ const meta = fc.record({
   currentRevision: fc.integer({ min: 1, max: 4 }),
   compactRevision: fc.integer({ min: -1, max: 4 }),
   finishedCompactRevision: fc.integer({ min: -1, max: 4 }),
-  ...{ leaseTimeMs: revision, alarms: fc.constant([]), members: fc.constant([]), removed: fc.constant([]) },
-  ...{
-    clusterVersion: fc.nat({ max: 2 }),
-    appliedSequences: fc.constant([]),
-    clusterFingerprint: fc.constant(""),
-  },
+  leaseTimeMs: revision,
+  alarms: fc.constant([]),
+  members: fc.constant([]),
+  removed: fc.constant([]),
+  clusterVersion: fc.nat({ max: 2 }),
+  appliedSequences: fc.constant([]),
+  clusterFingerprint: fc.constant(""),
   auth: fc.constant(EMPTY),
   pendingVoters: fc.constant([]),
 });
 const record = fc.record({
   key: fc.constantFrom("a", "b").map((key) => fromUtf8(key)),
-  ...{ modRevision: revision, createRevision: revision, version: revision, sub: revision },
-  ...{ value: fc.constant(fromUtf8("v")), lease: fc.bigInt({ min: 0n, max: 2n }), tombstone: fc.boolean() },
+  modRevision: revision,
+  createRevision: revision,
+  version: revision,
+  sub: revision,
+  value: fc.constant(fromUtf8("v")),
+  lease: fc.bigInt({ min: 0n, max: 2n }),
+  tombstone: fc.boolean(),
 });
 const chunk: fc.Arbitrary<StateChunk> = fc.record({
   meta: fc.option(meta, { nil: undefined }),

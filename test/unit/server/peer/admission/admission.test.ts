@@ -30,8 +30,11 @@ function fixture(identity: Partial<IdentityInfo> = {}, options: Partial<Admissio
     isLearner: false,
   }));
   const status = {
-    ...{ members: () => members, isRemoved: (id: bigint) => removed.has(id) },
-    ...{ clusterVersion: 0, isHealthy: true, hasLeaderContact: false },
+    members: () => members,
+    isRemoved: (id: bigint) => removed.has(id),
+    clusterVersion: 0,
+    isHealthy: true,
+    hasLeaderContact: false,
     identityInfo: {
       ...unknownIdentityInfo,
       clusterFingerprint: "x",
@@ -42,18 +45,27 @@ function fixture(identity: Partial<IdentityInfo> = {}, options: Partial<Admissio
     },
   };
   const admission = new Admission({
-    ...{
-      identity: { memberId: 1n, clusterId: 0xfeedn },
-      process: "own",
-      serverVersion: "3.7.0",
-      versionKnown: 0,
-    },
-    ...{ ownUrls: [], hasPeerTls: false, isIdFromFlags: true, clock, limits: peerLimits },
-    ...{ status: () => status, silenceMs: (peer) => silenceMs.get(peer), ...options },
+    identity: { memberId: 1n, clusterId: 0xfeedn },
+    process: "own",
+    serverVersion: "3.7.0",
+    versionKnown: 0,
+    ownUrls: [],
+    hasPeerTls: false,
+    isIdFromFlags: true,
+    clock,
+    limits: peerLimits,
+    status: () => status,
+    silenceMs: (peer) => silenceMs.get(peer),
+    ...options,
   });
   admission.setPeers([2n, 3n]);
   return {
-    ...{ admission, clock, silenceMs, removed, members, status },
+    admission,
+    clock,
+    silenceMs,
+    removed,
+    members,
+    status,
     request: (fields: Partial<Handshake> = {}, credential: Credential = "member") =>
       admission.checkRequest(handshake(fields), credential),
     response: (fields: Partial<Handshake> = {}, code = 101, isMemberUrl = true) =>
@@ -63,9 +75,19 @@ function fixture(identity: Partial<IdentityInfo> = {}, options: Partial<Admissio
 
 function handshake(fields: Partial<Handshake>): Handshake {
   return {
-    ...{ clusterId: 0xfeedn, from: 2n, to: 1n, serverVersion: "3.7.0", versionKnown: 0, peerUrls: [] },
-    ...{ fingerprint: "x", hasReceiverStarted: true, lastIndex: 10, hasLeaderContact: false },
-    ...{ process: "first", connectedProcess: "", ...fields },
+    clusterId: 0xfeedn,
+    from: 2n,
+    to: 1n,
+    serverVersion: "3.7.0",
+    versionKnown: 0,
+    peerUrls: [],
+    fingerprint: "x",
+    hasReceiverStarted: true,
+    lastIndex: 10,
+    hasLeaderContact: false,
+    process: "first",
+    connectedProcess: "",
+    ...fields,
   };
 }
 

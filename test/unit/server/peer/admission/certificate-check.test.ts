@@ -118,10 +118,8 @@ describe("The check of peer certificates", () => {
       const material = { ...(await certificate("m1", { issuer: ca })), ca: Buffer.from(ca.cert) };
       let [markerWrites, dials] = [0, 0];
       const member = await fixture.member(1n, {
-        ...{
-          tls: { rules: { isClientCertRequired: true }, material },
-          markSuperseded: async () => void markerWrites++,
-        },
+        tls: { rules: { isClientCertRequired: true }, material },
+        markSuperseded: async () => void markerWrites++,
         listen: [{ host: "127.0.0.1", port: 0, isTls: true }],
       });
       member.identityInfo = {
@@ -135,11 +133,9 @@ describe("The check of peer certificates", () => {
       const bait = createServer(() => dials++).unref();
       await once(bait.listen(0, "127.0.0.1"), "listening");
       const claims = {
-        ...{
-          "X-Metastore-Cluster-Mark": "y",
-          "X-Metastore-Has-Started": "true",
-          "X-Metastore-Is-Led": "true",
-        },
+        "X-Metastore-Cluster-Mark": "y",
+        "X-Metastore-Has-Started": "true",
+        "X-Metastore-Is-Led": "true",
         "X-Peer-URLs": `http://127.0.0.1:${(bait.address() as AddressInfo).port}`,
       };
       const alice = await certificate("alice", { issuer: ca, hosts: [] });

@@ -6,9 +6,18 @@ import {
 } from "../../../../../src/server/peer/http/headers.ts";
 
 const handshake: Handshake = {
-  ...{ clusterId: 0xabcn, from: 2n ** 64n - 1n, to: 7n, serverVersion: "3.6.0", versionKnown: 1 },
-  ...{ peerUrls: ["http://a:1", "https://b:2"], fingerprint: "1-x", hasReceiverStarted: true },
-  ...{ lastIndex: 42, hasLeaderContact: true, process: "a-1", connectedProcess: "b-2" },
+  clusterId: 0xabcn,
+  from: 2n ** 64n - 1n,
+  to: 7n,
+  serverVersion: "3.6.0",
+  versionKnown: 1,
+  peerUrls: ["http://a:1", "https://b:2"],
+  fingerprint: "1-x",
+  hasReceiverStarted: true,
+  lastIndex: 42,
+  hasLeaderContact: true,
+  process: "a-1",
+  connectedProcess: "b-2",
 };
 
 function roundTrip(sent: Handshake): Handshake {

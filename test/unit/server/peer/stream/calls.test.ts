@@ -15,7 +15,9 @@ function fixture(limits: Partial<PeerLimits> = {}, execute: CallsOptions["execut
   const written: CallFrame[] = [];
   const failures: unknown[] = [];
   const calls = new Calls({
-    ...{ clock, limits: { ...peerLimits, ...limits }, execute },
+    clock,
+    limits: { ...peerLimits, ...limits },
+    execute,
     write: (frame) => written.push(frame) > 0,
     onFailure: (_method, error) => failures.push(error),
   });

@@ -109,7 +109,11 @@ describe("Range reads from the disk engine's cache", function () {
         const previous = memory.latest(key);
         const tombstone = previous !== undefined && prng.below(4) === 0;
         const record = {
-          ...{ key, modRevision: revision + 1, sub: 0, lease: 0n, tombstone },
+          key,
+          modRevision: revision + 1,
+          sub: 0,
+          lease: 0n,
+          tombstone,
           createRevision: tombstone ? 0 : (previous?.createRevision ?? revision + 1),
           version: tombstone ? 0 : (previous?.version ?? 0) + 1,
           value: bytes(tombstone ? "" : `${revision}`.repeat(pick([1, 1, 1_000]))),

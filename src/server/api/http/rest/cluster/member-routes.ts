@@ -78,7 +78,10 @@ export async function addMember(
   }
   const { member, members } = await operations.memberAdd({ peerUrls, isLearner }, call);
   const json: z.infer<typeof addedMemberSchema> = {
-    ...{ id: hexId(member.id), name, peerUrls: [...member.peerUrls], isLearner: member.isLearner },
+    id: hexId(member.id),
+    name,
+    peerUrls: [...member.peerUrls],
+    isLearner: member.isLearner,
     command: name === "" ? undefined : joinCommand(name, member.id, members),
   };
   return { status: 201, headers: { "X-Metastore-Member": json.id }, json };

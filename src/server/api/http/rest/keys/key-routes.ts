@@ -63,7 +63,11 @@ const listHeaders = {
 };
 
 export const getKeyRoute = defineRoute({
-  ...{ method: "GET", path, tag, id: "getKey", rpc: "/etcdserverpb.KV/Range" },
+  method: "GET",
+  path,
+  tag,
+  id: "getKey",
+  rpc: "/etcdserverpb.KV/Range",
   summary: "Read a key or list keys",
   description:
     "Returns the value of a key as raw bytes. With `prefix`, returns one page of the keys that start with the given key.",
@@ -95,7 +99,9 @@ export const getKeyRoute = defineRoute({
   responses: {
     200: {
       description: "The value, or with `prefix` a page of keys.",
-      ...{ schema: keyListSchema, mayBeBytes: true, headers: { ...readHeaders, ...listHeaders } },
+      schema: keyListSchema,
+      mayBeBytes: true,
+      headers: { ...readHeaders, ...listHeaders },
     },
     304: { description: "The key has an ETag that If-None-Match lists.", headers: etagHeader },
   },
@@ -140,7 +146,11 @@ async function getValue(request: RestRequest<ListOptions>): Promise<Reply> {
 const conditionFailed = "The key does not satisfy If-Match or If-None-Match.";
 
 export const putKeyRoute = defineRoute({
-  ...{ method: "PUT", path, tag, id: "putKey", rpc: "/etcdserverpb.KV/Put" },
+  method: "PUT",
+  path,
+  tag,
+  id: "putKey",
+  rpc: "/etcdserverpb.KV/Put",
   summary: "Write a key",
   description:
     "Stores the request body under a key. Without `ttl`, `lease` or `keepLease`, the key is detached from its lease.",
@@ -170,7 +180,11 @@ export const putKeyRoute = defineRoute({
 });
 
 export const deleteKeyRoute = defineRoute({
-  ...{ method: "DELETE", path, tag, id: "deleteKey", rpc: "/etcdserverpb.KV/DeleteRange" },
+  method: "DELETE",
+  path,
+  tag,
+  id: "deleteKey",
+  rpc: "/etcdserverpb.KV/DeleteRange",
   summary: "Delete a key or a prefix",
   description:
     "Deletes a key. With `prefix`, deletes all keys that start with the given key in one revision.",

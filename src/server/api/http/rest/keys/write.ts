@@ -100,8 +100,13 @@ async function withNewLease(
   // The audit record describes the put. The lease must be revoked even if the client has left.
   const { metadata, peer, commonName } = call;
   const detached: CallContext = {
-    ...{ metadata, peer, commonName, timeoutMs: undefined },
-    ...{ isCancelled: false, isAbandoned: false, onCancel() {} },
+    metadata,
+    peer,
+    commonName,
+    timeoutMs: undefined,
+    isCancelled: false,
+    isAbandoned: false,
+    onCancel() {},
   };
   const { id } = await operations.leaseGrant({ id: 0n, ttl: ttlSeconds }, detached);
   try {

@@ -169,8 +169,13 @@ export class WatchSession {
   async #sendChanges(start: ChangePosition): Promise<void> {
     const { previous: prevKv } = this.#request.query;
     const request = {
-      ...{ ...this.#range, startRevision: start.revision + 1, prevKv },
-      ...{ fragment: true, progressNotify: false, filters: [], watchId: 0 },
+      ...this.#range,
+      startRevision: start.revision + 1,
+      prevKv,
+      fragment: true,
+      progressNotify: false,
+      filters: [],
+      watchId: 0,
     };
     const call = this.#open("/etcdserverpb.Watch/Watch", encodeWatchRequest({ case: "create", request }));
     await this.#forward(call, (message) => {

@@ -79,8 +79,16 @@ describe("HpackDecoder", () => {
       "no-cache",
     ],
     [
-      ...[":method", "GET", ":scheme", "https", ":path", "/index.html", ":authority", "www.example.com"],
-      ...["custom-key", "custom-value"],
+      ":method",
+      "GET",
+      ":scheme",
+      "https",
+      ":path",
+      "/index.html",
+      ":authority",
+      "www.example.com",
+      "custom-key",
+      "custom-value",
     ],
   ];
   const location = ["location", "https://www.example.com"];
@@ -88,9 +96,17 @@ describe("HpackDecoder", () => {
     [":status", "302", "cache-control", "private", "date", "Mon, 21 Oct 2013 20:13:21 GMT", ...location],
     [":status", "307", "cache-control", "private", "date", "Mon, 21 Oct 2013 20:13:21 GMT", ...location],
     [
-      ...[":status", "200", "cache-control", "private", "date", "Mon, 21 Oct 2013 20:13:22 GMT", ...location],
-      ...["content-encoding", "gzip"],
-      ...["set-cookie", "foo=ASDJKHQKBZXOQWEOPIUAXQWEOIU; max-age=3600; version=1"],
+      ":status",
+      "200",
+      "cache-control",
+      "private",
+      "date",
+      "Mon, 21 Oct 2013 20:13:22 GMT",
+      ...location,
+      "content-encoding",
+      "gzip",
+      "set-cookie",
+      "foo=ASDJKHQKBZXOQWEOPIUAXQWEOIU; max-age=3600; version=1",
     ],
   ];
   const connections: [name: string, bytesMax: number, lists: string[][], blocks: string[]][] = [

@@ -269,7 +269,9 @@ describe("HTTP/2 Connection", () => {
         ["HEADERS 5", "HEADERS 7"],
       );
       assert.deepEqual(peer.send(windowUpdate(5, 5), windowUpdate(7, 5)), [
-        ...["DATA 5 5", "HEADERS 5 END", "DATA 7 5"],
+        "DATA 5 5",
+        "HEADERS 5 END",
+        "DATA 7 5",
       ]);
     });
 
@@ -448,8 +450,11 @@ describe("HTTP/2 Connection", () => {
         given.push(...peer.send(resetFrame(1 + 2 * i)));
       }
       assert.deepEqual(given, [
-        ...["WINDOW_UPDATE 0 2097152", "WINDOW_UPDATE 0 2097152"],
-        ...["WINDOW_UPDATE 0 2097152", "WINDOW_UPDATE 0 2097152", "WINDOW_UPDATE 0 2097152"],
+        "WINDOW_UPDATE 0 2097152",
+        "WINDOW_UPDATE 0 2097152",
+        "WINDOW_UPDATE 0 2097152",
+        "WINDOW_UPDATE 0 2097152",
+        "WINDOW_UPDATE 0 2097152",
       ]);
     });
 

@@ -20,7 +20,10 @@ describe("HTTP/2 ControlFrames", () => {
       const peer = opened({}, [[initialWindowSize, 200_000]]);
       assert.deepEqual(peer.send(callOf(1, "Pour", uint32(100_000))), [
         "HEADERS 1",
-        ...["DATA 1 16384", "DATA 1 16384", "DATA 1 16384", "DATA 1 16383"],
+        "DATA 1 16384",
+        "DATA 1 16384",
+        "DATA 1 16384",
+        "DATA 1 16383",
       ]);
       assert.deepEqual(peer.send(settingsFrame([[initialWindowSize, 1_000]])), ["SETTINGS ACK"]);
       assert.deepEqual(peer.send(windowUpdate(0, 1_000_000)), []);
@@ -28,7 +31,9 @@ describe("HTTP/2 ControlFrames", () => {
       assert.deepEqual(peer.send(windowUpdate(1, 1)), ["DATA 1 1"]);
       assertServes(peer, 3);
       assert.deepEqual(peer.send(windowUpdate(1, 100_000)), [
-        ...["DATA 1 16384", "DATA 1 16384", "DATA 1 1701"],
+        "DATA 1 16384",
+        "DATA 1 16384",
+        "DATA 1 1701",
         "HEADERS 1 END",
       ]);
     });

@@ -42,8 +42,14 @@ describe("HTTP/2 HeaderFrames", () => {
         const [response] = peer.frames();
         const text = `invalid gRPC request content-type "${type}"`;
         assert.deepEqual(peer.fieldsOf(response!), [
-          ...[":status", "415", "content-type", "application/grpc"],
-          ...["grpc-status", "3", "grpc-message", text],
+          ":status",
+          "415",
+          "content-type",
+          "application/grpc",
+          "grpc-status",
+          "3",
+          "grpc-message",
+          text,
         ]);
         assertServes(peer, 3);
       }

@@ -11,8 +11,22 @@ describe("parseRequestHead", () => {
   it("extracts the pseudo-headers, gRPC headers and metadata", () => {
     const head = parseRequestHead([
       ...pseudo,
-      ...["content-type", "application/grpc+proto", "te", "trailers", "grpc-timeout", "1S"],
-      ...["grpc-encoding", "gzip", "content-length", "7", "x", "1", "x", "2", "y-bin", "AAA="],
+      "content-type",
+      "application/grpc+proto",
+      "te",
+      "trailers",
+      "grpc-timeout",
+      "1S",
+      "grpc-encoding",
+      "gzip",
+      "content-length",
+      "7",
+      "x",
+      "1",
+      "x",
+      "2",
+      "y-bin",
+      "AAA=",
     ])!;
     assert.equal(head.method, "POST");
     assert.equal(head.path, "/t.T/Echo");

@@ -64,7 +64,9 @@ for (const isEnabled of [false, true]) {
         "cert-file": file("member.pem", served.cert),
         "key-file": file("member.key", served.key),
         "trusted-ca-file": file("ca.pem", ca.cert),
-        ...{ "client-cert-auth": true, "gateway-cert-auth": isEnabled, "bcrypt-cost": "4" },
+        "client-cert-auth": true,
+        "gateway-cert-auth": isEnabled,
+        "bcrypt-cost": "4",
       });
       origin = `https://${server.addresses.client[0]}`;
       await post("auth/user/add", '{"name":"root","password":"secret"}');

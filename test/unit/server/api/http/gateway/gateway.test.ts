@@ -243,8 +243,13 @@ describe("The JSON gateway", () => {
     await post("/v3/kv/range", {});
     await post("/v3/nope", {});
     assert.deepEqual(fixture.observed.splice(0), [
-      ...["started Put", "received Put", "sent Put", "handled Put 0"],
-      ...["started Range", "received Range", "handled Range 3"],
+      "started Put",
+      "received Put",
+      "sent Put",
+      "handled Put 0",
+      "started Range",
+      "received Range",
+      "handled Range 3",
     ]);
     const { lines, call } = open("/v3/watch", `{"create_request":{"key":"${base64("a")}"}}`);
     await until(() => lines.length === 1);

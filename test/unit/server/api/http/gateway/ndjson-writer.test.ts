@@ -27,7 +27,9 @@ describe("The writer of newline-delimited JSON responses", () => {
     const res = new FakeResponse();
     const events: string[] = [];
     const lines = new NdjsonWriter({
-      ...{ res: res.asResponse, type: TYPE, clock },
+      res: res.asResponse,
+      type: TYPE,
+      clock,
       onDrain: () => events.push("drain"),
       onError: () => events.push("error"),
       onStalled: () => events.push("stalled"),

@@ -37,7 +37,10 @@ describe("The routes under /v1/auth", function () {
   it("issues a token that identifies the user, with the permissions of all roles", async () => {
     const { json } = await identify((await logIn("ann", "ann")).json.token);
     assert.deepEqual(json, {
-      ...{ authEnabled: true, user: "ann", isRoot: false, roles: ["ann0", "ann1", "ann2", "ann3", "ann4"] },
+      authEnabled: true,
+      user: "ann",
+      isRoot: false,
+      roles: ["ann0", "ann1", "ann2", "ann3", "ann4"],
       permissions: [
         { access: "read", match: "key", key: "one" },
         { access: "write", match: "prefix", key: "app/" },

@@ -18,9 +18,12 @@ describe("GET /v1/cluster", function () {
     const urls = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
     const starts = urls.map((url, i) =>
       fixture.start({
-        ...{ name: `m${i}`, "data-dir": join(fixture.folder, `m${i}`) },
-        ...{ "listen-peer-urls": url, "initial-advertise-peer-urls": url },
-        ...{ "heartbeat-interval": 30, "election-timeout": 300 },
+        name: `m${i}`,
+        "data-dir": join(fixture.folder, `m${i}`),
+        "listen-peer-urls": url,
+        "initial-advertise-peer-urls": url,
+        "heartbeat-interval": 30,
+        "election-timeout": 300,
         "initial-cluster": urls.map((each, j) => `m${j}=${each}`).join(","),
       }),
     );

@@ -22,8 +22,12 @@ describe("Reading keys over REST", () => {
 
   const store = (key: string, value = "v") =>
     fixture.node.kv.put({
-      ...{ key: key as ByteString, value: value as ByteString, lease: 0n },
-      ...{ prevKv: false, ignoreValue: false, ignoreLease: false },
+      key: key as ByteString,
+      value: value as ByteString,
+      lease: 0n,
+      prevKv: false,
+      ignoreValue: false,
+      ignoreLease: false,
     });
   const get = (target: string) => fixture.call("GET", `/v1/keys/${target}`);
   const list = async (target: string): Promise<KeyList> => {
