@@ -28,7 +28,7 @@ import { LeaseView } from "./lease-view.ts";
  * - renewed: Confirm leadership with a quorum, then respond with `ttlSeconds`.
  * - needsFloat: The lease's old expiry time is, or is about to be, replicated to all members. Propose a command that
  *   clears it (`leaseFloat`), then renew again.
- * - expiring: The lease has expired. Respond with TTL 0 once its revocation is applied.
+ * - expiring: The lease has expired. Wait until its revocation is applied, then renew again.
  * - unknown: The lease does not exist. Confirm leadership, then respond with TTL 0 if it is still missing.
  */
 export type RenewOutcome =

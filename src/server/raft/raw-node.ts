@@ -133,6 +133,12 @@ export class RawNode {
     return this.state.log.lastIndex();
   }
 
+  /** Returns the entries after `index` that the log still holds, whether or not they are durable or committed. */
+  entriesAfter(index: number): Entry[] {
+    const { log } = this.state;
+    return log.entriesFrom(Math.max(index + 1, log.firstIndex()), Number.POSITIVE_INFINITY);
+  }
+
   get confState(): ConfState {
     return this.state.tracker.confState();
   }

@@ -103,9 +103,9 @@ const encodeIncarnationPrefix = encoder(
   },
 );
 
-/** Returns whether a log entry publishes a member's name and client URLs, without decoding the entry. */
-export function isMemberAttributes(entry: Uint8Array): boolean {
-  return kindTagOf(entry) === MEMBER_ATTRIBUTES_TAG;
+/** Returns whether a log entry holds a command of the given kind, without decoding the entry. */
+export function hasCommandKind(entry: Uint8Array, kind: "memberAttributes" | "leaseRevoke"): boolean {
+  return kindTagOf(entry) === (kind === "leaseRevoke" ? 0x4a : MEMBER_ATTRIBUTES_TAG);
 }
 
 function kindTagOf(entry: Uint8Array): number | undefined {

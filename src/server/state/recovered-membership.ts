@@ -7,7 +7,7 @@ import type { Member } from "../../codec/index.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { confChangeType, type Entry, entryType } from "../raft/index.ts";
 import { clusterFingerprintOf } from "./cluster-fingerprint.ts";
-import { type CommandId, isMemberAttributes } from "./command-codec.ts";
+import { type CommandId, hasCommandKind } from "./command-codec.ts";
 import { decodeCommandEntry, decodeConfChangeEntry } from "./decode-entry.ts";
 import { decodeMemberChange } from "./member-change.ts";
 import { Membership } from "./membership.ts";
@@ -73,7 +73,7 @@ export function membershipInLog(
   for (const entry of entries) {
     if (entry.index <= state.appliedIndex) continue;
     if (entry.type === entryType.confChange) applyChange(membership, entry);
-    else if (isMemberAttributes(entry.data)) applyAttributes(membership, entry);
+    else if (hasCommandKind(entry.data, "memberAttributes")) applyAttributes(membership, entry);
   }
   return membership;
 }

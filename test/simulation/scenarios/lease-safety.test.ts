@@ -40,6 +40,79 @@ describe("A lease that reuses the id of an expired lease", () => {
   });
 });
 
+for (const hasDatabase of [false, true]) {
+  describe(`A lease that reuses the id of a revoked lease before the leader has applied the revocation (${hasDatabase ? "disk" : "memory"} engine)`, () => {
+    /**
+     * Grants lease 7 through a follower. After `delayMs`, stalls the leader's disk, revokes the lease and grants it
+     * again. The followers commit both commands without the leader.
+     */
+    async function regranted(ttls: { old: number; new: number }, delayMs: number) {
+      const cluster = new ScriptedCluster([1n, 2n, 3n], () => ({ hasDatabase }));
+      await cluster.begin();
+      const { leader } = cluster;
+      const [follower] = cluster.followers as [ScriptedMember];
+      await cluster.settle(follower.node.leaseGrant(7n, ttls.old));
+      await cluster.pass(delayMs);
+      leader.holdDisk();
+      await cluster.settle(follower.node.propose({ kind: "leaseRevoke", request: { id: 7n } }));
+      await cluster.settle(follower.node.leaseGrant(7n, ttls.new));
+      return { cluster, leader, follower };
+    }
+
+    it("is not revoked when the old lease expires", async () => {
+      const { cluster, leader } = await regranted({ old: 2, new: 600 }, 1_900);
+      await cluster.pass(700);
+      assert.equal(leader.state.lessor.timeToLive(7n, 0, false)?.grantedTtlSeconds, 2);
+      leader.releaseDisk();
+      await cluster.pass(1_000);
+      for (const { state } of cluster.members) assert.equal(state.lessor.has(7n), true);
+    });
+
+    it("does not get the deadline of the old lease, which the next leader would enforce", async () => {
+      // The leader replicates the deadline of the idle old lease between 2 s and 3 s after its grant.
+      const { cluster, leader, follower } = await regranted({ old: 5, new: 600 }, 1_900);
+      await cluster.pass(1_200);
+      leader.releaseDisk();
+      await cluster.settle(leader.node.moveLeader(follower.id));
+      const { ttl } = await cluster.settle(follower.node.leaseTimeToLive(7n, false));
+      assert.ok(ttl > 590, `${ttl} s remain of 600 s`);
+    });
+
+    for (const [condition, ttls] of [
+      ["has expired", { old: 2, new: 600 }],
+      ["has a longer TTL", { old: 600, new: 3 }],
+    ] as const) {
+      it(`is renewed with its own TTL if the old lease ${condition}`, async () => {
+        const { cluster, leader, follower } = await regranted(ttls, 1_900);
+        await cluster.pass(200);
+        const renewal = follower.node.leaseRenew(7n);
+        await cluster.pass(100);
+        leader.releaseDisk();
+        assert.equal(await cluster.settle(renewal), ttls.new);
+      });
+    }
+  });
+}
+
+describe("An expired lease", () => {
+  it("is revoked while a client keeps trying to grant its id", async () => {
+    const cluster = new ScriptedCluster([1n, 2n, 3n]);
+    await cluster.begin();
+    const { node } = cluster.leader;
+    await cluster.settle(node.leaseGrant(7n, 2));
+    await cluster.pass(1_900);
+    let isGranted = false;
+    const grant = async (): Promise<void> => {
+      while (!isGranted)
+        await node.leaseGrant(7n, 60).then(
+          () => (isGranted = true),
+          () => {},
+        );
+    };
+    await cluster.settle(Promise.all([grant(), grant()]), 1_000);
+  });
+});
+
 const TTL = 10;
 
 /** Requests a lease from a member that has led for 100 seconds, while it transfers leadership. */

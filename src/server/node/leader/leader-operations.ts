@@ -236,8 +236,10 @@ function newLeaseManager(options: LeaderOperationsOptions): LeaseManager {
     readBarrier,
     beforeRenewal,
     isLeaderOf: (term) => raw.isLeader && raw.term === term,
-    loggedIndex: () => raw.lastIndex,
-    appliedIndex: () => state.appliedIndex,
+    unappliedLog: {
+      appliedIndex: () => state.appliedIndex,
+      entriesAfter: (index) => raw.entriesAfter(index),
+    },
     minTtlSeconds: minTtlSeconds({ electionTicks, heartbeatIntervalMs: heartbeatMs }),
   });
 }

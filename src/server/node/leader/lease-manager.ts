@@ -13,6 +13,7 @@ import type { Logger } from "../../../lib/logger.ts";
 import { type Caller, memberItself } from "../../auth/index.ts";
 import { LEASE_TIME_UNKNOWN, type Lessor, type RenewOutcome } from "../../lease/index.ts";
 import type { ClientCall, ServerNode } from "../types.ts";
+import { PendingRevocations, type UnappliedLog } from "./pending-revocations.ts";
 
 const EXPIRY_SCAN_MS = 500;
 const TICK_MS = 1_000;
@@ -57,9 +58,12 @@ interface LeadershipEpoch {
   /** Ids of expired leases whose revocation has not been proposed yet. */
   readonly due: bigint[];
   isTicking: boolean;
+  readonly pendingRevocations: PendingRevocations;
 }
 
-const newEpoch = (): LeadershipEpoch => ({ revokesInFlight: 0, due: [], isTicking: false });
+function newEpoch(log: UnappliedLog): LeadershipEpoch {
+  return { revokesInFlight: 0, due: [], isTicking: false, pendingRevocations: new PendingRevocations(log) };
+}
 
 /**
  * Serves lease requests (see `lease/DESIGN.md`).
@@ -76,8 +80,7 @@ export class LeaseManager {
   readonly #readBarrier: () => Promise<void>;
   readonly #beforeRenewal: (() => Promise<void>) | undefined;
   readonly #isLeaderOf: (term: number) => boolean;
-  readonly #loggedIndex: () => number;
-  readonly #appliedIndex: () => number;
+  readonly #unappliedLog: UnappliedLog;
   readonly #idPrefix: bigint;
   readonly #minTtlSeconds: number;
   readonly #timeoutMs: number;
@@ -85,7 +88,7 @@ export class LeaseManager {
   #timers: Timer[] = [];
   /** The Raft term in which this member, as leader, last became responsible for expiring leases. */
   #term = 0;
-  #epoch = newEpoch();
+  #epoch: LeadershipEpoch;
   #idCount: bigint;
   /**
    * The next batch of leases whose stored deadlines must be cleared before the leases can be renewed. One
@@ -117,7 +120,10 @@ export class LeaseManager {
     readonly clock: Clock;
     readonly log: Logger;
     readonly propose: ServerNode["propose"];
-    /** Proposes a command to Raft only if this member is the leader. Otherwise rejects with `notLeader`. */
+    /**
+     * Appends a command to the log synchronously if this member is the leader. Otherwise rejects with
+     * `notLeader`.
+     */
     readonly proposeAsLeader: ServerNode["propose"];
     /**
      * Resolves when a quorum has confirmed the current leader through Raft's ReadIndex protocol (see
@@ -128,9 +134,7 @@ export class LeaseManager {
     readonly beforeRenewal?: (() => Promise<void>) | undefined;
     /** Returns whether this member is currently the leader, and in the given term. */
     readonly isLeaderOf: (term: number) => boolean;
-    /** Returns the index of the last entry in this member's log. */
-    readonly loggedIndex: () => number;
-    readonly appliedIndex: () => number;
+    readonly unappliedLog: UnappliedLog;
     readonly memberId: bigint;
     readonly minTtlSeconds: number;
     /**
@@ -148,8 +152,8 @@ export class LeaseManager {
     this.#readBarrier = options.readBarrier;
     this.#beforeRenewal = options.beforeRenewal;
     this.#isLeaderOf = options.isLeaderOf;
-    this.#loggedIndex = options.loggedIndex;
-    this.#appliedIndex = options.appliedIndex;
+    this.#unappliedLog = options.unappliedLog;
+    this.#epoch = newEpoch(options.unappliedLog);
     this.#idPrefix = (options.memberId & 0x7fffn) << 48n;
     this.#idCount = (BigInt(Math.floor(options.clock.wallMs())) << 8n) & ID_COUNT_MASK;
     this.#minTtlSeconds = options.minTtlSeconds;
@@ -167,7 +171,7 @@ export class LeaseManager {
   promote(term: number): void {
     if (this.#lessor.isPrimary && this.#term === term) return;
     this.#term = term;
-    this.#epoch = newEpoch();
+    this.#epoch = newEpoch(this.#unappliedLog);
     this.#lessor.promote(this.#nowMs());
     this.#takeOver(this.#epoch);
     this.stop();
@@ -183,7 +187,7 @@ export class LeaseManager {
    */
   demote(): void {
     this.stop();
-    this.#epoch = newEpoch();
+    this.#epoch = newEpoch(this.#unappliedLog);
     this.#lessor.demote();
     const waiting = [...this.#floating, ...this.#expiring.values()];
     this.#floating.clear();
@@ -228,7 +232,7 @@ export class LeaseManager {
 
   /**
    * Renews a lease and returns its TTL in seconds, or 0 if the lease does not exist. If the lease has just
-   * expired, waits for its revocation and returns 0.
+   * expired, first waits for its revocation.
    *
    * A renewal succeeds only after a quorum has confirmed this member's leadership, because a newer leader
    * would not know about the renewal.
@@ -239,16 +243,19 @@ export class LeaseManager {
       const nowMs = this.#nowMs();
       const outcome = this.#lessor.renew(id, nowMs);
       switch (outcome.kind) {
-        case "renewed":
+        case "renewed": {
           if (this.#beforeRenewal !== undefined) await this.#beforeRenewal();
           await this.#confirmLeadership();
           // Every write that was acknowledged before the leadership check is now applied here, and one of
           // them may have revoked the lease.
           if (!this.#lessor.has(id)) return 0;
           this.#lessor.confirmed(id, nowMs);
-          if (!(await this.#renewAgain(id))) break;
+          // The id may belong to a new lease by now, with another TTL.
+          const last = await this.#renewAgain(id);
+          if (last.kind !== "renewed") break;
           this.renewedTotal++;
-          return outcome.ttlSeconds;
+          return last.ttlSeconds;
+        }
         case "unknown":
           await this.#confirmLeadership();
           if (!this.#lessor.has(id)) return 0;
@@ -257,8 +264,9 @@ export class LeaseManager {
           await this.#float(id);
           break;
         case "expiring":
+          // The client may be renewing a new lease with the same id, whose grant is not applied here yet.
           await this.#waitForRevoke(id);
-          return 0;
+          break;
       }
     }
   }
@@ -266,14 +274,12 @@ export class LeaseManager {
   /**
    * Restarts a lease's TTL once more just before the keep-alive response is sent. Confirming leadership has delayed
    * the response, and the client counts the TTL from the moment it receives the response.
-   * @returns false if the lease was not renewed, for example because it has expired or was revoked.
    */
-  async #renewAgain(id: bigint): Promise<boolean> {
-    const renew = (): RenewOutcome["kind"] => this.#lessor.renew(id, this.#nowMs()).kind;
-    const outcome = renew();
-    if (outcome !== "needsFloat") return outcome === "renewed";
+  async #renewAgain(id: bigint): Promise<RenewOutcome> {
+    const outcome = this.#lessor.renew(id, this.#nowMs());
+    if (outcome.kind !== "needsFloat") return outcome;
     await this.#float(id);
-    return renew() === "renewed";
+    return this.#lessor.renew(id, this.#nowMs());
   }
 
   /**
@@ -429,6 +435,11 @@ export class LeaseManager {
       const id = epoch.due.shift()!;
       // A client may have revoked the lease in the meantime and granted a new one with the same id.
       if (!this.#lessor.isExpiring(id)) continue;
+      if (epoch.pendingRevocations.has(id)) {
+        // The pending revocation may be rejected, so the next scan checks the lease again.
+        this.#lessor.revokeFailed(id);
+        continue;
+      }
       epoch.revokesInFlight++;
       this.#proposeAsLeader({ kind: "leaseRevoke", request: { id } }, memberItself)
         .then(
@@ -453,27 +464,20 @@ export class LeaseManager {
       lease: id.toString(16),
       error: error.message,
     });
-    this.#retryRevokeLater(id, epoch, this.#loggedIndex());
-  }
-
-  /**
-   * Schedules a retry of a failed lease revocation. The failed proposal may still be in the Raft log, so the retry
-   * waits until the log is applied up to `loggedIndex`. If both attempts took effect, the second could revoke a new
-   * lease with the same id.
-   */
-  #retryRevokeLater(id: bigint, epoch: LeadershipEpoch, loggedIndex: number): void {
     this.#clock.after(this.#timeoutMs, () => {
-      if (epoch !== this.#epoch) return;
-      if (this.#appliedIndex() < loggedIndex) this.#retryRevokeLater(id, epoch, loggedIndex);
-      else this.#lessor.revokeFailed(id);
+      if (epoch === this.#epoch) this.#lessor.revokeFailed(id);
     });
   }
 
   #tick(): void {
     const epoch = this.#epoch;
     if (!this.#lessor.isPrimary || epoch.isTicking) return;
-    const tick = this.#lessor.nextTick(this.#nowMs(), this.#leasesPerCommandMax);
-    if (tick === undefined) return;
+    const next = this.#lessor.nextTick(this.#nowMs(), this.#leasesPerCommandMax);
+    if (next === undefined) return;
+    // The deadline of a lease that is being revoked could reach a new lease with the same id.
+    const isRevoking = ({ id }: { id: bigint }): boolean => epoch.pendingRevocations.has(id);
+    this.#lessor.tickFailed({ ...next, fixed: next.fixed.filter(isRevoking) });
+    const tick = { ...next, fixed: next.fixed.filter((lease) => !isRevoking(lease)) };
     epoch.isTicking = true;
     this.#proposeAsLeader({ kind: "leaseTick", ...tick })
       .catch((error: Error) => {

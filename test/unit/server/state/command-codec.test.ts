@@ -11,7 +11,7 @@ import {
   decodeCommand,
   encodeCommand,
   encodeProposed,
-  isMemberAttributes,
+  hasCommandKind,
   sequenceReader,
 } from "../../../../src/server/state/index.ts";
 import { arbitraryMessage, toWire } from "../../codec/message-model.ts";
@@ -204,11 +204,14 @@ describe("The codec for commands in the Raft log", () => {
   it("recognizes a command that publishes a member's name and client URLs without fully decoding it", () => {
     fc.assert(
       fc.property(ids, samples, (id, { command }) => {
-        assert.equal(isMemberAttributes(encodeCommand(id, command)), command.kind === "memberAttributes");
+        assert.equal(
+          hasCommandKind(encodeCommand(id, command), "memberAttributes"),
+          command.kind === "memberAttributes",
+        );
       }),
     );
     for (const bytes of ["", "08", "0880", "0801"])
-      assert.equal(isMemberAttributes(Buffer.from(bytes, "hex")), false);
+      assert.equal(hasCommandKind(Buffer.from(bytes, "hex"), "memberAttributes"), false);
   });
 
   it("rejects a command without a kind", () => {

@@ -5,7 +5,8 @@ import { limits } from "../../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
 import type { Lessor } from "../../../../../src/server/lease/index.ts";
 import { LeaseManager } from "../../../../../src/server/node/leader/lease-manager.ts";
-import type { Command } from "../../../../../src/server/state/index.ts";
+import { type Entry, entryType } from "../../../../../src/server/raft/index.ts";
+import { type Command, encodeCommand } from "../../../../../src/server/state/index.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 import { createState } from "../../../../simulation/members/state-member.ts";
 
@@ -18,6 +19,9 @@ function setUp() {
     rejection: undefined as Error | undefined,
     lost: undefined as Error | undefined,
     isLeader: true,
+    /** The entries in the leader's log, from index 1. The fixture does not apply them. */
+    entries: [] as Entry[],
+    appliedIndex: 0,
     confirmation: Promise.resolve(),
     /** If set, proposals wait for this promise before they are applied. */
     gate: undefined as Promise<never> | undefined,
@@ -42,8 +46,10 @@ function setUp() {
       if (fixture.lost !== undefined) throw fixture.lost;
     },
     isLeaderOf: () => fixture.isLeader,
-    loggedIndex: () => 1,
-    appliedIndex: () => 1,
+    unappliedLog: {
+      appliedIndex: () => fixture.appliedIndex,
+      entriesAfter: (index) => fixture.entries.slice(index),
+    },
     memberId: 0x1234n,
     minTtlSeconds: 2,
     timeoutMs: 7_000,
@@ -193,6 +199,19 @@ describe("LeaseManager", () => {
     slow.resolve(undefined as never);
     await pass(1_000);
     assert.deepEqual([lessor.size, lessor.has(waiting)], [1, true]);
+  });
+
+  it("expires a lease once a client's pending revocation of that lease has been rejected, and other leases meanwhile", async () => {
+    const { manager, lessor, fixture, pass } = setUp();
+    for (const id of [1n, 2n]) await manager.grant(id, 2);
+    const revoke: Command = { kind: "leaseRevoke", request: { id: 1n } };
+    const data = encodeCommand({ proposer: 2n, incarnationId: 1, sequence: 1 }, revoke);
+    fixture.entries.push({ type: entryType.normal, term: 1, index: 1, data });
+    await pass(4_000);
+    assert.deepEqual([lessor.has(1n), lessor.has(2n)], [true, false]);
+    fixture.appliedIndex = 1;
+    await pass(500);
+    assert.equal(lessor.has(1n), false);
   });
 
   it("writes a renewal to the Raft log if an earlier proposal to record the lease's expiry time has timed out and may still be applied", async () => {
