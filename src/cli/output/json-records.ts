@@ -25,8 +25,7 @@ export function toPutRecord(
     createRevision: kv.createRevision,
     modRevision: kv.modRevision,
     version: kv.version,
-    // The server usually omits the lease from a keys-only response.
-    ...(fields.isKeysOnly ? {} : { lease: toHexId(kv.lease) }),
+    lease: toHexId(kv.lease),
     ...(fields.hasMore ? { more: true } : {}),
   };
 }

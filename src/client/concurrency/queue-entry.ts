@@ -123,7 +123,7 @@ export class QueueEntry {
     const readPredecessor = op.range(prefix(`${name}/`), {
       sort: { by: "create", order: "descend" },
       maxCreateRevision: this.revision - 1,
-      // The value is read too, because etcd omits the lease from the response to a keys-only read.
+      // The value is read too, because etcd 3.7 omits the lease from the response to a keys-only read.
       limit: 1,
     });
     return withAnySignal([cancel, this.signal], async (signal) => {

@@ -54,7 +54,7 @@ In a pipe, prints one key per line, escaped as by get. With -o json or -o jsonl,
 
 function toRecord(listed: ListedKey): JsonRecord {
   const kv = { ...listed, key: toBytes(listed.key), value: Buffer.alloc(0) };
-  return { ...toPutRecord(kv, { isKeysOnly: true }), lease: toHexId(listed.lease) };
+  return toPutRecord(kv, { isKeysOnly: true });
 }
 
 function toRow({ key, modRevision, version, lease }: ListedKey): string[] {

@@ -32,12 +32,9 @@ export function putRecord(fields: {
   };
 }
 
-/**
- * Copies a key-value record for the response to a keys_only Range request. The copy has an empty value and
- * the given lease id.
- */
-export function blankRecord(record: VersionedRecord, lease: bigint): VersionedRecord {
-  const { key, modRevision, sub, createRevision, version } = record;
+/** Copies a key-value record without its value, for the response to a keys_only Range request. */
+export function blankRecord(record: VersionedRecord): VersionedRecord {
+  const { key, modRevision, sub, createRevision, version, lease } = record;
   return { key, modRevision, sub, createRevision, version, value: EMPTY, lease, tombstone: false };
 }
 

@@ -91,9 +91,12 @@ describe("CLI commands against a single server", function () {
       assert.notEqual((await shell(`metastore ${command} < /`, env)).exitCode, 0, command);
   });
 
-  it('"get --keys" omits the key\'s lease id from its JSON output', async () => {
+  it('"get --keys" prints the lease id but not the value in its JSON output', async () => {
     await client.kv.put("leased", "v", { lease: (await client.leases.grant(60)).id });
-    assert.equal("lease" in JSON.parse(await text(["get", "leased", "--keys", "-o", "jsonl"])), false);
+    const { value, ...metadata } = JSON.parse(await text(["get", "leased", "-o", "jsonl"]));
+    assert.equal(value, "v");
+    assert.match(metadata.lease, /^[0-9a-f]*[1-9a-f][0-9a-f]*$/);
+    assert.deepEqual(JSON.parse(await text(["get", "leased", "--keys", "-o", "jsonl"])), metadata);
   });
 
   it("batch runs commands in order and stops at the first failure, unless --keep-going is set", async () => {

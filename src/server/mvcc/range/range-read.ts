@@ -38,7 +38,7 @@ export function* readRange(
   const more = request.limit > 0 && records.length > request.limit;
   if (isReordered(request)) records = yield* sortRecords(records, request, engine.keysPerSlice);
   if (request.limit > 0 && records.length > request.limit) records = records.slice(0, request.limit);
-  if (request.keysOnly) records = yield* withoutValues(records, request, engine.keysPerSlice);
+  if (request.keysOnly) records = yield* withoutValues(records, engine.keysPerSlice);
   return { header, kvs: records, more, count: fetched.count };
 }
 
@@ -107,18 +107,13 @@ function passesFilters(record: VersionedRecord, request: RangeRequest): boolean 
 }
 
 /**
- * Removes the values from the key-value pairs in the result of a keys_only Range request. To match etcd, the
- * lease ids are removed too, unless the request sorts by value.
+ * Removes the values from the result of a keys_only Range request. The lease ids stay, as in etcd 3.6, because
+ * clients such as Vitess recognise a held lock by its lease. etcd 3.7 drops them (etcd-io/etcd#22209).
  */
-function* withoutValues(
-  records: readonly VersionedRecord[],
-  request: RangeRequest,
-  perSliceMax: number,
-): Steps<VersionedRecord[]> {
-  const hasLeases = request.sortTarget === sortTarget.value;
+function* withoutValues(records: readonly VersionedRecord[], perSliceMax: number): Steps<VersionedRecord[]> {
   const stripped: VersionedRecord[] = [];
   for (const record of records) {
-    stripped.push(blankRecord(record, hasLeases ? record.lease : 0n));
+    stripped.push(blankRecord(record));
     if (stripped.length % perSliceMax === 0) yield;
   }
   return stripped;

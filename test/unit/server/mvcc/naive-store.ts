@@ -186,7 +186,7 @@ function rangeIn(state: State, request: RangeRequest, revision: number): RangeRe
   kvs = kvs.toSorted((a, b) => (a[field] < b[field] ? -sign : a[field] > b[field] ? sign : 0));
   const more = limit > 0 && kvs.length > limit;
   if (more) kvs = kvs.slice(0, limit);
-  if (request.keysOnly) kvs = kvs.map((kv) => ({ ...kv, value: EMPTY, lease: target === 4 ? kv.lease : 0n }));
+  if (request.keysOnly) kvs = kvs.map((kv) => ({ ...kv, value: EMPTY }));
   return { header: header(revision), kvs, more, count };
 }
 

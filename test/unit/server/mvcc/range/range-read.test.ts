@@ -101,9 +101,9 @@ describe("Executing a Range request (readRange)", () => {
     assert.equal(range({ countOnly: true, revision: 3 }).count, 2);
   });
 
-  it("drops the value and lease for keys_only, but keeps the lease when sorting by value", () => {
+  it("drops the value but keeps the lease for keys_only, whatever the sort order", () => {
     const [, b] = range({ keysOnly: true }).kvs;
-    assert.deepEqual([b?.value, b?.lease, b?.version, b?.modRevision], ["", 0n, 1, 4]);
+    assert.deepEqual([b?.value, b?.lease, b?.version, b?.modRevision], ["", 7n, 1, 4]);
     const byValue = range({ keysOnly: true, sortTarget: sortTarget.value, sortOrder: sortOrder.ascend });
     assert.equal(keysOf(byValue), "dcba");
     assert.deepEqual([byValue.kvs[2]?.value, byValue.kvs[2]?.lease], ["", 7n]);

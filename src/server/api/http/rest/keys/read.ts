@@ -74,7 +74,7 @@ export async function listKeys(request: RestRequest<ListOptions>): Promise<KeyLi
     const at = delimiter === EMPTY || !key.startsWith(prefix) ? -1 : key.indexOf(delimiter, prefix.length);
     return at < 0 ? undefined : (key.slice(0, at + delimiter.length) as ByteString);
   };
-  const range = { ...rangeRequest(whole, query), limit };
+  const range = { ...rangeRequest(whole, query), limit, keysOnly: query.keysOnly };
   const read = (): Promise<KeyList> => {
     const first = { ...range, revision: selectedRevision(operations.node, query) };
     if (query.after === undefined || query.after < whole.key) return readPage(request, first, groupOf);
@@ -121,7 +121,7 @@ async function readPage(
     let keyCount = 1;
     if (group === undefined) {
       kvs.push(jsonKeyValue(kv, query.keysOnly));
-      if (!query.keysOnly) bytes += kv.value.length;
+      bytes += kv.value.length;
     } else {
       const counted = { ...range, ...prefixRange(group), revision, countOnly: true };
       keyCount = (await operations.node.kv.range(counted)).count;
@@ -167,7 +167,6 @@ function rangeRequest(range: Pick<RangeRequest, "key" | "rangeEnd">, options: Re
       "the option at cannot be combined with revision or serializable",
       "remove one of them",
     );
-  // The store omits the lease of a key in a keys-only read, so the values are read even if they are not returned.
   return createRangeRequest({ key: range.key, rangeEnd: range.rangeEnd, revision, serializable });
 }
 
