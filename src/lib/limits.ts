@@ -25,8 +25,7 @@ export const limits = {
   txnOpsNestedMax: 16_384,
   /**
    * Size limit for previous key-value pairs (prev_kv), in bytes. A delete outside a transaction is rejected
-   * if it would return more. Once the watch events of one revision exceed the limit, the remaining events get
-   * no previous value.
+   * if it would return more. Watchers read the events of a revision that exceeds the limit from the history.
    */
   previousBytesMax: 33_554_432,
   /**

@@ -307,7 +307,16 @@ export function watchHubSuite(name: string, createEngine: CreateEngine, numRuns:
           fc.constantFrom(1, 3),
           fc.constantFrom(1, 2, 256),
           fc.constantFrom(1, 2, 100),
-          async (steps, history, readStepMs, timeSliceMs, pageRecordsMax, dispatchRecordsMax) => {
+          fc.constantFrom(0, 6, 1_000),
+          async (
+            steps,
+            history,
+            readStepMs,
+            timeSliceMs,
+            pageRecordsMax,
+            dispatchRecordsMax,
+            previousBytesMax,
+          ) => {
             const underTest = await createEngine();
             const limits = {
               batchRevisionsMax: 3,
@@ -316,6 +325,7 @@ export function watchHubSuite(name: string, createEngine: CreateEngine, numRuns:
               pageRecordsMax,
               dispatchRecordsMax,
               dispatchMatchesMax: dispatchRecordsMax,
+              previousBytesMax,
               watchersMax: 4,
               nearRevisions: 3,
               stepsPerTimeCheck: 1,

@@ -254,8 +254,9 @@ export class WatchStream {
   }
 
   #cancellation(response: WatchResponse): MetaStoreError {
-    if (response.compactRevision !== 0) return new CompactedError(response.compactRevision, this.#endpoint());
     if (response.cancelReason === "") {
+      if (response.compactRevision !== 0)
+        return new CompactedError(response.compactRevision, this.#endpoint());
       return this.#error(errorTable.futureRevision.grpc, errorTable.futureRevision.text);
     }
     // Servers format the reason for a rejection as Go prints a gRPC status.

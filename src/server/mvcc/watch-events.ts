@@ -69,8 +69,7 @@ export class RecordEvents {
 
   /**
    * Returns the watch event including prev_kv, the key's state before the change. prev_kv is omitted if the
-   * key did not exist, if the previous revision is compacted, or if a size limit kept the old value from
-   * being loaded.
+   * key did not exist or, as in etcd, if the previous revision is compacted.
    */
   withPrevious(source: PreviousSource): WatchEvent {
     if (this.#withPrevious === undefined) {

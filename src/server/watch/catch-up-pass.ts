@@ -61,7 +61,10 @@ export interface PassLimits {
    * whose response would exceed it is cancelled.
    */
   readonly revisionBytesMax: number;
-  /** Maximum total size of the previous values (`prev_kv`) in the watch events of one revision, in bytes. */
+  /**
+   * Size of the previous values (`prev_kv`) of one revision that are held for all watchers together, in bytes.
+   * Beyond it, the watchers of different key ranges take turns.
+   */
   readonly previousBytesMax: number;
   /**
    * Maximum number of key changes that one scan of the store's history reads for lagging watchers. It may be
@@ -132,6 +135,8 @@ export class CatchUpPass {
   #cachedPrevious: PagePrevious["cached"] = undefined;
   readonly #previous: PreviousValues;
   readonly #isPreviousWanted: boolean;
+  /** The key range that keeps its turn in a revision whose previous values exceed `previousBytesMax`. */
+  #turn: { readonly revision: number; readonly group: WatchGroup } | undefined = undefined;
   #arrival: Promise<void> | undefined = undefined;
   #isOver = false;
   /**
@@ -356,11 +361,7 @@ export class CatchUpPass {
       // Watchers only leave a pass, so a key that is not watched now will not match later.
       found.length = 0;
       this.#index.collect(record.key, found);
-      if (found.length === 0) return undefined;
-      const revision = record.modRevision - 1;
-      return hasPrevious(record, this.#previous) && !this.#previous.isOverLimit(revision)
-        ? revision
-        : undefined;
+      return found.length > 0 && hasPrevious(record, this.#previous) ? record.modRevision - 1 : undefined;
     });
   }
 
@@ -393,6 +394,7 @@ export class CatchUpPass {
     if (found.length === 0) return;
     const events = this.#events?.[this.#matched] ?? new RecordEvents(record);
     this.#previous.known = this.#cachedPrevious?.[this.#matched];
+    const isOutOfTurn = this.#isOutOfTurn(record);
     for (const group of found) {
       this.#newBatches.length = 0;
       for (const watcher of group.watchers) {
@@ -401,9 +403,29 @@ export class CatchUpPass {
           this.#leaveBehind(watcher, record.modRevision);
           continue;
         }
-        this.#addEvent(watcher, viewEvent(events, watcher.options, this.#previous));
+        if (isOutOfTurn && watcher.options.prevKv) this.#postpone(watcher, record.modRevision);
+        else this.#addEvent(watcher, viewEvent(events, watcher.options, this.#previous));
       }
     }
+  }
+
+  /**
+   * Returns whether the previous value of `record` must wait for a later pass. Once a revision's previous values
+   * exceed their limit, the pass keeps more of them for only one key range, which `revisionBytesMax` bounds.
+   */
+  #isOutOfTurn(record: VersionedRecord): boolean {
+    if (!this.#previous.isOverLimit(record)) return false;
+    if (this.#turn?.revision === record.modRevision) return !found.includes(this.#turn.group);
+    const group = found.find(({ watchers }) => [...watchers].some((each) => wantsPrevious(each, record)));
+    if (group !== undefined) this.#turn = { revision: record.modRevision, group };
+    return false;
+  }
+
+  /** Leaves a watcher for a later pass, and discards the events that were read for it but not sent. */
+  #postpone(watcher: Watcher, revision: number): void {
+    watcher.nextRevision = watcher.batch?.firstRevision ?? revision;
+    this.remove(watcher);
+    this.#outcome.unsynced(watcher);
   }
 
   #addEvent(watcher: Watcher, event: WatchEvent): void {
@@ -510,4 +532,8 @@ export class CatchUpPass {
     }
     return true;
   }
+}
+
+function wantsPrevious({ options, nextRevision }: Watcher, record: VersionedRecord): boolean {
+  return options.prevKv && record.modRevision >= nextRevision && !isDropped(record, options);
 }

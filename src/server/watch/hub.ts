@@ -24,7 +24,7 @@ import { LargeCommits } from "./large-commits.ts";
 import { PreviousValues } from "./previous-values.ts";
 import type { StreamHost } from "./stream.ts";
 import { HubStream } from "./stream.ts";
-import type { Watcher } from "./watcher.ts";
+import type { Watcher, WatchOptions } from "./watcher.ts";
 import { deliverEvents, isDropped, viewEvent, watchVariantCount } from "./watcher.ts";
 import type { WatchGroup } from "./watcher-index.ts";
 import { WatcherIndex } from "./watcher-index.ts";
@@ -224,24 +224,38 @@ export class WatchHub implements WatchHubContract {
    */
   #dispatch(group: WatchGroup, revision: number): void {
     const matched = group.matched.splice(0);
-    const variants: (readonly WatchEvent[] | undefined)[] = new Array(watchVariantCount);
+    const variants: (readonly WatchEvent[] | "tooLarge" | undefined)[] = new Array(watchVariantCount);
     for (const watcher of group.watchers) {
       if (watcher.nextRevision > revision) continue;
       const { options } = watcher;
-      let events = variants[options.variant];
-      if (events === undefined) {
-        events = matched
-          .filter(({ record }) => !isDropped(record, options))
-          .map((record) => viewEvent(record, options, this.#previous));
-        variants[options.variant] = events;
-      }
-      if (events.length === 0 || this.#large.defers(watcher, revision)) continue;
+      const events = variants[options.variant] ?? this.#eventsOf(matched, options);
+      variants[options.variant] = events;
+      if ((events !== "tooLarge" && events.length === 0) || this.#large.defers(watcher, revision)) continue;
       if (watcher.stream.isFull) {
         this.#synced.remove(watcher);
         watcher.nextRevision = revision;
         watcher.stream.park(watcher);
+      } else if (events === "tooLarge") {
+        const pin = this.#pinHistory();
+        pin.take(watcher);
+        pin.release();
+        this.#readHistory(watcher, revision);
       } else deliverEvents(watcher, revision, events);
     }
+  }
+
+  /**
+   * Returns the events of one write transaction for a watcher with the given options. Returns "tooLarge" if the
+   * transaction has too many previous values to send at once. The watcher then reads them from the history.
+   */
+  #eventsOf(matched: readonly RecordEvents[], options: WatchOptions): readonly WatchEvent[] | "tooLarge" {
+    const events: WatchEvent[] = [];
+    for (const each of matched) {
+      if (isDropped(each.record, options)) continue;
+      events.push(viewEvent(each, options, this.#previous));
+      if (options.prevKv && this.#previous.isOverLimit(each.record)) return "tooLarge";
+    }
+    return events;
   }
 
   #pinHistory(): HistoryPin {
@@ -297,10 +311,15 @@ export class WatchHub implements WatchHubContract {
     else this.#catchUp.remove(watcher);
   }
 
+  /**
+   * Cancels a watcher whose events in `revision` do not fit in one response. The response has a compact revision,
+   * because etcd's Go client otherwise reports no error, and its callers would watch the same revision again.
+   */
   #cancelTooLarge(watcher: Watcher, revision: number): void {
     this.#leave(watcher);
     this.#cancel(watcher, {
       revision: this.#source.currentRevision,
+      compactRevision: revision + 1,
       cancelReason: `mvcc: revision ${revision} has too many events in this range for one response; read the keys again and watch from revision ${revision + 1}`,
     });
   }

@@ -8,8 +8,8 @@ import type { PreviousSource } from "../mvcc/index.ts";
 import type { EngineView, VersionedRecord } from "../storage/index.ts";
 
 /**
- * Looks up the previous values (`prev_kv`) for watch events. To bound memory use, previous values are omitted
- * once those of one revision exceed a size limit.
+ * Looks up the previous values (`prev_kv`) for watch events, and counts their size per revision. One revision can
+ * delete more data than fits in memory, so the caller must check `isOverLimit` before it looks up more.
  */
 export class PreviousValues implements PreviousSource {
   /** Previous values that were loaded from disk. If set, lookups use them instead of the store. */
@@ -35,22 +35,18 @@ export class PreviousValues implements PreviousSource {
     return Math.min(compactRevision, this.#pinnedRevision ?? compactRevision);
   }
 
-  /**
-   * Returns whether the previous values (`prev_kv`) looked up at `revision` have exceeded their size limit.
-   * Further watch events of the same write then get no previous value.
-   */
-  isOverLimit(revision: number): boolean {
-    return revision === this.#revision && this.#bytes > this.#bytesMax;
+  /** Returns whether the previous values looked up for the revision of `record` exceed their size limit. */
+  isOverLimit(record: VersionedRecord): boolean {
+    return record.modRevision - 1 === this.#revision && this.#bytes > this.#bytesMax;
   }
 
   at(key: ByteString, revision: number): VersionedRecord | undefined {
-    if (this.isOverLimit(revision)) return undefined;
     if (revision !== this.#revision) {
       this.#revision = revision;
       this.#bytes = 0;
     }
     const record = this.known ?? (this.view ?? this.#source).at(key, revision);
     if (record !== undefined) this.#bytes += record.key.length + record.value.length;
-    return this.isOverLimit(revision) ? undefined : record;
+    return record;
   }
 }

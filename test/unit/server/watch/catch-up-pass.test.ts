@@ -57,7 +57,7 @@ describe("Sending past events to watchers that are behind", () => {
     assert.deepEqual(revisionsOf(sink.take().slice(1)), [[3], [4]]);
   });
 
-  it("delivers events without their previous values (prev_kv) once those exceed the size limit (previousBytesMax)", () => {
+  it("delivers every previous value (prev_kv) of a revision in which they exceed previousBytesMax", () => {
     const fixture = new WatchFixture({ previousBytesMax: 10 });
     const keys = ["a", "b", "c", "d"];
     fixture.commit(...keys.map((key) => ({ kind: "put", key, value: "1234" }) as const));
@@ -71,9 +71,33 @@ describe("Sending past events to watchers that are behind", () => {
     for (const { events } of sink.take().slice(2)) {
       assert.deepEqual(
         events.map(({ event }) => `${event.kv.key} ${event.prevKv?.value}`),
-        ["a 1234", "b 1234", "c undefined", "d undefined", "e undefined", "e e@4"],
+        ["a 1234", "b 1234", "c 1234", "d 1234", "e undefined", "e e@4"],
       );
     }
+  });
+
+  it("holds the previous values of only one key range at a time once a revision exceeds previousBytesMax", () => {
+    const fixture = new WatchFixture({ previousBytesMax: 1, stepsPerTimeCheck: 1, timeSliceMs: 0 });
+    const ranges = ["a", "b", "c", "d", "e", "f"];
+    const keys = ranges.flatMap((range) => [1, 2, 3].map((i) => range + i));
+    fixture.put(...keys);
+    fixture.delete(...keys);
+    const { stream, sink } = fixture.open();
+    for (const range of ranges)
+      stream.create(
+        createRequest({ key: bytes(range), rangeEnd: bytes(`${range}9`), startRevision: 3, prevKv: true }),
+      );
+    sink.take();
+    let pendingMax = 0;
+    const { at } = fixture.source;
+    fixture.source.at = (key, revision) => {
+      pendingMax = Math.max(pendingMax, fixture.hub.metrics().pendingEvents + 1);
+      return at.call(fixture.source, key, revision);
+    };
+    fixture.clock.advance(100);
+    const previous = sink.take().flatMap(({ events }) => events.map(({ event }) => event.prevKv?.key));
+    assert.deepEqual(previous, keys);
+    assert.equal(pendingMax, 3);
   });
 
   it("cancels a watcher and tells the client why if the events of a single revision are too large (watchRevisionBytesMax)", () => {

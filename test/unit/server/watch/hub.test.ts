@@ -47,23 +47,53 @@ describe("Watch event delivery", () => {
     );
   });
 
-  it("omits prev_kv from further events once one revision's previous values exceed previousBytesMax, even if each key has a different watcher", () => {
+  it("delivers every prev_kv of a revision whose previous values exceed previousBytesMax, even if a compaction follows immediately", () => {
     const fixture = new WatchFixture({ previousBytesMax: 10 });
     const { stream, sink } = fixture.open();
-    for (const key of ["a", "b", "c"]) {
+    const keys = ["a", "b", "c", "d", "e", "f", "g", "h"];
+    for (const key of keys) {
       stream.create(createRequest({ key: bytes(key), prevKv: true }));
-      fixture.commit({ kind: "put", key, value: "1234" });
+      fixture.commit({ kind: "put", key, value: `old ${key}` });
     }
     sink.take();
-    for (let i = 0; i < 2; i++) {
-      fixture.delete("a", "b", "c");
-      assert.deepEqual(
-        sink.take().map(({ events }) => events[0]!.event.prevKv?.value),
-        ["1234", "1234", undefined],
-      );
-      for (const key of ["a", "b", "c"]) fixture.commit({ kind: "put", key, value: "1234" });
-      sink.take();
-    }
+    fixture.delete(...keys);
+    fixture.put("z");
+    fixture.source.compact(fixture.source.currentRevision);
+    fixture.clock.advance(100);
+    assert.deepEqual(
+      sink
+        .take()
+        .flatMap(({ events }) => events.map(({ event }) => event.prevKv?.value))
+        .sort(),
+      keys.map((key) => `old ${key}`),
+    );
+  });
+
+  it("cancels only the watcher whose previous values in one revision do not fit in a response", () => {
+    const fixture = new WatchFixture({ previousBytesMax: 1_000, revisionBytesMax: 5_000 });
+    const keys = ["a", "b", "c", "d", "e", "f"];
+    for (const key of keys) fixture.commit({ kind: "put", key, value: key.repeat(1_000) });
+    const { stream, sink } = fixture.open();
+    const everything = { key: bytes("\0"), rangeEnd: bytes("\0") };
+    stream.create(createRequest({ ...everything, prevKv: true }));
+    stream.create(createRequest({ key: bytes("e"), rangeEnd: bytes("g"), prevKv: true }));
+    stream.create(createRequest(everything));
+    sink.take();
+    fixture.delete(...keys);
+    fixture.clock.advance(100);
+    const deliveries = sink.take().sort((a, b) => Number(a.watchId) - Number(b.watchId));
+    assert.deepEqual(
+      deliveries.map(({ canceled, compactRevision, events }) => [
+        canceled,
+        compactRevision,
+        events.map(({ event }) => event.prevKv?.value[0] ?? "-").join(""),
+      ]),
+      [
+        [true, fixture.source.currentRevision + 1, ""],
+        [false, 0, "ef"],
+        [false, 0, "------"],
+      ],
+    );
   });
 
   it("omits prev_kv if the previous revision is compacted", () => {

@@ -141,9 +141,14 @@ export class WatchSession {
     const { key, query } = this.#request;
     const { revision } = start;
     const from = query.prefix && start.from !== EMPTY ? ((key + start.from) as ByteString) : this.#range.key;
-    // The values are read even if they are not sent, because a keys-only read omits the leases.
     const request = encodeRangeRequest(
-      createRangeRequest({ ...this.#range, key: from, revision, serializable: true }),
+      createRangeRequest({
+        ...this.#range,
+        key: from,
+        revision,
+        serializable: true,
+        keysOnly: query.keysOnly,
+      }),
     );
     const call = this.#open("/etcdserverpb.KV/RangeStream", request);
     let position = start;
@@ -229,7 +234,6 @@ export class WatchSession {
 
   /** Ends the stream after the Watch service has rejected or cancelled its watcher. */
   async #onCanceled({ created, compactRevision, cancelReason }: WatchResponse): Promise<void> {
-    if (compactRevision > 0) throw new RequestError("compacted");
     if (!created && cancelReason.startsWith("mvcc:")) {
       // One revision is too large. It would be on every reconnect too, so the watch ends permanently.
       const error = new ProblemError(410, "revision-too-large", cancelReason, "start a new watch");
@@ -241,6 +245,7 @@ export class WatchSession {
       this.#call?.cancel();
       return;
     }
+    if (compactRevision > 0) throw new RequestError("compacted");
     // The reason is only text. If it is about permissions, repeating the check yields the error itself.
     await this.#authorize();
     throw new ProblemError(503, "watch-canceled", cancelReason, "reconnect with the id of the last event");
