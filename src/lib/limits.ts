@@ -70,10 +70,10 @@ export const limits = {
    */
   authRecordsMax: 100_000,
   /**
-   * Maximum number of cached auth tokens, and of cached password comparisons. A token or password that is not
-   * cached is verified again.
+   * Maximum memory of the cache of auth tokens, and of the cache of password comparisons, in bytes. A token or
+   * password that is not cached is verified again.
    */
-  tokensCachedMax: 100_000,
+  credentialCacheBytesMax: 2_097_152,
   /** Maximum size of one line of the audit log, in bytes. */
   auditLineBytesMax: 16_384,
   /**

@@ -1,7 +1,12 @@
 /** A counting semaphore for memory. Callers that would exceed the limit wait in first-in, first-out order. */
+
+import { type Cancellable, type Waiter, WaitList } from "./wait-list.ts";
+
+const neverCancelled: Cancellable = { isCancelled: false };
+
 export class ByteSemaphore {
   readonly #bytesMax: number;
-  readonly #waiting: { readonly bytes: number; readonly begin: () => void }[] = [];
+  readonly #waiting = new WaitList<Waiter & { readonly bytes: number }>();
   #acquiredBytes = 0;
 
   constructor(bytesMax: number) {
@@ -15,22 +20,27 @@ export class ByteSemaphore {
   /**
    * Reserves the given number of bytes of memory, waiting if that would exceed the semaphore's limit. The
    * caller must release them later. A request larger than the whole limit is granted when nothing else is
-   * reserved.
+   * reserved. Resolves with false, and reserves nothing, if `call` is cancelled while it waits.
    */
-  async acquire(bytes: number): Promise<void> {
-    if (this.#waiting.length === 0 && this.#fits(bytes)) {
+  async acquire(bytes: number, call = neverCancelled): Promise<boolean> {
+    this.#grant();
+    if (this.#waiting.first === undefined && this.#fits(bytes)) {
       this.#acquiredBytes += bytes;
-      return;
+      return true;
     }
-    await new Promise<void>((begin) => this.#waiting.push({ bytes, begin }));
+    return await new Promise<boolean>((resume) => this.#waiting.add({ bytes, call, resume }));
   }
 
   release(bytes: number): void {
     this.#acquiredBytes -= bytes;
-    for (let next = this.#waiting[0]; next !== undefined && this.#fits(next.bytes); next = this.#waiting[0]) {
-      this.#waiting.shift();
+    this.#grant();
+  }
+
+  #grant(): void {
+    for (let next = this.#waiting.first; next && this.#fits(next.bytes); next = this.#waiting.first) {
+      this.#waiting.takeFirst();
       this.#acquiredBytes += next.bytes;
-      next.begin();
+      next.resume(true);
     }
   }
 

@@ -24,6 +24,9 @@ interface JwtKeys {
   readonly signing: KeyObject | undefined;
 }
 
+/** The compact form of a signed token (RFC 7515, section 7.1). `jose` alone would also accept spaces in the signature. */
+const compactForm = /^[\w-]+\.[\w-]+\.[\w-]+$/;
+
 const keyHint =
   "Set pub-key= and priv-key= to PEM files. For HS256, HS384 and HS512, set priv-key= to a file that contains the secret.";
 
@@ -52,6 +55,7 @@ export class JwtTokens implements Tokens {
   }
 
   async verify(token: string): Promise<Caller | undefined> {
+    if (!compactForm.test(token)) return undefined;
     const { jwtVerify } = await import("jose");
     const wallMs = this.#clock.wallMs();
     try {

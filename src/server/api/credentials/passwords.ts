@@ -8,6 +8,7 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Worker } from "node:worker_threads";
 import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
+import { BoundedCache } from "../../../lib/collections/bounded-cache.ts";
 import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import { secretBytes } from "../../../lib/secure-random.ts";
@@ -83,7 +84,7 @@ export class Passwords {
    * Cached results of password comparisons (true for a match), keyed by an HMAC of the user name, hash and
    * password.
    */
-  readonly #results = new Map<string, boolean>();
+  readonly #results = new BoundedCache<boolean>(limits.credentialCacheBytesMax);
 
   /** Creates a password hasher. `cost` is the bcrypt cost of new hashes (--bcrypt-cost). */
   constructor(cost: number) {
@@ -155,7 +156,6 @@ export class Passwords {
     const finished = this.#running;
     if (finished === undefined) return;
     this.#running = undefined;
-    if (this.#results.size >= limits.tokensCachedMax) this.#results.clear();
     if (finished.digest !== undefined) this.#results.set(finished.digest, outcome.isRight);
     finished.result.resolve(outcome);
     this.#queue.endTurn(finished.path);

@@ -1,5 +1,6 @@
 /** The interface and the cache that the two kinds of authentication token (simple and JWT) share. */
 
+import { BoundedCache } from "../../../lib/collections/bounded-cache.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Caller } from "../../auth/index.ts";
 
@@ -32,7 +33,7 @@ interface CachedToken {
  * entry is evicted.
  */
 export class TokenCache {
-  readonly #tokens = new Map<string, CachedToken>();
+  readonly #tokens = new BoundedCache<CachedToken>(limits.credentialCacheBytesMax);
 
   /**
    * Returns the cache entry of an authentication token, or undefined if the token is not cached or has
@@ -46,8 +47,6 @@ export class TokenCache {
   }
 
   add(token: string, known: CachedToken): void {
-    const [first] = this.#tokens.keys();
-    if (first !== undefined && this.#tokens.size >= limits.tokensCachedMax) this.#tokens.delete(first);
     this.#tokens.set(token, known);
   }
 

@@ -272,7 +272,7 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
     this.#updatePause();
     const { messageBytesMax } = this.options;
     // The decompressed size is not known in advance, so reserve the maximum.
-    await decompressionBudgetOf(this.options.clock).acquire(messageBytesMax);
+    if (!(await decompressionBudgetOf(this.options.clock).acquire(messageBytesMax, this))) return;
     let unusedBytes = messageBytesMax;
     try {
       if (this.isFinished) return;

@@ -18,6 +18,24 @@ describe("ByteSemaphore", () => {
     assert.equal(budget.acquiredBytes, 100);
   });
 
+  it("does not keep cancelled callers while no bytes are released", async () => {
+    const budget = new ByteSemaphore(100);
+    await budget.acquire(100);
+    const patient = budget.acquire(100);
+    let waitingCount = 0;
+    for (let i = 0; i < 1_000; i++) {
+      const call = { isCancelled: false };
+      waitingCount++;
+      void budget.acquire(1, call).then((isGranted) => (waitingCount -= isGranted ? 0 : 1));
+      call.isCancelled = true;
+    }
+    await new Promise((resolve) => setImmediate(resolve));
+    assert.ok(waitingCount <= 16, `${waitingCount} cancelled callers are still queued`);
+    budget.release(100);
+    assert.equal(await patient, true);
+    assert.equal(budget.acquiredBytes, 100);
+  });
+
   it("lets a caller acquire more bytes than the limit if no other bytes are acquired", async () => {
     const budget = new ByteSemaphore(100);
     await budget.acquire(500);

@@ -190,11 +190,21 @@ describe("JSON Web Tokens", () => {
 });
 
 describe("The cache of authentication tokens", () => {
-  it("evicts the oldest token when it holds more than tokensCachedMax, and never returns an expired token", () => {
+  it("evicts the oldest tokens when their total size exceeds credentialCacheBytesMax, and never returns an expired token", () => {
     const known = new TokenCache();
-    for (let at = 0; at <= limits.tokensCachedMax; at++) known.add(String(at), { caller, expiresAtMs: 1 });
-    assert.equal(known.get("0", 0), undefined);
-    assert.deepEqual(known.get("1", 0)?.caller, caller);
-    assert.equal(known.get("1", 1), undefined);
+    const tokenAt = (at: number) => String(at).padEnd(limits.credentialCacheBytesMax / 32, ".");
+    for (let at = 0; at <= 32; at++) known.add(tokenAt(at), { caller, expiresAtMs: 1 });
+    assert.equal(known.get(tokenAt(0), 0), undefined);
+    assert.deepEqual(known.get(tokenAt(31), 0)?.caller, caller);
+    assert.equal(known.get(tokenAt(31), 1), undefined);
+  });
+});
+
+describe("A JSON Web Token with spaces in its signature", () => {
+  it("is rejected, as in etcd", async () => {
+    const tokens = jwt("HS256", { publicKey: undefined, privateKey: Buffer.alloc(32, 1) }, new SystemClock());
+    const token = await tokens.issue(caller);
+    assert.deepEqual(await tokens.verify(token), caller);
+    assert.equal(await tokens.verify(`${token.slice(0, -8)}    ${token.slice(-8)}`), undefined);
   });
 });
