@@ -266,10 +266,9 @@ class Network implements SocketPeerNetwork {
         .members()
         .find(({ id }) => id === from)?.name ?? "";
     const claimed = { name, peerUrls: link?.verifiedUrls ?? [] };
-    const verdict = this.#admission.checkRequest(
-      handshake,
-      credentialOf(tls, certificateOf(request.socket), claimed),
-    );
+    const certificate = certificateOf(request.socket);
+    const credential = credentialOf(tls, certificate, claimed);
+    const verdict = this.#admission.checkRequest(handshake, credential, certificate?.fingerprint256);
     if (!verdict.isAdmitted) {
       this.#logRejection(verdict, handshake, request);
       if (verdict.stop !== undefined) void this.#stop(verdict.stop);

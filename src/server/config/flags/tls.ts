@@ -98,8 +98,8 @@ export const tlsFlags: readonly FlagSpec[] = [
     default: "",
     support: "supported",
     help:
-      "Certificate file (PEM) to present when connecting to peers. It must also be valid for this member's " +
-      "host. Defaults to --peer-cert-file.",
+      "Certificate file (PEM) to present when connecting to peers. It must name this member or its host, " +
+      "or be the same on all members. Defaults to --peer-cert-file.",
   },
   {
     name: "peer-client-key-file",

@@ -37,8 +37,8 @@ export interface Acceptance {
   readonly isAdmitted: true;
   readonly peer: bigint;
   /**
-   * True if the handshake comes from a new process of the peer, which means that the peer has restarted. Any
-   * connections to its previous process must then be closed.
+   * True if the handshake comes from a new process of the peer, for example because the peer has restarted.
+   * Any connections to the previous process must then be closed.
    */
   readonly replacesProcess: boolean;
   /** Peer URLs from the peer's handshake that this member may dial. */
@@ -72,6 +72,19 @@ export interface AdmissionOptions {
   readonly silenceMs: (peer: bigint) => number | undefined;
 }
 
+/** The process at the other end of a peer's connections. */
+interface Sender {
+  /**
+   * The random id that the process chose at startup. Every handshake discloses it, so it only tells apart
+   * processes that have authenticated in the same way.
+   */
+  readonly process: string;
+  /** True if the sender has proved to be the member that it claims to be, or if every sender is trusted. */
+  readonly isVerified: boolean;
+  /** The digest of the certificate with which the sender connected, or "" if it has presented none. */
+  readonly certificate: string;
+}
+
 /**
  * The input to the rules that decide whether a peer may connect: the peer's handshake and this member's own
  * state.
@@ -81,6 +94,7 @@ interface Context {
   readonly status: PeerStatus;
   readonly peer: Handshake;
   readonly credential: Credential;
+  readonly sender: Sender;
   /**
    * True if this member knows the sender of the handshake as a member: from the Raft log, the bootstrap
    * flags, or the member list that it fetched when it joined.
@@ -89,16 +103,15 @@ interface Context {
   /**
    * True if the strict checks apply to the connecting peer: it must be a known member and, if certificates
    * are checked, present that member's certificate. They apply while this member is in contact with a leader,
-   * unless the same peer process is already connected.
+   * unless the same sender is already connected.
    */
   readonly isSettled: boolean;
   readonly provisionalPeers: number;
   /**
-   * If a process with the connecting peer's member id is already connected and has sent data recently, the
-   * random id that this process chose at startup. It is used to detect two processes that run as the same
-   * member.
+   * True if another sender is connected with the same member id and has sent data recently. An unverified
+   * sender does not count against a verified one.
    */
-  readonly liveProcess: string | undefined;
+  readonly isDuplicate: boolean;
 }
 
 interface Rule {
@@ -208,7 +221,7 @@ export const admissionRules = [
   {
     name: "duplicate-peer",
     status: 412,
-    rejects: ({ peer, liveProcess }) => liveProcess !== undefined && liveProcess !== peer.process,
+    rejects: ({ isDuplicate }) => isDuplicate,
     message: ({ peer }) => `another process is already connected as member ${hexId(peer.from)}`,
   },
 ] as const satisfies readonly Rule[];
@@ -224,11 +237,8 @@ export type RuleName = (typeof admissionRules)[number]["name"];
 export class Admission {
   readonly #options: AdmissionOptions;
   readonly #known = new Set<bigint>();
-  /**
-   * For each peer, the random id of the process that sent its last accepted handshake. The id changes when
-   * the peer restarts.
-   */
-  readonly #processes = new Map<bigint, string>();
+  /** For each peer, the sender of its last accepted handshake. */
+  readonly #senders = new Map<bigint, Sender>();
   /**
    * For each peer, the time at which it was last found to belong to a different cluster with the same cluster
    * id and member ids. Only responses from the peer's registered peer URLs count as evidence.
@@ -258,10 +268,10 @@ export class Admission {
   setPeers(ids: readonly bigint[]): bigint[] {
     const status = this.#options.status();
     for (const id of ids) this.#known.add(id);
-    const all = [...new Set([...this.#known, ...this.#processes.keys()])];
+    const all = [...new Set([...this.#known, ...this.#senders.keys()])];
     const dropped = all.filter((id) => status.isRemoved(id));
     for (const id of dropped) {
-      for (const each of [this.#known, this.#processes, this.#foreignAtMs, this.#duplicateReports])
+      for (const each of [this.#known, this.#senders, this.#foreignAtMs, this.#duplicateReports])
         each.delete(id);
     }
     return dropped;
@@ -275,6 +285,8 @@ export class Admission {
     const { identity, process, serverVersion, versionKnown, ownUrls } = this.#options;
     const { identityInfo, hasLeaderContact } = this.#options.status();
     const reportsProcess = rejection === undefined || rejection.rule === "duplicate-peer";
+    // A report of a duplicate makes the receiver exit, so an unverified sender is never reported.
+    const live = reportsProcess ? this.#liveSender(peer) : undefined;
     return {
       clusterId: identity.clusterId,
       from: identity.memberId,
@@ -287,13 +299,17 @@ export class Admission {
       fingerprint: identityInfo.clusterFingerprint,
       lastIndex: identityInfo.lastIndex,
       hasReceiverStarted: rejection === undefined && identityInfo.hasStarted(peer),
-      connectedProcess: (reportsProcess ? this.#liveProcess(peer) : undefined) ?? "",
+      connectedProcess: live?.isVerified ? live.process : "",
     };
   }
 
-  /** Evaluates the handshake of a peer's incoming request, and returns whether the peer may connect. */
-  checkRequest(peer: Handshake, credential: Credential): Verdict {
-    const context = this.#contextOf(peer, credential);
+  /**
+   * Evaluates the handshake of a peer's incoming request, and returns whether the peer may connect.
+   *
+   * @param certificate - The digest of the peer's TLS certificate, if it has presented one.
+   */
+  checkRequest(peer: Handshake, credential: Credential, certificate = ""): Verdict {
+    const context = this.#contextOf(peer, credential, certificate);
     return this.#rejection(context, "request") ?? this.#accept(context);
   }
 
@@ -307,7 +323,7 @@ export class Admission {
    */
   checkResponse(dialled: bigint, peer: Handshake, status: number, isMemberUrl: boolean): Verdict | undefined {
     // If a different member responds, clear the sender id so that the handshake is rejected as malformed.
-    const context = this.#contextOf(peer.from === dialled ? peer : { ...peer, from: 0n }, "member");
+    const context = this.#contextOf(peer.from === dialled ? peer : { ...peer, from: 0n }, "member", "");
     const rejection = this.#rejection(context, isMemberUrl ? "memberUrl" : "otherUrl");
     if (rejection !== undefined) return rejection;
     if (status === 101) return this.#accept(context);
@@ -316,37 +332,41 @@ export class Admission {
     return { isAdmitted: false, rule: "removed", status, message, stop: { kind: "removed" } };
   }
 
-  #contextOf(peer: Handshake, credential: Credential): Context {
+  #contextOf(peer: Handshake, credential: Credential, certificate: string): Context {
     const options = this.#options;
     const status = options.status();
     const isConnected = (id: bigint): boolean => options.silenceMs(id) !== undefined;
-    for (const id of this.#processes.keys()) if (!isConnected(id)) this.#processes.delete(id);
-    const provisional = [...this.#processes.keys()].filter((id) => id !== peer.from && !this.#known.has(id));
+    for (const id of this.#senders.keys()) if (!isConnected(id)) this.#senders.delete(id);
+    const provisional = [...this.#senders.keys()].filter((id) => id !== peer.from && !this.#known.has(id));
+    const sender = { process: peer.process, isVerified: credential === "member", certificate };
+    const isConnectedSender = isSameSender(this.#senders.get(peer.from), sender);
+    const live = this.#liveSender(peer.from);
     return {
       options,
       status,
       peer,
       credential,
+      sender,
       isKnown: this.#known.has(peer.from),
-      isSettled: status.hasLeaderContact && this.#processes.get(peer.from) !== peer.process,
+      isSettled: status.hasLeaderContact && !isConnectedSender,
       provisionalPeers: provisional.length,
-      liveProcess: this.#liveProcess(peer.from),
+      isDuplicate: live !== undefined && !isConnectedSender && (live.isVerified || !sender.isVerified),
     };
   }
 
-  #liveProcess(peer: bigint): string | undefined {
+  #liveSender(peer: bigint): Sender | undefined {
     const silenceMs = this.#options.silenceMs(peer) ?? Number.POSITIVE_INFINITY;
-    return silenceMs < this.#options.limits.processSilenceMs ? this.#processes.get(peer) : undefined;
+    return silenceMs < this.#options.limits.processSilenceMs ? this.#senders.get(peer) : undefined;
   }
 
-  #accept({ peer, isKnown, credential }: Context): Acceptance {
-    const previous = this.#processes.get(peer.from);
-    this.#processes.set(peer.from, peer.process);
+  #accept({ peer, isKnown, credential, sender }: Context): Acceptance {
+    const previous = this.#senders.get(peer.from);
+    this.#senders.set(peer.from, sender);
     const urls = isKnown && credential === "member" ? peer.peerUrls : [];
     return {
       isAdmitted: true,
       peer: peer.from,
-      replacesProcess: previous !== undefined && previous !== peer.process,
+      replacesProcess: previous !== undefined && !isSameSender(previous, sender),
       announcedUrls: urls.filter((url) => !this.#options.hasPeerTls || /^(https|unixs):/.test(url)),
     };
   }
@@ -411,6 +431,16 @@ export class Admission {
  * - `otherUrl`: this member connected to some other URL, which may no longer belong to the peer.
  */
 type Source = "request" | "memberUrl" | "otherUrl";
+
+/**
+ * Returns true if a handshake comes from the process that is already connected. The process id is no proof of
+ * that, so both must also be verified, or have presented the same certificate.
+ */
+function isSameSender(connected: Sender | undefined, sender: Sender): boolean {
+  if (connected?.process !== sender.process) return false;
+  if (connected.isVerified && sender.isVerified) return true;
+  return sender.certificate !== "" && sender.certificate === connected.certificate;
+}
 
 /**
  * Returns true if a peer's handshake suggests that this member's data was lost or rolled back. The main sign

@@ -1,5 +1,6 @@
 /** Determines what a peer's TLS certificate proves about its identity. The admission rules use the result. */
 
+import { X509Certificate } from "node:crypto";
 import type { PeerCertificate } from "node:tls";
 import { validateServerIdentity } from "../../../lib/trust-anchors.ts";
 import type { TlsSource } from "../../../tls/index.ts";
@@ -42,8 +43,23 @@ export function credentialOf(
     return isCertificateOf(withoutCommonName, claimed) ? "member" : "client";
   }
   if (isCertificateOf(certificate, claimed)) return "member";
-  const namesHost = /(^|, )(DNS|IP Address):/.test(certificate.subjectaltname ?? "");
-  return isListed || namesHost ? "host" : "client";
+  const { dialling } = tls.material;
+  const own = dialling && new X509Certificate(dialling.cert).toLegacyObject();
+  // The sender holds the same private key as this member.
+  if (own !== undefined && own.fingerprint256 === certificate.fingerprint256) return "member";
+  if (namesHost(certificate)) return "host";
+  // A certificate without a host cannot name one member. It stands for all of them if the operator has listed
+  // it, or has given this member such a certificate with the same subject.
+  const isLikeOwn = own?.subject?.CN !== undefined && !namesHost(own) && hasSameSubject(own, certificate);
+  return isListed || isLikeOwn ? "member" : "client";
+}
+
+function namesHost({ subjectaltname = "" }: PeerCertificate): boolean {
+  return /(^|, )(DNS|IP Address):/.test(subjectaltname);
+}
+
+function hasSameSubject(left: PeerCertificate, right: PeerCertificate): boolean {
+  return JSON.stringify(left.subject) === JSON.stringify(right.subject);
 }
 
 /**

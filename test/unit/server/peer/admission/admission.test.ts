@@ -66,8 +66,8 @@ function fixture(identity: Partial<IdentityInfo> = {}, options: Partial<Admissio
     removed,
     members,
     status,
-    request: (fields: Partial<Handshake> = {}, credential: Credential = "member") =>
-      admission.checkRequest(handshake(fields), credential),
+    request: (fields: Partial<Handshake> = {}, credential: Credential = "member", certificate = "a") =>
+      admission.checkRequest(handshake(fields), credential, certificate),
     response: (fields: Partial<Handshake> = {}, code = 101, isMemberUrl = true) =>
       admission.checkResponse(fields.from ?? 2n, handshake(fields), code, isMemberUrl),
   };
@@ -186,6 +186,40 @@ describe("Admission of peer connections", () => {
   });
 
   describe("when the sender cannot be verified as a member", () => {
+    it("rejects a sender that repeats the process id of a connected peer with another certificate", () => {
+      for (const [from, credential, hasLeaderContact, expected] of [
+        [2n, "member", true, "certificate"],
+        [2n, "member", false, "duplicate-peer"],
+        [2n, "host", true, "certificate"],
+        [2n, "host", false, "duplicate-peer"],
+        [UNKNOWN, "host", true, "unknown-member"],
+        [UNKNOWN, "host", false, "duplicate-peer"],
+      ] as const) {
+        const { request, status, silenceMs } = fixture();
+        assert.equal(outcome(request({ from }, credential)), "admitted");
+        silenceMs.set(from, 0);
+        status.hasLeaderContact = hasLeaderContact;
+        assert.equal(
+          outcome(request({ from }, "host", "b")),
+          expected,
+          `${from} ${credential} ${hasLeaderContact}`,
+        );
+        assert.equal(outcome(request({ from }, credential)), "admitted");
+      }
+    });
+
+    it("replaces such a sender by the verified member, and does not tell that member that it has a duplicate", () => {
+      for (const process of ["first", "invented"]) {
+        const { admission, request, silenceMs } = fixture();
+        request({ process }, "host", "b");
+        silenceMs.set(2n, 0);
+        assert.equal(admission.handshakeFor(2n).connectedProcess, "");
+        const verdict = request();
+        assert.ok(verdict.isAdmitted && verdict.replacesProcess, process);
+        assert.equal(outcome(request({ process }, "host", "b")), "duplicate-peer");
+      }
+    });
+
     it("rejects a sender with an ordinary client certificate, and keeps this member running whatever the sender claims", () => {
       for (const identity of [{}, { fingerprintOnDisk: undefined }, { isOnlyVoterWithout: () => true }]) {
         for (const from of [2n, UNKNOWN]) {

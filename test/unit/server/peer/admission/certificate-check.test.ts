@@ -53,6 +53,7 @@ describe("The check of peer certificates", () => {
       material: { cert: "", key: "", dialling },
     });
     const [client, host] = [await issueFor("alice"), await issueFor("m2", "b.example")];
+    const shared = await certificate("shared", { hosts: ["b.example"] });
     const clientOnly = { ...host, ext_key_usage: ["1.3.6.1.5.5.7.3.2"] };
     for (const [tls, presented, expected] of [
       [source(), await issueFor("m1"), "member"],
@@ -60,7 +61,13 @@ describe("The check of peer certificates", () => {
       [source(), client, "client"],
       [source(), clientOnly, "client"],
       [source({}, await certificate("dialling")), clientOnly, "host"],
-      [source({ allowedNames: ["alice"] }), client, "host"],
+      [source({ allowedNames: ["alice"] }), client, "member"],
+      [source({ allowedNames: ["m2"] }), host, "host"],
+      [source({}, await certificate("alice", { hosts: [] })), client, "member"],
+      [source({}, await certificate("alice")), client, "client"],
+      [source({}, await certificate("bob", { hosts: [] })), client, "client"],
+      [source({}, await certificate("m2", { hosts: [] })), host, "host"],
+      [source({}, shared), new X509Certificate(shared.cert).toLegacyObject(), "member"],
       [source({ isSanCheckSkipped: true }), client, "member"],
       [source({ isClientCertRequired: false }), client, "member"],
     ] as const) {
@@ -112,6 +119,34 @@ describe("The check of peer certificates", () => {
       socket.destroy();
       return response.slice(9, 12);
     }
+
+    it("rejects a stream or snapshot from another host that repeats the process id of a connected member", async () => {
+      const ca = await createCa("CA");
+      const material = { ...(await certificate("m1", { issuer: ca })), ca: Buffer.from(ca.cert) };
+      const member = await fixture.member(1n, {
+        tls: { rules: { isClientCertRequired: true }, material },
+        listen: [{ host: "127.0.0.1", port: 0, isTls: true }],
+      });
+      member.hasLeaderContact = true;
+      startWithPeers(member, [{ ...member, id: 2n, url: "https://localhost:1" }]);
+      const request = streamRequest(2n, 1n, { "X-Metastore-Process": "disclosed" });
+      const address = { port: member.network.ports[0] ?? 0, host: "127.0.0.1", rejectUnauthorized: false };
+      const connected = connect({ ...address, ...(await certificate("m2", { issuer: ca })) }).on(
+        "error",
+        () => {},
+      );
+      connected.write(request);
+      assert.match(String(await once(connected, "data")), /^HTTP\/1.1 101/);
+      const foreign = await certificate("other", { issuer: ca, hosts: ["other.example"] });
+      const snapshot = request
+        .replace("GET /raft/stream", "POST /raft/snapshot")
+        .replace(/Upgrade: .*\r\n/, "");
+      assert.deepEqual(
+        [await statusOf(member, foreign, request), await statusOf(member, foreign, snapshot)],
+        ["403", "403"],
+      );
+      connected.destroy();
+    });
 
     it("rejects a peer connection that presents an ordinary client's certificate, even if the trusted CA signed it", async () => {
       const ca = await createCa("CA");
