@@ -1,6 +1,10 @@
 #!/usr/bin/env node
 // The `metastore` executable. It runs the bundled program with a V8 code cache, because compiling the bundle
 // takes longer than most commands.
+
+// Without a listener, SIGUSR1 opens Node's debugger to every local user. Log rotation scripts often send it.
+process.on("SIGUSR1", () => {});
+
 const { existsSync, writeFileSync } = require("node:fs");
 const { basename, join } = require("node:path");
 const { loadProgram } = require("./code-cache.js");

@@ -16,11 +16,13 @@ import { SystemClock } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
 
+const HTTP2_SETTING_MAX = 2 ** 32 - 1;
+
 export default class GrpcProxyCommand extends ConnectedCommand {
   static override readonly isService = true;
   static override summary = "Run a gRPC proxy for the cluster.";
   static override description =
-    `Gives a single address to clients that cannot use several endpoints, and can terminate TLS. Each client is forwarded to one of the --endpoints, and moves to the next if that member fails or stops responding. Clients that request the member list get the proxy's address. GET /health reports whether the cluster can serve a read. The proxy accepts at most ${limits.proxyConnectionsMax} connections, or about half of its file descriptor limit if that is lower.
+    `Gives a single address to clients that cannot use several endpoints, and can terminate TLS. Each client is forwarded to one of the --endpoints, and moves to the next if that member fails or stops responding. Clients that request the member list get the proxy's address. GET /health reports whether the cluster can serve a read. The proxy accepts at most ${limits.proxyConnectionsMax} connections, or about half of its file descriptor limit if that is lower. If the open calls would exhaust its memory, it closes the connection that has the most.
 
 The proxy's own client certificate (--cert) must not have a common name, because every client would be authenticated as that user. Clients authenticate with their passwords as usual.
 
@@ -52,6 +54,14 @@ For compatibility with etcd, "grpc-proxy start" is also accepted. etcd's --names
       description: "How often to refresh the endpoints from the member list (0s disables).",
       helpValue: "<duration>",
       default: "0s",
+    }),
+    "max-concurrent-streams": Flags.integer({
+      description:
+        "Maximum number of concurrent gRPC requests and streams on one client connection (0 for no limit).",
+      helpValue: "<integer>",
+      default: 65_536,
+      min: 0,
+      max: HTTP2_SETTING_MAX,
     }),
     "cert-file": Flags.string({
       description: "PEM file with the certificate that the proxy presents to clients.",
@@ -102,6 +112,7 @@ For compatibility with etcd, "grpc-proxy start" is also accepted. etcd's --names
     const proxy = new GrpcProxy({
       upstream,
       tls,
+      concurrentStreamsMax: flags["max-concurrent-streams"] || HTTP2_SETTING_MAX,
       advertisedUrl: advertised === "" ? undefined : advertised,
       checkHealth: () => members.checkHealth(),
       warn: (message) => out.notice(message),

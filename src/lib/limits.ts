@@ -47,6 +47,8 @@ export const limits = {
   bulkResponseBytesMax: 16_777_216,
   /** Maximum number of client connections of one gRPC proxy. The limit is lower if the process has too few file descriptors. */
   proxyConnectionsMax: 16_384,
+  /** Share of a gRPC proxy's heap limit that each open stream counts as, in bytes. It sets the limit for all connections together. */
+  proxyStreamHeapBytes: 32_768,
   /** Maximum number of peer URLs of one member, and maximum length of each URL. */
   peerUrlsMax: 32,
   peerUrlCharactersMax: 512,

@@ -5,16 +5,20 @@
 
 import type { Http2Session, IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Stream } from "node:http2";
 import { hostname } from "node:os";
+import { getHeapStatistics } from "node:v8";
 import { encodeMemberListResponse } from "../../codec/index.ts";
 import { errorTable, grpcCode } from "../../lib/errors.ts";
 import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
 import { percentEncoded } from "../../lib/grpc-message.ts";
+import { limits } from "../../lib/limits.ts";
 import { ProxyListener, type ProxyTls, proxyConnectionsMax } from "./proxy-listener.ts";
 import type { MemberConnection, ProxyUpstream } from "./proxy-upstream.ts";
 
 export interface GrpcProxyOptions {
   readonly upstream: ProxyUpstream;
   readonly tls: ProxyTls | undefined;
+  /** Maximum number of open streams on one client connection. */
+  readonly concurrentStreamsMax: number;
   /**
    * The URL that the proxy gives to clients that request the member list. If undefined, the proxy forwards
    * the request, and clients get the members' own addresses.
@@ -50,12 +54,13 @@ export class GrpcProxy {
     this.#listener = new ProxyListener({
       tls: options.tls,
       connectionsMax,
+      concurrentStreamsMax: options.concurrentStreamsMax,
+      streamsMax: Math.floor(getHeapStatistics().heap_size_limit / limits.proxyStreamHeapBytes),
       onLimitReached: () =>
         options.warn(
           `rejecting connections beyond the limit of ${connectionsMax}; run more proxies, or raise ulimit -n`,
         ),
       onCall: (call, headers, fields) => {
-        call.on("error", () => {}); // A 'close' event follows.
         this.#serve(call, headers, fields).catch((error: Error) => respondUnavailable(call, error.message));
       },
       onRequest: (request, response) => {

@@ -11,7 +11,6 @@ const ignoredValues = [
   "metrics-addr",
   "max-recv-bytes",
   "max-send-bytes",
-  "max-concurrent-streams",
   "dial-keepalive-time",
   "dial-keepalive-timeout",
   "resolver-ttl",

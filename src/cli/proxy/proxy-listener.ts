@@ -2,8 +2,10 @@
 
 import { createServer as createHttpServer, type Server as HttpServer, type RequestListener } from "node:http";
 import {
+  constants,
   createServer as createHttp2Server,
   type Http2Server,
+  type Http2Session,
   type IncomingHttpHeaders,
   type ServerHttp2Stream,
 } from "node:http2";
@@ -43,6 +45,10 @@ export interface ProxyListenerOptions {
   readonly onRequest: RequestListener;
   /** Maximum number of client connections. Further connections are closed immediately. */
   readonly connectionsMax: number;
+  /** Maximum number of open HTTP/2 streams on one connection. Clients queue further calls. */
+  readonly concurrentStreamsMax: number;
+  /** Maximum number of open HTTP/2 streams on all connections together. A stream with large headers counts as several. */
+  readonly streamsMax: number;
   /**
    * Called the first time that a client connection is rejected because the connection limit has been reached.
    */
@@ -56,7 +62,11 @@ type StreamEvent = [
   fields: readonly string[],
 ];
 
-const settings = { initialWindowSize: 1_048_576, maxConcurrentStreams: 4_294_967_295 };
+const STREAM_WINDOW_BYTES = 1_048_576;
+/** A stream counts as one more for each this many bytes of its headers. */
+const HEADER_BYTES_PER_STREAM = 4_096;
+/** Overhead counted for each header name and each header value, in bytes. */
+const STRING_OVERHEAD_BYTES = 32;
 /**
  * Limits on how many HTTP/2 streams a client may reset, in a burst and per second, before its connection is
  * closed. Node versions that lack these options allow a burst of only 1,000 resets.
@@ -81,15 +91,27 @@ export class ProxyListener {
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
   readonly #clock = new SystemClock();
+  readonly #streamsMax: number;
+  readonly #streamsBySession = new Map<Http2Session, number>();
+  #streams = 0;
   #source: { readonly rules: TlsRules; material: TlsMaterial } | undefined;
 
-  constructor({ tls, onCall, onRequest, connectionsMax, onLimitReached }: ProxyListenerOptions) {
+  constructor(options: ProxyListenerOptions) {
+    const { tls, onCall, onRequest, connectionsMax, onLimitReached } = options;
+    this.#streamsMax = options.streamsMax;
     this.#http = createHttpServer(onRequest);
     // Node enforces its header and request timeouts only on a server that has emitted "listening".
     this.#http.emit("listening");
-    const options = { settings, maxSessionMemory: SESSION_MEGABYTES_MAX, ...resets };
-    this.#http2 = createHttp2Server(options);
-    const onStream = (...[call, headers, , fields]: StreamEvent): void => onCall(call, headers, fields);
+    const settings = {
+      initialWindowSize: STREAM_WINDOW_BYTES,
+      maxConcurrentStreams: options.concurrentStreamsMax,
+    };
+    this.#http2 = createHttp2Server({ settings, maxSessionMemory: SESSION_MEGABYTES_MAX, ...resets });
+    const onStream = (...[call, headers, , fields]: StreamEvent): void => {
+      call.on("error", () => {}); // A 'close' event follows.
+      if (this.#admit(call, fields)) onCall(call, headers, fields);
+      else call.close(constants.NGHTTP2_REFUSED_STREAM);
+    };
     this.#http2.on("stream", onStream);
     this.#server =
       tls === undefined
@@ -102,6 +124,36 @@ export class ProxyListener {
       socket.on("error", () => {}); // A 'close' event follows.
       socket.once("close", () => this.#sockets.delete(socket));
     });
+  }
+
+  /**
+   * Counts a new stream until it closes. At the limit, closes the connection that has the most streams. If that
+   * is the stream's own connection, it stays open and the result is false.
+   */
+  #admit(call: ServerHttp2Stream, fields: readonly string[]): boolean {
+    const { session } = call;
+    if (session === undefined) return false;
+    const headerBytes = fields.reduce((sum, text) => sum + text.length + STRING_OVERHEAD_BYTES, 0);
+    const weight = 1 + Math.floor(headerBytes / HEADER_BYTES_PER_STREAM);
+    const streamsOf = (each: Http2Session): number => this.#streamsBySession.get(each) ?? 0;
+    if (this.#streams + weight > this.#streamsMax) {
+      let busiest = session;
+      for (const each of this.#streamsBySession.keys())
+        if (streamsOf(each) > streamsOf(busiest)) busiest = each;
+      if (busiest === session) return false;
+      this.#count(busiest, -streamsOf(busiest));
+      busiest.destroy();
+    }
+    this.#count(session, weight);
+    call.once("close", () => this.#streamsBySession.has(session) && this.#count(session, -weight));
+    return true;
+  }
+
+  #count(session: Http2Session, change: number): void {
+    const streams = (this.#streamsBySession.get(session) ?? 0) + change;
+    this.#streams += change;
+    if (streams === 0) this.#streamsBySession.delete(session);
+    else this.#streamsBySession.set(session, streams);
   }
 
   #createTlsServer(tls: ProxyTls): Server {

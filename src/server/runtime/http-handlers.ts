@@ -77,6 +77,7 @@ export class HttpHandlers {
       connectionLimiter: surface === "metrics" ? this.#metricsLimiter : connectionLimiter,
       streamLimit: surface === "metrics" ? undefined : this.#options.streamLimit,
       listener: lazy.listener,
+      hasWebSockets: surface === "client" && config.hasGateway,
       address:
         at === undefined
           ? undefined
@@ -88,7 +89,9 @@ export class HttpHandlers {
       bodyBytesMax:
         surface === "client"
           ? jsonBytesMax(this.#messageBytesMax)
-          : config.requestSizeBytesMax - limits.httpWriteOverheadBytes,
+          : surface === "keys"
+            ? config.requestSizeBytesMax - limits.httpWriteOverheadBytes
+            : 0,
       clock,
       log,
     });

@@ -59,6 +59,21 @@ describe("metastore serve", function () {
     }
   });
 
+  it("opens no debugger when it receives SIGUSR1", async function () {
+    skipIf(this, process.platform === "win32" && "needs signals");
+    const listen = ["client", "peer"].map((side) => `--listen-${side}-urls=http://127.0.0.1:0`);
+    const program = ["--inspect-port=0", join(await buildCli(), "bin/run.js"), "serve", ...listen];
+    const server = spawn(process.execPath, program, { cwd: temporaryFolder() });
+    const exited = once(server, "exit");
+    const lines: string[] = [];
+    for await (const line of createInterface({ input: server.stderr })) {
+      if (lines.push(line) === 1) server.kill("SIGUSR1");
+      if (line.startsWith("serving the etcd API")) server.kill("SIGTERM");
+    }
+    assert.deepEqual(await exited, [0, null]);
+    assert.doesNotMatch(lines.join("\n"), /Debugger/);
+  });
+
   it("prints its version and help for a user id without a passwd entry", async () => {
     const noEntry = `import os from "node:os";
       os.userInfo = () => { throw new Error("no passwd entry"); };

@@ -10,6 +10,10 @@ import type { Logger } from "../../../lib/logger.ts";
 import type { ServerNode } from "../../node/index.ts";
 import { sendBody, sendPlainError } from "./errors.ts";
 
+/** Limits on the unknown check names that one request, which may be anonymous, copies into the log. */
+const LOGGED_NAMES_MAX = 4;
+const LOGGED_NAME_LENGTH_MAX = 64;
+
 export type CheckKind = "livez" | "readyz";
 
 /** Receives the outcome of every health check, for the metrics. */
@@ -77,7 +81,8 @@ export function createHealthChecks(node: ServerNode, observer: HealthObserver, l
       if (unknown.length > 0)
         log.warn("ignoring unknown health check names in the request's ?exclude= parameter", {
           path: `/${kind}`,
-          unknown,
+          count: unknown.length,
+          unknown: unknown.slice(0, LOGGED_NAMES_MAX).map((name) => name.slice(0, LOGGED_NAME_LENGTH_MAX)),
         });
       await runChecks(kind, checks[kind], excluded, query.has("verbose"), res);
     },

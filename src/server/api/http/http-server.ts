@@ -3,7 +3,13 @@
  * ports need.
  */
 
-import { createServer, type RequestListener, type Server, type ServerOptions } from "node:http";
+import {
+  createServer,
+  IncomingMessage,
+  type RequestListener,
+  type Server,
+  type ServerOptions,
+} from "node:http";
 import { createServer as createTlsServer } from "node:https";
 import { type AddressInfo, Server as NetServer } from "node:net";
 import type { Duplex } from "node:stream";
@@ -35,6 +41,8 @@ export interface HttpServerOptions {
    * Continue". A larger request is thus rejected before its body is uploaded.
    */
   readonly bodyBytesMax: number;
+  /** Whether the port serves the JSON gateway's WebSockets. Otherwise it ignores the Upgrade header. */
+  readonly hasWebSockets?: boolean;
   /** Limits the number of open connections. If undefined, there is no limit. */
   readonly connectionLimiter?: ConnectionLimiter | undefined;
   /** Limits the number of open requests. If undefined, there is no limit. */
@@ -80,7 +88,7 @@ export class HttpServer {
       connectionsCheckingInterval: timeouts?.checkMs ?? 1_000,
       keepAliveTimeout: limits.httpKeepAliveTimeoutMs,
       requireHostHeader: true,
-      IncomingMessage: SelectiveUpgradeRequest,
+      IncomingMessage: serverOptions.hasWebSockets ? SelectiveUpgradeRequest : IncomingMessage,
     };
     this.#responses = new InFlightResponses(clock);
     const unlimited = inRequestOrder(listener);
@@ -107,11 +115,12 @@ export class HttpServer {
       if (declaredLength(req) <= bodyBytesMax) res.writeContinue();
       ordered(req, res);
     });
-    this.#server.on("upgrade", (req, socket, head) => {
-      // A handshake cannot be pipelined, because the earlier response still needs the connection.
-      if (hasResponse(socket)) socket.destroy();
-      else ordered(req, handshakeResponse(req, head));
-    });
+    if (serverOptions.hasWebSockets)
+      this.#server.on("upgrade", (req, socket, head) => {
+        // A handshake cannot be pipelined, because the earlier response still needs the connection.
+        if (hasResponse(socket)) socket.destroy();
+        else ordered(req, handshakeResponse(req, head));
+      });
     this.#server.on("clientError", (error: NodeJS.ErrnoException, socket) =>
       this.#onClientError(error, socket),
     );

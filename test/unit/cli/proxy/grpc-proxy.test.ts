@@ -38,6 +38,7 @@ describe("GrpcProxy with an intermediate CA as its only trust anchor", () => {
     proxy = new GrpcProxy({
       upstream,
       tls,
+      concurrentStreamsMax: 100,
       advertisedUrl: undefined,
       checkHealth: async () => undefined,
       warn: assert.fail,

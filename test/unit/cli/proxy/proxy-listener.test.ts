@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { type ClientHttp2Session, connect as connectHttp2 } from "node:http2";
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import {
@@ -38,6 +39,8 @@ describe("ProxyListener", () => {
         onCall: () => {},
         onRequest: (_request, response) => response.writeHead(200).flushHeaders(),
         connectionsMax: 2,
+        concurrentStreamsMax: 10,
+        streamsMax: 10,
         onLimitReached: () => warnings++,
       });
       try {
@@ -56,6 +59,37 @@ describe("ProxyListener", () => {
     });
   }
 
+  it("limits the streams of each connection, and closes the busiest connection when all together reach their limit", async () => {
+    const listener = new ProxyListener({
+      tls: undefined,
+      onCall: (call) => call.respond({ ":status": 200 }),
+      onRequest: () => {},
+      connectionsMax: 10,
+      concurrentStreamsMax: 7,
+      streamsMax: 3,
+      onLimitReached: assert.fail,
+    });
+    const url = `http://127.0.0.1:${await listener.listen("127.0.0.1", 0)}`;
+    const [busy, other] = [connectHttp2(url).on("error", () => {}), connectHttp2(url).on("error", () => {})];
+    const open = (session: ClientHttp2Session, padding = ""): Promise<string> =>
+      new Promise((resolve) => {
+        const call = session.request({ ":method": "POST", padding });
+        call.on("response", () => resolve("served")).on("error", ({ message }) => resolve(message));
+      });
+    try {
+      assert.match(await open(busy, "x".repeat(16_384)), /REFUSED_STREAM/);
+      for (let count = 0; count < 3; count++) assert.equal(await open(busy), "served");
+      assert.equal(busy.remoteSettings.maxConcurrentStreams, 7);
+      assert.match(await open(busy), /REFUSED_STREAM/);
+      const closed = new Promise((resolve) => busy.once("close", resolve));
+      for (let count = 0; count < 3; count++) assert.equal(await open(other), "served");
+      await closed;
+    } finally {
+      other.destroy();
+      listener.close();
+    }
+  });
+
   it("lowers the connection limit to fit the available file descriptors", () => {
     assert.deepEqual([10, 1_024, Number.POSITIVE_INFINITY].map(proxyConnectionsMax), [
       1,
@@ -70,6 +104,8 @@ describe("ProxyListener", () => {
       onCall: () => {},
       onRequest: () => {},
       connectionsMax: 10,
+      concurrentStreamsMax: 10,
+      streamsMax: 10,
       onLimitReached: assert.fail,
     });
     try {

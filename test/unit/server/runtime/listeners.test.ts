@@ -245,6 +245,17 @@ describe("The server's set of listening ports", () => {
     assert.equal((await fetch(`http://${addresses.client[0]}/a`)).status, 404);
   });
 
+  it("treats a WebSocket handshake on the metrics port as an ordinary request, and serves nothing but metrics and probes there", async () => {
+    const { addresses } = await listen({ "listen-metrics-urls": anyPort });
+    const [host = "", port] = addresses.metrics[0]?.split(":") ?? [];
+    const socket = connectTcp(Number(port), host);
+    socket.write("GET /v3/watch HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n");
+    assert.match(String(await once(socket, "data")), /^HTTP\/1.1 404 .*Connection: keep-alive/s);
+    socket.destroy();
+    for (const path of ["/", "/ui", "/version", "/debug/vars", "/v1/status", "/v3/kv/range"])
+      assert.equal((await fetch(`http://${host}:${port}${path}`)).status, 404, path);
+  });
+
   for (const [state, sent] of [
     ["silent", ""],
     ["partway through a request", "G"],

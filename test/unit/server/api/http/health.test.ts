@@ -138,6 +138,13 @@ describe("GET /livez and /readyz", () => {
     );
   });
 
+  it("log only a few hundred bytes of a request that excludes many long names", async () => {
+    const query = Array.from({ length: 50 }, (_, i) => `exclude=${i}${"x".repeat(200)}`).join("&");
+    assert.equal((await fixture.call("GET", `/livez?${query}`)).status, 200);
+    const logged = JSON.stringify(fixture.lines);
+    assert.ok(logged.includes("0xxx") && logged.length < 1_000, logged);
+  });
+
   it("serve a single check by name, and 404 for an unknown name", async () => {
     assert.equal((await fixture.call("GET", "/livez/serializable_read")).text, "ok\n");
     fixture.node.isLearner = true;

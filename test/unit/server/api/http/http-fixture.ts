@@ -142,6 +142,7 @@ export class HttpFixture {
       log,
     });
     this.server = new HttpServer({
+      hasWebSockets: true,
       listener,
       address: { host: "127.0.0.1", port: 0 },
       tls: undefined,
