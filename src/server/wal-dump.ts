@@ -1,20 +1,8 @@
 /** Decodes the write-ahead log of a data directory for `metastore wal dump`. */
-import {
-  encodeAlarmRequest,
-  encodeCompactionRequest,
-  encodeDeleteRangeRequest,
-  encodeLeaseGrantRequest,
-  encodeLeaseRevokeRequest,
-  encodePutRequest,
-  encodeTxnRequest,
-  toJson,
-} from "../codec/index.ts";
-import { toBytes } from "../lib/bytes.ts";
 import { SystemClock } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
 import type { Fs } from "../lib/fs/fs.ts";
 import { silentLogger } from "../lib/logger.ts";
-import type { AuthChange } from "./auth/index.ts";
 import { Lessor } from "./lease/index.ts";
 import { Store } from "./mvcc/index.ts";
 import { replayLog } from "./node/index.ts";
@@ -28,6 +16,7 @@ import {
   decodeMemberChange,
   type LogPosition,
   StateMachine,
+  specOf,
 } from "./state/index.ts";
 import { DataDir, MemoryEngine, readWal, WalDir } from "./storage/index.ts";
 
@@ -159,58 +148,7 @@ function describeEntry(
     skipped,
     id: { member: id.proposer.toString(16), incarnation: id.incarnationId, sequence: id.sequence },
     user: caller?.user || undefined,
-    request: describeCommand(command),
-  };
-}
-
-function describeCommand(command: Command): Fields | undefined {
-  switch (command.kind) {
-    case "put":
-      return toJson("etcdserverpb.PutRequest", encodePutRequest(command.request));
-    case "deleteRange":
-      return toJson("etcdserverpb.DeleteRangeRequest", encodeDeleteRangeRequest(command.request));
-    case "txn":
-      return toJson("etcdserverpb.TxnRequest", encodeTxnRequest(command.request));
-    case "compaction":
-      return toJson("etcdserverpb.CompactionRequest", encodeCompactionRequest(command.request));
-    case "leaseGrant":
-      return toJson("etcdserverpb.LeaseGrantRequest", encodeLeaseGrantRequest(command));
-    case "leaseRevoke":
-      return toJson("etcdserverpb.LeaseRevokeRequest", encodeLeaseRevokeRequest(command.request));
-    case "alarm":
-      return toJson("etcdserverpb.AlarmRequest", encodeAlarmRequest(command.request));
-    case "leaseTick":
-      return {
-        leaseTimeMs: command.leaseTimeMs,
-        fixed: command.fixed.map(({ id, deadlineMs }) => ({ ID: String(id), deadlineMs })),
-      };
-    case "leaseFloat":
-      return { IDs: command.ids.map(String) };
-    case "memberAttributes":
-      return { member: command.memberId.toString(16), name: command.name, clientUrls: command.clientUrls };
-    case "auth":
-      return describeAuthChange(command.change);
-    case "clusterVersion":
-      return { version: command.version };
-    case "commitTime":
-      return { timeMs: command.timeMs };
-  }
-}
-
-/**
- * Describes a change to users, roles or authentication settings for `metastore wal dump`. Only fields that
- * are known to be safe are included, so that password hashes and signing keys are never printed.
- */
-function describeAuthChange({ kind, name, role, permission }: AuthChange): Fields {
-  return {
-    change: kind,
-    name: name || undefined,
-    role: role || undefined,
-    permission: permission && {
-      permType: ["READ", "WRITE", "READWRITE"][permission.permType],
-      key: toBytes(permission.key).toString("base64"),
-      range_end: toBytes(permission.rangeEnd).toString("base64"),
-    },
+    request: specOf(command).describe(command),
   };
 }
 

@@ -4,6 +4,7 @@
  */
 
 import { type Permission, permissionType } from "../../codec/index.ts";
+import { unreachable } from "../../lib/assert.ts";
 import { type ByteString, compare, EMPTY, OPEN_END } from "../../lib/bytes.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
@@ -227,6 +228,8 @@ export class AuthStore {
       case "roleRevokePermission":
         this.#revokePermission(role, change.permission);
         break;
+      default:
+        unreachable(kind);
     }
     this.#revision++;
     this.#changed();

@@ -14,6 +14,7 @@ import {
   sortTarget,
   type TxnRequest,
 } from "../../codec/index.ts";
+import { unreachable } from "../../lib/assert.ts";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import type { KeyInterval, PrefetchRequest } from "../storage/index.ts";
 import { fetchLimit } from "./range/range-read.ts";
@@ -156,6 +157,8 @@ class TxnReadSet {
         break;
       case undefined:
         break;
+      default:
+        unreachable(operation);
     }
   }
 

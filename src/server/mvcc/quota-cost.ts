@@ -33,9 +33,19 @@ function costAt(request: TxnRequest, depth: number): number {
 
 function branchCost(operations: readonly RequestOp[], depth: number): number {
   let cost = 0;
-  for (const operation of operations) {
-    if (operation.case === "put") cost += putCost(operation.request);
-    else if (operation.case === "txn") cost += costAt(operation.request, depth + 1);
-  }
+  for (const operation of operations) cost += operationCost(operation, depth);
   return cost;
+}
+
+function operationCost(operation: RequestOp, depth: number): number {
+  switch (operation.case) {
+    case "put":
+      return putCost(operation.request);
+    case "txn":
+      return costAt(operation.request, depth + 1);
+    case "range":
+    case "deleteRange":
+    case undefined:
+      return 0;
+  }
 }

@@ -20,6 +20,7 @@ import {
   type ProposedCommand,
   type StateMachine,
   sequenceReader,
+  specOf,
 } from "../state/index.ts";
 import type { EngineLoader, PrefetchRequest } from "../storage/index.ts";
 import type { NodeObserver } from "./types.ts";
@@ -214,13 +215,12 @@ export class Applier {
           : this.#state.prefetchRequests(proposed.command, this.#isOurs(proposed.id));
       const isAlone =
         !hasOnlyCurrentKeys(requests) ||
-        (proposed !== undefined && this.#state.isAppliedInSlices(proposed.command));
+        (proposed !== undefined && this.#state.isAppliedAlone(proposed.command));
       if (isAlone && at > from) break;
       commands.push(proposed);
       for (const request of requests) prefetches.push(request);
       prefetchEnds.push(prefetches.length);
-      // A new cluster version can change which keys the following commands access.
-      if (isAlone || proposed?.command.kind === "clusterVersion") break;
+      if (isAlone) break;
     }
     return { commands, prefetches, prefetchEnds };
   }
@@ -275,7 +275,7 @@ export class Applier {
       return this.#clock.nowMs();
     }
     const { id, command, caller } = proposed;
-    const verdict = command.kind === "commitTime" ? "first" : this.#state.recordCommandId(id);
+    const verdict = specOf(command).hasId ? this.#state.recordCommandId(id) : "first";
     if (verdict !== "first") {
       this.#skipCommand(id, verdict);
       return this.#clock.nowMs();

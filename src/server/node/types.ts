@@ -1,46 +1,13 @@
 /** The interfaces through which the API layer and the metrics use a running member. */
 
-import type {
-  AlarmMember,
-  CompactionResponse,
-  DeleteRangeResponse,
-  HeaderOnlyResponse,
-  LeaseGrantResponse,
-  LeaseRevokeResponse,
-  LeaseTimeToLiveResponse,
-  Member,
-  PutResponse,
-  TxnResponse,
-} from "../../codec/index.ts";
+import type { AlarmMember, LeaseGrantResponse, LeaseTimeToLiveResponse, Member } from "../../codec/index.ts";
 import type { Pending } from "../../lib/async/pending.ts";
 import type { Caller } from "../auth/index.ts";
 import type { KvReader, WatchHubContract } from "../mvcc/index.ts";
 import type { SnapshotMetadata } from "../raft/index.ts";
-import type { Authorizer, Command, CommitTimeReader, StateView } from "../state/index.ts";
+import type { ApplyResults, Authorizer, Command, CommitTimeReader, StateView } from "../state/index.ts";
 
-/**
- * Maps each kind of Raft command to the result of applying it. The response header in a result contains only
- * the revision; the API layer adds the other header fields.
- */
-export interface ApplyResults {
-  put: PutResponse;
-  deleteRange: DeleteRangeResponse;
-  txn: TxnResponse;
-  compaction: CompactionResponse;
-  leaseGrant: LeaseGrantResponse;
-  leaseRevoke: LeaseRevokeResponse;
-  leaseTick: undefined;
-  leaseFloat: undefined;
-  /**
-   * The alarms that an Alarm request raised or cleared. If the request only lists alarms, these are the
-   * active alarms that match it.
-   */
-  alarm: AlarmMember[];
-  memberAttributes: undefined;
-  auth: HeaderOnlyResponse;
-  clusterVersion: undefined;
-  commitTime: undefined;
-}
+export type { ApplyResults };
 
 /** Lets the member check whether the client that requested a write is still waiting for the response. */
 export interface ClientCall {

@@ -3,13 +3,16 @@
  * when a write is applied and before a read is served.
  */
 
-import { alarmAction, type PutRequest, type RequestOp, type TxnRequest } from "../../codec/index.ts";
+import type { PutRequest, RequestOp, TxnRequest } from "../../codec/index.ts";
+import { unreachable } from "../../lib/assert.ts";
 import type { Steps } from "../../lib/async/time-slicing.ts";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { AuthStore, type Caller, type KeyRange, type KeyRanges } from "../auth/index.ts";
 import type { Lessor } from "../lease/index.ts";
 import type { Command } from "./command.ts";
+import type { PermissionChecks } from "./commands/command-spec.ts";
+import { specOf } from "./commands/command-table.ts";
 
 /** Maximum number of leases in the permission cache. The cache is cleared when it is full. */
 const CACHED_LEASES_MAX = 10_000;
@@ -59,44 +62,27 @@ export class Authorizer {
    * cache that records which users may write all keys of a lease.
    */
   #attaching: { readonly lease: bigint; readonly key: ByteString; readonly cached: LeaseCacheEntry }[] = [];
+  readonly #checks: PermissionChecks = {
+    assertKnown: (caller) => this.users.assertKnown(caller),
+    assertRoot: (caller) => this.users.assertRoot(caller),
+    assertLease: (id, caller) => this.assertLease(id, caller),
+    assertPut: (request, caller) => this.#assertPut(request, caller),
+    assertDelete: (request, caller) => this.#assertDelete(request, caller),
+    assertTxn: (request, caller) => this.#assertTxn(request, caller),
+  };
 
   constructor(lessor: Lessor) {
     this.#lessor = lessor;
   }
 
-  /**
-   * Checks the caller's permission for a command just before it is applied. Internal commands, which only
-   * members propose, are not checked.
-   */
+  /** Checks the caller's permission for a command, both before it is proposed and just before it is applied. */
   assertCommand(command: Command, caller: Caller | undefined): void {
     if (this.#attaching.length > 0) this.#attaching = [];
     // An empty user name means that a member proposed the command on its own behalf.
     if (!this.users.isEnabled || caller?.user === "") return;
-    switch (command.kind) {
-      case "put":
-        this.#assertPut(command.request, caller);
-        return;
-      case "deleteRange":
-        this.#assertDelete(command.request, caller);
-        return;
-      case "txn":
-        this.#assertTxn(command.request, caller);
-        return;
-      case "leaseGrant":
-        this.users.assertKnown(caller);
-        return;
-      case "leaseRevoke":
-        this.assertLease(command.request.id, caller);
-        return;
-      case "alarm":
-        if (command.request.action === alarmAction.get) this.users.assertKnown(caller);
-        else this.users.assertRoot(caller);
-        return;
-      case "compaction":
-      case "auth":
-        this.users.assertRoot(caller);
-        return;
-    }
+    const { authorize } = specOf(command);
+    if (authorize === "membersOnly") throw new RequestError("permissionDenied");
+    authorize(command, this.#checks, caller);
   }
 
   /**
@@ -244,10 +230,25 @@ export class Authorizer {
   }
 
   #assertOperation(operation: RequestOp, caller: Caller | undefined): void {
-    if (operation.case === "range") this.users.assertReads(caller, operation.request);
-    else if (operation.case === "put") this.#assertPut(operation.request, caller);
-    else if (operation.case === "deleteRange") this.#assertDelete(operation.request, caller);
-    else if (operation.case === "txn") this.#assertTxn(operation.request, caller);
+    switch (operation.case) {
+      case "range":
+        this.users.assertReads(caller, operation.request);
+        break;
+      case "put":
+        this.#assertPut(operation.request, caller);
+        break;
+      case "deleteRange":
+        this.#assertDelete(operation.request, caller);
+        break;
+      case "txn":
+        this.#assertTxn(operation.request, caller);
+        break;
+      case undefined:
+        // An empty operation accesses nothing, and validation rejects it.
+        break;
+      default:
+        unreachable(operation);
+    }
   }
 }
 

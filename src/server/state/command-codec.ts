@@ -1,28 +1,13 @@
 /**
  * Encodes and decodes the commands in Raft log entries. The format is the `Command` message in
- * `proto/metastore.proto`.
+ * `proto/metastore.proto`. The table of commands supplies the field of each kind.
  */
 
-import {
-  encoder,
-  Reader,
-  readAlarmRequest,
-  readCompactionRequest,
-  readDeleteRangeRequest,
-  readLeaseId,
-  readPutRequest,
-  readTxnRequest,
-  type Writer,
-  writeAlarmRequest,
-  writeCompactionRequest,
-  writeDeleteRangeRequest,
-  writeLeaseId,
-  writePutRequest,
-  writeTxnRequest,
-} from "../../codec/index.ts";
+import { encoder, Reader, type Writer } from "../../codec/index.ts";
 import { DecodeError } from "../../lib/errors.ts";
-import { type Caller, memberItself, readAuthChange, writeAuthChange } from "../auth/index.ts";
-import type { Command } from "./command.ts";
+import { type Caller, memberItself } from "../auth/index.ts";
+import type { Command, CommandKind } from "./command.ts";
+import { commandTable, specOf } from "./commands/command-table.ts";
 import { UnknownFieldError } from "./unknown-field.ts";
 
 /**
@@ -50,15 +35,17 @@ export interface ProposedCommand {
 const PROPOSER_TAG = 0x08;
 const INCARNATION_TAG = 0x10;
 const SEQUENCE_TAG = 0x18;
-const MEMBER_ATTRIBUTES_TAG = 0x6a;
+const CALLER_TAG = 0x82;
 
-type CommandOf<K extends Command["kind"]> = Extract<Command, { kind: K }>;
-type FixedLease = CommandOf<"leaseTick">["fixed"][number];
+const readersByTag = new Map<number, (reader: Reader) => Command>(
+  Object.values(commandTable).map(({ tag, read }) => [tag, read]),
+);
 
 /** Encodes a command with its id and caller as the data of a log entry. */
 export const encodeProposed = encoder((writer: Writer, { id, command, caller }: ProposedCommand) => {
-  writer.message(0x82, caller, writeCaller);
-  writeCommand(writer, command);
+  const { tag, write } = specOf(command);
+  writer.message(CALLER_TAG, caller, writeCaller);
+  writer.message(tag, command, write);
   writer.int64(SEQUENCE_TAG, id.sequence);
   writer.int64(INCARNATION_TAG, id.incarnationId);
   writer.bigUint64(PROPOSER_TAG, id.proposer);
@@ -104,8 +91,8 @@ const encodeIncarnationPrefix = encoder(
 );
 
 /** Returns whether a log entry holds a command of the given kind, without decoding the entry. */
-export function hasCommandKind(entry: Uint8Array, kind: "memberAttributes" | "leaseRevoke"): boolean {
-  return kindTagOf(entry) === (kind === "leaseRevoke" ? 0x4a : MEMBER_ATTRIBUTES_TAG);
+export function hasCommandKind(entry: Uint8Array, kind: CommandKind): boolean {
+  return kindTagOf(entry) === commandTable[kind].tag;
 }
 
 function kindTagOf(entry: Uint8Array): number | undefined {
@@ -115,51 +102,9 @@ function kindTagOf(entry: Uint8Array): number | undefined {
     while ((entry[at] as number) >= 0x80) at++;
     at++;
   }
-  return entry[at];
-}
-
-function writeCommand(writer: Writer, command: Command): void {
-  switch (command.kind) {
-    case "put":
-      writer.message(0x22, command.request, writePutRequest);
-      break;
-    case "deleteRange":
-      writer.message(0x2a, command.request, writeDeleteRangeRequest);
-      break;
-    case "txn":
-      writer.message(0x32, command.request, writeTxnRequest);
-      break;
-    case "compaction":
-      writer.message(0x3a, command.request, writeCompactionRequest);
-      break;
-    case "leaseGrant":
-      writer.message(0x42, command, writeLeaseGrant);
-      break;
-    case "leaseRevoke":
-      writer.message(0x4a, command.request, writeLeaseId);
-      break;
-    case "leaseTick":
-      writer.message(0x52, command, writeLeaseTick);
-      break;
-    case "leaseFloat":
-      writer.message(0x5a, command, writeLeaseFloat);
-      break;
-    case "alarm":
-      writer.message(0x62, command.request, writeAlarmRequest);
-      break;
-    case "memberAttributes":
-      writer.message(MEMBER_ATTRIBUTES_TAG, command, writeMemberAttributes);
-      break;
-    case "clusterVersion":
-      writer.message(0x72, command, writeClusterVersion);
-      break;
-    case "auth":
-      writer.message(0x7a, command.change, writeAuthChange);
-      break;
-    case "commitTime":
-      writer.message(0x8a, command, writeCommitTime);
-      break;
-  }
+  // A tag takes one byte, or two from field 16 on.
+  const first = entry[at];
+  return first === undefined || first < 0x80 ? first : (first & 0x7f) | ((entry[at + 1] ?? 0) << 7);
 }
 
 /**
@@ -186,50 +131,14 @@ export function decodeCommand(bytes: Uint8Array): ProposedCommand {
       case SEQUENCE_TAG:
         sequence = reader.uint64();
         break;
-      case 0x22:
-        command = { kind: "put", request: reader.message(readPutRequest) };
-        break;
-      case 0x2a:
-        command = { kind: "deleteRange", request: reader.message(readDeleteRangeRequest) };
-        break;
-      case 0x32:
-        command = { kind: "txn", request: reader.message(readTxnRequest) };
-        break;
-      case 0x3a:
-        command = { kind: "compaction", request: reader.message(readCompactionRequest) };
-        break;
-      case 0x42:
-        command = reader.message(readLeaseGrant);
-        break;
-      case 0x4a:
-        command = { kind: "leaseRevoke", request: reader.message(readLeaseId) };
-        break;
-      case 0x52:
-        command = reader.message(readLeaseTick);
-        break;
-      case 0x5a:
-        command = reader.message(readLeaseFloat);
-        break;
-      case 0x62:
-        command = { kind: "alarm", request: reader.message(readAlarmRequest) };
-        break;
-      case MEMBER_ATTRIBUTES_TAG:
-        command = reader.message(readMemberAttributes);
-        break;
-      case 0x72:
-        command = reader.message(readClusterVersion);
-        break;
-      case 0x7a:
-        command = { kind: "auth", change: reader.message((inner) => readAuthChange(inner, unknownChange)) };
-        break;
-      case 0x82:
+      case CALLER_TAG:
         caller = reader.message(readCaller);
         break;
-      case 0x8a:
-        command = reader.message(readCommitTime);
-        break;
-      default:
-        throw new UnknownFieldError("a command", tag);
+      default: {
+        const read = readersByTag.get(tag);
+        if (read === undefined) throw new UnknownFieldError("a command", tag);
+        command = reader.message(read);
+      }
     }
   }
   if (command === undefined)
@@ -252,129 +161,4 @@ function readCaller(reader: Reader): Caller {
     else throw new UnknownFieldError("a caller", tag);
   }
   return { user, checkedAt };
-}
-
-function unknownChange(tag: number): never {
-  throw new UnknownFieldError("an auth change", tag);
-}
-
-function writeLeaseGrant(writer: Writer, command: CommandOf<"leaseGrant">): void {
-  writer.int64(0x18, command.leaseTimeMs);
-  writer.int64(0x10, command.ttl);
-  writer.bigInt64(0x08, command.id);
-}
-
-function readLeaseGrant(reader: Reader): CommandOf<"leaseGrant"> {
-  let id = 0n;
-  let ttl = 0;
-  let leaseTimeMs = 0;
-  while (reader.hasMore) {
-    const tag = reader.tag();
-    if (tag === 0x08) id = reader.bigInt64();
-    else if (tag === 0x10) ttl = reader.int64();
-    else if (tag === 0x18) leaseTimeMs = reader.int64();
-    else throw new UnknownFieldError("a lease grant", tag);
-  }
-  return { kind: "leaseGrant", id, ttl, leaseTimeMs };
-}
-
-function writeLeaseTick(writer: Writer, command: CommandOf<"leaseTick">): void {
-  writer.messages(0x12, command.fixed, writeFixedLease);
-  writer.int64(0x08, command.leaseTimeMs);
-}
-
-function readLeaseTick(reader: Reader): CommandOf<"leaseTick"> {
-  let leaseTimeMs = 0;
-  const fixed: FixedLease[] = [];
-  while (reader.hasMore) {
-    const tag = reader.tag();
-    if (tag === 0x08) leaseTimeMs = reader.int64();
-    else if (tag === 0x12) fixed.push(reader.message(readFixedLease));
-    else throw new UnknownFieldError("a lease tick", tag);
-  }
-  return { kind: "leaseTick", leaseTimeMs, fixed };
-}
-
-function writeFixedLease(writer: Writer, lease: FixedLease): void {
-  writer.int64(0x10, lease.deadlineMs);
-  writer.bigInt64(0x08, lease.id);
-}
-
-function readFixedLease(reader: Reader): FixedLease {
-  let id = 0n;
-  let deadlineMs = 0;
-  while (reader.hasMore) {
-    const tag = reader.tag();
-    if (tag === 0x08) id = reader.bigInt64();
-    else if (tag === 0x10) deadlineMs = reader.int64();
-    else throw new UnknownFieldError("a fixed lease", tag);
-  }
-  return { id, deadlineMs };
-}
-
-function writeLeaseFloat(writer: Writer, command: CommandOf<"leaseFloat">): void {
-  writer.packedBigInt64(0x0a, command.ids);
-}
-
-function readLeaseFloat(reader: Reader): CommandOf<"leaseFloat"> {
-  const ids: bigint[] = [];
-  while (reader.hasMore) {
-    const tag = reader.tag();
-    if (tag === 0x0a) reader.packed(ids, readInt64);
-    else if (tag === 0x08) ids.push(readInt64(reader));
-    else throw new UnknownFieldError("a lease float", tag);
-  }
-  return { kind: "leaseFloat", ids };
-}
-
-function readInt64(reader: Reader): bigint {
-  return reader.bigInt64();
-}
-
-function writeMemberAttributes(writer: Writer, command: CommandOf<"memberAttributes">): void {
-  writer.texts(0x1a, command.clientUrls);
-  writer.text(0x12, command.name);
-  writer.bigUint64(0x08, command.memberId);
-}
-
-function readMemberAttributes(reader: Reader): CommandOf<"memberAttributes"> {
-  let memberId = 0n;
-  let name = "";
-  const clientUrls: string[] = [];
-  while (reader.hasMore) {
-    const tag = reader.tag();
-    if (tag === 0x08) memberId = reader.bigUint64();
-    else if (tag === 0x12) name = reader.text();
-    else if (tag === 0x1a) clientUrls.push(reader.text());
-    else throw new UnknownFieldError("a member's attributes", tag);
-  }
-  return { kind: "memberAttributes", memberId, name, clientUrls };
-}
-
-function writeClusterVersion(writer: Writer, command: CommandOf<"clusterVersion">): void {
-  writer.int64(0x08, command.version);
-}
-
-function readClusterVersion(reader: Reader): CommandOf<"clusterVersion"> {
-  let version = 0;
-  while (reader.hasMore) {
-    const tag = reader.tag();
-    if (tag === 0x08) version = reader.uint64();
-    else throw new UnknownFieldError("a cluster version", tag);
-  }
-  return { kind: "clusterVersion", version };
-}
-
-function writeCommitTime(writer: Writer, command: CommandOf<"commitTime">): void {
-  writer.int64(0x08, command.timeMs);
-}
-
-function readCommitTime(reader: Reader): CommandOf<"commitTime"> {
-  let timeMs = 0;
-  while (reader.hasMore) {
-    const tag = reader.tag();
-    if (tag === 0x08) timeMs = reader.uint64();
-    else throw new UnknownFieldError("a commit time", tag);
-  }
-  return { kind: "commitTime", timeMs };
 }

@@ -1,15 +1,23 @@
 /**
- * Defines the commands, such as put and lease grant, that Raft log entries carry. command-codec.ts defines
- * their binary encoding.
+ * Defines the commands, such as put and lease grant, that Raft log entries carry. Each kind has a row in
+ * commands/command-table.ts, which defines its encoding and its behaviour.
  */
 
 import type {
+  AlarmMember,
   AlarmRequest,
   CompactionRequest,
+  CompactionResponse,
   DeleteRangeRequest,
+  DeleteRangeResponse,
+  HeaderOnlyResponse,
+  LeaseGrantResponse,
   LeaseRevokeRequest,
+  LeaseRevokeResponse,
   PutRequest,
+  PutResponse,
   TxnRequest,
+  TxnResponse,
 } from "../../codec/index.ts";
 import type { AuthChange } from "../auth/index.ts";
 
@@ -59,3 +67,31 @@ export type Command =
    * Only the leader proposes it. It has no command id.
    */
   | { readonly kind: "commitTime"; readonly timeMs: number };
+
+export type CommandKind = Command["kind"];
+
+export type CommandOf<K extends CommandKind> = Extract<Command, { kind: K }>;
+
+/**
+ * Maps each kind of Raft command to the result of applying it. The response header in a result contains only
+ * the revision; the API layer adds the other header fields.
+ */
+export interface ApplyResults {
+  put: PutResponse;
+  deleteRange: DeleteRangeResponse;
+  txn: TxnResponse;
+  compaction: CompactionResponse;
+  leaseGrant: LeaseGrantResponse;
+  leaseRevoke: LeaseRevokeResponse;
+  leaseTick: undefined;
+  leaseFloat: undefined;
+  /**
+   * The alarms that an Alarm request raised or cleared. If the request only lists alarms, these are the
+   * active alarms that match it.
+   */
+  alarm: AlarmMember[];
+  memberAttributes: undefined;
+  auth: HeaderOnlyResponse;
+  clusterVersion: undefined;
+  commitTime: undefined;
+}

@@ -11,6 +11,7 @@ import { Reader } from "../../codec/index.ts";
 import { DecodeError } from "../../lib/errors.ts";
 import { type ConfChange, decodeConfChange } from "../raft/index.ts";
 import { decodeCommand, type ProposedCommand } from "./command-codec.ts";
+import { specOf } from "./commands/command-table.ts";
 import { decodeMemberChange } from "./member-change.ts";
 import { UnknownFieldError } from "./unknown-field.ts";
 
@@ -40,11 +41,8 @@ const CONTEXT_OFFSET = 9;
 function decodeValidCommand(data: Uint8Array): ProposedCommand {
   const proposed = decodeCommand(data);
   const { command } = proposed;
-  if (command.kind === "leaseGrant" && (command.id === 0n || command.ttl <= 0)) {
-    throw new DecodeError(
-      "a lease grant in a Raft log entry is invalid: it needs a non-zero lease id and a positive TTL",
-    );
-  }
+  if (!specOf(command).isWellFormed(command))
+    throw new DecodeError(`a ${command.kind} command in a Raft log entry has invalid arguments`);
   return proposed;
 }
 

@@ -1,6 +1,7 @@
 /** The replicated list of cluster members, and the rules for changing it. */
 
 import type { Member } from "../../codec/index.ts";
+import { unreachable } from "../../lib/assert.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { type ConfChange, type ConfState, confChangeType, emptyConfState } from "../raft/index.ts";
 import { decodeMemberChange, type MemberChange } from "./member-change.ts";
@@ -101,6 +102,9 @@ export class Membership {
           isLearner: change.type === confChangeType.addLearnerNode,
         });
         if (details.isPendingVoter) this.#pendingVoters.add(nodeId);
+        return;
+      default:
+        unreachable(change.type);
     }
   }
 

@@ -6,7 +6,6 @@
 import { alarmType } from "../../codec/index.ts";
 import { assert } from "../../lib/assert.ts";
 import {
-  andThen,
   flatMap,
   type MaybeAsyncIterable,
   type MaybePromise,
@@ -14,19 +13,9 @@ import {
 } from "../../lib/async/maybe-promise.ts";
 import { type ByteString, EMPTY, fromBytes, toBytes } from "../../lib/bytes.ts";
 import { RequestError } from "../../lib/errors.ts";
-import { limits } from "../../lib/limits.ts";
-import type { Caller } from "../auth/index.ts";
+import { type Caller, memberItself } from "../auth/index.ts";
 import type { LeaseRecord, LeaseView, Lessor } from "../lease/index.ts";
-import {
-  alarmCostBytes,
-  leaseCostBytes,
-  readSetOfDeleteRange,
-  readSetOfKeys,
-  readSetOfPut,
-  readSetOfTxn,
-  type Store,
-  txnCost,
-} from "../mvcc/index.ts";
+import { alarmCostBytes, leaseCostBytes, type Store } from "../mvcc/index.ts";
 import { type ConfChange, confChangeType, type SnapshotMetadata } from "../raft/index.ts";
 import {
   contentBytesOf,
@@ -38,14 +27,12 @@ import {
 import { Alarms } from "./alarms.ts";
 import { Authorizer } from "./authorizer.ts";
 import { ClusterFingerprint } from "./cluster-fingerprint.ts";
-import {
-  assertClusterVersionKnown,
-  clusterVersionBaseline,
-  clusterVersionCommitTimes,
-} from "./cluster-version.ts";
+import { assertClusterVersionKnown, clusterVersionBaseline } from "./cluster-version.ts";
 import type { Command } from "./command.ts";
 import type { CommandId } from "./command-codec.ts";
 import { CommandDedup, type DedupVerdict } from "./command-dedup.ts";
+import type { CommandState } from "./commands/command-spec.ts";
+import { specOf } from "./commands/command-table.ts";
 import { CommitTimes } from "./commit-times.ts";
 import { Membership } from "./membership.ts";
 import { ChunkWriter, decodeStateChunk, type StateChunk, type StateMeta } from "./state-chunk.ts";
@@ -155,7 +142,7 @@ const beforeLog: LogPosition = { index: 0, term: 0 };
  * member. The state machine also tracks its applied index, so that a snapshot's index always matches its
  * contents.
  */
-export class StateMachine {
+export class StateMachine implements CommandState {
   readonly store: Store;
   readonly lessor: Lessor;
   readonly authorizer: Authorizer;
@@ -263,26 +250,7 @@ export class StateMachine {
    * @param isAwaited - False if no caller on this member waits for the command's result.
    */
   prefetchRequests(command: Command, isAwaited = true): readonly PrefetchRequest[] {
-    switch (command.kind) {
-      case "put":
-        return readSetOfPut(command.request);
-      case "deleteRange":
-        return readSetOfDeleteRange(command.request, this.store.deletesPerSliceMax);
-      case "txn": {
-        const { compactRevision } = this.store;
-        return readSetOfTxn(command.request, {
-          compactRevision,
-          isAwaited,
-          isCounted: true,
-        });
-      }
-      case "leaseRevoke":
-        return this.isAppliedInSlices(command)
-          ? []
-          : readSetOfKeys(this.lessor.keysOf(command.request.id) ?? []);
-      default:
-        return [];
-    }
+    return specOf(command).readSet(command, this, isAwaited);
   }
 
   /**
@@ -324,21 +292,14 @@ export class StateMachine {
     this.#lastEntry = position;
   }
 
-  /**
-   * Returns false for a transaction that could visit more than `limits.txnKeysMax` keys, counting both
-   * branches.
-   */
+  /** Returns false for a command that could visit more than `limits.txnKeysMax` keys. */
   isWithinKeyLimit(command: Command): boolean {
-    return command.kind !== "txn" || this.store.isAffordable(command.request);
+    return specOf(command).isWithinKeyLimit(command, this);
   }
 
-  /**
-   * Returns true if the command revokes a lease that has too many keys to load from disk at once. Such a
-   * command loads its keys in steps, so it must not be applied in a batch with other commands.
-   */
-  isAppliedInSlices(command: Command): boolean {
-    if (command.kind !== "leaseRevoke") return false;
-    return this.store.loadsKeys(this.lessor.keysOf(command.request.id)?.size ?? 0);
+  /** Returns whether the disk engine must not load the keys of other commands together with this one. */
+  isAppliedAlone(command: Command): boolean {
+    return specOf(command).isAppliedAlone(command, this);
   }
 
   /**
@@ -355,8 +316,15 @@ export class StateMachine {
    */
   apply(command: Command, isAwaited = true, isLoaded = true, caller?: Caller): unknown {
     try {
-      this.authorizer.assertCommand(command, caller);
-      const result = tapError(this.#apply(command, isAwaited, isLoaded), this.#markTornUnlessRejection);
+      const spec = specOf(command);
+      // The log entries of commands that only members may propose have no caller.
+      this.authorizer.assertCommand(command, spec.authorize === "membersOnly" ? memberItself : caller);
+      if (spec.isRejectedIfCorrupt && this.alarms.isActive(alarmType.corrupt))
+        throw new RequestError("corrupt");
+      if (this.alarms.isActive(alarmType.noSpace) && spec.needsSpace(command))
+        throw new RequestError("noSpace");
+      if (!spec.isWithinKeyLimit(command, this)) throw new RequestError("txnKeysTooMany");
+      const result = tapError(spec.apply(command, this, isAwaited, isLoaded), this.#markTornUnlessRejection);
       this.authorizer.recordAttachedKeys();
       return result;
     } catch (error) {
@@ -365,53 +333,10 @@ export class StateMachine {
     }
   }
 
-  #apply(command: Command, isAwaited: boolean, isLoaded: boolean): unknown {
-    switch (command.kind) {
-      case "put":
-        this.#assertCorruptAlarmOff();
-        this.#assertNoSpaceAlarmOff();
-        return this.store.put(command.request);
-      case "deleteRange":
-        this.#assertCorruptAlarmOff();
-        return this.store.deleteRange(command.request, limits.previousBytesMax);
-      case "txn":
-        this.#assertCorruptAlarmOff();
-        return this.#txn(command, isAwaited, isLoaded);
-      case "compaction":
-        this.#assertCorruptAlarmOff();
-        this.store.compact(command.request.revision);
-        this.commitTimes.compact();
-        return { header: this.#header() };
-      case "leaseGrant":
-        this.#assertCorruptAlarmOff();
-        this.#assertNoSpaceAlarmOff();
-        this.lessor.grant(command.id, command.ttl, command.leaseTimeMs);
-        return { header: this.#header(), id: command.id, ttl: command.ttl, error: "" };
-      case "leaseRevoke":
-        this.#assertCorruptAlarmOff();
-        return this.#revoke(command.request.id);
-      case "leaseTick":
-        this.lessor.tick(command);
-        return undefined;
-      case "leaseFloat":
-        this.lessor.float(command.ids);
-        return undefined;
-      case "alarm":
-        return this.alarms.apply(command.request);
-      case "memberAttributes":
-        this.membership.setAttributes(command.memberId, command.name, command.clientUrls);
-        return undefined;
-      case "auth":
-        this.authorizer.users.apply(command.change);
-        return { header: this.#header() };
-      case "clusterVersion":
-        assertClusterVersionKnown(command.version);
-        this.#clusterVersion = Math.max(this.#clusterVersion, command.version);
-        return undefined;
-      case "commitTime":
-        if (this.#clusterVersion >= clusterVersionCommitTimes) this.commitTimes.record(command.timeMs);
-        return undefined;
-    }
+  /** Applies a `clusterVersion` command. Throws UsageError if this build does not support the version. */
+  raiseClusterVersion(version: number): void {
+    assertClusterVersionKnown(version);
+    this.#clusterVersion = Math.max(this.#clusterVersion, version);
   }
 
   applyConfChange(change: ConfChange): void {
@@ -539,35 +464,5 @@ export class StateMachine {
         records.finish();
       },
     };
-  }
-
-  /**
-   * Revokes a lease and deletes its keys. A snapshot that is taken before the deletion has finished still
-   * contains the lease and all its keys.
-   */
-  #revoke(id: bigint): unknown {
-    const keys = this.lessor.keysOf(id);
-    if (keys === undefined) throw new RequestError("leaseNotFound");
-    const deleted = this.store.deleteKeys(keys, () => this.lessor.revoke(id));
-    return andThen(deleted, () => ({ header: this.#header() }));
-  }
-
-  #txn(command: Command & { kind: "txn" }, isAwaited: boolean, isLoaded: boolean): unknown {
-    const { request } = command;
-    if (this.alarms.isActive(alarmType.noSpace) && txnCost(request) > 0) throw new RequestError("noSpace");
-    if (!this.isWithinKeyLimit(command)) throw new RequestError("txnKeysTooMany");
-    return this.store.txn(request, isAwaited, isLoaded);
-  }
-
-  #assertNoSpaceAlarmOff(): void {
-    if (this.alarms.isActive(alarmType.noSpace)) throw new RequestError("noSpace");
-  }
-
-  #assertCorruptAlarmOff(): void {
-    if (this.alarms.isActive(alarmType.corrupt)) throw new RequestError("corrupt");
-  }
-
-  #header() {
-    return { clusterId: 0n, memberId: 0n, revision: this.store.currentRevision, raftTerm: 0 };
   }
 }

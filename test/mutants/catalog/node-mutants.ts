@@ -330,14 +330,6 @@ export const nodeMutants: readonly Mutant[] = [
     tests: scriptedPeerTests,
   },
   {
-    number: 183,
-    rule: "the leader rejects a forwarded command that already carries a lease time",
-    file: "proposals/forwarded-proposals.ts",
-    from: "command.leaseTimeMs === LEASE_TIME_UNKNOWN",
-    to: "true",
-    tests: ["test/unit/server/node/proposals/forwarded-proposals.test.ts"],
-  },
-  {
     number: 185,
     rule: "the leader drops invalid forwarded proposals",
     file: "proposals/forwarded-proposals.ts",

@@ -6,17 +6,14 @@
 import type { Clock } from "../../../lib/clock.ts";
 import { DecodeError, RequestError } from "../../../lib/errors.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import { LEASE_TIME_UNKNOWN } from "../../lease/index.ts";
-import { assertValidDeleteRange, assertValidPut, assertValidTxn } from "../../mvcc/index.ts";
 import { type Entry, entryType, type Message, messageType } from "../../raft/index.ts";
 import {
-  type Command,
   type CommandId,
-  clusterVersionKnown,
   decodeCommandEntry,
   decodeConfChangeEntry,
   decodeForwardedChange,
   type ProposedCommand,
+  specOf,
 } from "../../state/index.ts";
 
 /** Minimum interval between log messages about invalid proposals that other members have forwarded. */
@@ -128,7 +125,8 @@ export class ForwardedProposals {
       }
       const proposed = type === entryType.normal ? decodeCommandEntry(data) : undefined;
       if (proposed === undefined) return "the forwarded Raft entry is not a valid command";
-      const reason = this.#validateId(proposed.id) ?? validateCommand(proposed.command);
+      const { id, command } = proposed;
+      const reason = this.#validateId(id) ?? specOf(command).validateForwarded(command);
       if (reason === undefined && this.#options.isLeader()) this.#cache(data, proposed);
       return reason;
     } catch (error) {
@@ -182,41 +180,5 @@ export class ForwardedProposals {
       sizeBytes: data.length,
       refusedTotal: this.#rejectedTotal,
     });
-  }
-}
-
-/**
- * Returns the reason for rejecting a command, or undefined if it is valid.
- * @throws RequestError if the member that received the client's request should have rejected it.
- */
-function validateCommand(command: Command): string | undefined {
-  switch (command.kind) {
-    case "put":
-      assertValidPut(command.request);
-      return undefined;
-    case "deleteRange":
-      assertValidDeleteRange(command.request);
-      return undefined;
-    case "txn":
-      // The limit on operations per transaction is a flag of the forwarding member, so it is not checked
-      // here.
-      assertValidTxn(command.request, Number.POSITIVE_INFINITY);
-      return undefined;
-    case "leaseGrant":
-      // Another member's lease clock may be hours ahead of this leader's, and the entry would advance the clock by as much.
-      return command.leaseTimeMs === LEASE_TIME_UNKNOWN
-        ? undefined
-        : "a forwarded lease grant must not carry a timestamp, because only the leader may set one";
-    case "leaseTick":
-    case "leaseFloat":
-      return "only the leader may propose commands that control lease expiry";
-    case "commitTime":
-      return "only the leader may propose the command that records when revisions were committed";
-    case "clusterVersion":
-      return command.version > clusterVersionKnown
-        ? "this member does not support the proposed cluster version"
-        : undefined;
-    default:
-      return undefined;
   }
 }

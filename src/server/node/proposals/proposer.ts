@@ -8,7 +8,6 @@ import type { Pending } from "../../../lib/async/pending.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Caller } from "../../auth/index.ts";
-import { LEASE_TIME_UNKNOWN } from "../../lease/index.ts";
 import { type ConfChangeType, encodeConfChange, type RawNode } from "../../raft/index.ts";
 import {
   type Command,
@@ -17,6 +16,7 @@ import {
   encodeProposed,
   type MemberChange,
   type ProposedCommand,
+  specOf,
 } from "../../state/index.ts";
 import type { ClientCall } from "../types.ts";
 import type { PendingProposals } from "./pending-proposals.ts";
@@ -113,8 +113,9 @@ export class Proposer {
     if (isForLeaderOnly && !raw.isLeader) throw new RequestError("notLeader");
     const isBehind = raw.committed - appliedIndex() > limits.applyLagEntriesMax;
     const mustQueue = raw.leader === 0n || proposals.hasQueued;
+    const spec = specOf(command);
     let { term } = raw;
-    if (!isBehind && !mustQueue && mayCreateRevision(command)) this.#options.beforeWrite();
+    if (!isBehind && !mustQueue && spec.mayCreateRevision) this.#options.beforeWrite();
     if (isBehind || mustQueue || !raw.propose(data)) {
       if (isBehind || !this.#isLeaderAwaited()) {
         proposals.failedTotal++;
@@ -127,7 +128,7 @@ export class Proposer {
       term = 0;
     }
     const pending = proposals.register(sequence, data, {
-      proposed: isClientWrite(command) ? proposed : undefined,
+      proposed: spec.isCachedByProposer ? proposed : undefined,
       retryData: retryDataOf(proposed, data, isForLeaderOnly),
       term,
       call,
@@ -210,30 +211,13 @@ export class Proposer {
   }
 }
 
-/**
- * Returns the bytes to propose again if a Raft proposal is lost, or undefined if it must not be retried.
- *
- * A command that only the leader may propose is not retried, unless it is a lease grant. A grant is retried
- * without its timestamp, because a timestamp from a former leader could distort lease expiry times.
- */
+/** Returns the bytes to propose again if a Raft proposal is lost, or undefined if it must not be retried. */
 function retryDataOf(
   { command, ...proposed }: ProposedCommand,
   data: Uint8Array,
   isForLeaderOnly: boolean,
 ): Uint8Array | undefined {
   if (!isForLeaderOnly) return data;
-  if (command.kind !== "leaseGrant") return undefined;
-  return encodeProposed({ ...proposed, command: { ...command, leaseTimeMs: LEASE_TIME_UNKNOWN } });
-}
-
-/**
- * Returns whether the command is a put, a delete or a transaction. These commands are never modified after
- * decoding, so they are safe to cache.
- */
-function isClientWrite({ kind }: Command): boolean {
-  return kind === "put" || kind === "deleteRange" || kind === "txn";
-}
-
-function mayCreateRevision(command: Command): boolean {
-  return isClientWrite(command) || command.kind === "leaseRevoke";
+  const retried = specOf(command).forNextLeader(command);
+  return retried && encodeProposed({ ...proposed, command: retried });
 }

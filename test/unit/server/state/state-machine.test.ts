@@ -10,6 +10,7 @@ import type { PrefetchRequest } from "../../../../src/server/storage/index.ts";
 import { applyTo, createState, digestOf } from "../../../simulation/members/state-member.ts";
 import { randomCommands } from "../../../simulation/workload/commands.ts";
 import { createLoadingEngine } from "../mvcc/loading-engine.ts";
+import { commandSamples } from "./command-samples.ts";
 
 function put(key: string, value = "v", lease = 0n): Command & { kind: "put" } {
   return {
@@ -104,6 +105,19 @@ async function gathered(chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>
 }
 
 describe("StateMachine", () => {
+  for (const command of Object.values(commandSamples)) {
+    it(`applies ${command.kind} on the disk engine with only its read set loaded`, async () => {
+      const { state, apply, close } = createLoadingState();
+      const commands = [grant(7n), put("k", "old", 7n), put("other"), command];
+      const expected = createState();
+      for (const each of commands) expected.apply(each);
+      await apply(commands, false);
+      await state.store.compactionFinished();
+      assert.deepEqual(state.meta(), expected.meta());
+      await close();
+    });
+  }
+
   it("rejects only commands that need space while a NOSPACE alarm is active", () => {
     const state = createState();
     state.apply(grant(1n));

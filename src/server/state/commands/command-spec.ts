@@ -1,0 +1,124 @@
+/**
+ * Defines the parts that every kind of command must supply. No part is optional and none has a default, so a
+ * forgotten permission check or read set is a compile error. command-table.ts lists the kinds.
+ */
+
+import type { DeleteRangeRequest, PutRequest, Reader, TxnRequest, Writer } from "../../../codec/index.ts";
+import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
+import type { AuthStore, Caller } from "../../auth/index.ts";
+import type { Lessor } from "../../lease/index.ts";
+import type { Store } from "../../mvcc/index.ts";
+import type { PrefetchRequest } from "../../storage/index.ts";
+import type { Alarms } from "../alarms.ts";
+import type { ApplyResults, CommandKind, CommandOf } from "../command.ts";
+import type { CommitTimes } from "../commit-times.ts";
+import type { Membership } from "../membership.ts";
+
+/** The replicated state on which commands operate. `StateMachine` implements it. */
+export interface CommandState {
+  readonly store: Store;
+  readonly lessor: Lessor;
+  readonly authorizer: { readonly users: AuthStore };
+  readonly commitTimes: CommitTimes;
+  readonly alarms: Alarms;
+  readonly membership: Membership;
+  readonly clusterVersion: number;
+  raiseClusterVersion(version: number): void;
+}
+
+/** The checks with which commands are authorized. `Authorizer` supplies them. */
+export interface PermissionChecks {
+  assertKnown(caller: Caller | undefined): void;
+  assertRoot(caller: Caller | undefined): void;
+  assertLease(id: bigint, caller: Caller | undefined): void;
+  assertPut(request: PutRequest, caller: Caller | undefined): void;
+  assertDelete(request: DeleteRangeRequest, caller: Caller | undefined): void;
+  assertTxn(request: TxnRequest, caller: Caller | undefined): void;
+}
+
+/** Everything that the server knows about one kind of command. */
+export interface CommandSpec<K extends CommandKind> {
+  // ---- Codec
+
+  /** The protobuf tag of the command's field in the `Command` message of `proto/metastore.proto`. */
+  readonly tag: number;
+  /** Writes the contents of that field. */
+  readonly write: (writer: Writer, command: CommandOf<K>) => void;
+  /** Reads the contents of that field. */
+  readonly read: (reader: Reader) => CommandOf<K>;
+
+  // ---- Validation
+
+  /** Returns false if applying the command would crash a member. Every member ignores such a log entry. */
+  readonly isWellFormed: (command: CommandOf<K>) => boolean;
+  /**
+   * Returns the reason for dropping the command if a peer forwards it, or undefined if it may enter the log.
+   * @throws RequestError if the member that received the client's request should have rejected it.
+   */
+  readonly validateForwarded: (command: CommandOf<K>) => string | undefined;
+
+  // ---- Authorization
+
+  /**
+   * Throws RequestError if the caller may not run the command. It is called only while authentication is
+   * enabled. With "membersOnly", every client is rejected before the command is proposed.
+   */
+  readonly authorize:
+    | ((command: CommandOf<K>, checks: PermissionChecks, caller: Caller | undefined) => void)
+    | "membersOnly";
+
+  // ---- Proposing
+
+  /** Whether the command has an id, by which duplicates are skipped. */
+  readonly hasId: boolean;
+  /** Whether the leader must record a commit time before the command. */
+  readonly mayCreateRevision: boolean;
+  /**
+   * Whether the proposer applies the object that it proposed instead of decoding the log entry. This requires
+   * that nothing modifies the object, and that decoding would give an equal one.
+   */
+  readonly isCachedByProposer: boolean;
+  /**
+   * Returns the command to propose again if a leader proposed it for its own log only and was deposed, or
+   * undefined if the proposal must fail.
+   */
+  readonly forNextLeader: (command: CommandOf<K>) => CommandOf<K> | undefined;
+
+  // ---- Applying
+
+  /**
+   * Returns the keys and ranges that the disk engine must load before `apply` runs. Accessing any other key is
+   * fatal to the member.
+   * @param isAwaited - False if no caller on this member waits for the result.
+   */
+  readonly readSet: (
+    command: CommandOf<K>,
+    state: CommandState,
+    isAwaited: boolean,
+  ) => readonly PrefetchRequest[];
+  /** Returns whether the disk engine must not load the keys of other commands together with this one. */
+  readonly isAppliedAlone: (command: CommandOf<K>, state: CommandState) => boolean;
+  /** Returns false if the command could visit more than `limits.txnKeysMax` keys. It is then rejected. */
+  readonly isWithinKeyLimit: (command: CommandOf<K>, state: CommandState) => boolean;
+  /** Whether the CORRUPT alarm rejects the command. */
+  readonly isRejectedIfCorrupt: boolean;
+  /** Returns whether the NOSPACE alarm rejects the command. */
+  readonly needsSpace: (command: CommandOf<K>) => boolean;
+  /** Executes a command that has passed all checks. See `StateMachine.apply` for the parameters. */
+  readonly apply: (
+    command: CommandOf<K>,
+    state: CommandState,
+    isAwaited: boolean,
+    isLoaded: boolean,
+  ) => MaybePromise<ApplyResults[K]>;
+
+  // ---- Description
+
+  /** Returns the command's arguments for `metastore wal dump`, ready for JSON.stringify and without secrets. */
+  readonly describe: (command: CommandOf<K>) => Record<string, unknown>;
+}
+
+/** Returns a result that consists of a header with the current revision. */
+export function headerOnly({ store }: CommandState) {
+  return { header: { clusterId: 0n, memberId: 0n, revision: store.currentRevision, raftTerm: 0 } };
+}

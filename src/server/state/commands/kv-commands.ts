@@ -1,0 +1,123 @@
+/** The rows of the command table that change keys or their history. */
+
+import {
+  encodeCompactionRequest,
+  encodeDeleteRangeRequest,
+  encodePutRequest,
+  encodeTxnRequest,
+  readCompactionRequest,
+  readDeleteRangeRequest,
+  readPutRequest,
+  readTxnRequest,
+  toJson,
+  writeCompactionRequest,
+  writeDeleteRangeRequest,
+  writePutRequest,
+  writeTxnRequest,
+} from "../../../codec/index.ts";
+import { limits } from "../../../lib/limits.ts";
+import {
+  assertValidDeleteRange,
+  assertValidPut,
+  assertValidTxn,
+  readSetOfDeleteRange,
+  readSetOfPut,
+  readSetOfTxn,
+  txnCost,
+} from "../../mvcc/index.ts";
+import { type CommandSpec, headerOnly } from "./command-spec.ts";
+
+export const put: CommandSpec<"put"> = {
+  tag: 0x22,
+  write: (writer, { request }) => writePutRequest(writer, request),
+  read: (reader) => ({ kind: "put", request: readPutRequest(reader) }),
+  isWellFormed: () => true,
+  validateForwarded: ({ request }) => {
+    assertValidPut(request);
+    return undefined;
+  },
+  authorize: ({ request }, checks, caller) => checks.assertPut(request, caller),
+  hasId: true,
+  mayCreateRevision: true,
+  isCachedByProposer: true,
+  forNextLeader: () => undefined,
+  readSet: ({ request }) => readSetOfPut(request),
+  isAppliedAlone: () => false,
+  isWithinKeyLimit: () => true,
+  isRejectedIfCorrupt: true,
+  needsSpace: () => true,
+  apply: ({ request }, { store }) => store.put(request),
+  describe: ({ request }) => toJson("etcdserverpb.PutRequest", encodePutRequest(request)),
+};
+
+export const deleteRange: CommandSpec<"deleteRange"> = {
+  tag: 0x2a,
+  write: (writer, { request }) => writeDeleteRangeRequest(writer, request),
+  read: (reader) => ({ kind: "deleteRange", request: readDeleteRangeRequest(reader) }),
+  isWellFormed: () => true,
+  validateForwarded: ({ request }) => {
+    assertValidDeleteRange(request);
+    return undefined;
+  },
+  authorize: ({ request }, checks, caller) => checks.assertDelete(request, caller),
+  hasId: true,
+  mayCreateRevision: true,
+  isCachedByProposer: true,
+  forNextLeader: () => undefined,
+  readSet: ({ request }, { store }) => readSetOfDeleteRange(request, store.deletesPerSliceMax),
+  isAppliedAlone: () => false,
+  isWithinKeyLimit: () => true,
+  isRejectedIfCorrupt: true,
+  needsSpace: () => false,
+  apply: ({ request }, { store }) => store.deleteRange(request, limits.previousBytesMax),
+  describe: ({ request }) => toJson("etcdserverpb.DeleteRangeRequest", encodeDeleteRangeRequest(request)),
+};
+
+export const txn: CommandSpec<"txn"> = {
+  tag: 0x32,
+  write: (writer, { request }) => writeTxnRequest(writer, request),
+  read: (reader) => ({ kind: "txn", request: readTxnRequest(reader) }),
+  isWellFormed: () => true,
+  validateForwarded: ({ request }) => {
+    // The limit on operations per transaction is a flag of the forwarding member, so it is not checked here.
+    assertValidTxn(request, Number.POSITIVE_INFINITY);
+    return undefined;
+  },
+  authorize: ({ request }, checks, caller) => checks.assertTxn(request, caller),
+  hasId: true,
+  mayCreateRevision: true,
+  isCachedByProposer: true,
+  forNextLeader: () => undefined,
+  readSet: ({ request }, { store }, isAwaited) =>
+    readSetOfTxn(request, { compactRevision: store.compactRevision, isAwaited, isCounted: true }),
+  isAppliedAlone: () => false,
+  isWithinKeyLimit: ({ request }, { store }) => store.isAffordable(request),
+  isRejectedIfCorrupt: true,
+  needsSpace: ({ request }) => txnCost(request) > 0,
+  apply: ({ request }, { store }, isAwaited, isLoaded) => store.txn(request, isAwaited, isLoaded),
+  describe: ({ request }) => toJson("etcdserverpb.TxnRequest", encodeTxnRequest(request)),
+};
+
+export const compaction: CommandSpec<"compaction"> = {
+  tag: 0x3a,
+  write: (writer, { request }) => writeCompactionRequest(writer, request),
+  read: (reader) => ({ kind: "compaction", request: readCompactionRequest(reader) }),
+  isWellFormed: () => true,
+  validateForwarded: () => undefined,
+  authorize: (_command, checks, caller) => checks.assertRoot(caller),
+  hasId: true,
+  mayCreateRevision: false,
+  isCachedByProposer: false,
+  forNextLeader: () => undefined,
+  readSet: () => [],
+  isAppliedAlone: () => false,
+  isWithinKeyLimit: () => true,
+  isRejectedIfCorrupt: true,
+  needsSpace: () => false,
+  apply: ({ request }, state) => {
+    state.store.compact(request.revision);
+    state.commitTimes.compact();
+    return headerOnly(state);
+  },
+  describe: ({ request }) => toJson("etcdserverpb.CompactionRequest", encodeCompactionRequest(request)),
+};
