@@ -5,6 +5,7 @@ export { fromJson, toJson } from "./json/json-codec.ts";
 export { parseJson } from "./json/json-parser.ts";
 export * from "./messages.ts";
 export { decoder, encoder } from "./protobuf/codec.ts";
+export type { DecodeLimits } from "./protobuf/wire-reader.ts";
 export { Reader } from "./protobuf/wire-reader.ts";
 export { Writer } from "./protobuf/wire-writer.ts";
 export * from "./services/commit-times-codec.ts";

@@ -16,6 +16,16 @@ export const limits = {
    * etcd's clearer "request is too large" error.
    */
   grpcOverheadBytes: 524_288,
+  /**
+   * Maximum size of a request message that needs no credentials, such as a login, in bytes. With authentication
+   * enabled, it also applies to a Watch or LeaseKeepAlive stream that was opened without valid credentials.
+   */
+  anonymousRequestBytesMax: 16_384,
+  /**
+   * Maximum number of protobuf fields in a request, which bounds the time to decode it. A transaction may have the
+   * fields of its operations in addition.
+   */
+  requestFieldsMax: 16_384,
   /** Maximum number of comparisons in a transaction, and of operations in each branch (--max-txn-ops). */
   txnOpsMax: 128,
   /**

@@ -3,7 +3,7 @@
  * decode it from one.
  */
 
-import { Reader } from "./wire-reader.ts";
+import { type DecodeLimits, Reader } from "./wire-reader.ts";
 import { Writer } from "./wire-writer.ts";
 
 const writer = new Writer();
@@ -18,6 +18,6 @@ export function encoder<T>(write: (writer: Writer, message: T) => void): (messag
 }
 
 /** Returns a function that decodes one message and throws DecodeError if the bytes are malformed. */
-export function decoder<T>(read: (reader: Reader) => T): (bytes: Uint8Array) => T {
-  return (bytes) => read(new Reader(bytes));
+export function decoder<T>(read: (reader: Reader) => T): (bytes: Uint8Array, limits?: DecodeLimits) => T {
+  return (bytes, limits) => read(new Reader(bytes, limits));
 }

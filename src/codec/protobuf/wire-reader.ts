@@ -5,7 +5,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { asBuffer, type ByteString, EMPTY, sliceOf } from "../../lib/bytes.ts";
-import { DecodeError } from "../../lib/errors.ts";
+import { DecodeError, grpcCode, StatusError } from "../../lib/errors.ts";
 
 const wireType = {
   varint: 0,
@@ -21,6 +21,14 @@ const SHORT_VARINT_BYTES_MAX = 4;
 const TWO_TO_32 = 4_294_967_296;
 
 const eightBytes = new DataView(new ArrayBuffer(8));
+
+/** Bounds the work of decoding a client's request. Without limits, the work is bounded only by its size. */
+export interface DecodeLimits {
+  /** Maximum number of fields, including those of embedded messages and the elements of packed lists. */
+  readonly fieldsMax?: number;
+  /** Maximum length of each of a transaction's compare, success and failure lists. */
+  readonly opsMax?: number;
+}
 
 /**
  * Reads a protobuf message field by field (see "Encoding" in the Protocol Buffers documentation). Every
@@ -42,11 +50,16 @@ export class Reader {
   depth = 0;
   /** Maximum number of compares, or of operations in one branch, that a decoded Txn request may contain. */
   readonly opsMax: number;
+  /** Number of compares and operations that the Txn decoder has read, including nested ones. */
+  opCount = 0;
+  readonly #fieldsMax: number;
+  #fieldCount = 0;
 
-  constructor(bytes: Uint8Array, opsMax = Number.POSITIVE_INFINITY) {
+  constructor(bytes: Uint8Array, limits?: DecodeLimits) {
     this.#buffer = asBuffer(bytes);
     this.#limit = bytes.length;
-    this.opsMax = opsMax;
+    this.opsMax = limits?.opsMax ?? Number.POSITIVE_INFINITY;
+    this.#fieldsMax = limits?.fieldsMax ?? bytes.length;
   }
 
   /** Whether the current message has more fields. */
@@ -57,6 +70,7 @@ export class Reader {
   /** Reads the next tag, which is `field number << 3 | wire type`. */
   tag(): number {
     this.#varint();
+    this.#countField();
     const tag = this.#low;
     if (this.#high !== 0 || tag < 8) throw new DecodeError("a field number is out of range");
     return tag;
@@ -198,8 +212,15 @@ export class Reader {
     const outerLimit = this.#limit;
     const length = this.#length();
     this.#limit = this.#position + length;
-    while (this.hasMore) list.push(read(this));
+    while (this.hasMore) {
+      list.push(read(this));
+      this.#countField();
+    }
     this.#limit = outerLimit;
+  }
+
+  #countField(): void {
+    if (++this.#fieldCount > this.#fieldsMax) throw tooManyFields(this.#fieldsMax);
   }
 
   #signed(): bigint {
@@ -271,4 +292,8 @@ export class Reader {
     }
     throw new DecodeError("a varint is truncated or too long");
   }
+}
+
+function tooManyFields(fieldsMax: number): StatusError {
+  return new StatusError(grpcCode.invalidArgument, `the request has more than ${fieldsMax} protobuf fields`);
 }

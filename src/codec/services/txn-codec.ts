@@ -8,7 +8,7 @@ import { DecodeError, grpcCode, RequestError, StatusError } from "../../lib/erro
 import { limits } from "../../lib/limits.ts";
 import type { Compare, RequestOp, ResponseOp, TxnRequest, TxnResponse } from "../messages.ts";
 import { decoder, encoder } from "../protobuf/codec.ts";
-import { Reader } from "../protobuf/wire-reader.ts";
+import { type DecodeLimits, Reader } from "../protobuf/wire-reader.ts";
 import type { Writer } from "../protobuf/wire-writer.ts";
 import { readResponseHeader, writeResponseHeader } from "./header-codec.ts";
 import {
@@ -135,30 +135,38 @@ export function readTxnRequest(reader: Reader): TxnRequest {
 }
 
 function addBounded<T>(reader: Reader, list: T[], read: (reader: Reader) => T): void {
-  if (list.length >= reader.opsMax) throw new RequestError("tooManyOps");
+  // The total includes the compares, of which a transaction may have as many as it has operations.
+  if (list.length >= reader.opsMax || ++reader.opCount > 2 * nestedOpsMax(reader.opsMax))
+    throw new RequestError("tooManyOps");
   list.push(reader.message(read));
 }
 
-export interface TxnDecodeOptions {
-  /**
-   * Maximum length of each of a transaction's compare, success and failure lists. Decoding stops as soon as a
-   * list is longer.
-   */
-  readonly opsMax?: number;
+/** Returns the maximum number of operations in a transaction and all transactions nested in it. */
+export function nestedOpsMax(opsMax: number): number {
+  return Math.max(opsMax, limits.txnOpsNestedMax);
 }
+
+/** Number of fields of the largest operation, a range with every option, including its two enclosing fields. */
+const FIELDS_PER_OP = 15;
 
 export const encodeTxnRequest = encoder(writeTxnRequest);
 
 /**
  * Decodes a transaction. If `opsMax` is set, an oversized request is rejected before the rest of it is
- * decoded.
+ * decoded. The fields of the operations that `opsMax` allows are added to `fieldsMax`.
  *
  * @throws RequestError `tooManyOps` if `opsMax` is set and any list exceeds it or the nesting exceeds
  *   `limits.txnDepthMax`. etcd reports both cases with this error.
  * @throws DecodeError if the bytes are malformed, or if the nesting is too deep and `opsMax` is not set.
  */
-export function decodeTxnRequest(bytes: Uint8Array, options: TxnDecodeOptions = {}): TxnRequest {
-  return readTxnRequest(new Reader(bytes, options.opsMax));
+export function decodeTxnRequest(
+  bytes: Uint8Array,
+  { opsMax, fieldsMax = 0 }: DecodeLimits = {},
+): TxnRequest {
+  if (opsMax === undefined) return readTxnRequest(new Reader(bytes));
+  return readTxnRequest(
+    new Reader(bytes, { opsMax, fieldsMax: fieldsMax + FIELDS_PER_OP * nestedOpsMax(opsMax) }),
+  );
 }
 
 function writeResponseOp(writer: Writer, op: ResponseOp): void {

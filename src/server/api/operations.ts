@@ -75,8 +75,8 @@ export interface OperationsOptions extends GuardOptions {
 /**
  * Checks and executes client requests.
  *
- * The checks run in etcd's order: preconditions (`RequestGuard`), storage quota, validation, then
- * authorization. A write is then proposed to Raft, and a read is served from the local store. Response
+ * The call has already passed `RequestGuard.admit`. The remaining checks run in etcd's order: storage quota,
+ * validation, then permissions. A write is then proposed to Raft, and a read is served from the local store. Response
  * headers contain only the revision; `completeHeader` adds the rest. A request that does not pass a check
  * fails with RequestError or StatusError.
  */
@@ -93,8 +93,8 @@ export class Operations {
    */
   constructor(node: ServerNode, options: OperationsOptions) {
     this.node = node;
-    this.guard = new RequestGuard(node, options);
     this.credentials = Credentials.of(node, options.authentication, options.clock);
+    this.guard = new RequestGuard(node, this.credentials, options);
     this.#txnOpsMax = options.txnOpsMax;
     this.#clock = options.clock;
   }
@@ -104,8 +104,7 @@ export class Operations {
    * request first waits until this member has caught up with the leader's commit index (ReadIndex).
    */
   range<T>(request: RangeRequest, call: CallContext, read: () => MaybePromise<T>): MaybePromise<T> {
-    call.audit?.setRequest(request);
-    this.guard.checkPreconditions(call, request.serializable);
+    if (this.node.isLearner && !request.serializable) throw new RequestError("learner");
     assertValidRange(request);
     const authorizedRead = () => this.authorizeRead(request, call, read);
     return request.serializable
@@ -131,8 +130,6 @@ export class Operations {
 
   /** Checks a Put request and proposes it. */
   put(request: PutRequest, call: CallContext): ProposalResult<PutResponse> {
-    call.audit?.setRequest(request);
-    this.guard.checkPreconditions(call, false);
     const command = { kind: "put", request } as const;
     const rejection = this.guard.rejectIfOverQuota(putCost(request), () =>
       this.#authorizeCommand(command, call),
@@ -143,8 +140,6 @@ export class Operations {
   }
 
   deleteRange(request: DeleteRangeRequest, call: CallContext): ProposalResult<DeleteRangeResponse> {
-    call.audit?.setRequest(request);
-    this.guard.checkPreconditions(call, false);
     assertValidDeleteRange(request);
     return this.propose<"deleteRange">({ kind: "deleteRange", request }, call);
   }
@@ -159,8 +154,6 @@ export class Operations {
     read: () => MaybePromise<T>,
     convert: (response: TxnResponse) => MaybePromise<T>,
   ): Pending<MaybePromise<T>> | MaybePromise<T> {
-    call.audit?.setRequest(request);
-    this.guard.checkPreconditions(call, false);
     const command = { kind: "txn", request } as const;
     const rejection = this.guard.rejectIfOverQuota(txnCost(request), () =>
       this.#authorizeCommand(command, call),
@@ -233,8 +226,6 @@ export class Operations {
    * grant to Raft.
    */
   async leaseGrant({ id, ttl }: LeaseGrantRequest, call: CallContext): Promise<LeaseGrantResponse> {
-    call.audit?.setRequest({ id, ttl });
-    this.guard.checkPreconditions(call, false);
     const check = (caller: Caller | undefined): void => this.node.authorizer.assertKnown(caller);
     await this.guard.rejectIfOverQuota(leaseCostBytes, () =>
       this.credentials.authorize(call, check, () => undefined),
@@ -248,8 +239,6 @@ export class Operations {
   }
 
   leaseRevoke(request: LeaseRevokeRequest, call: CallContext): ProposalResult<LeaseRevokeResponse> {
-    call.audit?.setRequest(request);
-    this.guard.checkPreconditions(call, false);
     return this.propose<"leaseRevoke">({ kind: "leaseRevoke", request }, call);
   }
 
@@ -258,8 +247,6 @@ export class Operations {
    * lease does not exist.
    */
   async leaseRenew(id: bigint, call: CallContext): Promise<number> {
-    call.audit?.setRequest({ id });
-    this.guard.checkPreconditions(call, false);
     return await this.credentials.authorize(
       call,
       (caller) => this.node.authorizer.assertLease(id, caller),
@@ -271,8 +258,6 @@ export class Operations {
     { id, keys }: LeaseTimeToLiveRequest,
     call: CallContext,
   ): Promise<LeaseTimeToLiveResponse> {
-    call.audit?.setRequest({ id, keys });
-    this.guard.checkPreconditions(call, false);
     const response = await this.node.leaseTimeToLive(id, keys);
     // The response may come from the leader and list keys that this member has not applied yet.
     await this.#authorizeInSlices(call, (caller) =>
@@ -286,7 +271,6 @@ export class Operations {
    * them.
    */
   async leases(call: CallContext): ReturnType<ServerNode["leases"]> {
-    this.guard.checkPreconditions(call, false);
     const ids = await this.node.leases();
     await this.#authorizeInSlices(call, (caller) => this.node.authorizer.assertReadLeases(ids, caller));
     return ids;
@@ -306,22 +290,17 @@ export class Operations {
 
   /** Returns the most recent change to a key that is still in the history. The read is linearizable. */
   async lastChange(key: ByteString, call: CallContext): Promise<LastChange | undefined> {
-    this.guard.checkPreconditions(call, false);
     await this.node.readBarrier();
     return await this.authorizeRead({ key, rangeEnd: EMPTY }, call, () => this.node.kv.lastChange(key));
   }
 
   /** Adds a member to the cluster. If authentication is enabled, the caller must have the root role. */
   async memberAdd({ peerUrls, isLearner }: MemberAddRequest, call: CallContext): Promise<MemberAdded> {
-    call.audit?.setRequest({ peerUrls, isLearner });
-    this.guard.checkPreconditions(call, false);
     const urls = parsePeerUrls(peerUrls);
     return await this.asRoot(call, () => this.node.memberAdd(urls, isLearner, call));
   }
 
   async memberRemove(id: bigint, call: CallContext): Promise<Member[]> {
-    call.audit?.setRequest({ id });
-    this.guard.checkPreconditions(call, false);
     return await this.asRoot(call, () => this.node.memberRemove(id, call));
   }
 
@@ -330,15 +309,11 @@ export class Operations {
    * reach the member.
    */
   async memberUpdate({ id, peerUrls }: MemberUpdateRequest, call: CallContext): Promise<Member[]> {
-    call.audit?.setRequest({ id, peerUrls });
-    this.guard.checkPreconditions(call, false);
     const urls = parsePeerUrls(peerUrls);
     return await this.asRoot(call, () => this.node.memberUpdate(id, urls, call));
   }
 
   async memberPromote(id: bigint, call: CallContext): Promise<Member[]> {
-    call.audit?.setRequest({ id });
-    this.guard.checkPreconditions(call, false);
     return await this.asRoot(call, () => this.node.memberPromote(id, call));
   }
 
@@ -347,7 +322,6 @@ export class Operations {
    * list is this member's local view and may be out of date.
    */
   async members(isLinearizable: boolean, call: CallContext): Promise<readonly Member[]> {
-    this.guard.checkPreconditions(call, false);
     if (isLinearizable) await this.node.readBarrier();
     return await this.credentials.authorize(
       call,

@@ -1,20 +1,38 @@
 /**
- * The first checks on a client request. They decide whether this member can serve the request in its current
- * state.
+ * The checks through which every client request enters, over gRPC, the JSON gateway and the REST API. They decide
+ * whether this member can serve the call in its current state, and whether the caller may make it.
  */
 
 import { isUtf8 } from "node:buffer";
 import { alarmAction, alarmType } from "../../codec/index.ts";
-import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
+import { andThen, type MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
+import { limits } from "../../lib/limits.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { memberItself } from "../auth/index.ts";
+import { type Caller, memberItself } from "../auth/index.ts";
 import type { ServerNode } from "../node/index.ts";
+import type { Credentials } from "./credentials/credentials.ts";
 import { LeaderMonitor } from "./leader-monitor.ts";
 import type { CallContext, ServerStream } from "./transport/transport.ts";
 
 const noop = (): void => {};
+const usualLimit = (): undefined => undefined;
+
+/** The conditions under which a call reaches its handler. */
+export interface CallPolicy {
+  /**
+   * Who may call when authentication is enabled.
+   * - "anyone": no credentials are needed, and the request must be small.
+   * - "user": any authenticated user, or any name in a client certificate. The handler checks the permissions that
+   *   depend on the request's content.
+   * - "root": users with the root role.
+   * - "eachRequest": a stream whose handler authorizes each request. Without valid credentials, they must be small.
+   */
+  readonly access: "anyone" | "user" | "root" | "eachRequest";
+  /** "members" includes learners. "always" skips all preconditions, which suits a health check. */
+  readonly servedBy: "voters" | "members" | "always";
+}
 
 export interface GuardOptions {
   readonly electionTimeoutMs: number;
@@ -23,29 +41,53 @@ export interface GuardOptions {
 }
 
 /**
- * Runs the checks that precede the validation of a request, in etcd's order: learner, client API version,
- * leader and, for writes, the storage quota. Authentication comes later (see `credentials/`).
+ * Runs the checks that precede the validation of a request, in this order: learner, client API version, leader,
+ * credentials and, for writes, the storage quota.
  */
 export class RequestGuard {
   readonly #node: ServerNode;
+  readonly #credentials: Credentials;
   readonly #log: Logger;
   readonly #leaderMonitor: LeaderMonitor;
   #raisingAlarm: Promise<void> | undefined;
 
-  constructor(node: ServerNode, options: GuardOptions) {
+  constructor(node: ServerNode, credentials: Credentials, options: GuardOptions) {
     this.#node = node;
+    this.#credentials = credentials;
     this.#log = options.log;
     this.#leaderMonitor = new LeaderMonitor(node, options.clock, options.electionTimeoutMs);
   }
 
   /**
-   * Checks that this member can serve the call.
+   * Checks a call against its policy, using only its metadata. Returns the call's limit on the size of a request
+   * message, in bytes, or undefined if the usual limit applies.
    *
-   * @param isServedByLearner - True for the requests that a learner serves: Status, Snapshot and serializable
-   *   Range.
-   * @throws RequestError `learner`, `invalidClientApiVersion` or `noLeader`.
+   * @throws RequestError if a precondition fails, or if the credentials are missing, invalid or insufficient.
    */
-  checkPreconditions(context: CallContext, isServedByLearner: boolean): void {
+  admit({ access, servedBy }: CallPolicy, call: CallContext): MaybePromise<number | undefined> {
+    if (servedBy !== "always") this.#checkPreconditions(call, servedBy === "members");
+    if (access === "anyone") return limits.anonymousRequestBytesMax;
+    if (!this.#node.authorizer.users.isEnabled) return undefined;
+    if (access === "eachRequest") return this.#streamMessageBytesMax(call);
+    return this.#credentials.authorize(
+      call,
+      access === "root" ? this.#assertRoot : this.#assertUser,
+      usualLimit,
+    );
+  }
+
+  readonly #assertRoot = (caller: Caller | undefined): void => this.#node.authorizer.assertRoot(caller);
+  readonly #assertUser = (caller: Caller | undefined): void =>
+    this.#node.authorizer.assertAuthenticated(caller);
+
+  #streamMessageBytesMax(call: CallContext): MaybePromise<number | undefined> {
+    const identified = this.#credentials.identifyCaller(call);
+    // The stream's handler reports an invalid token in its response to the first request.
+    const caller = identified instanceof Promise ? identified.catch(() => undefined) : identified;
+    return andThen(caller, (known) => (known === undefined ? limits.anonymousRequestBytesMax : undefined));
+  }
+
+  #checkPreconditions(context: CallContext, isServedByLearner: boolean): void {
     if (this.#node.isLearner && !isServedByLearner) throw new RequestError("learner");
     const { metadata } = context;
     const version = metadata.get("client-api-version");
@@ -56,15 +98,14 @@ export class RequestGuard {
   }
 
   /**
-   * Checks that this member can serve a streaming call. If the client requires a leader (`hasleader`
-   * metadata), also checks for a leader once per election timeout. After three consecutive checks without
-   * one, `onLost` runs and the stream ends with a "no leader" error.
+   * If the client of a stream requires a leader (`hasleader` metadata), checks for one once per election
+   * timeout. After three consecutive checks without one,
+   * `onLost` runs and the stream ends with a "no leader" error.
    *
    * @returns A function that stops the monitoring. It must be called when the stream ends for any other
    *   reason.
    */
-  checkStreamPreconditions(stream: ServerStream, onLost: () => void): () => void {
-    this.checkPreconditions(stream.context, false);
+  monitorLeader(stream: ServerStream, onLost: () => void): () => void {
     if (stream.context.metadata.get("hasleader") !== "true") return noop;
     return this.#leaderMonitor.watch(() => {
       onLost();

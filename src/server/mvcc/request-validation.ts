@@ -6,6 +6,7 @@
 
 import {
   type DeleteRangeRequest,
+  nestedOpsMax,
   type PutRequest,
   type RangeRequest,
   type RequestOp,
@@ -66,8 +67,7 @@ export function assertValidDeleteRange(request: DeleteRangeRequest): void {
  */
 export function assertValidTxn(request: TxnRequest, operationsMax: number): void {
   assertTxnShape(request, operationsMax, limits.txnDepthMax);
-  if (operationsIn(request) > Math.max(operationsMax, limits.txnOpsNestedMax))
-    throw new RequestError("tooManyOps");
+  if (operationsIn(request) > nestedOpsMax(operationsMax)) throw new RequestError("tooManyOps");
   assertNoDuplicates(request);
 }
 

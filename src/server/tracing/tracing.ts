@@ -120,7 +120,7 @@ function forwardDiagnostics({ diag, DiagLogLevel }: Api, report: (reason: string
 function observerOf(api: Api, tracer: Tracer, path: string): CallObserver {
   const [service = "", method = ""] = path.slice(1).split("/");
   const attributes: Attributes = { "rpc.system": "grpc", "rpc.service": service, "rpc.method": method };
-  return (_request, { metadata }) => {
+  return ({ metadata }) => {
     const parent = parentOf(api, metadata.get("traceparent"));
     const span: Span = tracer.startSpan(path.slice(1), { kind: SERVER, attributes }, parent);
     return (code) => {

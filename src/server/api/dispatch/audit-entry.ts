@@ -11,8 +11,8 @@ export interface AuditSink {
 }
 
 /**
- * The audit log record of one client request. The code that executes the request fills in the record, so that
- * the log shows exactly what was executed and for which user.
+ * The audit log record of one client request. It holds the decoded request that the handler receives, so that the
+ * log shows exactly what was executed and for which user.
  */
 export class AuditEntry {
   /** Name of the user for whom permissions were checked. Empty if the request was not authenticated. */
@@ -40,11 +40,10 @@ export class AuditEntry {
   }
 
   /**
-   * Stores the decoded client request in the audit record. The request must not contain a password. Only the
-   * first request is kept, so the transactions that a Lock RPC runs internally do not overwrite it.
+   * Stores the decoded client request in the audit record, without its values and passwords. It replaces an
+   * earlier description of the request.
    */
   setRequest(request: object): void {
-    if (this.#request !== undefined) return;
     this.#request = describeRequest(request, this.#method.startsWith("/v3"));
     if (this.#request.isTruncated && "compare" in request) this.#longTxn = { request: request as TxnRequest };
   }

@@ -19,10 +19,10 @@ const REQUEST_BYTES_MAX = limits.auditLineBytesMax / 2;
 const KEY_BYTES_MAX = 512;
 const TEXT_LENGTH_MAX = 256;
 /**
- * Names of the request fields that the audit log omits because they can contain the value of a key. `union` is the
- * field of a transaction's condition that holds the value to compare with.
+ * Names of the request fields that the audit log omits because they can contain a password or the value of a key.
+ * `union` is the field of a transaction's condition that holds the value to compare with.
  */
-const VALUE_FIELDS: ReadonlySet<string> = new Set(["value", "union"]);
+const SECRET_FIELDS: ReadonlySet<string> = new Set(["value", "union", "password", "hashedPassword"]);
 const KEY_FIELDS: ReadonlySet<string> = new Set(["key", "rangeEnd"]);
 
 /** A decoded request as the audit log shows it. */
@@ -33,7 +33,7 @@ export interface RequestDescription {
 }
 
 /**
- * Converts a decoded request to size-limited JSON for the audit log. Omits the values of keys, and fields
+ * Converts a decoded request to size-limited JSON for the audit log. Omits passwords, the values of keys, and fields
  * that are empty, zero or false.
  *
  * @param isNameKey - True if the request's `name` field is a byte string, as in Lock and Election requests.
@@ -112,7 +112,7 @@ function* fieldsOf(value: object): Generator<[string, unknown]> {
   else {
     for (const [name, inner] of Object.entries(value)) {
       const isDefault = Array.isArray(inner) ? inner.length === 0 : !inner;
-      if (!isDefault && !VALUE_FIELDS.has(name)) yield [name, inner];
+      if (!isDefault && !SECRET_FIELDS.has(name)) yield [name, inner];
     }
   }
 }

@@ -1,18 +1,34 @@
 /** Connects gRPC method handlers to the audit log (--audit-log). */
 
+import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { codeNameOf, grpcCode } from "../../../lib/errors.ts";
+import { silentLogger } from "../../../lib/logger.ts";
+import { toStatus } from "../transport/status.ts";
 import type { CallContext, MethodHandler } from "../transport/transport.ts";
 import { AuditEntry, type AuditSink } from "./audit-entry.ts";
 import { observedCall } from "./observed-call.ts";
 
 /**
- * Wraps a gRPC handler so that its calls are written to the audit log when they end. Health checks are not
- * logged, and the end of a bidirectional stream is logged only if the stream fails.
+ * Wraps a gRPC handler so that its calls are written to the audit log when they end, or when they are rejected from
+ * their headers. The end of a bidirectional stream is logged only if the stream fails.
  */
 export function audited(path: string, handler: MethodHandler, sink: AuditSink, clock: Clock): MethodHandler {
-  if (path.startsWith("/grpc.health.")) return handler;
-  return observedCall(handler, (_bytes, call) => {
+  const admit = (call: CallContext): MaybePromise<number | undefined> => {
+    const entry = new AuditEntry(path, call.peer, sink, clock);
+    call.audit = entry;
+    const reject = (error: unknown): never => {
+      entry.finish({ code: codeNameOf(toStatus(error, silentLogger).code) });
+      throw error;
+    };
+    try {
+      const admitted = handler.admit?.(call);
+      return admitted instanceof Promise ? admitted.catch(reject) : admitted;
+    } catch (error) {
+      return reject(error);
+    }
+  };
+  const observed = observedCall(handler, (call) => {
     const entry = new AuditEntry(path, call.peer, sink, clock);
     call.audit = entry;
     return (code) => {
@@ -22,13 +38,5 @@ export function audited(path: string, handler: MethodHandler, sink: AuditSink, c
       if (!isRoutine) entry.finish({ code: codeNameOf(code) });
     };
   });
-}
-
-/**
- * Adds a decoded request to the audit log entry of its gRPC call, if the call is audited. Returns the request
- * unchanged.
- */
-export function recorded<T extends object>(request: T, call: CallContext): T {
-  call.audit?.setRequest(request);
-  return request;
+  return { ...observed, admit };
 }

@@ -1,12 +1,13 @@
 /**
  * Builds the table from gRPC method path to handler that the gRPC server dispatches on. Each handler comes
- * from a service in `services/` and is wrapped with the access check from `rpc-table.ts`, the audit log and
- * tracing.
+ * from a service in `services/` and is wrapped with the checks and the decoder from `rpc-table.ts`, the audit
+ * log and tracing.
  */
 
-import { AssertionError, assert } from "../../../lib/assert.ts";
-import type { Caller } from "../../auth/index.ts";
+import type { DecodeLimits } from "../../../codec/index.ts";
+import { limits } from "../../../lib/limits.ts";
 import type { Operations } from "../operations.ts";
+import type { RequestGuard } from "../request-guard.ts";
 import { createAuthService } from "../services/auth-service.ts";
 import { createClusterService } from "../services/cluster-service.ts";
 import { createElectionService } from "../services/concurrency/election-service.ts";
@@ -18,16 +19,15 @@ import { createLeaseService } from "../services/lease/lease-service.ts";
 import { createMaintenanceService } from "../services/maintenance/maintenance-service.ts";
 import type { ServiceContext } from "../services/shared/service-context.ts";
 import { createWatchService } from "../services/watch/watch-service.ts";
-import type { MethodHandler, MethodTable } from "../transport/transport.ts";
+import type { CallContext, MethodHandler, MethodTable } from "../transport/transport.ts";
 import { audited } from "./audit.ts";
 import type { AuditSink } from "./audit-entry.ts";
 import { type CallObserver, observedCall } from "./observed-call.ts";
-import { type RpcRow, rpcTable } from "./rpc-table.ts";
+import { type HandlerKinds, type Handlers, type RpcRow, rpcTable, type ServiceName } from "./rpc-table.ts";
 
-export type MethodTableOptions = Pick<
-  ServiceContext,
-  "clock" | "log" | "requestBytesMax" | "txnOpsMax" | "spillFiles"
-> & {
+export type MethodTableOptions = Pick<ServiceContext, "clock" | "log" | "requestBytesMax" | "spillFiles"> & {
+  /** Maximum number of operations in each list of a transaction (--max-txn-ops). */
+  readonly txnOpsMax: number;
   /** Destination of the audit log (--audit-log). */
   readonly auditLog?: AuditSink | undefined;
   /**
@@ -37,10 +37,7 @@ export type MethodTableOptions = Pick<
   readonly tracer?: ((path: string) => CallObserver) | undefined;
 };
 
-/**
- * Returns a handler for every RPC in `rpc-table.ts`. Throws AssertionError if that table and the services
- * disagree.
- */
+/** Returns a handler for every RPC in `rpc-table.ts`. */
 export function createMethodTable(operations: Operations, options: MethodTableOptions): MethodTable {
   const context: ServiceContext = {
     node: operations.node,
@@ -50,95 +47,84 @@ export function createMethodTable(operations: Operations, options: MethodTableOp
     clock: options.clock,
     log: options.log,
     requestBytesMax: options.requestBytesMax,
-    txnOpsMax: options.txnOpsMax,
     spillFiles: options.spillFiles,
   };
-  const served = new Map<string, MethodHandler>([
-    ...methodsOfService("etcdserverpb.KV", createKvService(context)),
-    ...methodsOfService("etcdserverpb.Watch", createWatchService(context)),
-    ...methodsOfService("etcdserverpb.Lease", createLeaseService(context)),
-    ...methodsOfService("etcdserverpb.Cluster", createClusterService(context)),
-    ...methodsOfService("etcdserverpb.Maintenance", createMaintenanceService(context)),
-    ...methodsOfService("etcdserverpb.Auth", createAuthService(context)),
-    ...methodsOfService("v3lockpb.Lock", createLockService(context)),
-    ...methodsOfService("v3electionpb.Election", createElectionService(context)),
-    ...methodsOfService("metastorepb.History", createHistoryService(context)),
-    ...methodsOfService("grpc.health.v1.Health", createHealthService()),
-  ]);
+  const services: { readonly [Name in ServiceName]: Handlers<Name> } = {
+    "etcdserverpb.KV": createKvService(context),
+    "etcdserverpb.Watch": createWatchService(context),
+    "etcdserverpb.Lease": createLeaseService(context),
+    "etcdserverpb.Cluster": createClusterService(context),
+    "etcdserverpb.Maintenance": createMaintenanceService(context),
+    "etcdserverpb.Auth": createAuthService(context),
+    "v3lockpb.Lock": createLockService(context),
+    "v3electionpb.Election": createElectionService(context),
+    "metastorepb.History": createHistoryService(context),
+    "grpc.health.v1.Health": createHealthService(),
+  };
   const { auditLog, tracer } = options;
-  const methods = new Map(
+  const decodeLimits = { opsMax: options.txnOpsMax, fieldsMax: limits.requestFieldsMax };
+  return new Map(
     rpcTable.map((row) => {
-      const handler = withAccessCheck(row, handlerFor(row, served.get(row.path)), operations);
-      const withAudit =
-        auditLog === undefined ? handler : audited(row.path, handler, auditLog, options.clock);
+      const serve = (services[row.service] as Record<string, unknown>)[row.method];
+      const handler = guarded(row, serve, operations.guard, decodeLimits);
+      // Health checks would flood the audit log.
+      const isAudited = auditLog !== undefined && row.servedBy !== "always";
+      const withAudit = isAudited ? audited(row.path, handler, auditLog, options.clock) : handler;
       return [row.path, tracer === undefined ? withAudit : observedCall(withAudit, tracer(row.path))];
     }),
   );
-  assert(
-    served.size === rpcTable.length,
-    "every gRPC method that the server implements must be listed in rpc-table.ts",
-  );
-  return methods;
 }
 
-function methodsOfService(
-  service: string,
-  methods: Record<string, MethodHandler>,
-): [string, MethodHandler][] {
-  return Object.entries(methods).map(([method, handler]) => [`/${service}/${method}`, handler]);
-}
-
-function handlerFor({ path, kind }: RpcRow, served: MethodHandler | undefined): MethodHandler {
-  assert(served !== undefined, `${path}: no service implements this method`);
-  assert(
-    served.kind === kind,
-    `${path}: the implementation of this gRPC method and its entry in rpc-table.ts disagree on whether or how it streams`,
-  );
-  return served;
-}
+type AnyHandler = HandlerKinds<object | undefined>;
 
 /**
- * Adds an access check to an RPC handler if `rpc-table.ts` lists the method's access as "user" or "root".
- * Other handlers are returned unchanged.
+ * Wraps a service's handler with the rules of its row: admit the call, decode the request and add it to the audit
+ * record.
+ *
+ * A call with a single request is admitted again when that request arrives, which costs a lookup in the token cache.
+ * Otherwise a client could open the call, and send the request after it has lost its access.
  */
-function withAccessCheck(
-  { path, access }: RpcRow,
-  handler: MethodHandler,
-  operations: Operations,
+function guarded(
+  row: RpcRow,
+  serve: unknown,
+  guard: RequestGuard,
+  decodeLimits: DecodeLimits,
 ): MethodHandler {
-  if (access === "anyone" || access === "request") return handler;
-  const { node, credentials } = operations;
-  const check = (caller: Caller | undefined): void => {
-    if (access === "root") node.authorizer.assertRoot(caller);
-    else node.authorizer.assertAuthenticated(caller);
+  const admit = (call: CallContext) => guard.admit(row, call);
+  const decode = (bytes: Buffer) => row.decode(bytes, decodeLimits);
+  const requestOf = (bytes: Buffer, call: CallContext) => {
+    const request = decode(bytes);
+    if (request !== undefined) call.audit?.setRequest(request);
+    return request;
   };
-  switch (handler.kind) {
-    case "unary":
+  switch (row.kind) {
+    case "unary": {
+      const handle = serve as AnyHandler["unary"];
       return {
         kind: "unary",
-        handle: (request, call) => {
-          if (!node.authorizer.users.isEnabled) return handler.handle(request, call);
-          return Promise.resolve(credentials.authorize(call, check, () => undefined)).then(
-            async () => await await handler.handle(request, call),
-          );
+        admit,
+        handle: (bytes, call) => {
+          const admitted = admit(call);
+          return admitted instanceof Promise
+            ? admitted.then(async () => await await handle(requestOf(bytes, call), call))
+            : handle(requestOf(bytes, call), call);
         },
       };
-    case "serverStream":
+    }
+    case "serverStream": {
+      const handle = serve as AnyHandler["serverStream"];
       return {
         kind: "serverStream",
-        handle: (request, stream) => {
-          if (!node.authorizer.users.isEnabled) {
-            handler.handle(request, stream);
-            return;
-          }
-          Promise.resolve()
-            .then(() => credentials.authorize(stream.context, check, () => handler.handle(request, stream)))
-            .catch((error: Error) => stream.end(error));
+        admit,
+        handle: (bytes, stream) => {
+          const admitted = admit(stream.context);
+          const start = () => handle(requestOf(bytes, stream.context), stream);
+          if (admitted instanceof Promise) admitted.then(start).catch((error: Error) => stream.end(error));
+          else start();
         },
       };
+    }
     case "duplex":
-      throw new AssertionError(
-        `${path}: the handler of a bidirectional gRPC stream must authorize each request itself, but this method is configured for a single access check when the call starts`,
-      );
+      return { kind: "duplex", admit, handle: (stream) => (serve as AnyHandler["duplex"])(stream, decode) };
   }
 }

@@ -6,21 +6,17 @@ import { toStatus } from "../transport/status.ts";
 import type { CallContext, MethodHandler, ServerStream, UnaryHandler } from "../transport/transport.ts";
 
 /** Called when a call starts. The returned function is called with the status code when the call ends. */
-export type CallObserver = (request: Buffer, call: CallContext) => (code: GrpcCode) => void;
+export type CallObserver = (call: CallContext) => (code: GrpcCode) => void;
 
-const EMPTY_REQUEST = Buffer.alloc(0);
-
-/**
- * Wraps a gRPC handler so that `onStart` is called with the request bytes at the start of each call. For a
- * bidirectional stream, it gets an empty buffer.
- */
+/** Wraps a gRPC handler so that `onStart` is called at the start of each admitted call. */
 export function observedCall(handler: MethodHandler, onStart: CallObserver): MethodHandler {
   switch (handler.kind) {
     case "unary":
       return {
+        ...handler,
         kind: "unary",
         handle: (bytes, call) => {
-          const end = onStart(bytes, call);
+          const end = onStart(call);
           try {
             return reported(handler.handle(bytes, call), end);
           } catch (error) {
@@ -30,14 +26,15 @@ export function observedCall(handler: MethodHandler, onStart: CallObserver): Met
       };
     case "serverStream":
       return {
+        ...handler,
         kind: "serverStream",
-        handle: (bytes, stream) =>
-          handler.handle(bytes, observedStream(stream, onStart(bytes, stream.context))),
+        handle: (bytes, stream) => handler.handle(bytes, observedStream(stream, onStart(stream.context))),
       };
     case "duplex":
       return {
+        ...handler,
         kind: "duplex",
-        handle: (stream) => handler.handle(observedStream(stream, onStart(EMPTY_REQUEST, stream.context))),
+        handle: (stream) => handler.handle(observedStream(stream, onStart(stream.context))),
       };
   }
 }

@@ -1,100 +1,154 @@
-/** Lists every RPC of the API with its streaming kind and the access that it requires. */
-
-import type { MethodHandler } from "../transport/transport.ts";
-
-export type MethodKind = MethodHandler["kind"];
-
 /**
- * Who may call an RPC when authentication is enabled.
- * - "anyone": no credentials are needed.
- * - "user": any authenticated user, or any name in a client certificate.
- * - "root": users with the root role.
- * - "request": the RPC's handler checks the permission, which can depend on the request's content.
+ * Lists every RPC of the API with the rules that apply before its handler runs: who may call it, which members
+ * serve it, and how its request is decoded. The handlers' types derive from this table.
  */
-export type RpcAccess = "anyone" | "user" | "root" | "request";
 
-/** One RPC of the published API. */
-export interface RpcRow {
-  readonly path: string;
-  readonly kind: MethodKind;
-  readonly access: RpcAccess;
+import * as codec from "../../../codec/index.ts";
+import type { CallPolicy } from "../request-guard.ts";
+import type { CallContext, DuplexStream, ServerStream, UnaryHandler } from "../transport/transport.ts";
+
+export type MethodKind = "unary" | "serverStream" | "duplex";
+
+type Decode<Request> = (bytes: Buffer, limits: codec.DecodeLimits) => Request;
+
+/** The rules of one RPC. */
+export interface Rpc<Kind extends MethodKind = MethodKind, Request = object | undefined> extends CallPolicy {
+  readonly kind: Kind;
+  readonly decode: Decode<Request>;
 }
 
-type ServiceRow = readonly [method: string, kind: MethodKind, access: RpcAccess];
+/** The decoder of a request that has no fields. */
+const noFields = (): undefined => undefined;
+
+function unary<Request>(
+  access: Exclude<CallPolicy["access"], "eachRequest">,
+  decode: Decode<Request>,
+  servedBy: CallPolicy["servedBy"] = "voters",
+): Rpc<"unary", Request> {
+  return { kind: "unary", access, decode, servedBy };
+}
+
+function serverStream<Request>(...row: Parameters<typeof unary<Request>>): Rpc<"serverStream", Request> {
+  return { ...unary(...row), kind: "serverStream" };
+}
+
+/**
+ * As in etcd, a bidirectional stream opens without credentials. clientv3 renews an expired token only if the
+ * rejection is the response to one of its requests.
+ */
+function duplex<Request>(decode: Decode<Request>): Rpc<"duplex", Request> {
+  return { kind: "duplex", access: "eachRequest", decode, servedBy: "voters" };
+}
 
 /** Every service and method in proto/. A test compares this table with the proto files. */
-const services: Readonly<Record<string, readonly ServiceRow[]>> = {
-  "etcdserverpb.KV": [
-    ["Range", "unary", "request"],
-    ["RangeStream", "serverStream", "request"],
-    ["Put", "unary", "request"],
-    ["DeleteRange", "unary", "request"],
-    ["Txn", "unary", "request"],
-    ["Compact", "unary", "root"],
-  ],
-  "etcdserverpb.Watch": [["Watch", "duplex", "request"]],
-  "etcdserverpb.Lease": [
-    ["LeaseGrant", "unary", "request"],
-    ["LeaseRevoke", "unary", "request"],
-    ["LeaseKeepAlive", "duplex", "request"],
-    ["LeaseTimeToLive", "unary", "user"],
-    ["LeaseLeases", "unary", "request"],
-  ],
-  "etcdserverpb.Cluster": [
-    ["MemberAdd", "unary", "root"],
-    ["MemberRemove", "unary", "root"],
-    ["MemberUpdate", "unary", "root"],
-    ["MemberList", "unary", "user"],
-    ["MemberPromote", "unary", "root"],
-  ],
-  "etcdserverpb.Maintenance": [
-    ["Alarm", "unary", "request"],
-    ["Status", "unary", "user"],
-    ["Defragment", "unary", "root"],
-    ["Hash", "unary", "root"],
-    ["HashKV", "unary", "root"],
-    ["Snapshot", "serverStream", "root"],
-    ["MoveLeader", "unary", "root"],
-    ["Downgrade", "unary", "root"],
-  ],
-  "etcdserverpb.Auth": [
-    ["AuthEnable", "unary", "root"],
-    ["AuthDisable", "unary", "root"],
-    ["AuthStatus", "unary", "anyone"],
-    ["Authenticate", "unary", "anyone"],
-    ["UserAdd", "unary", "root"],
-    ["UserGet", "unary", "request"],
-    ["UserList", "unary", "root"],
-    ["UserDelete", "unary", "root"],
-    ["UserChangePassword", "unary", "root"],
-    ["UserGrantRole", "unary", "root"],
-    ["UserRevokeRole", "unary", "root"],
-    ["RoleAdd", "unary", "root"],
-    ["RoleGet", "unary", "request"],
-    ["RoleList", "unary", "root"],
-    ["RoleDelete", "unary", "root"],
-    ["RoleGrantPermission", "unary", "root"],
-    ["RoleRevokePermission", "unary", "root"],
-  ],
-  "v3lockpb.Lock": [
-    ["Lock", "unary", "request"],
-    ["Unlock", "unary", "request"],
-  ],
-  "v3electionpb.Election": [
-    ["Campaign", "unary", "request"],
-    ["Proclaim", "unary", "request"],
-    ["Leader", "unary", "request"],
-    ["Observe", "serverStream", "request"],
-    ["Resign", "unary", "request"],
-  ],
-  "metastorepb.History": [["CommitTimes", "unary", "user"]],
-  "grpc.health.v1.Health": [
-    ["Check", "unary", "anyone"],
-    ["List", "unary", "anyone"],
-    ["Watch", "serverStream", "anyone"],
-  ],
+const services = {
+  "etcdserverpb.KV": {
+    // A learner serves only serializable ranges (see `Operations.range`).
+    Range: unary("user", codec.decodeRangeRequest, "members"),
+    RangeStream: serverStream("user", codec.decodeRangeRequest),
+    Put: unary("user", codec.decodePutRequest),
+    DeleteRange: unary("user", codec.decodeDeleteRangeRequest),
+    Txn: unary("user", codec.decodeTxnRequest),
+    Compact: unary("root", codec.decodeCompactionRequest),
+  },
+  "etcdserverpb.Watch": { Watch: duplex(codec.decodeWatchRequest) },
+  "etcdserverpb.Lease": {
+    LeaseGrant: unary("user", codec.decodeLeaseGrantRequest),
+    LeaseRevoke: unary("user", codec.decodeLeaseRevokeRequest),
+    LeaseKeepAlive: duplex(codec.decodeLeaseKeepAliveRequest),
+    LeaseTimeToLive: unary("user", codec.decodeLeaseTimeToLiveRequest),
+    LeaseLeases: unary("user", noFields),
+  },
+  "etcdserverpb.Cluster": {
+    MemberAdd: unary("root", codec.decodeMemberAddRequest),
+    MemberRemove: unary("root", codec.decodeMemberRemoveRequest),
+    MemberUpdate: unary("root", codec.decodeMemberUpdateRequest),
+    MemberList: unary("user", codec.decodeMemberListRequest),
+    MemberPromote: unary("root", codec.decodeMemberPromoteRequest),
+  },
+  "etcdserverpb.Maintenance": {
+    Alarm: unary("user", codec.decodeAlarmRequest),
+    Status: unary("user", noFields, "members"),
+    Defragment: unary("root", noFields),
+    Hash: unary("root", noFields),
+    HashKV: unary("root", codec.decodeHashKvRequest),
+    Snapshot: serverStream("root", noFields, "members"),
+    MoveLeader: unary("root", codec.decodeMoveLeaderRequest),
+    Downgrade: unary("root", codec.decodeDowngradeRequest),
+  },
+  "etcdserverpb.Auth": {
+    AuthEnable: unary("root", noFields),
+    AuthDisable: unary("root", noFields),
+    AuthStatus: unary("anyone", noFields),
+    Authenticate: unary("anyone", codec.decodeAuthenticateRequest),
+    UserAdd: unary("root", codec.decodeAuthUserAddRequest),
+    UserGet: unary("user", codec.decodeAuthUserGetRequest),
+    UserList: unary("root", noFields),
+    UserDelete: unary("root", codec.decodeAuthUserDeleteRequest),
+    UserChangePassword: unary("root", codec.decodeAuthUserChangePasswordRequest),
+    UserGrantRole: unary("root", codec.decodeAuthUserGrantRoleRequest),
+    UserRevokeRole: unary("root", codec.decodeAuthUserRevokeRoleRequest),
+    RoleAdd: unary("root", codec.decodeAuthRoleAddRequest),
+    RoleGet: unary("user", codec.decodeAuthRoleGetRequest),
+    RoleList: unary("root", noFields),
+    RoleDelete: unary("root", codec.decodeAuthRoleDeleteRequest),
+    RoleGrantPermission: unary("root", codec.decodeAuthRoleGrantPermissionRequest),
+    RoleRevokePermission: unary("root", codec.decodeAuthRoleRevokePermissionRequest),
+  },
+  "v3lockpb.Lock": {
+    Lock: unary("user", codec.decodeLockRequest),
+    Unlock: unary("user", codec.decodeUnlockRequest),
+  },
+  "v3electionpb.Election": {
+    Campaign: unary("user", codec.decodeCampaignRequest),
+    Proclaim: unary("user", codec.decodeProclaimRequest),
+    Leader: unary("user", codec.decodeLeaderRequest),
+    Observe: serverStream("user", codec.decodeLeaderRequest),
+    Resign: unary("user", codec.decodeResignRequest),
+  },
+  "metastorepb.History": { CommitTimes: unary("user", codec.decodeCommitTimesRequest) },
+  "grpc.health.v1.Health": {
+    Check: unary("anyone", codec.decodeHealthCheckRequest, "always"),
+    List: unary("anyone", noFields, "always"),
+    Watch: serverStream("anyone", codec.decodeHealthCheckRequest, "always"),
+  },
+} satisfies Record<string, Record<string, Rpc>>;
+
+type Services = typeof services;
+export type ServiceName = keyof Services;
+
+/** The path of an RPC, such as "/etcdserverpb.KV/Range". */
+export type RpcPath = { [Name in ServiceName]: `/${Name}/${keyof Services[Name] & string}` }[ServiceName];
+
+/** The handler of each kind of RPC. It runs only after the call has passed the RPC's rules. */
+export interface HandlerKinds<Request> {
+  readonly unary: (request: Request, call: CallContext) => ReturnType<UnaryHandler>;
+  readonly serverStream: (request: Request, stream: ServerStream) => void;
+  readonly duplex: (stream: DuplexStream, decode: (bytes: Buffer) => Request) => void;
+}
+
+/** The handlers that a service must supply, by method name. */
+export type Handlers<Name extends ServiceName> = {
+  readonly [Method in keyof Services[Name]]: Services[Name][Method] extends Rpc<infer Kind, infer Request>
+    ? HandlerKinds<Request>[Kind]
+    : never;
 };
 
-export const rpcTable: readonly RpcRow[] = Object.entries(services).flatMap(([service, rows]) =>
-  rows.map(([method, kind, access]) => ({ path: `/${service}/${method}`, kind, access })),
-);
+export interface RpcRow extends Rpc {
+  readonly path: RpcPath;
+  readonly service: ServiceName;
+  readonly method: string;
+}
+
+export const rpcTable = Object.entries(services).flatMap(([service, rpcs]) =>
+  Object.entries<Rpc>(rpcs).map(([method, rpc]) => ({
+    ...rpc,
+    service,
+    method,
+    path: `/${service}/${method}` as RpcPath,
+  })),
+) as readonly RpcRow[];
+
+export const rpcByPath = Object.fromEntries(rpcTable.map((row) => [row.path, row])) as Readonly<
+  Record<RpcPath, RpcRow>
+>;

@@ -7,12 +7,13 @@ import { promisify } from "node:util";
 import { gunzip, inflate } from "node:zlib";
 import { AssertionError } from "../../../lib/assert.ts";
 import { ByteSemaphore } from "../../../lib/async/byte-semaphore.ts";
+import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import type { Timer } from "../../../lib/clock.ts";
 import { errorCode, type GrpcCode, grpcCode } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import { perMember } from "../per-member.ts";
 import { type CallStatus, deadlineExceeded, toStatus } from "../transport/status.ts";
-import type { CallContext, TransportOptions } from "../transport/transport.ts";
+import type { CallContext, MethodHandler, TransportOptions } from "../transport/transport.ts";
 import { oversized, tooManyRequests, trailersOf, trailersOnly, unexpectedEnd } from "./grpc-status.ts";
 import { timeoutMsOf } from "./grpc-timeout.ts";
 import type { RequestHead } from "./http2/request-head.ts";
@@ -22,6 +23,12 @@ import { MessageReader, type MessageSink } from "./message-reader.ts";
 
 /** A member's memory budget for decompressed requests. */
 const decompressionBudgetOf = perMember(() => new ByteSemaphore(limits.decompressedRequestBytesMax));
+
+/**
+ * Size from which a request message is decoded only while the connections have processing time left, in bytes.
+ * Decoding a smaller message takes at most a fraction of a millisecond.
+ */
+const TIMED_MESSAGE_BYTES = 4_096;
 
 const decompressors = { gzip: promisify(gunzip), deflate: promisify(inflate) } as const;
 
@@ -33,11 +40,13 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
   readonly path: string;
   timeoutMs: number | undefined;
   isCancelled = false;
+  messageBytesMax: number;
 
   protected readonly options: TransportOptions;
   /** True once the call's final status has been sent or queued, or the stream has closed without one. */
   protected isFinished = false;
   readonly #head: RequestHead;
+  readonly #method: MethodHandler;
   readonly #startedAtMs: number;
   #hasSentHeaders = false;
   #isEndedByHandler = false;
@@ -46,6 +55,10 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
   #cancelListeners: (() => void)[] | undefined;
   #reader: MessageReader | undefined;
   #isPausedByHandler = false;
+  /** True while the call waits for its credentials to be verified, or for processing time. */
+  #isWaitingToProceed = false;
+  /** The pending check of the call's credentials. */
+  #admission: Promise<unknown> | undefined;
   #isDecompressing = false;
   #isWaitingUntilWritable = false;
   #isHalfClosed = false;
@@ -62,8 +75,16 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
    */
   #withheldCreditBytes = 0;
 
-  constructor(host: StreamHost, id: number, head: RequestHead, options: TransportOptions) {
+  constructor(
+    host: StreamHost,
+    id: number,
+    head: RequestHead,
+    options: TransportOptions,
+    method: MethodHandler,
+  ) {
     super(host, id, head.declaredBytes);
+    this.#method = method;
+    this.messageBytesMax = options.messageBytesMax;
     this.#head = head;
     this.path = head.path;
     this.options = options;
@@ -114,7 +135,55 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
         this.#deadline = clock.after(timeoutMs, () => this.endByTransport(deadlineExceeded));
       }
     }
+    this.#admit();
+  }
+
+  /** Starts the call if its method admits it. Until then, request data is only buffered. */
+  #admit(): void {
+    let admitted: MaybePromise<number | undefined>;
+    try {
+      admitted = this.#method.admit?.(this);
+    } catch (error) {
+      this.fail(error);
+      return;
+    }
+    if (!(admitted instanceof Promise)) {
+      this.#start(admitted);
+      return;
+    }
+    this.#wait();
+    this.#admission = admitted;
+    admitted
+      .finally(() => {
+        this.#admission = undefined;
+      })
+      .then((messageBytesMax) => {
+        if (!this.isFinished) this.#start(messageBytesMax);
+        this.#proceed();
+      })
+      .catch((error: unknown) => this.fail(error));
+  }
+
+  #start(messageBytesMax: number | undefined): void {
+    if (messageBytesMax !== undefined) this.messageBytesMax = Math.min(this.messageBytesMax, messageBytesMax);
     this.onStart();
+  }
+
+  #wait(): void {
+    this.#isWaitingToProceed = true;
+    this.#updatePause();
+  }
+
+  #proceed(): void {
+    this.#isWaitingToProceed = false;
+    this.#updatePause();
+  }
+
+  mayDeliver(bytes: number): boolean {
+    if (bytes < TIMED_MESSAGE_BYTES || !this.host.share.scheduler.isSpent) return true;
+    this.#wait();
+    this.host.share.scheduler.pause(() => this.#proceed());
+    return false;
   }
 
   override get isInMessage(): boolean {
@@ -127,7 +196,11 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
       return;
     }
     if (this.host.hasBackpressure && !this.#isWaitingUntilWritable) this.#waitUntilWritable();
-    if (this.#reader === undefined && isOneMessage(source, start, end, this.options.messageBytesMax)) {
+    if (
+      this.#reader === undefined &&
+      isOneMessage(source, start, end, this.messageBytesMax) &&
+      this.mayDeliver(end - start)
+    ) {
       this.#returnCredit(frameBytes);
       this.onRequestMessage(source.subarray(start + MESSAGE_PREFIX_BYTES, end), false);
       return;
@@ -145,6 +218,12 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
   override onClose(): void {
     this.#deadline?.cancel();
     this.#reader?.stop();
+    if (this.#admission !== undefined) {
+      // The check cannot be cancelled, so the call counts toward the connection's limit until the check ends.
+      const onSettled = () => this.host.abandonedCalls--;
+      this.host.abandonedCalls++;
+      this.#admission.then(onSettled, onSettled);
+    }
     if (!this.isFinished) {
       this.isFinished = true;
       this.#releaseDecompressed();
@@ -168,7 +247,7 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
   }
 
   rejectOversized(bytes: number): void {
-    this.endByTransport(oversized(bytes, this.options.messageBytesMax));
+    this.endByTransport(oversized(bytes, this.messageBytesMax));
   }
 
   /**
@@ -247,11 +326,14 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
 
   #deliverMessage(message: Buffer): void {
     this.options.observer?.received(this.path, message.length);
+    const isTimed = message.length >= TIMED_MESSAGE_BYTES;
+    if (isTimed) this.host.share.measure();
     try {
       this.handleRequestMessage(message);
     } catch (error) {
       this.fail(error);
     }
+    if (isTimed) this.host.share.measure();
   }
 
   /** Decompresses a message and delivers it. Reading is paused meanwhile, so messages stay in order. */
@@ -270,13 +352,16 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
     }
     this.#isDecompressing = true;
     this.#updatePause();
-    const { messageBytesMax } = this.options;
+    const { messageBytesMax } = this;
     // The decompressed size is not known in advance, so reserve the maximum.
     if (!(await decompressionBudgetOf(this.options.clock).acquire(messageBytesMax, this))) return;
     let unusedBytes = messageBytesMax;
     try {
       if (this.isFinished) return;
       const decompressed = await decompressors[encoding](message, { maxOutputLength: messageBytesMax });
+      const { scheduler } = this.host.share;
+      while (scheduler.isSpent && !this.isFinished)
+        await new Promise<void>((resolve) => scheduler.pause(resolve));
       if (this.isFinished) return;
       unusedBytes -= decompressed.length;
       this.#decompressedBytes = decompressed.length;
@@ -318,13 +403,18 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
   }
 
   #createReader(): MessageReader {
-    const reader = new MessageReader(this, this.options.messageBytesMax);
+    const reader = new MessageReader(this);
     reader.isPaused = this.#isPaused;
     return reader;
   }
 
   get #isPaused(): boolean {
-    return this.#isPausedByHandler || this.#isDecompressing || this.#isWaitingUntilWritable;
+    return (
+      this.#isWaitingToProceed ||
+      this.#isPausedByHandler ||
+      this.#isDecompressing ||
+      this.#isWaitingUntilWritable
+    );
   }
 
   #updatePause(): void {

@@ -173,7 +173,7 @@ export class GrpcServer implements Transport, ConnectionHooks {
       });
     }
     return handler.kind === "unary"
-      ? new UnaryCall(host, id, head, options, handler.handle)
+      ? new UnaryCall(host, id, head, options, handler)
       : new StreamCall(host, id, head, options, handler);
   }
 

@@ -104,7 +104,15 @@ export class HttpStream extends Http2Stream {
     server.once("close", () => client.destroy());
     server.once("authenticated", () => this.host.markAuthenticated());
     const { peer, commonName, isTls: encrypted } = this.host;
-    this.#serve(Object.assign(server, { remoteAddress: peer.replace(/:\d+$/, ""), commonName, encrypted }));
+    const colon = peer.lastIndexOf(":");
+    this.#serve(
+      Object.assign(server, {
+        remoteAddress: peer.slice(0, colon),
+        remotePort: Number(peer.slice(colon + 1)),
+        commonName,
+        encrypted,
+      }),
+    );
     let request: ClientRequest;
     try {
       request = httpRequest({

@@ -10,6 +10,13 @@ const BUFFER_BYTES_MIN = 256;
 
 /** Receives the request messages of one call. */
 export interface MessageSink {
+  /** The size limit of a request message, in bytes. */
+  readonly messageBytesMax: number;
+  /**
+   * Returns whether a complete message of this size may be delivered now. If not, the sink has paused the reader,
+   * and the message stays buffered until the reader resumes.
+   */
+  mayDeliver(bytes: number): boolean;
   onRequestMessage(message: Buffer, isCompressed: boolean): void;
   /**
    * Called when a gRPC request message declares a length above the size limit. No further messages are
@@ -38,7 +45,6 @@ export interface MessageSink {
 export class MessageReader {
   isPaused = false;
   readonly #sink: MessageSink;
-  readonly #messageBytesMax: number;
   #buffer: Buffer | undefined;
   #bufferStart = 0;
   #bufferEnd = 0;
@@ -50,9 +56,8 @@ export class MessageReader {
   #isParsing = false;
   #isStopped = false;
 
-  constructor(sink: MessageSink, messageBytesMax: number) {
+  constructor(sink: MessageSink) {
     this.#sink = sink;
-    this.#messageBytesMax = messageBytesMax;
   }
 
   /** Number of request bytes that are buffered because a gRPC message is incomplete or delivery is paused. */
@@ -115,7 +120,7 @@ export class MessageReader {
     this.#expectedBytes = 0;
     while (!this.isPaused && !this.#isStopped && end - at >= MESSAGE_PREFIX_BYTES) {
       const length = readUint32(source, at + 1);
-      if (length > this.#messageBytesMax) {
+      if (length > this.#sink.messageBytesMax) {
         this.stop();
         this.#sink.rejectOversized(length);
         break;
@@ -125,6 +130,7 @@ export class MessageReader {
         this.#expectedBytes = next - at;
         break;
       }
+      if (!this.#sink.mayDeliver(length)) break;
       const isCompressed = source[at] === 1;
       const message = source.subarray(at + MESSAGE_PREFIX_BYTES, next);
       at = next;

@@ -31,7 +31,7 @@ export class StreamCall extends GrpcCall implements DuplexStream {
     options: TransportOptions,
     handler: StreamHandler,
   ) {
-    super(host, id, head, options);
+    super(host, id, head, options, handler);
     this.#handler = handler;
   }
 

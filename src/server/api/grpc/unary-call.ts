@@ -5,7 +5,7 @@
 
 import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { Pending, type PendingListener } from "../../../lib/async/pending.ts";
-import type { TransportOptions, UnaryHandler } from "../transport/transport.ts";
+import type { MethodHandler, TransportOptions, UnaryHandler } from "../transport/transport.ts";
 import { GrpcCall } from "./grpc-call.ts";
 import { unexpectedEnd } from "./grpc-status.ts";
 import type { RequestHead } from "./http2/request-head.ts";
@@ -31,10 +31,10 @@ export class UnaryCall extends GrpcCall implements PendingListener<MaybePromise<
     id: number,
     head: RequestHead,
     options: TransportOptions,
-    handle: UnaryHandler,
+    method: Extract<MethodHandler, { kind: "unary" }>,
   ) {
-    super(host, id, head, options);
-    this.#handle = handle;
+    super(host, id, head, options, method);
+    this.#handle = method.handle;
   }
 
   override onMessageSent(): void {}

@@ -1,13 +1,8 @@
 /** Implements the standard gRPC health checking protocol (`grpc.health.v1.Health`). */
 
-import {
-  decodeHealthCheckRequest,
-  encodeHealthCheckResponse,
-  encodeHealthListResponse,
-  servingStatus,
-} from "../../../codec/index.ts";
+import { encodeHealthCheckResponse, encodeHealthListResponse, servingStatus } from "../../../codec/index.ts";
 import { grpcCode, StatusError } from "../../../lib/errors.ts";
-import type { MethodHandler } from "../transport/transport.ts";
+import type { Handlers } from "../dispatch/rpc-table.ts";
 
 /** In a gRPC health check, the empty service name asks for the health of the whole server. */
 const WHOLE_SERVER = "";
@@ -22,22 +17,15 @@ const list = encodeHealthListResponse({
  * Creates the handlers of the gRPC Health service. They always report the server as SERVING, because it only
  * accepts calls while it is serving.
  */
-export function createHealthService(): Record<string, MethodHandler> {
+export function createHealthService(): Handlers<"grpc.health.v1.Health"> {
   return {
-    Check: {
-      kind: "unary",
-      handle: (bytes) => {
-        if (decodeHealthCheckRequest(bytes).service === WHOLE_SERVER) return serving;
-        throw new StatusError(grpcCode.notFound, "unknown service");
-      },
+    Check: ({ service }) => {
+      if (service === WHOLE_SERVER) return serving;
+      throw new StatusError(grpcCode.notFound, "unknown service");
     },
-    List: { kind: "unary", handle: () => list },
-    Watch: {
-      kind: "serverStream",
-      handle: (bytes, stream) => {
-        const isKnown = decodeHealthCheckRequest(bytes).service === WHOLE_SERVER;
-        stream.send(isKnown ? serving : serviceUnknown);
-      },
+    List: () => list,
+    Watch: ({ service }, stream) => {
+      stream.send(service === WHOLE_SERVER ? serving : serviceUnknown);
     },
   };
 }

@@ -1,22 +1,20 @@
 /** The server side of the `metastorepb.History` service, which converts between revisions and commit times. */
 
-import { decodeCommitTimesRequest, encodeCommitTimesResponse } from "../../../codec/index.ts";
+import { type CommitTimesRequest, encodeCommitTimesResponse } from "../../../codec/index.ts";
 import { grpcCode, StatusError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import { FIRST_REVISION } from "../../mvcc/index.ts";
 import { clusterVersionCommitTimes } from "../../state/index.ts";
+import type { Handlers } from "../dispatch/rpc-table.ts";
 import { headerAt } from "../response-header.ts";
-import type { MethodHandler, UnaryHandler } from "../transport/transport.ts";
 import type { ServiceContext } from "./shared/service-context.ts";
 
 /**
  * Creates the handler of the History service's CommitTimes RPC, which converts between revisions and the
  * times at which they were committed. Its reads are linearizable.
  */
-export function createHistoryService({ node, guard }: ServiceContext): Record<string, MethodHandler> {
-  const commitTimes: UnaryHandler = async (bytes, call) => {
-    guard.checkPreconditions(call, false);
-    const { revisions, timeMs } = decodeCommitTimesRequest(bytes);
+export function createHistoryService({ node }: ServiceContext): Handlers<"metastorepb.History"> {
+  const commitTimes = async ({ revisions, timeMs }: CommitTimesRequest): Promise<Buffer> => {
     if (revisions.length > limits.commitTimesPerRequestMax) {
       throw new StatusError(
         grpcCode.invalidArgument,
@@ -41,5 +39,5 @@ export function createHistoryService({ node, guard }: ServiceContext): Record<st
       earliestTimeMs: table.earliestTimeMs ?? 0,
     });
   };
-  return { CommitTimes: { kind: "unary", handle: commitTimes } };
+  return { CommitTimes: commitTimes };
 }

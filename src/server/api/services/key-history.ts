@@ -56,9 +56,7 @@ export async function readHistory(
   call: CallContext,
   { clock, valueBytesMax, waitForTurn }: HistoryOptions,
 ): Promise<HistoryPage> {
-  const { node, guard } = operations;
-  call.audit?.setRequest(request);
-  guard.checkPreconditions(call, false);
+  const { node } = operations;
   await node.readBarrier();
   // Besides its contents, a page loads the value that fills it and the value that shows whether more follow.
   const reservedBytes = limits.httpPageBytesMax + 2 * valueBytesMax;

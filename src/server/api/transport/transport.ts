@@ -109,10 +109,18 @@ export interface DuplexStream extends ServerStream {
   pauseUntilSent?(): void;
 }
 
-export type MethodHandler =
+export type MethodHandler = {
+  /**
+   * Checks a call from its headers alone, before the transport decompresses or parses any of its messages. Throws
+   * or rejects to end the call. Returns the call's limit on the size of a message, in bytes, if it has a lower one
+   * than the transport.
+   */
+  readonly admit?: (call: CallContext) => MaybePromise<number | undefined>;
+} & (
   | { readonly kind: "unary"; readonly handle: UnaryHandler }
   | { readonly kind: "serverStream"; readonly handle: (request: Buffer, stream: ServerStream) => void }
-  | { readonly kind: "duplex"; readonly handle: (stream: DuplexStream) => void };
+  | { readonly kind: "duplex"; readonly handle: (stream: DuplexStream) => void }
+);
 
 /** Handlers by method path, such as "/etcdserverpb.KV/Range". */
 export type MethodTable = ReadonlyMap<string, MethodHandler>;

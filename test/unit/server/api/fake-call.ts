@@ -196,6 +196,8 @@ export class FakeApi {
     assert.ok(method?.kind === "duplex", path);
     const stream = new FakeStream(metadata);
     try {
+      // A stream is only rejected synchronously, and the limit on its message size is the transport's concern.
+      void method.admit?.(stream.context);
       method.handle(stream);
     } catch (error) {
       stream.end(error as Error);

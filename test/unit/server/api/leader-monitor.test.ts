@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { type Clock, SystemClock } from "../../../../src/lib/clock.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
+import { Operations } from "../../../../src/server/api/index.ts";
 import { LeaderMonitor } from "../../../../src/server/api/leader-monitor.ts";
-import { RequestGuard } from "../../../../src/server/api/request-guard.ts";
 import { FakeStream, tableOptions } from "./fake-call.ts";
 import { FakeNode } from "./fake-node.ts";
 
@@ -60,13 +60,11 @@ describe("The monitor that cancels gRPC streams that require a leader", () => {
 
   it('runs a stream\'s cleanup callback before ending the stream with the "no leader" error', () => {
     const fake = new FakeNode();
-    const guard = new RequestGuard(fake, { ...tableOptions, clock });
+    const guard = new Operations(fake, { ...tableOptions, clock }).guard;
     const stream = new FakeStream({ hasleader: "true" });
     const steps: string[] = [];
-    guard.checkStreamPreconditions(stream, () => steps.push(`ended: ${stream.ended !== undefined}`));
-    guard.checkStreamPreconditions(new FakeStream(), () =>
-      assert.fail("a stream without hasleader was cancelled"),
-    );
+    guard.monitorLeader(stream, () => steps.push(`ended: ${stream.ended !== undefined}`));
+    guard.monitorLeader(new FakeStream(), () => assert.fail("a stream without hasleader was cancelled"));
     fake.leaderId = 0n;
     for (let i = 0; i < 3; i++) check();
     assert.deepEqual(steps, ["ended: false"]);

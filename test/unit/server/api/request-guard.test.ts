@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { encodeRangeRequest } from "../../../../src/codec/index.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
-import { rpcTable } from "../../../../src/server/api/index.ts";
-import { RequestGuard } from "../../../../src/server/api/request-guard.ts";
+import { Operations, rpcTable } from "../../../../src/server/api/index.ts";
+import type { RequestGuard } from "../../../../src/server/api/request-guard.ts";
 import { FakeApi, FakeContext, FakeStream, tableOptions } from "./fake-call.ts";
 import { FakeNode } from "./fake-node.ts";
 import { rangeRequest } from "./requests.ts";
@@ -13,7 +13,7 @@ describe("RequestGuard", () => {
 
   beforeEach(() => {
     node = new FakeNode();
-    guard = new RequestGuard(node, tableOptions);
+    guard = new Operations(node, tableOptions).guard;
   });
 
   function codeOf(fn: () => void): string {
@@ -26,7 +26,12 @@ describe("RequestGuard", () => {
   }
 
   const check = (metadata: Record<string, string>, isServedByLearner = false): string =>
-    codeOf(() => guard.checkPreconditions(new FakeContext(metadata), isServedByLearner));
+    codeOf(() =>
+      guard.admit(
+        { access: "user", servedBy: isServedByLearner ? "members" : "voters" },
+        new FakeContext(metadata),
+      ),
+    );
 
   it("accepts an ordinary request", () => {
     assert.equal(check({}), "accepted");
@@ -70,6 +75,7 @@ describe("RequestGuard", () => {
       const stream = new FakeStream();
       let error: unknown;
       try {
+        await method.admit?.(stream.context);
         if (method.kind === "unary") await method.handle(Buffer.alloc(0), stream.context);
         else if (method.kind === "serverStream") method.handle(Buffer.alloc(0), stream);
         else method.handle(stream);
@@ -103,12 +109,7 @@ describe("RequestGuard", () => {
 
   it('rejects a new stream immediately if its gRPC metadata requires a leader ("hasleader") and there is none', () => {
     node.leaderId = 0n;
-    const stream = new FakeStream({ hasleader: "true" });
-    assert.equal(
-      codeOf(() =>
-        guard.checkStreamPreconditions(stream, () => assert.fail("a rejected stream must not be monitored")),
-      ),
-      "noLeader",
-    );
+    const { ended } = new FakeApi(node).open("/etcdserverpb.Watch/Watch", { hasleader: "true" });
+    assert.deepEqual(ended, new RequestError("noLeader"));
   });
 });

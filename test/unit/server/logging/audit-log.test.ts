@@ -27,7 +27,7 @@ describe("--audit-log", () => {
     assert.deepEqual([keysIn(`${path}.1`), keysIn(path)], [["before"], ["after"]]);
   });
 
-  it("records no user for a wrong Basic password, and records the actual HTTP status", async () => {
+  it("records the name of a failed Basic login as its request instead of its user, and records the actual HTTP status", async () => {
     const path = join(fixture.folder, "audit.log");
     const { addresses } = await fixture.start({ "audit-log": path, port: 0, "bcrypt-cost": 4 });
     for (const [method, body] of Object.entries({
@@ -49,7 +49,7 @@ describe("--audit-log", () => {
     assert.deepEqual(
       lines.map((line) => JSON.parse(line)).map(({ user, request, status }) => [user, request, status]),
       [
-        ["", undefined, statuses[0]],
+        ["", { name: "root" }, statuses[0]],
         ["root", { key: "k1" }, 204],
       ],
     );

@@ -39,7 +39,7 @@ async function exported(
     isCancelled: false,
     isAbandoned: false,
   };
-  tracing.tracer("/etcdserverpb.KV/Put")(Buffer.alloc(0), context)(code);
+  tracing.tracer("/etcdserverpb.KV/Put")(context)(code);
   await tracing.close();
   return Buffer.concat(requests);
 }
@@ -79,7 +79,7 @@ describe("openTracing", () => {
       const tracing = await openTracing(config, new SystemClock(), { ...silentLogger, warn });
       const unknown = { metadata: new Map(), timeoutMs: undefined, peer: "" };
       const context = { ...unknown, onCancel: () => {}, isCancelled: false, isAbandoned: false };
-      tracing.tracer("/etcdserverpb.KV/Put")(Buffer.alloc(0), context)(grpcCode.ok);
+      tracing.tracer("/etcdserverpb.KV/Put")(context)(grpcCode.ok);
       const startMs = performance.now();
       await tracing.close();
       assert.ok(performance.now() - startMs < 4_000);

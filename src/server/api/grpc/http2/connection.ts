@@ -103,7 +103,7 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
   readonly #output: WriteBuffer;
   readonly #reader: FrameReader;
   readonly #liveness: PeerLiveness;
-  readonly #share: ConnectionShare;
+  readonly share: ConnectionShare;
   readonly #streams: StreamTable;
   readonly #shutdown: Shutdown;
   readonly #headerFrames: HeaderFrames;
@@ -146,7 +146,7 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
     this.#output = new WriteBuffer(socket, responseBudgetOf(options.clock));
     this.sender = new Sender(this.#output, () => this.requestFlush());
     this.#reader = new FrameReader(this);
-    this.#share = new ConnectionShare(hooks.scheduler);
+    this.share = new ConnectionShare(hooks.scheduler);
     this.#streams = new StreamTable(this.sender, this.#account, () => this.#shutdown.endIfIdle());
     this.#shutdown = new Shutdown(this, socket, this.#streams, options.clock);
     this.#headerFrames = new HeaderFrames(this, this.#streams, this.#shutdown, hooks, options);
@@ -154,7 +154,7 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
       streams: this.#streams,
       shutdown: this.#shutdown,
       output: this.#output,
-      share: this.#share,
+      share: this.share,
       clock: options.clock,
       pingIntervalMsMin: options.keepalive.minTimeMs,
     });
@@ -404,13 +404,13 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
   }
 
   mustPause(frameBytes: number): boolean {
-    return this.#share.isSpent(frameBytes);
+    return this.share.isSpent(frameBytes);
   }
 
   #onSocketData(chunk: Buffer): void {
     if (this.#shutdown.discardsInput(chunk.length)) return;
     this.#liveness.recordRead();
-    this.#share.begin();
+    this.share.begin();
     this.#readFrames(chunk);
   }
 

@@ -93,14 +93,14 @@ export class FairScheduler {
  * iteration.
  */
 export class ConnectionShare {
-  readonly #scheduler: FairScheduler;
+  readonly scheduler: FairScheduler;
   #frames = 0;
   #iteration = -1;
   #checkedAtMs = 0;
   #spentMs = 0;
 
   constructor(scheduler: FairScheduler) {
-    this.#scheduler = scheduler;
+    this.scheduler = scheduler;
   }
 
   /**
@@ -128,7 +128,16 @@ export class ConnectionShare {
     this.#frames += 1 + (frameBytes >>> 10);
     if (this.#frames < FRAMES_BETWEEN_CHECKS) return false;
     this.#frames = 0;
-    const scheduler = this.#scheduler;
+    this.measure();
+    return this.#spentMs >= limits.http2TimeSliceMsMax || this.scheduler.isSpent;
+  }
+
+  /**
+   * Adds the time since this connection's previous measurement in this event-loop iteration to the time that it has
+   * spent. Call it before and after a single piece of work that may be long.
+   */
+  measure(): void {
+    const { scheduler } = this;
     const nowMs = scheduler.nowMs();
     if (this.#iteration === scheduler.iteration) {
       const tookMs = nowMs - this.#checkedAtMs;
@@ -139,6 +148,5 @@ export class ConnectionShare {
       this.#spentMs = 0;
     }
     this.#checkedAtMs = nowMs;
-    return this.#spentMs >= limits.http2TimeSliceMsMax || scheduler.isSpent;
   }
 }

@@ -3,6 +3,7 @@
  * requests extend `Http2Stream`.
  */
 
+import type { ConnectionShare } from "./fair-scheduler.ts";
 import type { Http2ErrorCode } from "./frames.ts";
 import type { ReceiveWindow } from "./receive-window.ts";
 import { type Sender, SendState } from "./sender.ts";
@@ -10,6 +11,8 @@ import { type Sender, SendState } from "./sender.ts";
 /** The operations that a connection offers to its streams. */
 export interface StreamHost {
   readonly sender: Sender;
+  /** Accounts for the processing time that the connection uses. */
+  readonly share: ConnectionShare;
   /** Network address and port of the client. */
   readonly peer: string;
   /** Common name of the client's verified TLS certificate, if any. */

@@ -71,7 +71,7 @@ export class GatewayCall implements CallContext {
     this.#observer = observer;
     this.onTimeout = () => sendStatus(res, deadlineExceeded);
     observer.started(path, this.metadata);
-    this.peer = `${req.socket.remoteAddress}:${req.socket.remotePort}`;
+    this.peer = `${req.socket.remoteAddress ?? "unknown"}:${req.socket.remotePort ?? 0}`;
     const { socket } = req;
     this.#socket = socket;
     this.#clock = clock;

@@ -10,7 +10,7 @@ import { limits } from "../../../../lib/limits.ts";
 import type { Logger } from "../../../../lib/logger.ts";
 import type { DuplexStream } from "../../transport/transport.ts";
 import { statusByCode } from "../errors.ts";
-import { tooSlow } from "../io/body.ts";
+import { tooSlow, YIELD_BYTES } from "../io/body.ts";
 import type { ResponseBody } from "../io/stream-backpressure.ts";
 import { requestYieldQueueOf } from "../io/yield-queue.ts";
 import { errorBody, type GatewayCall, logStalled, statusOf } from "./gateway-call.ts";
@@ -137,7 +137,8 @@ export class GatewayStream implements DuplexStream {
       req.pause();
       this.#isReading = true;
       this.#splitter.add(chunk);
-      this.#deliver();
+      if (this.#splitter.partialBytes + chunk.length < YIELD_BYTES) this.#deliver();
+      else this.#deliverLater();
     });
   }
 

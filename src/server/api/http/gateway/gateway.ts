@@ -7,15 +7,11 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { fromJson, httpRoutes, jsonChunks, toJson } from "../../../../codec/index.ts";
 import type { Clock } from "../../../../lib/clock.ts";
 import { grpcCode, StatusError } from "../../../../lib/errors.ts";
+import { limits } from "../../../../lib/limits.ts";
 import type { Logger } from "../../../../lib/logger.ts";
 import { timeoutMsOf } from "../../grpc/index.ts";
 import { deadlineExceeded } from "../../transport/status.ts";
-import type {
-  MethodHandler,
-  MethodTable,
-  TransportObserver,
-  UnaryHandler,
-} from "../../transport/transport.ts";
+import type { MethodHandler, MethodTable, TransportObserver } from "../../transport/transport.ts";
 import { sendBody, sendPlainError } from "../errors.ts";
 import { readBodyForParsing } from "../io/body.ts";
 import { LARGE_BYTES } from "../io/chunked-json.ts";
@@ -72,6 +68,7 @@ interface RoutedRequest extends GatewayCallOptions {
 
 export type GatewayHandler = (req: IncomingMessage, res: ServerResponse) => void | Promise<void>;
 
+type UnaryMethod = Extract<MethodHandler, { readonly kind: "unary" }>;
 type StreamingMethod = Exclude<MethodHandler, { readonly kind: "unary" }>;
 
 /**
@@ -110,19 +107,20 @@ export function createGateway(options: GatewayOptions, corsOrigins: readonly str
       clock,
       log,
     };
-    if (method.kind === "unary") return void serveUnary(routed, method.handle);
+    if (method.kind === "unary") return void serveUnary(routed, method);
     return isWebSocket ? serveWebSocket(routed, method, corsOrigins) : serveStream(routed, method);
   };
 }
 
 /** Runs a unary call and sends its response or its error. */
-async function serveUnary(routed: RoutedRequest, handle: UnaryHandler): Promise<void> {
+async function serveUnary(routed: RoutedRequest, method: UnaryMethod): Promise<void> {
   const { req, res, responseType: type, clock, log } = routed;
   const call = new GatewayCall(req, res, routed);
   try {
+    const bytesMax = await admit(routed, method, call);
     // The request is not kept in a variable, so it can be garbage-collected while the handler runs.
-    const message = await readRequest(routed, call).then(
-      (request) => handle(request, call) as PromiseLike<Buffer> | Buffer,
+    const message = await readRequest(routed, call, bytesMax).then(
+      (request) => method.handle(request, call) as PromiseLike<Buffer> | Buffer,
     );
     if (res.headersSent || res.destroyed) return;
     call.countSent(message);
@@ -138,21 +136,44 @@ async function serveUnary(routed: RoutedRequest, handle: UnaryHandler): Promise<
   }
 }
 
+/** Checks a call from its headers, and returns its limit on the size of a request message in JSON, in bytes. */
+async function admit(routed: RoutedRequest, method: MethodHandler, call: GatewayCall): Promise<number> {
+  const bytesMax = await method.admit?.(call);
+  return Math.min(routed.messageBytesMax, jsonBytesMax(bytesMax ?? Number.POSITIVE_INFINITY));
+}
+
 /** Reads a request body that holds one message, and converts it to protobuf. */
-async function readRequest(routed: RoutedRequest, call: GatewayCall): Promise<Buffer> {
-  const { req, res, requestType, messageBytesMax, clock } = routed;
-  const body = await readBodyForParsing(req, res, messageBytesMax, clock);
+async function readRequest(routed: RoutedRequest, call: GatewayCall, bytesMax: number): Promise<Buffer> {
+  const { req, res, requestType, clock } = routed;
+  const body = await readBodyForParsing(req, res, bytesMax, clock);
   return call.countReceived(fromJson(requestType, parseBody(body) ?? {}));
 }
 
 /** Runs a streaming call over the bodies of an HTTP request and its response. */
-function serveStream(routed: RoutedRequest, method: StreamingMethod): void {
-  const stream = openStream(routed, routed);
-  if (method.kind === "duplex") startDuplex(stream, method.handle);
+async function serveStream(routed: RoutedRequest, method: StreamingMethod): Promise<void> {
+  const context = new GatewayCall(routed.req, routed.res, routed);
+  const { messageBytesMax, rejection } = await admitStream(routed, method, context);
+  if (routed.res.headersSent || routed.res.destroyed) return;
+  const stream = openStream({ ...routed, messageBytesMax, context });
+  if (rejection !== undefined) stream.end(rejection);
+  else if (method.kind === "duplex") startDuplex(stream, method.handle);
   else
-    readRequest(routed, stream.context)
+    readRequest(routed, context, messageBytesMax)
       .then((request) => method.handle(request, stream))
       .catch((error: Error) => stream.end(error));
+}
+
+/** Checks a streaming call. A rejection is returned, because the client expects it as a message of the stream. */
+async function admitStream(
+  routed: RoutedRequest,
+  method: StreamingMethod,
+  call: GatewayCall,
+): Promise<{ readonly messageBytesMax: number; readonly rejection?: Error }> {
+  try {
+    return { messageBytesMax: await admit(routed, method, call) };
+  } catch (error) {
+    return { messageBytesMax: limits.anonymousRequestBytesMax, rejection: error as Error };
+  }
 }
 
 /** Accepts a WebSocket handshake and runs a streaming call over the connection. */
@@ -168,8 +189,12 @@ async function serveWebSocket(
     const text = `origin ${JSON.stringify(origin)} may not open a WebSocket; to allow it, add it to --cors`;
     return sendStatus(res, { code: grpcCode.permissionDenied, text });
   }
-  await acceptWebSocket(req, routed, (body) => {
-    const stream = openStream(routed, { req: body, res: body });
+  const context = new GatewayCall(req, res, routed);
+  const { messageBytesMax, rejection } = await admitStream(routed, method, context);
+  if (res.headersSent || res.destroyed) return;
+  await acceptWebSocket(req, { ...routed, messageBytesMax }, (body) => {
+    const stream = openStream({ ...routed, req: body, res: body, messageBytesMax, context });
+    if (rejection !== undefined) return stream.end(rejection);
     if (method.kind === "duplex") return startDuplex(stream, method.handle);
     // The first message is the request, and later ones are ignored.
     let isStarted = false;
@@ -181,13 +206,9 @@ async function serveWebSocket(
   });
 }
 
-function openStream(
-  routed: RoutedRequest,
-  { req, res }: Pick<GatewayStreamOptions, "req" | "res">,
-): GatewayStream {
-  const context = new GatewayCall(routed.req, routed.res, routed);
-  const stream = new GatewayStream({ ...routed, req, res, context });
-  context.onTimeout = () => stream.end(new StatusError(deadlineExceeded.code, deadlineExceeded.text));
+function openStream(options: GatewayStreamOptions): GatewayStream {
+  const stream = new GatewayStream(options);
+  options.context.onTimeout = () => stream.end(new StatusError(deadlineExceeded.code, deadlineExceeded.text));
   return stream;
 }
 

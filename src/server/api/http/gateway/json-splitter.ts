@@ -79,6 +79,11 @@ export class JsonSplitter {
     return undefined;
   }
 
+  /** Number of received bytes of a JSON object that began in an earlier chunk and is still incomplete. */
+  get partialBytes(): number {
+    return this.#partial?.length ?? 0;
+  }
+
   /** Returns the bytes received so far of an incomplete JSON object, and stops buffering them. */
   takePartial(): Buffer {
     const partial = this.#partial?.end() ?? NOTHING;

@@ -57,11 +57,11 @@ export function readBody(
 }
 
 /** Size from which a JSON body waits before it is parsed. Validating this many bytes can take a few milliseconds. */
-const YIELD_BYTES = 8_192;
+export const YIELD_BYTES = 8_192;
 
 /**
- * Reads a JSON body as {@link readBody} does, but returns at most one large body per event-loop iteration. Bodies are
- * parsed before authentication, so any client could otherwise block the member by completing many of them together.
+ * Reads a JSON body as {@link readBody} does, but returns at most one large body per event-loop iteration. A client
+ * could otherwise block the member by completing many of them together.
  */
 export async function readBodyForParsing(
   req: IncomingMessage,

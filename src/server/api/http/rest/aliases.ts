@@ -14,6 +14,9 @@ import { type RestOptions, routeExecutor } from "./rest-api.ts";
 import { runCall } from "./rest-call.ts";
 import type { Reply } from "./route.ts";
 
+/** The rules for a method that has no key route. Adding a member checks for the root role itself. */
+const withoutRoute = { policy: { access: "user", servedBy: "voters" } } as const;
+
 /**
  * Creates the handler of the short paths on `--port`, such as `GET /KEY`. If a request fails, the handler rejects
  * and the caller must send the error.
@@ -29,13 +32,13 @@ export function createAliases(
   );
   const serve = (req: IncomingMessage, res: ServerResponse): Promise<void> => {
     const alias = aliases.get(req.method ?? "");
-    return runCall(options, alias?.route ?? {}, req, res, async (call) => {
+    return runCall(options, alias?.route ?? withoutRoute, req, res, async (call, bytesMax) => {
       const tryMember =
         req.method === "POST" ? tryAddMember : req.method === "DELETE" ? tryRemoveMember : undefined;
       const memberReply = await tryMember?.({ ...options, req, res, call });
       if (memberReply !== undefined) return memberReply;
       if (alias === undefined) throw methodNotAllowed();
-      const reply = await alias.execute(req, res, call, `/v1/keys${req.url}`);
+      const reply = await alias.execute(req, res, call, `/v1/keys${req.url}`, bytesMax);
       return alias.route === getKeyRoute && reply?.json !== undefined ? formatList(reply, req) : reply;
     });
   };

@@ -55,6 +55,7 @@ const getHistory = defineRoute({
   description:
     "Returns the puts and deletions of a key, newest first, including those from before the key was last deleted. The list is empty if the retained history has no change to the key. A page with large values can have fewer changes than `limit`, so use `next` to detect the last page.",
   rpc: "/etcdserverpb.KV/Range",
+  policy: { access: "user", servedBy: "voters" },
   query: z.object({
     limit: z.int().min(1).max(limits.httpListKeysMax).default(100).describe("Maximum number of changes."),
     before: revisionSchema.optional().describe("List only the changes with a lower revision."),

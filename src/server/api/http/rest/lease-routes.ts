@@ -74,6 +74,7 @@ const grantLease = defineRoute({
   body: z.strictObject({
     ttlSeconds: z.int().min(1).max(limits.leaseTtlSecondsMax).describe("The time to live."),
   }),
+  audited: (lease) => lease,
   responses: {
     201: { description: "The new lease.", schema: leaseSchema, headers: { Location: "The lease's path." } },
   },
@@ -145,6 +146,7 @@ const renewLease = defineRoute({
   summary: "Renew a lease",
   description: "Restarts the time to live of a lease. The user must be allowed to write all of its keys.",
   rpc: "/etcdserverpb.Lease/LeaseKeepAlive",
+  policy: { access: "user", servedBy: "voters" },
   params,
   responses: { 200: { description: "The renewed lease.", schema: leaseSchema } },
   errors,

@@ -32,6 +32,7 @@ export function openApiRoute(table: () => readonly Route[]): Route {
     tag: "OpenAPI",
     summary: "Get the OpenAPI document",
     description: "Returns the description of this API in OpenAPI 3.1 format. It needs no credentials.",
+    policy: { access: "anyone", servedBy: "always" },
     responses: { 200: { description: "The OpenAPI document.", schema: z.looseObject({}) } },
     async handle() {
       json ??= openApiDocument(table());

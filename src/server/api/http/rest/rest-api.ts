@@ -8,7 +8,7 @@ import { hostErrorOf } from "../cors-and-host-check.ts";
 import { crashOnAssertion } from "../errors.ts";
 import { parseRequestTarget } from "../io/request-target.ts";
 import { browserPolicy } from "./browser-policy.ts";
-import { pathPattern, readJson, targetParser } from "./input.ts";
+import { pathPattern, readJson, type TargetParser, targetParser } from "./input.ts";
 import { ProblemError, sendProblem } from "./problem.ts";
 import { runCall } from "./rest-call.ts";
 import type { Reply, RestServices, Route } from "./route.ts";
@@ -21,23 +21,31 @@ export interface RestOptions extends RestServices {
   readonly hosts: readonly string[];
 }
 
-/** Validates and executes an authenticated request, whose path and query are `url`. */
+/** Validates and executes an admitted request, whose path and query are `url`. */
 type RouteExecutor = (
   req: IncomingMessage,
   res: ServerResponse,
   call: CallContext,
   url: string,
+  requestBytesMax: number,
 ) => Promise<Reply | undefined>;
 
 /** Creates the function that validates and executes the requests of a route. */
 export function routeExecutor(route: Route, services: RestServices): RouteExecutor {
   const parseTarget = targetParser(route);
-  return async (req, res, call, url) => {
+  return async (req, res, call, url, requestBytesMax) => {
     const { path = "", query = "" } = parseRequestTarget(url) ?? {};
     const input = parseTarget(path, query);
-    const body = route.body && (await readJson(route.body, req, res, services));
+    call.audit?.setRequest(fieldsOf(input));
+    const body = route.body && (await readJson(route.body, req, res, { ...services, requestBytesMax }));
+    if (route.audited !== undefined) call.audit?.setRequest(fieldsOf(input, route.audited(body)));
     return await route.handle({ ...services, ...input, body, req, res, call });
   };
+}
+
+/** Merges the parts of a validated request for its audit record. */
+function fieldsOf({ key, params, query }: ReturnType<TargetParser>, body?: object): object {
+  return Object.assign({ key }, params, query, body);
 }
 
 type RouteHandler = (req: IncomingMessage, res: ServerResponse) => Promise<void>;
@@ -57,7 +65,9 @@ export function createRestApi(options: RestOptions): RequestListener {
     for (const route of routes.filter((each) => each.path === path)) {
       const execute = routeExecutor(route, options);
       const handler: RouteHandler = (req, res) =>
-        runCall(options, route, req, res, (call) => execute(req, res, call, req.url ?? "")).catch((error) => {
+        runCall(options, route, req, res, (call, bytesMax) =>
+          execute(req, res, call, req.url ?? "", bytesMax),
+        ).catch((error) => {
           if (error instanceof AssertionError || !route.sendError?.(req, res, error, options.log))
             throw error;
         });

@@ -3,6 +3,8 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type GrpcCode, grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";
 import { silentLogger } from "../../../../lib/logger.ts";
+import { rpcByPath } from "../../dispatch/rpc-table.ts";
+import type { CallPolicy } from "../../request-guard.ts";
 import type { CallContext, TransportObserver } from "../../transport/transport.ts";
 import { HttpError, sendBody, toHttpError } from "../errors.ts";
 import { commonNameOf, isCrossOrigin } from "../gateway/caller.ts";
@@ -11,18 +13,25 @@ import { responseYieldQueueOf } from "../io/yield-queue.ts";
 import { ProblemError } from "./problem.ts";
 import type { Reply, RestRequest, RestServices, Route } from "./route.ts";
 
+const rootOnly: CallPolicy = { access: "root", servedBy: "voters" };
+
 const unobserved: TransportObserver = { started() {}, received() {}, sent() {}, handled() {} };
 
 /**
- * Authenticates a request, runs `handle` and sends its reply. Rejects, without responding, if either step fails.
+ * Admits a request under the policy of its route, runs `handle` and sends its reply. Rejects, without responding,
+ * if a step fails. `handle` receives the limit on the size of the request, in bytes.
  * The metrics count the request only if its route has an `rpc`.
  */
 export async function runCall(
   services: RestServices,
-  { rpc, metadata: routeMetadata = {} }: Pick<Route, "rpc" | "metadata">,
+  {
+    rpc,
+    policy = rpc === undefined ? rootOnly : rpcByPath[rpc],
+    metadata: routeMetadata = {},
+  }: Pick<Route, "rpc" | "policy" | "metadata">,
   req: IncomingMessage,
   res: ServerResponse,
-  handle: (call: CallContext) => Promise<Reply | undefined>,
+  handle: (call: CallContext, requestBytesMax: number) => Promise<Reply | undefined>,
 ): Promise<void> {
   const metadata = new Map(Object.entries(routeMetadata));
   const call: GatewayCall & CallContext = new GatewayCall(req, res, {
@@ -40,7 +49,8 @@ export async function runCall(
     const { authorization } = req.headers;
     if (authorization !== undefined && services.operations.node.authorizer.users.isEnabled)
       metadata.set("token", await tokenOf(authorization, services, call));
-    const reply = await handle(call);
+    const bytesMax = (await services.operations.guard.admit(policy, call)) ?? services.requestBytesMax;
+    const reply = await handle(call, Math.min(bytesMax, services.requestBytesMax));
     call.finish(grpcCode.ok);
     if (reply !== undefined) sendReply(res, reply);
     call.audit?.finish({ status: res.statusCode });
@@ -92,6 +102,7 @@ export async function logIn(
   try {
     return await operations.credentials.authenticate(name, password, call);
   } catch (error) {
+    call.audit?.setRequest({ name });
     const hasNoPassword = operations.node.authorizer.users.user(name)?.hasNoPassword === true;
     throw error instanceof StatusError && hasNoPassword ? new RequestError("authFailed") : error;
   }

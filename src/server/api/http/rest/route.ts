@@ -9,7 +9,9 @@ import type { ByteString } from "../../../../lib/bytes.ts";
 import type { Clock } from "../../../../lib/clock.ts";
 import type { Logger } from "../../../../lib/logger.ts";
 import type { AuditEntry } from "../../dispatch/audit-entry.ts";
+import type { RpcPath } from "../../dispatch/rpc-table.ts";
 import type { Operations } from "../../operations.ts";
+import type { CallPolicy } from "../../request-guard.ts";
 import type { CallContext, MethodTable, TransportObserver } from "../../transport/transport.ts";
 
 /** The parts of a member that the REST API uses. */
@@ -77,8 +79,10 @@ export interface Route<Query = unknown, Body = unknown, Params = unknown> {
   readonly tag: string;
   readonly summary: string;
   readonly description: string;
-  /** The gRPC method under which the metrics count the request, such as "/etcdserverpb.KV/Range". */
-  readonly rpc?: string;
+  /** The gRPC method whose policy applies to the request, and under which the metrics count it. */
+  readonly rpc?: RpcPath;
+  /** Replaces the policy of `rpc`. A route that has neither is open only to the root role. */
+  readonly policy?: CallPolicy;
   /** The path parameters other than `{key}`, as a `z.object`. */
   readonly params?: z.ZodType<Params>;
   /**
@@ -90,6 +94,8 @@ export interface Route<Query = unknown, Body = unknown, Params = unknown> {
   readonly headers?: Readonly<Record<string, string>>;
   /** The schema of a JSON request body. An empty body is validated as `{}`. */
   readonly body?: z.ZodType<Body>;
+  /** Selects the fields of the body that the audit log shows. By default it shows none, because they may be secret. */
+  audited?(body: Body): object;
   /** The description of a request body that the handler reads itself, as raw bytes. */
   readonly rawBody?: string;
   /** The responses by status, apart from the errors that every route can return (see openapi.ts). */

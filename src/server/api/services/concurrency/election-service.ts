@@ -4,10 +4,6 @@
  */
 
 import {
-  decodeCampaignRequest,
-  decodeLeaderRequest,
-  decodeProclaimRequest,
-  decodeResignRequest,
   encodeCampaignResponse,
   encodeHeaderOnlyResponse,
   encodeLeaderResponse,
@@ -18,9 +14,9 @@ import {
 import { type ByteString, EMPTY, prefixEnd } from "../../../../lib/bytes.ts";
 import { grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";
 import type { Caller } from "../../../auth/index.ts";
-import { recorded } from "../../dispatch/audit.ts";
+import type { Handlers } from "../../dispatch/rpc-table.ts";
 import { completeHeader, headerAt } from "../../response-header.ts";
-import type { MethodHandler, ServerStream, UnaryHandler } from "../../transport/transport.ts";
+import type { ServerStream } from "../../transport/transport.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
 import { createWritableWaiter } from "../shared/wait-writable.ts";
 import { EventReader } from "./event-reader.ts";
@@ -30,59 +26,39 @@ import { oldestOf, prefixOf, type Waiter, WaitQueue } from "./wait-queue.ts";
 const CURRENT_REVISION = 0;
 
 /** Creates the handlers of the Election service. */
-export function createElectionService(context: ServiceContext): Record<string, MethodHandler> {
+export function createElectionService(context: ServiceContext): Handlers<"v3electionpb.Election"> {
   const queue = new WaitQueue(context);
 
-  const campaign: UnaryHandler = async (bytes, call) => {
-    const { name, lease, value } = recorded(decodeCampaignRequest(bytes), call);
-    const acquired = await queue.acquire(
-      { name, lease, value, expiredMessage: "election: session is expired" },
-      call,
-    );
-    const leader = { name, key: acquired.key, rev: acquired.createRevision, lease: acquired.lease };
-    return encodeCampaignResponse({ header: acquired.enqueueHeader, leader });
-  };
-
-  const proclaim: UnaryHandler = async (bytes, call) => {
-    context.guard.checkPreconditions(call, false);
-    const { leader, value } = recorded(decodeProclaimRequest(bytes), call);
-    const response = await queue.setValue(waiterOf(leader), value, call);
-    return encodeHeaderOnlyResponse({ header: response.header });
-  };
-
-  const leader: UnaryHandler = async (bytes, call) => {
-    const request = oldestOf(recorded(decodeLeaderRequest(bytes), call).name);
-    const { node, operations } = context;
-    const { header, kvs } = completeHeader(
-      await operations.range(request, call, () => node.kv.range(request)),
-      node,
-    );
-    if (kvs[0] === undefined) throw new StatusError(grpcCode.unknown, "election: no leader");
-    return encodeLeaderResponse({ header, kv: kvs[0] });
-  };
-
-  const resign: UnaryHandler = async (bytes, call) => {
-    context.guard.checkPreconditions(call, false);
-    const { header } = await queue.withdraw(
-      waiterOf(recorded(decodeResignRequest(bytes), call).leader),
-      call,
-    );
-    return encodeHeaderOnlyResponse({ header });
-  };
-
-  const observe = (bytes: Buffer, stream: ServerStream): void => {
-    const observer = new Observer(stream, queue, context);
-    observer
-      .run(recorded(decodeLeaderRequest(bytes), stream.context).name)
-      .catch((error: Error) => stream.end(error));
-  };
-
   return {
-    Campaign: { kind: "unary", handle: campaign },
-    Proclaim: { kind: "unary", handle: proclaim },
-    Leader: { kind: "unary", handle: leader },
-    Observe: { kind: "serverStream", handle: observe },
-    Resign: { kind: "unary", handle: resign },
+    Campaign: async ({ name, lease, value }, call) => {
+      const acquired = await queue.acquire(
+        { name, lease, value, expiredMessage: "election: session is expired" },
+        call,
+      );
+      const leader = { name, key: acquired.key, rev: acquired.createRevision, lease: acquired.lease };
+      return encodeCampaignResponse({ header: acquired.enqueueHeader, leader });
+    },
+    Proclaim: async ({ leader, value }, call) => {
+      const { header } = await queue.setValue(waiterOf(leader), value, call);
+      return encodeHeaderOnlyResponse({ header });
+    },
+    Leader: async ({ name }, call) => {
+      const request = oldestOf(name);
+      const { node, operations } = context;
+      const { header, kvs } = completeHeader(
+        await operations.range(request, call, () => node.kv.range(request)),
+        node,
+      );
+      if (kvs[0] === undefined) throw new StatusError(grpcCode.unknown, "election: no leader");
+      return encodeLeaderResponse({ header, kv: kvs[0] });
+    },
+    Observe: ({ name }, stream) => {
+      new Observer(stream, queue, context).run(name).catch((error: Error) => stream.end(error));
+    },
+    Resign: async ({ leader }, call) => {
+      const { header } = await queue.withdraw(waiterOf(leader), call);
+      return encodeHeaderOnlyResponse({ header });
+    },
   };
 }
 
@@ -120,8 +96,7 @@ class Observer {
    * cancelled or a read fails.
    */
   async run(name: ByteString): Promise<never> {
-    const { node, guard, credentials } = this.#context;
-    guard.checkPreconditions(this.#stream.context, false);
+    const { node, credentials } = this.#context;
     await node.readBarrier();
     // As for a watch, the user is identified once, so the stream may outlast the token.
     this.#caller = await credentials.identifyCaller(this.#stream.context);
@@ -141,7 +116,7 @@ class Observer {
    */
   async #observeFrom(name: ByteString, revision: number): Promise<number> {
     // If the history has been compacted, this returns CURRENT_REVISION or throws a "compacted" error.
-    const { header, kvs } = await this.#queue.oldest(name, revision, this.#caller, this.#stream.context);
+    const { header, kvs } = await this.#queue.oldest(name, revision, this.#caller);
     const readRevision = revision === CURRENT_REVISION ? (header?.revision ?? 0) : revision;
     const [leader] = kvs;
     if (leader !== undefined) await this.#send(leader, readRevision);

@@ -95,7 +95,6 @@ export class WaitQueue {
     // The wait continues even if the client's auth token expires. On failure, this tries to delete the
     // client's key, unless another call with the same lease may be using it.
     const { name, value } = request;
-    this.#context.guard.checkPreconditions(call, false);
     const caller = await this.#context.credentials.identifyCaller(call);
     const isOwnLease = request.lease === 0n;
     const lease = isOwnLease ? await this.#grant(call) : request.lease;
@@ -174,12 +173,12 @@ export class WaitQueue {
     });
     for (;;) {
       // Each waiter watches only its predecessor, so that a release wakes one waiter and not all.
-      const { kvs, header } = await this.#read(predecessor, caller, call);
+      const { kvs, header } = await this.#read(predecessor, caller);
       if (kvs[0] === undefined) break;
       await this.#untilDeleted(kvs[0].key, header?.revision ?? 0, call);
     }
     // The previous read has passed a read barrier, so this one is at least as recent without another.
-    const { kvs, header } = await this.#read(createRangeRequest({ key, serializable: true }), caller, call);
+    const { kvs, header } = await this.#read(createRangeRequest({ key, serializable: true }), caller);
     if (kvs[0]?.createRevision !== createRevision) throw new StatusError(grpcCode.unknown, expiredMessage);
     return header;
   }
@@ -235,22 +234,16 @@ export class WaitQueue {
    * Reads the oldest key of the lock or election `name` at `revision`, or at the current revision if that is
    * 0.
    */
-  oldest(
-    name: ByteString,
-    revision: number,
-    caller: Caller | undefined,
-    call: CallContext,
-  ): Promise<RangeResponse> {
-    return this.#read({ ...oldestOf(name), revision }, caller, call);
+  oldest(name: ByteString, revision: number, caller: Caller | undefined): Promise<RangeResponse> {
+    return this.#read({ ...oldestOf(name), revision }, caller);
   }
 
   /**
    * Reads a range, after checking that the caller still has permission to read it. The read is linearizable
    * unless the request is marked serializable.
    */
-  async #read(request: RangeRequest, caller: Caller | undefined, call: CallContext): Promise<RangeResponse> {
-    const { node, guard } = this.#context;
-    guard.checkPreconditions(call, false);
+  async #read(request: RangeRequest, caller: Caller | undefined): Promise<RangeResponse> {
+    const { node } = this.#context;
     if (!request.serializable) await node.readBarrier();
     node.authorizer.assertRead(request, caller);
     return completeHeader(await node.kv.range(request), node);

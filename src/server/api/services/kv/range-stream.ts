@@ -3,20 +3,15 @@
  * series of messages.
  */
 
-import {
-  decodeRangeRequest,
-  encodeRangeStreamResponse,
-  type RangeRequest,
-  type RangeResponse,
-} from "../../../../codec/index.ts";
+import { encodeRangeStreamResponse, type RangeRequest, type RangeResponse } from "../../../../codec/index.ts";
 import { assert } from "../../../../lib/assert.ts";
 import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
 import { keyAfter } from "../../../../lib/bytes.ts";
 import { assertValidRangeStream } from "../../../mvcc/index.ts";
-import { recorded } from "../../dispatch/audit.ts";
+import type { Handlers } from "../../dispatch/rpc-table.ts";
 import { completeHeader } from "../../response-header.ts";
 import { responseBudgetOf } from "../../transport/response-budget.ts";
-import type { MethodHandler, ServerStream } from "../../transport/transport.ts";
+import type { ServerStream } from "../../transport/transport.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
 import { createWritableWaiter } from "../shared/wait-writable.ts";
 import { readFromDisk, unseenKeys } from "./disk-reads.ts";
@@ -28,14 +23,15 @@ const FIRST_CHUNK_KEYS = 10;
  * Creates the handler of the RangeStream RPC, which sends the result of a range read as several messages. All
  * keys are read at the same revision.
  */
-export function createRangeStream(context: ServiceContext, encoder: RangeEncoder): MethodHandler {
+export function createRangeStream(
+  context: ServiceContext,
+  encoder: RangeEncoder,
+): Handlers<"etcdserverpb.KV">["RangeStream"] {
   // The next chunk is only read when the stream is writable, so a range of any size needs memory for only a
   // few chunks.
-  const { node, guard, operations } = context;
+  const { node, operations } = context;
 
-  const serve = async (bytes: Buffer, stream: ServerStream): Promise<void> => {
-    const request = recorded(decodeRangeRequest(bytes), stream.context);
-    guard.checkPreconditions(stream.context, false);
+  const serve = async (request: RangeRequest, stream: ServerStream): Promise<void> => {
     assertValidRangeStream(request);
     if (!request.serializable) await node.readBarrier();
     if (request.countOnly) {
@@ -47,14 +43,11 @@ export function createRangeStream(context: ServiceContext, encoder: RangeEncoder
     await sendChunks(request, stream, context, encoder);
   };
 
-  return {
-    kind: "serverStream",
-    handle: (bytes, stream) => {
-      serve(bytes, stream).then(
-        () => stream.end(),
-        (error: Error) => stream.end(error),
-      );
-    },
+  return (request, stream) => {
+    serve(request, stream).then(
+      () => stream.end(),
+      (error: Error) => stream.end(error),
+    );
   };
 }
 

@@ -3,8 +3,8 @@
  */
 
 import {
-  decodeLeaseKeepAliveRequest,
   encodeLeaseKeepAliveResponse,
+  type LeaseKeepAliveRequest,
   type LeaseKeepAliveResponse,
 } from "../../../../codec/index.ts";
 import { limits } from "../../../../lib/limits.ts";
@@ -42,26 +42,27 @@ export class KeepAliveCall {
     this.#context = context;
   }
 
-  /**
-   * Starts serving the LeaseKeepAlive stream. Throws RequestError if this member cannot accept the gRPC call.
-   */
-  open(): void {
-    this.#stopRequiringLeader = this.#context.guard.checkStreamPreconditions(this.#stream, () =>
-      this.#close(),
-    );
+  open(decode: (bytes: Buffer) => LeaseKeepAliveRequest): void {
+    this.#stopRequiringLeader = this.#context.guard.monitorLeader(this.#stream, () => this.#close());
     this.#stream.context.onCancel(() => this.#close());
     this.#stream.onDrain(() => this.#resumeReading());
     this.#stream.onHalfClose(() => {
       this.#isHalfClosed = true;
       this.#endIfDone();
     });
-    this.#stream.onMessage((message) => this.#receive(message));
+    this.#stream.onMessage((message) => {
+      try {
+        this.#receive(decode(message).id);
+      } catch (error) {
+        this.#close();
+        throw error;
+      }
+    });
   }
 
-  #receive(message: Buffer): void {
+  #receive(id: bigint): void {
     if (this.#isClosed) return;
     const { node } = this.#context;
-    const id = this.#leaseOf(message);
     const renewal: PendingRenewal = {
       response: { header: headerAt(node.kv.currentRevision, node), id, ttl: 0 },
       isReady: false,
@@ -95,15 +96,6 @@ export class KeepAliveCall {
         return node.leaseRenew(id);
       },
     );
-  }
-
-  #leaseOf(message: Buffer): bigint {
-    try {
-      return decodeLeaseKeepAliveRequest(message).id;
-    } catch (error) {
-      this.#close();
-      throw error;
-    }
   }
 
   #sendReady(): void {

@@ -43,8 +43,7 @@ export async function readLeases(
   call: CallContext,
   clock: Clock,
 ): Promise<LeasePage> {
-  const { node, guard } = operations;
-  guard.checkPreconditions(call, false);
+  const { node } = operations;
   // LeaseLeases lists the local state, which may lack a lease that the client has just been granted.
   await node.readBarrier();
   const all = await operations.leases(call);
@@ -69,12 +68,7 @@ export async function readLease(
   request: { readonly id: bigint; readonly keys: boolean },
   call: CallContext,
 ): Promise<LeaseTimeToLiveResponse> {
-  const { node, credentials } = operations;
-  const lease = await credentials.authorize(
-    call,
-    (caller) => node.authorizer.assertAuthenticated(caller),
-    () => operations.leaseTimeToLive(request, call),
-  );
+  const lease = await operations.leaseTimeToLive(request, call);
   if (!exists(lease)) throw new RequestError("leaseNotFound");
   return lease;
 }

@@ -10,10 +10,6 @@ import {
   alarmType,
   type DowngradeRequest,
   type DowngradeResponse,
-  decodeAlarmRequest,
-  decodeDowngradeRequest,
-  decodeHashKvRequest,
-  decodeMoveLeaderRequest,
   downgradeAction,
   encodeAlarmResponse,
   encodeDowngradeResponse,
@@ -26,10 +22,9 @@ import {
 import { errorTable, grpcCode, isDiskFull, RequestError, StatusError } from "../../../../lib/errors.ts";
 import type { ServerNode } from "../../../node/index.ts";
 import { clusterVersionText } from "../../../state/index.ts";
-import { recorded } from "../../dispatch/audit.ts";
+import type { Handlers } from "../../dispatch/rpc-table.ts";
 import { mapResult } from "../../operations.ts";
 import { headerAt } from "../../response-header.ts";
-import type { MethodHandler, UnaryHandler } from "../../transport/transport.ts";
 import { ETCD_API_VERSION } from "../../version.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
 import { createSnapshotStream } from "./snapshot-stream.ts";
@@ -41,80 +36,54 @@ import { createSnapshotStream } from "./snapshot-stream.ts";
 export const EMPTY_STORE_BYTES = 4_096;
 
 /** Creates the handlers of etcd's Maintenance service. */
-export function createMaintenanceService(context: ServiceContext): Record<string, MethodHandler> {
-  const { node, guard, operations } = context;
+export function createMaintenanceService(context: ServiceContext): Handlers<"etcdserverpb.Maintenance"> {
+  const { node, operations } = context;
   const currentHeader = () => headerAt(node.kv.currentRevision, node);
 
-  const alarm: UnaryHandler = (bytes, call) => {
-    const request = recorded(decodeAlarmRequest(bytes), call);
-    guard.checkPreconditions(call, false);
-    const assertPossible = (): void => {
-      if (request.action === alarmAction.activate) assertRaisable(request, node);
-    };
-    return mapResult(
-      operations.propose<"alarm">({ kind: "alarm", request }, call, assertPossible),
-      (alarms) => encodeAlarmResponse({ header: currentHeader(), alarms }),
-    );
-  };
-
-  const status: UnaryHandler = (_bytes, call) => {
-    guard.checkPreconditions(call, true);
-    return encodeStatusResponse(statusOf(node));
-  };
-
-  const defragment: UnaryHandler = (_bytes, call) => {
-    guard.checkPreconditions(call, false);
-    return node.defragment().then(
-      () => encodeHeaderOnlyResponse({ header: undefined }),
-      (error: Error) => {
-        throw isDiskFull(error) ? new StatusError(grpcCode.resourceExhausted, error.message) : error;
-      },
-    );
-  };
-
-  /**
-   * Handles the Hash RPC, with which clients compare the data of members. It hashes the key-value history,
-   * whereas etcd hashes its database file.
-   */
-  const hash: UnaryHandler = (_bytes, call) => {
-    guard.checkPreconditions(call, false);
-    return node.kv.hashKv(0).then((read) => encodeHashResponse({ header: currentHeader(), hash: read.hash }));
-  };
-
-  const hashKv: UnaryHandler = (bytes, call) => {
-    const request = recorded(decodeHashKvRequest(bytes), call);
-    guard.checkPreconditions(call, false);
-    return node.kv
-      .hashKv(request.revision)
-      .then((read) => encodeHashKvResponse({ header: currentHeader(), ...read }));
-  };
-
-  /**
-   * Handles the MoveLeader RPC, which transfers leadership. A follower rejects the request instead of
-   * forwarding it to the leader.
-   */
-  const moveLeader: UnaryHandler = (bytes, call) => {
-    const request = recorded(decodeMoveLeaderRequest(bytes), call);
-    guard.checkPreconditions(call, false);
-    if (node.leaderId !== node.memberId) throw new RequestError("notLeader");
-    return node.moveLeader(request.targetId).then(() => encodeHeaderOnlyResponse({ header: undefined }));
-  };
-
-  const downgrade: UnaryHandler = (bytes, call) => {
-    const request = recorded(decodeDowngradeRequest(bytes), call);
-    guard.checkPreconditions(call, false);
-    return encodeDowngradeResponse(handleDowngrade(request, node));
-  };
-
   return {
-    Alarm: { kind: "unary", handle: alarm },
-    Status: { kind: "unary", handle: status },
-    Defragment: { kind: "unary", handle: defragment },
-    Hash: { kind: "unary", handle: hash },
-    HashKV: { kind: "unary", handle: hashKv },
+    Alarm: (request, call) => {
+      const assertPossible = (): void => {
+        if (request.action === alarmAction.activate) assertRaisable(request, node);
+      };
+      return mapResult(
+        operations.propose<"alarm">({ kind: "alarm", request }, call, assertPossible),
+        (alarms) => encodeAlarmResponse({ header: currentHeader(), alarms }),
+      );
+    },
+
+    Status: () => encodeStatusResponse(statusOf(node)),
+
+    Defragment: () =>
+      node.defragment().then(
+        () => encodeHeaderOnlyResponse({ header: undefined }),
+        (error: Error) => {
+          throw isDiskFull(error) ? new StatusError(grpcCode.resourceExhausted, error.message) : error;
+        },
+      ),
+
+    /**
+     * Handles the Hash RPC, with which clients compare the data of members. It hashes the key-value history,
+     * whereas etcd hashes its database file.
+     */
+    Hash: () =>
+      node.kv.hashKv(0).then((read) => encodeHashResponse({ header: currentHeader(), hash: read.hash })),
+
+    HashKV: (request) =>
+      node.kv
+        .hashKv(request.revision)
+        .then((read) => encodeHashKvResponse({ header: currentHeader(), ...read })),
+
+    /**
+     * Handles the MoveLeader RPC, which transfers leadership. A follower rejects the request instead of
+     * forwarding it to the leader.
+     */
+    MoveLeader: (request) => {
+      if (node.leaderId !== node.memberId) throw new RequestError("notLeader");
+      return node.moveLeader(request.targetId).then(() => encodeHeaderOnlyResponse({ header: undefined }));
+    },
+
+    Downgrade: (request) => encodeDowngradeResponse(handleDowngrade(request, node)),
     Snapshot: createSnapshotStream(context),
-    MoveLeader: { kind: "unary", handle: moveLeader },
-    Downgrade: { kind: "unary", handle: downgrade },
   };
 }
 

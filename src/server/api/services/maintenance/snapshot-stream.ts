@@ -12,18 +12,20 @@ import { limits } from "../../../../lib/limits.ts";
 import type { Caller } from "../../../auth/index.ts";
 import { encodeBackup } from "../../../backup-format/index.ts";
 import { type BackupMetadata, clusterVersionText } from "../../../state/index.ts";
-import type { MethodHandler, ServerStream } from "../../transport/transport.ts";
+import type { Handlers } from "../../dispatch/rpc-table.ts";
+import type { ServerStream } from "../../transport/transport.ts";
 import { PRODUCT_VERSION } from "../../version.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
 import { createWritableWaiter } from "../shared/wait-writable.ts";
 import { BackupBuffer } from "./backup-buffer.ts";
 
 /** Creates the handler of Maintenance.Snapshot. At most `limits.backupsMax` backups run concurrently. */
-export function createSnapshotStream(context: ServiceContext): MethodHandler {
+export function createSnapshotStream(
+  context: ServiceContext,
+): Handlers<"etcdserverpb.Maintenance">["Snapshot"] {
   let running = 0;
 
   const serve = async (stream: ServerStream): Promise<void> => {
-    context.guard.checkPreconditions(stream.context, true);
     if (running >= limits.backupsMax) {
       throw new StatusError(
         grpcCode.resourceExhausted,
@@ -38,14 +40,11 @@ export function createSnapshotStream(context: ServiceContext): MethodHandler {
     }
   };
 
-  return {
-    kind: "serverStream",
-    handle: (_bytes, stream) => {
-      serve(stream).then(
-        () => stream.end(),
-        (error: Error) => stream.end(error),
-      );
-    },
+  return (_request, stream) => {
+    serve(stream).then(
+      () => stream.end(),
+      (error: Error) => stream.end(error),
+    );
   };
 }
 

@@ -18,8 +18,6 @@ export interface ServiceContext {
   readonly log: Logger;
   /** Maximum size of a request, in bytes (`--max-request-bytes`). */
   readonly requestBytesMax: number;
-  /** Maximum number of operations in each list of a transaction (`--max-txn-ops`). */
-  readonly txnOpsMax: number;
   /**
    * Temporary files that buffer a backup when the client downloads it slowly. If undefined, the store is read
    * only as fast as the client downloads.

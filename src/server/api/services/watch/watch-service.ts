@@ -3,31 +3,29 @@
  * delivers key changes to watchers (src/server/watch).
  */
 
-import { decodeWatchRequest, type WatchCreateRequest, type WatchRequest } from "../../../../codec/index.ts";
+import type { WatchCreateRequest, WatchRequest } from "../../../../codec/index.ts";
 import { type ByteString, EMPTY } from "../../../../lib/bytes.ts";
 import { codeNameOf, RequestError } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { Caller } from "../../../auth/index.ts";
 import type { WatchDelivery, WatchSink, WatchStream } from "../../../mvcc/index.ts";
-import type { DuplexStream, MethodHandler } from "../../transport/transport.ts";
+import type { Handlers } from "../../dispatch/rpc-table.ts";
+import type { DuplexStream } from "../../transport/transport.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
 import { LongWatchResponseQueue, WatchOutput } from "./watch-output.ts";
 import { type PermittedCall, WatchPermissions } from "./watch-permissions.ts";
 import { WatchResponseEncoder } from "./watch-response.ts";
 
 /** Creates the handler of the Watch service. */
-export function createWatchService(context: ServiceContext): Record<string, MethodHandler> {
+export function createWatchService(context: ServiceContext): Handlers<"etcdserverpb.Watch"> {
   const encoder = new WatchResponseEncoder(context.node, context.requestBytesMax + limits.grpcOverheadBytes);
   const longResponses = new LongWatchResponseQueue(encoder, context.clock);
   const permissions = new WatchPermissions(context.node.authorizer.users, context.clock);
   return {
-    Watch: {
-      kind: "duplex",
-      handle: (stream) => {
-        const createOutput = (onWritable: () => void) =>
-          new WatchOutput(stream, encoder, longResponses, onWritable);
-        new WatchCall(stream, createOutput, context, permissions).open();
-      },
+    Watch: (stream, decode) => {
+      const createOutput = (onWritable: () => void) =>
+        new WatchOutput(stream, encoder, longResponses, onWritable);
+      new WatchCall(stream, createOutput, context, permissions).open(decode);
     },
   };
 }
@@ -71,9 +69,9 @@ class WatchCall implements WatchSink, PermittedCall {
     this.#context = context;
   }
 
-  open(): void {
+  open(decode: (bytes: Buffer) => WatchRequest): void {
     const stream = this.#stream;
-    this.#stopRequiringLeader = this.#context.guard.checkStreamPreconditions(stream, () => this.#close());
+    this.#stopRequiringLeader = this.#context.guard.monitorLeader(stream, () => this.#close());
     this.#watchers = this.#context.node.watchHub.openStream(this);
     this.#permissions.add(this);
     stream.context.onCancel(() => {
@@ -81,7 +79,7 @@ class WatchCall implements WatchSink, PermittedCall {
       stream.end(new RequestError("watchCanceled"));
     });
     // As in etcd, the call continues after the client half-closes, so there is no listener for that.
-    stream.onMessage((message) => this.#receive(message));
+    stream.onMessage((message) => this.#receive(message, decode));
   }
 
   send(delivery: WatchDelivery): boolean {
@@ -98,11 +96,11 @@ class WatchCall implements WatchSink, PermittedCall {
     return false;
   }
 
-  #receive(message: Buffer): void {
+  #receive(message: Buffer, decode: (bytes: Buffer) => WatchRequest): void {
     const watchers = this.#watchers;
     if (watchers === undefined) return;
     try {
-      this.#route(decodeWatchRequest(message), watchers);
+      this.#route(decode(message), watchers);
     } catch (error) {
       this.#close();
       throw error;

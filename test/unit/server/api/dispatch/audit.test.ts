@@ -89,7 +89,7 @@ describe("The audit log", () => {
       stream.context.cancel();
     }
     assert.deepEqual(column("user", "request", "code"), [
-      ["", { key: "k" }, "InvalidArgument"],
+      ["", undefined, "InvalidArgument"],
       ["alice", { key: "k" }, "PermissionDenied"],
       ["alice", { key: "k" }, "PermissionDenied"],
       ["root", { key: "k" }, "OK"],
@@ -149,11 +149,12 @@ describe("The audit log", () => {
     assert.deepEqual(
       lines.flatMap(({ msg, request }) => (request === undefined ? [String(msg).split("/")[2]] : [])).sort(),
       [
+        "AuthDisable",
+        "AuthEnable",
         "AuthStatus",
         "Defragment",
         "Hash",
         "LeaseLeases",
-        "MemberList",
         "RoleList",
         "Snapshot",
         "Status",

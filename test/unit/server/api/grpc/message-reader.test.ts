@@ -7,6 +7,8 @@ const BYTES_MAX = 10_000;
 
 /** Records each delivered message both as a copy and as the original view. */
 class Sink implements MessageSink {
+  messageBytesMax = 0;
+  mayDeliver = (): boolean => true;
   readonly copies: Buffer[] = [];
   readonly views: Buffer[] = [];
   readonly compressed: boolean[] = [];
@@ -41,7 +43,7 @@ class Sink implements MessageSink {
 
 const createReader = (): { sink: Sink; reader: MessageReader } => {
   const sink = new Sink();
-  return { sink, reader: new MessageReader(sink, BYTES_MAX) };
+  return { sink, reader: new MessageReader(Object.assign(sink, { messageBytesMax: BYTES_MAX })) };
 };
 const push = (reader: MessageReader, bytes: Buffer) => reader.push(bytes, 0, bytes.length);
 

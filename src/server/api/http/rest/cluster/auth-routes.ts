@@ -26,12 +26,11 @@ const createToken = defineRoute({
     name: credential.describe("The user's name."),
     password: credential.describe("The user's password."),
   }),
+  audited: ({ name }) => ({ name }),
   responses: { 200: { description: "The token.", schema: z.object({ token: z.string() }) } },
   errors: { 409: "Authentication is disabled." },
   async handle(request) {
-    const { operations, call, body } = request;
-    call.audit?.setRequest({ name: body.name });
-    operations.guard.checkPreconditions(call, false);
+    const { call, body } = request;
     return { status: 200, json: { token: await logIn(request, body.name, body.password, call) } };
   },
 });
@@ -65,6 +64,7 @@ const getIdentity = defineRoute({
   summary: "Get the current user",
   description:
     "Returns the user that sent the request, with roles and permissions. It also succeeds without credentials. The response is this member's local view, so it needs no leader and may lack a recent change.",
+  policy: { access: "anyone", servedBy: "always" },
   responses: { 200: { description: "The user.", schema: identitySchema } },
   async handle({ operations, call }) {
     const caller = await operations.credentials.identifyCaller(call);

@@ -30,15 +30,10 @@ const getCluster = defineRoute({
     "Returns the alarms, and the status and metrics of every member. A member whose status cannot be fetched has a `failure` text. The request needs no leader. Requests in quick succession return the same collection.",
   rpc: "/etcdserverpb.Maintenance/Status",
   responses: { 200: { description: "The status of the cluster.", schema: clusterStatusSchema } },
-  async handle({ operations: { node, credentials }, call, clock }) {
+  async handle({ operations: { node }, clock }) {
     const collector = collectors.get(node) ?? new StatusCollector(node, clock);
     collectors.set(node, collector);
-    const json = await credentials.authorize(
-      call,
-      (caller) => node.authorizer.assertAuthenticated(caller),
-      () => collector.status(),
-    );
-    return { status: 200, json };
+    return { status: 200, json: await collector.status() };
   },
 });
 

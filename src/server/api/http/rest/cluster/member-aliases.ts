@@ -50,7 +50,9 @@ export async function tryAddMember(request: AliasRequest): Promise<Reply | undef
       "for example: curl ... -X POST -d http://10.0.0.4:2380",
     );
   }
-  const reply = await addMember(request, { peerUrls: body.split(","), isLearner, number });
+  const member = { peerUrls: body.split(","), isLearner, number };
+  request.call.audit?.setRequest(member);
+  const reply = await addMember(request, member);
   return acceptsJson(req) ? reply : { ...reply, status: 204, json: undefined };
 }
 
@@ -83,6 +85,7 @@ export async function tryRemoveMember(request: AliasRequest): Promise<Reply | un
       "remove the member by its id with DELETE /v1/members/ID",
     );
   }
+  call.audit?.setRequest({ id: member.id });
   return await removeMember(request, member.id);
 }
 

@@ -64,7 +64,6 @@ export async function addMember(
 ): Promise<Reply> {
   const name = number === undefined ? "" : String(number);
   if (name !== "") {
-    call.audit?.setRequest({ peerUrls, isLearner });
     const members = await operations.asRoot(call, () => operations.members(false, call));
     const existing = members.find((member) => member.name === name);
     if (existing !== undefined) {
@@ -96,6 +95,7 @@ const postMember = defineRoute({
   description: "Adds a member to the cluster. Start it afterwards. This requires the root role.",
   rpc: "/etcdserverpb.Cluster/MemberAdd",
   body: newMemberSchema,
+  audited: (member) => member,
   responses: {
     201: { description: "The member was added.", schema: addedMemberSchema, headers: memberHeader },
   },

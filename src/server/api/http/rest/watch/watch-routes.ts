@@ -41,6 +41,7 @@ const watchKeys = defineRoute({
     },
   },
   errors: { 410: "Last-Event-ID belongs to a watch that cannot continue without a gap." },
+  policy: { access: "user", servedBy: "voters" },
   // A member that is cut off from the leader would otherwise keep its streams open and send nothing.
   metadata: { hasleader: "true" },
   async handle(request) {

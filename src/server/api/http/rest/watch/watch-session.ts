@@ -113,9 +113,8 @@ export class WatchSession {
    * history does not contain that position.
    */
   async #locate(resumeAt: Position | undefined): Promise<Position> {
-    const { operations, call, query } = this.#request;
+    const { operations, query } = this.#request;
     const { node } = operations;
-    operations.guard.checkPreconditions(call, false);
     // After the barrier, this member has every revision that the client can have seen on another member.
     await node.readBarrier();
     await this.#authorize();
