@@ -4,7 +4,7 @@
  * never mixed.
  */
 
-import type { CommandId } from "./command-codec.ts";
+import type { CommandId } from "./command.ts";
 
 /**
  * Returns an identifier that distinguishes clusters with the same cluster id. It is built from the first

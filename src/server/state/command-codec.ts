@@ -6,20 +6,9 @@
 import { encoder, Reader, type Writer } from "../../codec/index.ts";
 import { DecodeError } from "../../lib/errors.ts";
 import { type Caller, memberItself } from "../auth/index.ts";
-import type { Command, CommandKind } from "./command.ts";
+import type { Command, CommandId, CommandKind } from "./command.ts";
 import { commandTable, specOf } from "./commands/command-table.ts";
 import { UnknownFieldError } from "./unknown-field.ts";
-
-/**
- * Uniquely identifies a command in the Raft log. It is used to find the waiting caller and to detect
- * duplicates. It consists of the proposing member's id, a number that changes whenever that member restarts,
- * and a sequence number. The last two are non-negative safe integers.
- */
-export interface CommandId {
-  readonly proposer: bigint;
-  readonly incarnationId: number;
-  readonly sequence: number;
-}
 
 /** The contents of one log entry. */
 export interface ProposedCommand {

@@ -3,7 +3,7 @@
  * without it being applied twice.
  */
 
-import type { CommandId } from "./command-codec.ts";
+import type { CommandId } from "./command.ts";
 
 /**
  * Approximate limit on the number of gaps that duplicate detection remembers per member. Each member numbers

@@ -68,6 +68,17 @@ export type Command =
    */
   | { readonly kind: "commitTime"; readonly timeMs: number };
 
+/**
+ * Uniquely identifies a command in the Raft log. It is used to find the waiting caller and to detect
+ * duplicates. It consists of the proposing member's id, a number that changes whenever that member restarts,
+ * and a sequence number. The last two are non-negative safe integers.
+ */
+export interface CommandId {
+  readonly proposer: bigint;
+  readonly incarnationId: number;
+  readonly sequence: number;
+}
+
 export type CommandKind = Command["kind"];
 
 export type CommandOf<K extends CommandKind> = Extract<Command, { kind: K }>;

@@ -6,7 +6,7 @@
 import { decoder, encoder, type Reader, type Writer } from "../../codec/index.ts";
 import { DecodeError } from "../../lib/errors.ts";
 import { type ConfChange, confChangeType, LOCAL_APPEND, LOCAL_APPLY, NONE } from "../raft/index.ts";
-import type { CommandId } from "./command-codec.ts";
+import type { CommandId } from "./command.ts";
 import { UnknownFieldError } from "./unknown-field.ts";
 
 /** The details of a membership change, in addition to the type and member id in its ConfChange. */
