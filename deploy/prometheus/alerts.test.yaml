@@ -121,6 +121,23 @@ tests:
               summary: "n1 fails more than 5% of its requests. Check the leader, alarms and load."
               runbook_url: docs/operations/troubleshooting.md#requests-are-slow-or-the-leader-changes-often
 
+  - name: MetaStoreDiskStalled fires if a stall lasts for a minute
+    interval: 30s
+    input_series:
+      - series: 'metastore_disk_stall_seconds{job="metastore", instance="n1"}'
+        values: 0 10 40 70 100
+      - series: 'metastore_disk_stall_seconds{job="metastore", instance="n2"}'
+        values: 0 5 0 5 0
+    alert_rule_test:
+      - { alertname: MetaStoreDiskStalled, eval_time: 1m, exp_alerts: [] }
+      - alertname: MetaStoreDiskStalled
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: metastore, instance: n1 }
+            exp_annotations:
+              summary: "The disk of n1 has stalled. The member's log names the file operation that does not complete."
+              runbook_url: docs/operations/troubleshooting.md#a-disk-has-stalled
+
   - name: MetaStoreSlowDisk fires if a tenth of the syncs is slow for ten minutes
     interval: 1m
     input_series:

@@ -49,6 +49,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} fails more than 5% of its requests. Check the leader, alarms and load."
           runbook_url: docs/operations/troubleshooting.md#requests-are-slow-or-the-leader-changes-often
+      - alert: MetaStoreDiskStalled
+        expr: metastore_disk_stall_seconds{job="metastore"} > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has stalled. The member's log names the file operation that does not complete."
+          runbook_url: docs/operations/troubleshooting.md#a-disk-has-stalled
       - alert: MetaStoreSlowDisk
         expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{job="metastore"}[5m])) > 0.25
         for: 10m

@@ -11,6 +11,7 @@ export const severities = {
   "hash-mismatch": "critical",
   "alarm-corrupt": "critical",
   "alarm-nospace": "critical",
+  "disk-stalled": "critical",
   "member-down": "warning",
   "member-no-leader": "warning",
   "member-not-started": "warning",

@@ -1,6 +1,7 @@
 /** The checks of `metastore doctor` for the heap and the disk of each member. */
 
 import { setTimeout as sleep } from "node:timers/promises";
+import { diskStallPrefix } from "../../lib/rest/member-sample.ts";
 import {
   formatCount,
   formatMs,
@@ -51,7 +52,20 @@ function slowFsync({ fsync }: MemberMetrics): { readonly p99Ms: number; readonly
   return p99Ms >= slowFsyncMs && syncs - fastSyncs >= slowSyncsMin ? { p99Ms, syncs } : undefined;
 }
 
-export function checkFsync(examination: Examination): Promise<Outcome[]> {
+/** Checks that each member's disk completes its operations, and that it does so quickly. */
+export async function checkFsync(examination: Examination): Promise<Outcome[]> {
+  return [...examination.live.flatMap(stalledDisk), ...(await checkFsyncLatency(examination))];
+}
+
+function stalledDisk({ label, status }: LiveMember): Outcome[] {
+  const stall = status.errors.find((error) => error.startsWith(diskStallPrefix));
+  if (stall === undefined) return [];
+  const message = `The disk of member ${label} has stalled: ${stall.slice(diskStallPrefix.length)}. Requests to this member may time out.`;
+  const text = `Check the disk and the kernel log on the host of ${label}. The member continues when the disk responds. If the disk is broken, replace the member.`;
+  return [{ id: "disk-stalled", member: label, message, fix: [{ text }] }];
+}
+
+function checkFsyncLatency(examination: Examination): Promise<Outcome[]> {
   return checkMetrics(examination, async (member, metrics) => {
     const { label } = member;
     if (metrics.fsync === undefined) return [{ notChecked: `${label} reports no fsync times` }];

@@ -28,6 +28,14 @@ export interface MemberStatus {
   readonly errors: readonly string[];
 }
 
+/** The start of the entry in a status response's `errors` with which a member reports that its disk has stalled. */
+export const diskStallPrefix = "disk stalled: ";
+
+/** Describes a stalled disk for a status response or a health check. */
+export function diskStallText(stall: { readonly operation: string; readonly durationMs: number }): string {
+  return `${diskStallPrefix}the ${stall.operation} has not completed for ${Math.floor(stall.durationMs / 1_000)} s`;
+}
+
 /**
  * A Prometheus histogram: upper bounds in seconds, and the cumulative count for each bound. JSON cannot represent
  * the last bound, which is infinite, so `counts` has one more element than `bounds`. That element is the total.

@@ -107,8 +107,9 @@ export function createNode(
     watchHub,
     ...(config.log.format === "console" ? { raftLog: demoteInfoToDebug(log.forModule("raft")) } : {}),
     ...(durable === undefined ? {} : { durable }),
-    wal: failpointHooks?.log(opened.wal) ?? opened.wal,
+    wal: failpointHooks?.log(opened.wal, storage.diskActivity) ?? opened.wal,
     snapshots: failpointHooks?.snapshots(storage.snapshots) ?? storage.snapshots,
+    diskActivity: storage.diskActivity,
     ...(failpointHooks === undefined
       ? {}
       : {

@@ -9,6 +9,7 @@ import { DurableState } from "../node/index.ts";
 import { StateMachine } from "../state/index.ts";
 import {
   assertRocksModule,
+  type DiskActivity,
   type DiskDatabase,
   DiskEngine,
   type Engine,
@@ -95,6 +96,8 @@ export async function createMemberState(
     readonly kind: EngineKind;
     /** Directory of the RocksDB files. */
     readonly path: string;
+    /** Records the database's operations. */
+    readonly activity?: DiskActivity;
     readonly cacheSizeBytes: number;
     /** Called with the duration of each write to RocksDB. */
     readonly onWritten?: (durationMs: number) => void;
@@ -119,7 +122,8 @@ export async function createMemberState(
     writeBufferSizeBytes: Math.min(WRITE_BUFFER_BYTES, Math.floor(memoryBytesOf(options) / 4)),
     isMemoryLow: memoryBytesOf(options) < LOW_MEMORY_BYTES,
   });
-  const database = onWritten === undefined ? opened : timed(opened, clock, onWritten);
+  const watched = options.activity?.watchDatabase(opened, path) ?? opened;
+  const database = onWritten === undefined ? watched : timed(watched, clock, onWritten);
   return await openDurableState({
     ...options,
     database,

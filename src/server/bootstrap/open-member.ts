@@ -78,10 +78,11 @@ export async function openMember(
       engine,
       onFailure,
       identify: () => assertEngineAvailable(engine).then(identify),
-      openState: (path) =>
+      openState: (path, _engine, activity) =>
         createMemberState({
           kind: engine,
           path,
+          activity,
           cacheSizeBytes,
           memoryBytes: config.memory.storeBytes,
           compactionThrottle,

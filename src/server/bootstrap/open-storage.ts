@@ -20,6 +20,7 @@ import { clusterVersionBaseline, type StateMachine } from "../state/index.ts";
 import {
   createWal,
   DataDir,
+  DiskActivity,
   dataDirFormats,
   type EngineKind,
   FileSnapshotStore,
@@ -63,6 +64,7 @@ export interface MemberStorage extends Omit<MemberState, "close"> {
   readonly opened: OpenedWal;
   readonly snapshots: FileSnapshotStore;
   readonly paths: MemberPaths;
+  readonly diskActivity: DiskActivity;
   /**
    * True if the data directory had no snapshot and had never seen an election when it was opened. Such a
    * directory can be deleted without losing data.
@@ -95,9 +97,10 @@ export interface MemberStorageOptions {
   /** The storage engine that the data directory must use. If undefined, either engine is accepted. */
   readonly engine: EngineKind | undefined;
   /**
-   * Creates the state machine on the given storage engine. RocksDB keeps its files in the directory `path`.
+   * Creates the state machine on the given storage engine. RocksDB keeps its files in the directory `path`,
+   * and its operations are recorded in `activity`.
    */
-  readonly openState: (path: string, engine: EngineKind) => Promise<MemberState>;
+  readonly openState: (path: string, engine: EngineKind, activity: DiskActivity) => Promise<MemberState>;
   readonly clock: Clock;
   readonly log: Logger;
   /** Size of one WAL segment file, in bytes. */
@@ -114,7 +117,9 @@ export interface MemberStorageOptions {
  *
  * @throws UsageError, StorageFailure, or the error of `identify`, which is called before anything is created.
  */
-export async function openMemberStorage(options: MemberStorageOptions): Promise<MemberStorage> {
+export async function openMemberStorage(given: MemberStorageOptions): Promise<MemberStorage> {
+  const diskActivity = new DiskActivity();
+  const options = { ...given, fs: diskActivity.watchFs(given.fs) };
   const { fs, identify, clock, log } = options;
   const holdsMember = await DataDir.holdsMember(fs, options.path);
   if (!holdsMember) await WalDir.assertUnused(fs, pathsIn(join(options.path, "member")), options.walDir);
@@ -144,7 +149,11 @@ export async function openMemberStorage(options: MemberStorageOptions): Promise<
     const { wal } = opened;
     resources.add(() => wal.close());
     const snapshots = new FileSnapshotStore({ fs, directory: paths.snapshots, ...identity });
-    const { state, durable, close: closeState } = await options.openState(paths.database, engine);
+    const {
+      state,
+      durable,
+      close: closeState,
+    } = await options.openState(paths.database, engine, diskActivity);
     resources.add(() => closeState(isStateKept));
     await recover(state, durable, snapshots, opened, options);
     // This comes after all checks. Otherwise a rejected WAL directory would make the right one look stale.
@@ -158,6 +167,7 @@ export async function openMemberStorage(options: MemberStorageOptions): Promise<
       opened,
       snapshots,
       paths,
+      diskActivity,
       state,
       durable,
       close,

@@ -10,6 +10,7 @@ import type { FailpointServer } from "./failpoint-server.ts";
 import type { FailpointName, Failpoints } from "./failpoints.ts";
 
 type MemberLog = NodeOptions["wal"];
+type DiskActivity = NodeOptions["diskActivity"];
 type MemberSnapshots = NodeOptions["snapshots"];
 
 /**
@@ -26,8 +27,8 @@ export class FailpointHooks {
     this.#server = server;
   }
 
-  log(log: MemberLog): MemberLog {
-    return failingLog(log, this.#failpoints);
+  log(log: MemberLog, activity: DiskActivity): MemberLog {
+    return failingLog(log, activity, this.#failpoints);
   }
 
   snapshots(snapshots: MemberSnapshots): MemberSnapshots {
@@ -95,7 +96,7 @@ export class FailpointHooks {
  * Wraps the write-ahead log so that the failpoint `raftAfterSave` can simulate a stalled disk, or a crash
  * right after a write.
  */
-function failingLog(log: MemberLog, failpoints: Failpoints): MemberLog {
+function failingLog(log: MemberLog, activity: DiskActivity, failpoints: Failpoints): MemberLog {
   // If a failpoint delays the completion of one write, later writes wait too, because the WAL must report
   // completions in order.
   let before: Promise<void> | undefined;
@@ -105,6 +106,7 @@ function failingLog(log: MemberLog, failpoints: Failpoints): MemberLog {
       done();
       return;
     }
+    if (held !== undefined) void activity.track("write", "failpoint raftAfterSave", held);
     const completion = Promise.all([before, held]).then(done);
     before = completion;
     void completion.then(() => {

@@ -66,6 +66,11 @@ export function registerNodeMetrics(
     "Current revision of the authentication store (users, roles and permissions).",
     () => node.authorizer.users.revision,
   );
+  gauge(
+    "metastore_disk_stall_seconds",
+    "Time for which this member's disk has made no progress, or 0 unless the member reports a stall.",
+    () => (node.diskStall?.durationMs ?? 0) / 1_000,
+  );
   gauge("etcd_server_quota_backend_bytes", "Effective storage quota, in bytes.", () => node.quotaBytes);
   gauge(
     "etcd_server_id",

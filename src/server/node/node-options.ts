@@ -9,6 +9,7 @@ import type { Prng } from "../../lib/prng.ts";
 import type { WatchHubContract } from "../mvcc/index.ts";
 import type { ConfChange, Entry, HardState, SnapshotMetadata } from "../raft/index.ts";
 import type { StateMachine } from "../state/index.ts";
+import type { DiskActivity } from "../storage/index.ts";
 import type { DurableState } from "./durable-state.ts";
 import type { Peer, PeerNetwork } from "./peer-network.ts";
 import type { LogWriter } from "./raft-loop.ts";
@@ -66,6 +67,8 @@ export interface NodeOptions {
   readonly onRestored: () => void;
   readonly wal: LogWriter & SnapshotLog;
   readonly snapshots: SnapshotStore;
+  /** The operations in flight on the WAL, the snapshot files and the database. */
+  readonly diskActivity: DiskActivity;
   /**
    * The Raft state recovered from disk at startup: the hard state, the newest snapshot and the log entries
    * after that snapshot.

@@ -10,13 +10,14 @@ import type { Logger } from "../../lib/logger.ts";
 import { type Entry, entryType, type HardState, MemoryLog, RawNode, type Snapshot } from "../raft/index.ts";
 import type { CommandId, StateExtent, StateMachine } from "../state/index.ts";
 import { Applier } from "./applier.ts";
+import { DiskFailover } from "./disk/disk-failover.ts";
+import { DiskProgress } from "./disk/disk-progress.ts";
 import type { DurableState } from "./durable-state.ts";
 import { CommitTimeProposer } from "./leader/commit-time-proposer.ts";
-import { DiskStallDetector } from "./leader/disk-stall-detector.ts";
 import { FastElection } from "./leader/fast-election.ts";
 import { LeaderOperations } from "./leader/leader-operations.ts";
 import { NoQuorumWarning } from "./leader/no-quorum-warning.ts";
-import { wallClockOf } from "./leader/peer-rpc.ts";
+import { isDiskFastOn, wallClockOf } from "./leader/peer-rpc.ts";
 import { ClusterVersionUpgrade } from "./membership/cluster-version-upgrade.ts";
 import { IdentityChecks } from "./membership/identity-checks.ts";
 import type { NodeOptions } from "./node-options.ts";
@@ -75,7 +76,8 @@ export class NodeParts {
   readonly identityInfo: IdentityChecks;
   readonly raw: RawNode;
   readonly raftLoop: RaftLoop;
-  readonly diskStall: DiskStallDetector;
+  readonly diskProgress: DiskProgress;
+  readonly diskFailover: DiskFailover;
   readonly applier: Applier;
   readonly proposals: PendingProposals;
   readonly proposer: Proposer;
@@ -130,7 +132,6 @@ export class NodeParts {
     const isConnected = (peer: bigint): boolean => this.network.connectedSinceMs(peer) !== undefined;
     this.identityInfo = new IdentityChecks({ memberId, state, log: stable, recovered });
     this.raw = this.#newRaft(stable, recovered.hardState);
-    this.diskStall = new DiskStallDetector(this.raw, this.electionTicks);
     this.proposals = new PendingProposals(clock, {
       timeoutMs: this.timeoutMs,
       retryAfterMs: options.electionMs / 2,
@@ -164,6 +165,25 @@ export class NodeParts {
     this.snapshotter = this.#newSnapshotter();
     this.snapshotTransfer = this.#newSnapshotTransfer();
     this.raftLoop = this.#newRaftLoop(stable, recovered);
+    const { heartbeatMs, electionMs } = options;
+    this.diskProgress = new DiskProgress({
+      raftLoop: this.raftLoop,
+      activity: options.diskActivity,
+      appliedIndex: () => state.appliedIndex,
+      log,
+      heartbeatMs,
+      electionMs,
+    });
+    this.diskFailover = new DiskFailover({
+      memberId,
+      raw: this.raw,
+      progress: this.diskProgress,
+      log,
+      heartbeatMs,
+      electionMs,
+      ask: (peer, question, timeoutMs) => isDiskFastOn(this.network, peer, question, timeoutMs),
+      transferTo: (peer) => this.leaderOperations.moveTo(peer),
+    });
   }
 
   #newRaft(stableLog: MemoryLog, hardState: HardState): RawNode {
@@ -290,6 +310,7 @@ export class NodeParts {
       readBarrier: () => this.#host.readBarrier(),
       wake: () => this.raftLoop.wake(),
       isEnded: () => this.#host.isEnded(),
+      isDiskBlocked: () => this.diskProgress.isBlocked,
       beforeRenewal: this.#options.beforeRenewal,
     });
   }

@@ -19,7 +19,7 @@ import type { NodeOptions } from "./node-options.ts";
 import { type NodeHost, NodeParts } from "./node-parts.ts";
 import { createPeerHandler } from "./peer-handler.ts";
 import { isPristineRaftState, Startup } from "./startup.ts";
-import type { ApplyResults, ClientCall, MemberAdded, NodeStats, ServerNode } from "./types.ts";
+import type { ApplyResults, ClientCall, DiskStall, MemberAdded, NodeStats, ServerNode } from "./types.ts";
 
 /** Interval between scans for proposals that have timed out or were lost. */
 const PENDING_SCAN_MS = 250;
@@ -117,6 +117,10 @@ export class MemberNode implements ServerNode {
 
   get isLearner(): boolean {
     return this.#state.membership.get(this.memberId)?.isLearner ?? false;
+  }
+
+  get diskStall(): DiskStall | undefined {
+    return this.#parts.diskProgress.stall;
   }
 
   get raftIndex(): number {
@@ -466,17 +470,9 @@ export class MemberNode implements ServerNode {
     this.#parts.leaderOperations.tick();
     this.#parts.commitTimeProposer.tick();
     if (this.#parts.proposals.hasQueued) this.#parts.raftLoop.wake();
-    if (this.#parts.diskStall.tick(this.#parts.raftLoop.ticksWithoutWrite)) void this.#resignAfterDiskStall();
-  }
-
-  /**
-   * Transfers leadership away from a leader whose disk has stalled. Such a leader still replicates, so no election
-   * would start, but its own clients and all lease renewals wait for its disk. Never rejects.
-   */
-  async #resignAfterDiskStall(): Promise<void> {
-    const durationMs = this.#parts.raftLoop.ticksWithoutWrite * this.#options.heartbeatMs;
-    this.#log.warn("disk writes have stalled: transferring leadership to another member", { durationMs });
-    await this.resign(this.#options.electionMs);
+    if (this.#isEnded) return;
+    this.#parts.diskProgress.tick();
+    this.#parts.diskFailover.tick();
   }
 
   /**

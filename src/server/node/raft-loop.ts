@@ -19,6 +19,7 @@ import {
   type ReadState,
   type SnapshotMetadata,
 } from "../raft/index.ts";
+import { WriteWaits } from "./disk/write-waits.ts";
 import { LogRetention } from "./snapshots/log-retention.ts";
 
 /**
@@ -78,6 +79,7 @@ const CYCLE_BUDGET_MS = 8;
  * per peer.
  */
 export class RaftLoop {
+  readonly writeWaits = new WriteWaits();
   readonly #raw: RawNode;
   readonly #stable: MemoryLog;
   readonly #writer: LogWriter;
@@ -96,8 +98,6 @@ export class RaftLoop {
    * ("ahead"), is pausing the loop ("holding"), or has finished ("passed").
    */
   #failpoint: "ahead" | "holding" | "passed" = "ahead";
-  #writesInFlight = 0;
-  #ticksWithoutWrite = 0;
   /**
    * A Raft hard state that has not been written yet, because no outgoing message depends on it. It is
    * persisted with the next WAL write.
@@ -174,11 +174,9 @@ export class RaftLoop {
     });
   }
 
-  /**
-   * Number of Raft ticks that this member has spent waiting for the disk since a WAL write last completed.
-   */
-  get ticksWithoutWrite(): number {
-    return this.#ticksWithoutWrite;
+  /** Whether entries are being applied asynchronously, or a snapshot is being installed. */
+  get isApplying(): boolean {
+    return this.#applying !== undefined || this.isInstalling;
   }
 
   /** Whether a snapshot from the leader is being installed. */
@@ -188,7 +186,7 @@ export class RaftLoop {
 
   tick(): void {
     if (this.#isStopped || this.#failpoint === "holding") return;
-    if (this.#writesInFlight > 0) this.#ticksWithoutWrite++;
+    this.writeWaits.tick();
     this.#raw.tick();
     if (this.#raw.hasReady()) this.wake();
   }
@@ -429,10 +427,9 @@ export class RaftLoop {
    * cycle of the Raft loop, unless the loop has stopped.
    */
   #appendToWal(batch: Parameters<LogWriter["append"]>[0], done: () => void): void {
-    this.#writesInFlight++;
+    this.writeWaits.started();
     this.#writer.append(batch, () => {
-      this.#writesInFlight--;
-      this.#ticksWithoutWrite = 0;
+      this.writeWaits.completed(batch.entries.length > 0);
       if (this.#isStopped) return;
       try {
         // A batch with only a commit index is not durable yet unless it was awaited (see LogWriter).

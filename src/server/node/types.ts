@@ -32,6 +32,8 @@ export interface ServerNode {
   /** The id of the current leader, or 0n if there is none. */
   readonly leaderId: bigint;
   readonly isLearner: boolean;
+  /** Set while this member's disk makes no progress. */
+  readonly diskStall: DiskStall | undefined;
   /** The Raft commit index. */
   readonly raftIndex: number;
   readonly appliedIndex: number;
@@ -140,6 +142,13 @@ export interface ServerNode {
    * waits for any running compaction.
    */
   defragment(): Promise<void>;
+}
+
+/** A period in which a member's disk has made no progress. */
+export interface DiskStall {
+  readonly durationMs: number;
+  /** The operation that does not complete, such as "read of db". Clients see it, so it names no directory. */
+  readonly operation: string;
 }
 
 /** Receives a member's events for metrics. Durations are in milliseconds. */

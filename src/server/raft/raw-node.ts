@@ -121,14 +121,6 @@ export class RawNode {
     return this.state.log.applied;
   }
 
-  /**
-   * Index of the last log entry that is known to be durable on this member's disk. While a snapshot is being
-   * installed, this is the snapshot's index, which may not be durable yet.
-   */
-  get stableIndex(): number {
-    return this.state.log.unstable.offset - 1;
-  }
-
   get lastIndex(): number {
     return this.state.log.lastIndex();
   }
@@ -172,6 +164,11 @@ export class RawNode {
   /** Advances the logical clock by one tick, the unit of `electionTicks` and `heartbeatTicks`. */
   tick(): void {
     this.#raft.tick();
+  }
+
+  /** Keeps this member from starting elections while true, even if the leader asks it to. It still votes. */
+  set isCampaignBlocked(isBlocked: boolean) {
+    this.state.isCampaignBlocked = isBlocked;
   }
 
   campaign(): void {

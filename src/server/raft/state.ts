@@ -109,6 +109,8 @@ export class RaftState {
    * batched, they are sent together in the next Raft Ready.
    */
   isBroadcastDue = false;
+  /** True while the application keeps this member from starting elections. The member still votes. */
+  isCampaignBlocked = false;
 
   constructor(config: RaftConfig) {
     this.settings = resolveConfig(config);
@@ -150,10 +152,11 @@ export class RaftState {
   }
 
   /**
-   * Returns true if this member may become the leader, which requires that it is a voter and is not
-   * installing a snapshot.
+   * Returns true if this member may become the leader, which requires that it is a voter, is not
+   * installing a snapshot and is not blocked by the application.
    */
   isPromotable(): boolean {
+    if (this.isCampaignBlocked) return false;
     const own = this.tracker.get(this.id);
     return own !== undefined && !own.isLearner && this.log.unstable.snapshot === undefined;
   }

@@ -24,6 +24,7 @@ export {
   openRocksDatabase,
   type SideChange,
 } from "./disk/index.ts";
+export { DiskActivity } from "./disk-activity.ts";
 export * from "./engine.ts";
 export { etcdPathsIn, usedByEtcd, wasTakenOver } from "./etcd-files.ts";
 export { type MemberPaths, pathsIn } from "./member-paths.ts";

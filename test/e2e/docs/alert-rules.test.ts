@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parse } from "yaml";
 import { connect } from "../../../src/client/index.ts";
-import { findProgram, repositoryRoot, ServerProcess } from "../../support/harness/index.ts";
+import { findProgram, freePorts, repositoryRoot, ServerProcess } from "../../support/harness/index.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { Cluster, type Member, until } from "../cluster/harness/index.ts";
 
@@ -148,6 +148,34 @@ describe("The Prometheus alert rules that have thresholds, tested on running mem
       assert.equal(isFiring("MetaStoreNoSpaceAlarm", await scrape(server)), false);
       await assert.rejects(client.kv.put("b", Buffer.alloc(100_000)), /database space exceeded/);
       await waitUntilFiring("MetaStoreNoSpaceAlarm", server);
+    } finally {
+      client.destroy();
+      await server.kill();
+    }
+  });
+
+  it("fire while the disk hangs, when the health checks fail and doctor names the member too", async () => {
+    const failpoint = `127.0.0.1:${(await freePorts(1))[0]}`;
+    const server = await ServerProcess.prepare({ kind: "metastore", folder });
+    server.wrapper = ["env", `GOFAIL_HTTP=${failpoint}`];
+    server.spawn();
+    const client = connect({ endpoints: server.endpoint, timeoutMs: 30_000 });
+    const probe = (): Promise<number[]> =>
+      Promise.all(
+        ["health", "readyz", "livez"].map(
+          async (path) => (await fetch(`http://${server.endpoint}/${path}`)).status,
+        ),
+      );
+    try {
+      await server.ready(60_000);
+      await fetch(`http://${failpoint}/raftAfterSave`, { method: "PUT", body: 'sleep("60s")' });
+      void client.kv.put("a", "b").catch(() => undefined);
+      await waitUntilFiring("MetaStoreDiskStalled", server);
+      assert.deepEqual(await probe(), [503, 503, 200]);
+      const command = ["bin/run.js", "doctor", "--endpoints", server.endpoint];
+      const doctor = spawnSync(process.execPath, command, { cwd: repositoryRoot, encoding: "utf8" });
+      assert.match(doctor.stdout, /disk-stalled.*The\s+disk\s+of\s+member\s+\S+\s+has\s+stalled/s);
+      assert.notEqual(doctor.status, 0);
     } finally {
       client.destroy();
       await server.kill();

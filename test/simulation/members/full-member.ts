@@ -31,6 +31,7 @@ import {
   type StateMachine,
 } from "../../../src/server/state/index.ts";
 import {
+  type DiskDatabase,
   DiskEngine,
   type KeyPage,
   type MemberIdentity,
@@ -205,7 +206,8 @@ export class FullMember {
         return begin.identity;
       },
       engine: this.database === undefined ? "memory" : "rocksdb",
-      openState: () => this.#openState(onFailure),
+      openState: (path, _engine, activity) =>
+        this.#openState(this.database && activity.watchDatabase(this.database, path), onFailure),
       clock,
       log,
       segmentBytes: settings.segmentBytes,
@@ -299,6 +301,7 @@ export class FullMember {
         watchHub.storeReplaced();
       },
       wal: log2,
+      diskActivity: storage.diskActivity,
       snapshots,
       recovered,
       heartbeatMs: settings.heartbeatMs,
@@ -347,9 +350,11 @@ export class FullMember {
   }
 
   /** Creates the member's instrumented state machine on its engine. */
-  async #openState(onFailure: (failure: Error) => void): Promise<MemberState> {
+  async #openState(
+    database: DiskDatabase | undefined,
+    onFailure: (failure: Error) => void,
+  ): Promise<MemberState> {
     const { id, process, seams } = this.#options;
-    const { database } = this;
     const lessor = seams.lessor?.(new Lessor()) ?? new Lessor();
     const yieldControl = (): Promise<void> => {
       this.eventLoop.iterationEnds();

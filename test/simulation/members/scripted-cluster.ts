@@ -51,6 +51,8 @@ export class ScriptedMember {
   failures: Error[] = [];
   /** Returns the promise that each disk operation waits for. */
   diskDelay: () => Promise<void> = () => Promise.resolve();
+  /** Returns the promise that each database operation waits for. */
+  databaseDelay: (operation: string) => Promise<void> = () => Promise.resolve();
   /** Whether the member has caught up and serves clients. */
   isServing = false;
   /** Number of the current incarnation, or 0 while the member is down. */
@@ -66,7 +68,7 @@ export class ScriptedMember {
   constructor(id: bigint, hasDatabase: boolean) {
     this.id = id;
     this.fs = new SimFs(this.diskOptions());
-    if (hasDatabase) this.database = new SimDiskDatabase({ seed: Number(id) });
+    if (hasDatabase) this.database = new SimDiskDatabase(this.databaseOptions(Number(id)));
   }
 
   get node(): MemberNode {
@@ -89,6 +91,10 @@ export class ScriptedMember {
 
   diskOptions() {
     return { seed: Number(this.id) + this.runs, delay: () => this.#diskHeld?.until ?? this.diskDelay() };
+  }
+
+  databaseOptions(seed: number) {
+    return { seed, delay: (operation: string) => this.databaseDelay(operation) };
   }
 
   began(running: { readonly node: MemberNode; readonly storage: MemberStorage } | undefined): void {
@@ -162,7 +168,11 @@ export class ScriptedCluster {
   readonly members: ScriptedMember[] = [];
   /** Decides whether a message is delivered. */
   passes: (from: bigint, to: bigint, message: Message) => boolean = () => true;
+  /** Decides whether the link between two members is lost, which drops both messages and calls. */
+  isCut: (from: bigint, to: bigint) => boolean = () => false;
   onSend: (from: bigint, message: Message) => void = () => {};
+  /** Time by which the clock advances between event-loop iterations. Larger steps make long tests faster. */
+  stepMs = 1;
   readonly #founders: readonly bigint[];
   /** Pairs of processes that have completed a handshake. */
   readonly #connected = new Set<string>();
@@ -238,7 +248,8 @@ export class ScriptedCluster {
       path: "/data",
       identify: async () => ({ clusterId: CLUSTER_ID, memberId: id }),
       engine: database === undefined ? "memory" : "rocksdb",
-      openState: () => memberStateOver(database, clock, onFailure),
+      openState: (path, _engine, activity) =>
+        memberStateOver(database && activity.watchDatabase(database, path), clock, onFailure),
       clock,
       log: silentLogger,
       segmentBytes: 16_384,
@@ -250,7 +261,7 @@ export class ScriptedCluster {
   #nodeOptions(
     member: ScriptedMember,
     clock: Clock,
-    { opened, snapshots, state, durable }: MemberStorage,
+    { opened, snapshots, state, durable, diskActivity }: MemberStorage,
     { log = (same) => same }: StartChanges,
   ): NodeOptions {
     const { id } = member;
@@ -290,6 +301,7 @@ export class ScriptedCluster {
       },
       onRestored: () => {},
       wal: log(opened.wal),
+      diskActivity,
       snapshots,
       recovered: { hardState: opened.hardState, entries: opened.entries, snapshot: opened.snapshotRecord },
       heartbeatMs: 100,
@@ -342,6 +354,7 @@ export class ScriptedCluster {
             return;
           }
           this.clock.after(timeoutMs, () => reject(new RequestError("timeout")));
+          if (this.isCut(from.id, to)) return;
           this.member(to).take(() => handler.handleCall(from.id, method, body).then(resolve, reject));
         }),
       connectedSinceMs: (to) => {
@@ -358,7 +371,8 @@ export class ScriptedCluster {
 
   #deliver(from: bigint, message: Message): void {
     const target = this.members.find(({ id, run }) => id === message.to && run > 0);
-    if (target === undefined || !this.passes(from, message.to, message)) return;
+    if (target === undefined || this.isCut(from, message.to) || !this.passes(from, message.to, message))
+      return;
     if (!this.#connect(this.member(from), target)) return;
     target.take(() => target.handler?.receive([message]));
   }
@@ -417,7 +431,8 @@ export class ScriptedCluster {
   loseDisk(id: bigint): void {
     const member = this.member(id);
     member.fs = new SimFs(member.diskOptions());
-    if (member.database !== undefined) member.database = new SimDiskDatabase({ seed: member.runs });
+    if (member.database !== undefined)
+      member.database = new SimDiskDatabase(member.databaseOptions(member.runs));
   }
 
   /** Kills the member immediately. `mode` decides what happens to its unsynced data (see `CrashMode`). */
@@ -428,16 +443,16 @@ export class ScriptedCluster {
     member.began(undefined);
     member.forgetDisk();
     member.fs = member.fs.reboot(mode, member.diskOptions());
-    member.database = member.database?.reboot(mode, { seed: member.runs });
+    member.database = member.database?.reboot(mode, member.databaseOptions(member.runs));
   }
 
   async pass(durationMs: number): Promise<void> {
-    for (let passedMs = 0; passedMs < durationMs; passedMs++) await this.#step();
+    for (let passedMs = 0; passedMs < durationMs; passedMs += this.stepMs) await this.#step();
   }
 
   /** Advances time until the condition holds. Throws on timeout. */
   async until(condition: () => boolean, timeoutMs = 20_000): Promise<void> {
-    for (let passedMs = 0; !condition(); passedMs++) {
+    for (let passedMs = 0; !condition(); passedMs += this.stepMs) {
       if (passedMs >= timeoutMs) throw new Error(`condition not met within ${timeoutMs} ms: ${condition}`);
       await this.#step();
     }
@@ -455,7 +470,7 @@ export class ScriptedCluster {
   }
 
   async #step(): Promise<void> {
-    this.clock.advance(1);
+    this.clock.advance(this.stepMs);
     await nextIteration();
     await nextIteration();
   }

@@ -118,6 +118,7 @@ export async function startMember(
       },
     },
     wal: opened.wal,
+    diskActivity: storage.diskActivity,
     snapshots,
     recovered: { hardState: opened.hardState, entries: opened.entries, snapshot: opened.snapshotRecord },
     heartbeatMs: 100,

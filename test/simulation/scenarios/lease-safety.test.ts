@@ -69,9 +69,10 @@ for (const hasDatabase of [false, true]) {
     });
 
     it("does not get the deadline of the old lease, which the next leader would enforce", async () => {
-      // The leader replicates the deadline of the idle old lease between 2 s and 3 s after its grant.
+      // The leader replicates the deadline of the idle old lease 2.5 s after its grant. Its disk must respond
+      // within an election timeout, or it would transfer leadership by itself.
       const { cluster, leader, follower } = await regranted({ old: 5, new: 600 }, 1_900);
-      await cluster.pass(1_200);
+      await cluster.pass(800);
       leader.releaseDisk();
       await cluster.settle(leader.node.moveLeader(follower.id));
       const { ttl } = await cluster.settle(follower.node.leaseTimeToLive(7n, false));

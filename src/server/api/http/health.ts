@@ -7,6 +7,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { alarmType, createRangeRequest } from "../../../codec/index.ts";
 import { AssertionError } from "../../../lib/assert.ts";
 import type { Logger } from "../../../lib/logger.ts";
+import { diskStallText } from "../../../lib/rest/member-sample.ts";
 import type { ServerNode } from "../../node/index.ts";
 import { sendBody, sendPlainError } from "./errors.ts";
 
@@ -97,9 +98,8 @@ export function createHealthChecks(node: ServerNode, observer: HealthObserver, l
 }
 
 function checksOf(node: ServerNode): Record<CheckKind, readonly Check[]> {
-  const serializableRead: Check = { name: "serializable_read", run: () => readLocal(node) };
   return {
-    livez: [serializableRead],
+    livez: [{ name: "serializable_read", run: () => readLocal(node) }],
     readyz: [
       {
         name: "data_corruption",
@@ -108,10 +108,17 @@ function checksOf(node: ServerNode): Record<CheckKind, readonly Check[]> {
           if (isCorrupt) throw new Error("alarm activated: CORRUPT");
         },
       },
-      serializableRead,
+      {
+        name: "serializable_read",
+        run: async () => {
+          assertDiskProgress(node);
+          await readLocal(node);
+        },
+      },
       {
         name: "linearizable_read",
         run: async () => {
+          assertDiskProgress(node);
           await node.readBarrier();
           await readLocal(node);
         },
@@ -170,6 +177,7 @@ async function unhealthyReason(node: ServerNode, query: URLSearchParams): Promis
     if (!excluded.has(name)) return `ALARM ${name}`;
   }
   const isSerializable = query.get("serializable") === "true";
+  if (!isSerializable && node.diskStall !== undefined) return diskStallText(node.diskStall);
   if (!isSerializable && node.leaderId === 0n) return "RAFT NO LEADER";
   // No extra timeout is needed: the member's request timeout applies to the read, and the probe has its own
   // deadline.
@@ -188,6 +196,11 @@ async function failureOf(run: () => Promise<void>): Promise<string | undefined> 
     if (error instanceof AssertionError) throw error;
     return error instanceof Error ? error.message : String(error);
   }
+}
+
+/** Throws if the disk has stalled. A read would not show that, because it either needs no disk or hangs too. */
+function assertDiskProgress({ diskStall }: ServerNode): void {
+  if (diskStall !== undefined) throw new Error(diskStallText(diskStall));
 }
 
 async function readLocal(node: ServerNode): Promise<void> {

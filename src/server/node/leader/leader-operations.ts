@@ -47,6 +47,7 @@ export interface LeaderOperationsOptions {
   readonly readBarrier: () => Promise<void>;
   readonly wake: () => void;
   readonly isEnded: () => boolean;
+  readonly isDiskBlocked: () => boolean;
   /** Test hook (a failpoint) that runs during the renewal of an existing lease and can delay the response. */
   readonly beforeRenewal: (() => Promise<void>) | undefined;
 }
@@ -235,6 +236,7 @@ function newLeaseManager(options: LeaderOperationsOptions): LeaseManager {
     proposeAsLeader,
     readBarrier,
     beforeRenewal,
+    isDiskBlocked: options.isDiskBlocked,
     isLeaderOf: (term) => raw.isLeader && raw.term === term,
     unappliedLog: {
       appliedIndex: () => state.appliedIndex,

@@ -79,6 +79,7 @@ export class LeaseManager {
   readonly #proposeAsLeader: ServerNode["propose"];
   readonly #readBarrier: () => Promise<void>;
   readonly #beforeRenewal: (() => Promise<void>) | undefined;
+  readonly #isDiskBlocked: () => boolean;
   readonly #isLeaderOf: (term: number) => boolean;
   readonly #unappliedLog: UnappliedLog;
   readonly #idPrefix: bigint;
@@ -105,6 +106,8 @@ export class LeaseManager {
    * a timeout expires or this member stops being the leader.
    */
   readonly #expiring = new Map<bigint, Deferred<void>>();
+  /** The number of renewals in flight for each lease. */
+  readonly #renewing = new Map<bigint, number>();
   /**
    * Settles when the most recent request to list all leases is complete. The next such request waits for it.
    */
@@ -132,6 +135,8 @@ export class LeaseManager {
     readonly readBarrier: () => Promise<void>;
     /** Failpoint that delays the renewal of an existing lease (see `NodeOptions.beforeRenewal`). */
     readonly beforeRenewal?: (() => Promise<void>) | undefined;
+    /** Returns whether this member's disk makes no progress (see `DiskProgress.isBlocked`). */
+    readonly isDiskBlocked: () => boolean;
     /** Returns whether this member is currently the leader, and in the given term. */
     readonly isLeaderOf: (term: number) => boolean;
     readonly unappliedLog: UnappliedLog;
@@ -151,6 +156,7 @@ export class LeaseManager {
     this.#proposeAsLeader = options.proposeAsLeader;
     this.#readBarrier = options.readBarrier;
     this.#beforeRenewal = options.beforeRenewal;
+    this.#isDiskBlocked = options.isDiskBlocked;
     this.#isLeaderOf = options.isLeaderOf;
     this.#unappliedLog = options.unappliedLog;
     this.#epoch = newEpoch(options.unappliedLog);
@@ -239,6 +245,17 @@ export class LeaseManager {
    * @throws RequestError, for example `notPrimaryLessor`, `leaderChanged` or `timeout`.
    */
   async renew(id: bigint): Promise<number> {
+    this.#renewing.set(id, (this.#renewing.get(id) ?? 0) + 1);
+    try {
+      return await this.#renew(id);
+    } finally {
+      const others = this.#renewing.get(id)! - 1;
+      if (others === 0) this.#renewing.delete(id);
+      else this.#renewing.set(id, others);
+    }
+  }
+
+  async #renew(id: bigint): Promise<number> {
     for (;;) {
       const nowMs = this.#nowMs();
       const outcome = this.#lessor.renew(id, nowMs);
@@ -424,6 +441,10 @@ export class LeaseManager {
 
   #revokeDue(): void {
     if (!this.#lessor.isPrimary) return;
+    // A client that waits for a response cannot renew again, so its lease must last until this member responds.
+    for (const id of this.#renewing.keys()) this.#lessor.renew(id, this.#nowMs());
+    // The followers would commit a revocation even though this member cannot serve the lease's client.
+    if (this.#isDiskBlocked()) return;
     const { due } = this.#epoch;
     const capacity = limits.leaseRevokesPerScanMax - due.length;
     if (capacity > 0) due.push(...this.#lessor.dueForRevoke(this.#nowMs(), capacity));

@@ -1,7 +1,7 @@
 /**
  * Request-response calls between members, outside the Raft protocol. Followers use them to forward
- * leader-only operations, the corruption check fetches hashes, and members read each other's clocks and status
- * reports. This file has both the client and the server side; `PeerNetwork.callPeer` is the transport.
+ * leader-only operations, the corruption check fetches hashes, and members read each other's clocks, disk
+ * speeds and status reports. This file has both the client and the server side; `PeerNetwork.callPeer` is the transport.
  */
 
 import {
@@ -41,6 +41,13 @@ export interface LeaderRpcHandlers {
   leaderResign(): Promise<void>;
 }
 
+/** Asks whether a member's disk is fast enough for it to replace the leader, or to vote for the replacement. */
+export interface DiskQuestion {
+  readonly role: "successor" | "voter";
+  /** The longest acceptable wait for the disk. */
+  readonly latencyMsMax: number;
+}
+
 /** Handlers for all calls that peers make to this member. */
 export interface PeerRpcHandlers extends LeaderRpcHandlers {
   /**
@@ -52,6 +59,8 @@ export interface PeerRpcHandlers extends LeaderRpcHandlers {
   wallMs(): number;
   /** Returns this member's encoded status report (see `ServerNode.statusReportOf`). */
   statusReport(): Promise<Uint8Array>;
+  /** Returns whether this member's disk is fast enough (see `DiskFailover.answer`). */
+  isDiskFast(question: DiskQuestion): Promise<boolean>;
 }
 
 const methods = {
@@ -63,6 +72,8 @@ const methods = {
   hashKv: "hash-kv",
   wallClock: "wall-clock",
   statusReport: "status-report",
+  successor: "disk-of-successor",
+  voter: "disk-of-voter",
 } as const;
 
 /**
@@ -138,6 +149,17 @@ export function statusReportOf(network: PeerNetwork, member: bigint, timeoutMs: 
   return network.callPeer(member, methods.statusReport, new Uint8Array(0), timeoutMs);
 }
 
+/** Asks another member whether its disk is fast enough. Rejects with an error of `PeerNetwork.callPeer`. */
+export async function isDiskFastOn(
+  network: PeerNetwork,
+  member: bigint,
+  { role, latencyMsMax }: DiskQuestion,
+  timeoutMs: number,
+): Promise<boolean> {
+  const request = Buffer.from(String(latencyMsMax), "latin1");
+  return (await network.callPeer(member, methods[role], request, timeoutMs))[0] === 1;
+}
+
 /**
  * Decodes a peer's call, runs its handler and returns the encoded response.
  * @throws DecodeError if the method is unknown or the body is malformed, or the handler's own error.
@@ -179,6 +201,13 @@ export async function handlePeerCall(
       return Buffer.from(String(handlers.wallMs()), "latin1");
     case methods.statusReport:
       return await handlers.statusReport();
+    case methods.successor:
+    case methods.voter: {
+      const role = method === methods.voter ? "voter" : "successor";
+      const latencyMsMax = Number.parseFloat(Buffer.from(body).toString("latin1"));
+      if (Number.isNaN(latencyMsMax)) throw new DecodeError(`the peer call ${method} has no valid latency`);
+      return Uint8Array.of((await handlers.isDiskFast({ role, latencyMsMax })) ? 1 : 0);
+    }
     default:
       throw new DecodeError(`unknown peer RPC method: ${method}`);
   }

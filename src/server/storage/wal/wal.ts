@@ -71,6 +71,7 @@ export class Wal {
   #isClosed = false;
   /** True once this process has found that it no longer holds the lock on the data directory. */
   #isTaken = false;
+  #isCheckingHeld = false;
   #failure: StorageFailure | undefined;
   #syncs = 0;
   #entriesWritten = 0;
@@ -174,10 +175,15 @@ export class Wal {
    * stops accepting writes. Call this periodically.
    */
   async checkHeld(): Promise<void> {
+    // On a hung disk, each further check would occupy one of Node's few I/O threads.
+    if (this.#isCheckingHeld) return;
+    this.#isCheckingHeld = true;
     try {
       await this.#assertHeld();
     } catch (error) {
       if (!this.#isClosed) this.#fail(error);
+    } finally {
+      this.#isCheckingHeld = false;
     }
   }
 

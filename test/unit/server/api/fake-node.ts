@@ -48,6 +48,7 @@ export class FakeNode implements ServerNode {
   term = 3;
   leaderId: bigint;
   isLearner = false;
+  diskStall: ServerNode["diskStall"];
   raftIndex = 7;
   appliedIndex = 6;
   clusterVersion = 0;

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { FailpointHooks } from "../../../../src/server/failpoints/wrappers.ts";
 import type { NodeOptions } from "../../../../src/server/node/index.ts";
 import { emptyConfState, entryType } from "../../../../src/server/raft/index.ts";
+import { DiskActivity } from "../../../../src/server/storage/index.ts";
 import { createFailpoints } from "./fake-failpoints.ts";
 
 const metadata = { index: 7, term: 2, confState: emptyConfState };
@@ -32,7 +33,7 @@ function setUp() {
     crashes,
     blocks,
     events,
-    log: hooks.log(log),
+    log: hooks.log(log, new DiskActivity()),
     snapshots: hooks.snapshots(snapshots),
     parts: hooks,
   };

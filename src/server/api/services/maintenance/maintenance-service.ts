@@ -20,6 +20,7 @@ import {
   type StatusResponse,
 } from "../../../../codec/index.ts";
 import { errorTable, grpcCode, isDiskFull, RequestError, StatusError } from "../../../../lib/errors.ts";
+import { diskStallText } from "../../../../lib/rest/member-sample.ts";
 import type { ServerNode } from "../../../node/index.ts";
 import { clusterVersionText } from "../../../state/index.ts";
 import type { Handlers } from "../../dispatch/rpc-table.ts";
@@ -134,12 +135,13 @@ export function statusOf(node: ServerNode): StatusResponse {
 }
 
 /**
- * Returns the `errors` field of a Status response. It lists the active alarms, and "etcdserver: no leader" if
+ * Returns the `errors` field of a Status response. It lists the active alarms, a stalled disk, and "etcdserver: no leader" if
  * this member knows no leader.
  */
 function statusErrors(node: ServerNode): string[] {
   const errors: string[] = node.leaderId === 0n ? [errorTable.noLeader.text] : [];
   for (const alarm of node.alarms()) errors.push(alarmText(alarm));
+  if (node.diskStall !== undefined) errors.push(diskStallText(node.diskStall));
   return errors;
 }
 

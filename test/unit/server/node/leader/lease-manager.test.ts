@@ -45,6 +45,7 @@ function setUp() {
       await fixture.confirmation;
       if (fixture.lost !== undefined) throw fixture.lost;
     },
+    isDiskBlocked: () => false,
     isLeaderOf: () => fixture.isLeader,
     unappliedLog: {
       appliedIndex: () => fixture.appliedIndex,
@@ -298,7 +299,10 @@ describe("LeaseManager", () => {
     const confirmed = createDeferred<void>();
     fixture.confirmation = confirmed.promise;
     const renewal = manager.renew(1n);
+    // The scan that extends leases with a renewal in flight has not run, as after a pause of the process.
+    manager.stop();
     await pass(9_500);
+    lessor.tick(lessor.nextTick(clock.nowMs())!);
     assert.equal(lessor.openSnapshot().leases[Symbol.iterator]().next().value?.deadlineMs, 20_000);
     confirmed.resolve();
     assert.equal(await settle(renewal), 20);

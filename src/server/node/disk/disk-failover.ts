@@ -1,0 +1,114 @@
+/**
+ * Keeps leadership away from a member whose disk hangs or is much slower than the others. Such a leader still
+ * sends heartbeats, so Raft alone would not replace it (see "Stalled disks" in ../DESIGN.md).
+ */
+
+import type { Logger } from "../../../lib/logger.ts";
+import type { RawNode } from "../../raft/index.ts";
+import type { DiskQuestion } from "../leader/peer-rpc.ts";
+import type { DiskProgress } from "./disk-progress.ts";
+
+/**
+ * Factor by which the disks of the successor and its voters must be faster than the leader's. Among equally slow
+ * disks, one write can wait twice as long as another, because it is queued behind an earlier write.
+ */
+const FASTER_FACTOR = 4;
+/**
+ * Number of election timeouts without a leader after which a blocked member campaigns anyway. Its log may be the
+ * only one that can win.
+ */
+const LEADERLESS_TIMEOUTS_MAX = 5;
+
+export interface DiskFailoverOptions {
+  readonly memberId: bigint;
+  readonly raw: Pick<RawNode, "isLeader" | "leader" | "confState" | "isCampaignBlocked">;
+  readonly progress: Pick<DiskProgress, "isBlocked" | "waitMs" | "latencyMs" | "writeLatencyMs">;
+  readonly log: Logger;
+  readonly heartbeatMs: number;
+  readonly electionMs: number;
+  /** Calls `answer` on another member. Rejects if that member does not respond in time. */
+  readonly ask: (member: bigint, question: DiskQuestion, timeoutMs: number) => Promise<boolean>;
+  readonly transferTo: (member: bigint) => Promise<void>;
+}
+
+/**
+ * Transfers leadership once the leader has waited an election timeout for its disk, provided that another member
+ * can take over.
+ *
+ * The leader asks first, because a transfer deposes it even if the election then fails. It stays if all disks are
+ * slow, or if the other members cannot reach each other and it is their only link.
+ */
+export class DiskFailover {
+  readonly #options: DiskFailoverOptions;
+  #leaderlessMs = 0;
+  #isTransferring = false;
+
+  constructor(options: DiskFailoverOptions) {
+    this.#options = options;
+  }
+
+  /** Call this once per Raft tick, after `DiskProgress.tick`. */
+  tick(): void {
+    const { raw, progress, heartbeatMs, electionMs } = this.#options;
+    this.#leaderlessMs = raw.leader === 0n ? this.#leaderlessMs + heartbeatMs : 0;
+    raw.isCampaignBlocked =
+      progress.isBlocked &&
+      this.#leaderlessMs < LEADERLESS_TIMEOUTS_MAX * electionMs &&
+      this.#otherVoters().length > 0;
+    if (raw.isLeader && progress.waitMs >= electionMs && !this.#isTransferring) void this.#transfer();
+  }
+
+  /**
+   * Responds to another member's question about this member's disk. As a voter, this member needs only a fast log.
+   * As a successor, it must also apply quickly, and reach enough such voters to win an election.
+   */
+  async answer({ role, latencyMsMax }: DiskQuestion): Promise<boolean> {
+    const { progress, electionMs } = this.#options;
+    if (role === "voter") return progress.writeLatencyMs <= latencyMsMax;
+    if (progress.isBlocked || progress.latencyMs > latencyMsMax) return false;
+    const votesNeeded = Math.floor((this.#otherVoters().length + 1) / 2);
+    const voters = await this.#askVoters({ role: "voter", latencyMsMax }, votesNeeded, electionMs / 2);
+    return voters.length >= votesNeeded;
+  }
+
+  /** Looks for a successor and transfers leadership to it. Never rejects. */
+  async #transfer(): Promise<void> {
+    const { raw, progress, log, electionMs, transferTo } = this.#options;
+    const { waitMs } = progress;
+    this.#isTransferring = true;
+    try {
+      const question = { role: "successor", latencyMsMax: waitMs / FASTER_FACTOR } as const;
+      const [successor] = await this.#askVoters(question, 1, electionMs);
+      if (successor === undefined || !raw.isLeader) return;
+      log.warn("the disk is slow or has stalled: transferring leadership to another member", {
+        to: successor.toString(16),
+        durationMs: waitMs,
+      });
+      await transferTo(successor);
+    } catch (error) {
+      if (raw.isLeader) log.warn("failed to transfer leadership", { error });
+    } finally {
+      this.#isTransferring = false;
+    }
+  }
+
+  /**
+   * Asks all other voters concurrently, and returns those that agree. Resolves as soon as `countMin` have agreed, so
+   * that an unreachable member causes no delay.
+   */
+  async #askVoters(question: DiskQuestion, countMin: number, timeoutMs: number): Promise<bigint[]> {
+    const agreed: bigint[] = [];
+    await new Promise<unknown>((resolve) => {
+      const asked = this.#otherVoters().map(async (member) => {
+        if (await this.#options.ask(member, question, timeoutMs)) agreed.push(member);
+        if (agreed.length >= countMin) resolve(undefined);
+      });
+      void Promise.allSettled(asked).then(resolve);
+    });
+    return agreed;
+  }
+
+  #otherVoters(): bigint[] {
+    return this.#options.raw.confState.voters.filter((id) => id !== this.#options.memberId);
+  }
+}
