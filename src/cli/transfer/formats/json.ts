@@ -94,10 +94,35 @@ async function readObject(chunks: AsyncIterable<Buffer>, sink: EntrySink): Promi
   });
 }
 
+/** The fields of the records that `export`, `get`, `watch` and `history` print. */
+const recordFields = new Set([
+  "type",
+  "key",
+  "keyB64",
+  "value",
+  "valueB64",
+  "createRevision",
+  "modRevision",
+  "version",
+  "lease",
+  "more",
+  "prevValue",
+  "prevValueB64",
+  "time",
+]);
+
 function fromRecord(record: unknown, line: number): Entry {
   if (!isObject(record)) throw inputError(line, "the record is not a JSON object");
   const { type = "put", lease } = record;
   if (type !== "put") throw inputError(line, `the record's type is ${JSON.stringify(type)}, not "put"`);
+  // The records of other tools, such as Consul and etcdctl, have base64 in fields that are text here.
+  const foreign = Object.keys(record).find((name) => !recordFields.has(name));
+  if (foreign !== undefined) {
+    throw inputError(
+      line,
+      `the record has the unknown field ${JSON.stringify(foreign)}, so it may come from another tool; keep only the key and the value, and name them "keyB64" or "valueB64" if they are base64`,
+    );
+  }
   if (lease !== undefined && (typeof lease !== "string" || !/^[0-9a-f]{1,16}$/i.test(lease))) {
     throw inputError(line, 'the field "lease" must be a lease id, as a string of 1 to 16 hexadecimal digits');
   }

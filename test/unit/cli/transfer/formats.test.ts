@@ -183,6 +183,15 @@ describe("The file formats of the CLI's export and import commands", function ()
     it(`report the line number when importing ${name}`, () => assert.rejects(imported(input), message));
   }
 
+  it("import rejects the base64 records of Consul and etcdctl instead of storing them as text", async () => {
+    await assert.rejects(imported('{"key":"a","flags":0,"value":"ZGIx"}'), /unknown field "flags"/);
+    await assert.rejects(
+      imported('{"key":"YQ==","mod_revision":2,"value":"ZGIx"}'),
+      /unknown field "mod_revision"/,
+    );
+    assert.deepEqual(await imported('{"key":"a","valueB64":"ZGIx"}'), [["a", "db1"]]);
+  });
+
   it("a failed export leaves an existing file unchanged", async () => {
     const path = join(folder, "out");
     writeFileSync(path, "before");
