@@ -34,9 +34,11 @@ export function flagsReference(): string {
   const sections = Object.entries(groupNames).map(
     ([group, name]) => `## ${name}\n\n${supportedTable(supported.filter((flag) => flag.group === group))}`,
   );
-  const others = serveFlags.filter(({ support }) => support !== "supported");
+  const renamed = serveFlags.filter(({ replacement }) => replacement !== undefined);
+  const former = `## Former flags of etcd 3.5 and 3.6\n\n${formerTable(renamed)}`;
+  const others = serveFlags.filter((flag) => flag.support !== "supported" && !renamed.includes(flag));
   const compatibility = `## etcd flags that are not implemented\n\n${compatibilityTable(others)}`;
-  return `${[intro, ...sections, compatibility].join("\n\n")}\n`;
+  return `${[intro, ...sections, former, compatibility].join("\n\n")}\n`;
 }
 
 function supportedTable(flags: readonly FlagSpec[]): string {
@@ -48,6 +50,12 @@ function supportedTable(flags: readonly FlagSpec[]): string {
     return `| \`--${flag.name}\` | \`${variable}\` | ${fallback} | ${description} |`;
   });
   return ["| Flag | Environment variable | Default | Description |", "|---|---|---|---|", ...rows].join("\n");
+}
+
+function formerTable(flags: readonly FlagSpec[]): string {
+  const rows = flags.map(({ name, help }) => `| \`--${name}\` | ${cell(help)} |`);
+  const note = "Each of these flags sets its replacement, unless that is set too, and logs a warning.";
+  return [note, "", "| Flag | Description |", "|---|---|", ...rows].join("\n");
 }
 
 const effects: Readonly<Partial<Record<FlagSupport, string>>> = {

@@ -260,6 +260,15 @@ export const differences: readonly Difference[] = [
     ],
   },
   {
+    setting: "The `--experimental-*` flags of etcd 3.5 and 3.6, and `--enable-v2`",
+    starts: "MetaStore",
+    reason: "Existing command lines keep working, with a warning. etcd 3.7 has removed these flags.",
+    variations: [
+      "experimental-initial-corrupt-check=true experimental-watch-progress-notify-interval=5s",
+      "enable-v2=true",
+    ],
+  },
+  {
     setting:
       "A URL with a trailing slash, a CORS origin without a port, or `default` among several log outputs",
     starts: "MetaStore",

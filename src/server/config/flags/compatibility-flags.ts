@@ -197,6 +197,16 @@ const ignoredFlags: readonly FlagSpec[] = [
     help: "What to do if discovery fails.",
     reason: "MetaStore has no proxy mode to fall back to",
   },
+  {
+    name: "enable-v2",
+    family: "etcd",
+    group: "CLUSTER",
+    type: "boolean",
+    default: "false",
+    support: "ignored",
+    help: "Serve the v2 API of etcd 3.5.",
+    reason: "MetaStore serves only the v3 API, like etcd 3.6 and later",
+  },
 ];
 
 /**
@@ -214,6 +224,27 @@ const unsupportedFlags: readonly FlagSpec[] = [
     reason:
       "MetaStore does not rotate logs, so the file would grow without limit; log to stderr, or use " +
       "logrotate with copytruncate",
+  },
+  {
+    name: "discovery",
+    family: "etcd",
+    group: "CLUSTER",
+    type: "string",
+    default: "",
+    support: "unsupported",
+    help: "URL of a v2 discovery service, as in etcd 3.6.",
+    reason:
+      "v2 discovery no longer exists; use --initial-cluster, or --discovery-token with --discovery-endpoints",
+  },
+  {
+    name: "proxy",
+    family: "etcd",
+    group: "CLUSTER",
+    type: "string",
+    default: "off",
+    support: "unsupported",
+    help: "Mode of the v2 proxy of etcd 3.5.",
+    reason: 'the v2 proxy no longer exists; use "metastore grpc-proxy"',
   },
 ];
 

@@ -32,6 +32,8 @@ export interface FlagSpec {
    * stands for the flag or variable that was set.
    */
   readonly reason?: string;
+  /** The flag that a former name sets. With `gate`, the former flag sets one feature gate in that flag's list. */
+  readonly replacement?: { readonly flag: string; readonly gate: string | undefined };
 }
 
 /** Returns the environment variables that set a flag, in order of precedence. */

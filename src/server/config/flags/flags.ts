@@ -7,15 +7,12 @@ import type { FlagSpec } from "./flag-spec.ts";
 import { limitFlags } from "./limits.ts";
 import { loggingFlags } from "./logging.ts";
 import { memberFlags } from "./member.ts";
+import { renamedFlags } from "./renamed-flags.ts";
 import { securityFlags } from "./security.ts";
 import { shortFlags } from "./short.ts";
 import { tlsFlags } from "./tls.ts";
 
-/**
- * Every flag of `metastore serve`. The command line, the environment and the config file are all parsed with
- * this table, and `--help` and docs/reference/server-flags.md are generated from it.
- */
-export const serveFlags: readonly FlagSpec[] = [
+const currentFlags: readonly FlagSpec[] = [
   ...shortFlags,
   ...memberFlags,
   ...discoveryFlags,
@@ -26,3 +23,9 @@ export const serveFlags: readonly FlagSpec[] = [
   ...loggingFlags,
   ...compatibilityFlags,
 ];
+
+/**
+ * Every flag of `metastore serve`. The command line, the environment and the config file are all parsed with
+ * this table, and `--help` and docs/reference/server-flags.md are generated from it.
+ */
+export const serveFlags: readonly FlagSpec[] = [...currentFlags, ...renamedFlags(currentFlags)];

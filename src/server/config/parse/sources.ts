@@ -8,7 +8,7 @@ import { environmentNames, type FlagSpec, isAllowList } from "../flags/flag-spec
 import { serveFlags } from "../flags/flags.ts";
 import type { AvailableMemory } from "../memory-budget.ts";
 import { parseConfigFile } from "./config-file.ts";
-import { isDefault, type RawValue } from "./values.ts";
+import { isDefault, parseBoolean, type RawValue } from "./values.ts";
 
 export interface ConfigInput {
   /** Flags that were given on the command line, by name without the leading dashes. */
@@ -64,9 +64,26 @@ export function resolveValues(input: ConfigInput): ResolvedValues {
   const values = file === undefined ? fromUser : withFile(file, fromUser, input, warnings);
   for (const flag of serveFlags) {
     const value = values.get(flag.name);
+    if (value !== undefined) setReplacement(flag, value, values);
+  }
+  for (const flag of serveFlags) {
+    const value = values.get(flag.name);
     if (value !== undefined) checkSupport(flag, value, warnings);
   }
   return { values, warnings };
+}
+
+/** Passes the value of a renamed flag on to its replacement, unless the replacement has its own value. */
+function setReplacement({ replacement }: FlagSpec, value: RawValue, values: Map<string, RawValue>): void {
+  if (replacement === undefined) return;
+  const { flag, gate } = replacement;
+  const current = values.get(flag);
+  if (gate === undefined) values.set(flag, current ?? value);
+  else {
+    // The last mention of a feature gate wins.
+    const text = `${gate}=${parseBoolean(value)}${current === undefined ? "" : `,${current.text}`}`;
+    values.set(flag, { text, source: (current ?? value).source });
+  }
 }
 
 function userValue(flag: FlagSpec, input: ConfigInput, warnings: string[]): RawValue | undefined {

@@ -43,11 +43,11 @@ describe("Flags that the server accepts only for compatibility with etcd", () =>
     }
   });
 
-  it("mark only --enable-log-rotation as unsupported", () => {
+  it("mark only log rotation, v2 discovery and the v2 proxy as unsupported", () => {
     const unsupported = compatibilityFlags.filter(({ support }) => support === "unsupported");
     assert.deepEqual(
       unsupported.map(({ name }) => name),
-      ["enable-log-rotation"],
+      ["enable-log-rotation", "discovery", "proxy"],
     );
   });
 });
