@@ -24,15 +24,16 @@ const HOUR_MS = 3_600_000;
 const COMPACTIONS_PER_RETENTION = 5;
 /** Interval between automatic compactions in revision mode (the same as etcd's). */
 const REVISION_COMPACT_MS = 300_000;
+/** Used fraction of the storage quota from which automatic compaction in revision mode does not wait for its timer. */
+const EARLY_QUOTA_RATIO = 0.5;
 /**
- * Number of surplus revisions at which automatic compaction in revision mode runs without waiting for its timer.
- * Surplus revisions are those beyond the configured retention. The threshold is this value or a fifth of the
- * retention, whichever is larger.
+ * Number of revisions beyond the retention that such an early compaction must remove. The threshold is this value or
+ * a fifth of the retention, whichever is larger.
  */
 const REVISIONS_BEYOND_MIN = 10_000;
 const REVISION_POLL_MS = 1_000;
 
-type CompactedNode = Pick<ServerNode, "memberId" | "leaderId" | "propose"> & {
+type CompactedNode = Pick<ServerNode, "memberId" | "leaderId" | "propose" | "quotaUsedRatio"> & {
   readonly kv: { readonly currentRevision: number; readonly compactRevision: number };
 };
 
@@ -43,8 +44,8 @@ type CompactedNode = Pick<ServerNode, "memberId" | "leaderId" | "propose"> & {
  *   times per period, or per hour if the period is longer. etcd compacts only once per period or hour, and so
  *   keeps more surplus history.
  * - In revision mode it keeps the newest `retentionRevisions`. Like etcd, it compacts every five minutes. It
- *   also compacts earlier if history grows well beyond the retention, because a busy store gains millions of
- *   revisions in that time.
+ *   compacts earlier only if half of the storage quota is used, because a busy store can fill the rest in
+ *   that time.
  */
 export class AutoCompactor {
   readonly #node: CompactedNode;
@@ -102,7 +103,14 @@ export class AutoCompactor {
     const revision = currentRevision - retentionRevisions;
     const beyondMax = Math.max(retentionRevisions / COMPACTIONS_PER_RETENTION, REVISIONS_BEYOND_MIN);
     const nowMs = this.#clock.nowMs();
-    if (nowMs - this.#lastCompactMs < REVISION_COMPACT_MS && revision - compactRevision < beyondMax) return;
+    const { quotaUsedRatio } = this.#node;
+    if (nowMs - this.#lastCompactMs < REVISION_COMPACT_MS) {
+      if (quotaUsedRatio < EARLY_QUOTA_RATIO || revision - compactRevision < beyondMax) return;
+      if (this.#node.leaderId === this.#node.memberId)
+        this.#log.info("compacting ahead of schedule, because the storage quota is filling up", {
+          quotaUsedRatio,
+        });
+    }
     this.#lastCompactMs = nowMs;
     this.#compact(revision);
   }

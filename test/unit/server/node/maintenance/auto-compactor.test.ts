@@ -15,6 +15,7 @@ function setUp(policy: AutoCompactionPolicy) {
   const fixture = {
     memberId: 1n,
     leaderId: 1n,
+    quotaUsedRatio: 0.49,
     kv: { currentRevision: 1, compactRevision: 0 },
     error: undefined as Error | undefined,
   };
@@ -76,12 +77,22 @@ describe("AutoCompactor", () => {
     assert.deepEqual(compacted, [3, 8]);
   });
 
+  it("in revision mode, keeps a burst of writes for five minutes while less than half of the quota is used", async () => {
+    const { fixture, compacted, pass } = setUp({ kind: "revision", retentionRevisions: 1_000 });
+    fixture.kv.currentRevision = 1_000_000;
+    await pass(4);
+    assert.deepEqual(compacted, []);
+    await pass(1);
+    assert.deepEqual(compacted, [999_005]);
+  });
+
   for (const [retentionRevisions, beyondMax] of [
     [1_000, 10_000],
     [100_000, 20_000],
   ] as const) {
-    it(`compacts ahead of schedule once the history has ${beyondMax} more revisions than the ${retentionRevisions} to retain`, async () => {
+    it(`compacts ahead of schedule once half of the quota is used and the history has ${beyondMax} more revisions than the ${retentionRevisions} to retain`, async () => {
       const { fixture, compacted, pass } = setUp({ kind: "revision", retentionRevisions });
+      fixture.quotaUsedRatio = 0.5;
       fixture.kv.currentRevision = retentionRevisions + beyondMax - 2;
       await pass(1);
       assert.deepEqual(compacted, []);
