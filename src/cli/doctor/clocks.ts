@@ -70,7 +70,7 @@ export async function checkClocks(examination: Examination): Promise<Outcome[]> 
         );
     if (other === undefined) return [];
     const skewMs = (clock.minMs + clock.maxMs - other.minMs - other.maxMs) / 2;
-    const message = `The clock of ${nameOf(clock)} is about ${formatAge(Math.abs(skewMs))} ${skewMs > 0 ? "ahead of" : "behind"} that of ${nameOf(other)}. Times in logs and in the history are then wrong, and certificates and tokens can be rejected.`;
+    const message = `The clock of ${nameOf(clock)} is about ${formatAge(Math.abs(skewMs))} ${skewMs > 0 ? "ahead of" : "behind"} that of ${nameOf(other)}. Times in logs and in the history are then wrong, and certificates and JSON Web Tokens can be rejected.`;
     const text =
       'Synchronize the clocks of both with NTP. On a host with systemd, "timedatectl" shows whether NTP is active.';
     return [{ id: "clock-skew", member: clock.member, message, fix: [{ text }] }];

@@ -12,7 +12,7 @@ import type { Caller } from "../auth/index.ts";
 import type { ContentHash, KvReader, WatchHubContract } from "../mvcc/index.ts";
 import type { Entry, RawNode } from "../raft/index.ts";
 import type { Authorizer, Command, CommitTimeReader, StateMachine } from "../state/index.ts";
-import { hashOf, statusReportOf } from "./leader/peer-rpc.ts";
+import { hashOf, statusReportOf, wallClockOf } from "./leader/peer-rpc.ts";
 import { removedError } from "./membership/fatal-errors.ts";
 import type { IdentityChecks } from "./membership/identity-checks.ts";
 import type { NodeOptions } from "./node-options.ts";
@@ -371,6 +371,10 @@ export class MemberNode implements ServerNode {
     return member === this.memberId
       ? this.createStatusReport()
       : statusReportOf(this.#parts.network, member, timeoutMs);
+  }
+
+  wallMsOf(member: bigint, timeoutMs: number): Promise<number> {
+    return wallClockOf(this.#parts.network, member, timeoutMs);
   }
 
   isConnectedTo(peer: bigint): boolean {

@@ -97,6 +97,10 @@ export interface ServerNode {
    * runs a release without this call.
    */
   statusReportOf(member: bigint, timeoutMs: number): Promise<Uint8Array>;
+  /**
+   * Fetches another member's wall-clock time, in milliseconds since the Unix epoch. Rejects like `statusReportOf`.
+   */
+  wallMsOf(member: bigint, timeoutMs: number): Promise<number>;
   /** Returns whether this member has a connection to the given other member. */
   isConnectedTo(peer: bigint): boolean;
   /**

@@ -33,7 +33,7 @@ export interface AuthenticationSettings {
 }
 
 interface CredentialsOptions {
-  readonly node: Pick<ServerNode, "authorizer" | "readBarrier" | "propose">;
+  readonly node: Pick<ServerNode, "authorizer" | "readBarrier" | "propose" | "memberId" | "wallMsOf">;
   readonly tokens: Tokens;
   readonly passwords: Passwords;
   /** Minimum length of a new password, in characters (--password-min-length). */
@@ -63,7 +63,8 @@ export class Credentials {
     clock: Clock,
   ): Credentials {
     const { users } = node.authorizer;
-    const tokens = jwt === undefined ? new SimpleTokens(users, clock, tokenTtlMs) : new JwtTokens(jwt, clock);
+    const tokens =
+      jwt === undefined ? new SimpleTokens(users, clock, tokenTtlMs, node) : new JwtTokens(jwt, clock);
     const passwords = new Passwords(bcryptCost);
     return new Credentials({ node, tokens, passwords, passwordLengthMin, isCertificateUser });
   }

@@ -62,12 +62,11 @@ export class JwtTokens implements Tokens {
       const { payload } = await jwtVerify(token, this.#keys.verifying, {
         algorithms: [this.#settings.signMethod],
         currentDate: new Date(wallMs),
-        requiredClaims: ["exp"],
       });
-      const { username, revision, exp = 0 } = payload;
-      if (typeof username !== "string" || !Number.isSafeInteger(revision) || Number(revision) < 0)
-        return undefined;
-      const caller = { user: username, checkedAt: Number(revision) };
+      // As in etcd, a token from another issuer may have no expiry time, and any 64-bit revision.
+      const { username, revision, exp = Number.POSITIVE_INFINITY } = payload;
+      if (typeof username !== "string" || typeof revision !== "number" || revision < 0) return undefined;
+      const caller = { user: username, checkedAt: Math.min(Math.floor(revision), Number.MAX_SAFE_INTEGER) };
       this.#cache.add(token, { caller, expiresAtMs: this.#clock.nowMs() + exp * 1_000 - wallMs });
       return caller;
     } catch {

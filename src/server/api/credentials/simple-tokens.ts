@@ -8,6 +8,7 @@ import { type ByteString, EMPTY, toBytes } from "../../../lib/bytes.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import type { AuthStore, Caller } from "../../auth/index.ts";
+import { type ClockPeers, MemberClocks } from "./member-clocks.ts";
 import { TokenCache, type Tokens } from "./tokens.ts";
 
 type Users = Pick<AuthStore, "tokenKey" | "revision" | "user">;
@@ -24,6 +25,8 @@ export class SimpleTokens implements Tokens {
   readonly #users: Users;
   readonly #clock: Clock;
   readonly #ttlMs: number;
+  readonly #memberId: bigint;
+  readonly #memberClocks: MemberClocks;
   readonly #cache = new TokenCache();
   /**
    * The key that signed the auth tokens in the cache. It is remembered so that the cache can be cleared when
@@ -31,7 +34,9 @@ export class SimpleTokens implements Tokens {
    */
   #key = EMPTY;
 
-  constructor(users: Users, clock: Clock, ttlMs: number) {
+  constructor(users: Users, clock: Clock, ttlMs: number, peers: ClockPeers) {
+    this.#memberId = peers.memberId;
+    this.#memberClocks = new MemberClocks(peers, clock);
     this.#users = users;
     this.#clock = clock;
     this.#ttlMs = ttlMs;
@@ -48,7 +53,7 @@ export class SimpleTokens implements Tokens {
   async verify(token: string): Promise<Caller | undefined> {
     const key = this.#refreshKey();
     const end = token.lastIndexOf(".");
-    const [name = "", checkedAt, issuedSeconds] = token.split(".", 3);
+    const [name = "", checkedAt, issuedSeconds, issuer] = token.slice(0, end).split(".", 4);
     const caller = { user: Buffer.from(name, "base64url").toString("utf8"), checkedAt: Number(checkedAt) };
     const passwordHash = this.#passwordHashOf(caller.user);
     const isSigned = isEqualInConstantTime(
@@ -60,9 +65,11 @@ export class SimpleTokens implements Tokens {
     // Reject a token that claims a future auth revision. Once cached, or used on an open stream, it would
     // stay valid after the next password change.
     if (!(caller.checkedAt <= this.#users.revision)) return undefined;
-    const ageMs = this.#clock.wallMs() - Number(issuedSeconds) * 1_000;
-    // The token's age can be negative if the clock of the issuing member is ahead.
-    if (Math.abs(ageMs) >= this.#ttlMs) return undefined;
+    // The tokens of earlier releases do not name their issuer.
+    const issuerId = /^\d{1,20}$/.test(issuer ?? "") ? BigInt(issuer as string) : this.#memberId;
+    const ageMs = (await this.#memberClocks.wallMsOf(issuerId)) - Number(issuedSeconds) * 1_000;
+    // The age is negative if the issuer's clock has been set back. The key may have changed during the wait.
+    if (!(Math.abs(ageMs) < this.#ttlMs) || key !== this.#refreshKey()) return undefined;
     this.#cache.add(token, { caller, expiresAtMs: this.#clock.nowMs() + this.#ttlMs });
     return caller;
   }
@@ -87,7 +94,7 @@ export class SimpleTokens implements Tokens {
     const key = this.#users.tokenKey;
     if (key === EMPTY) throw new RequestError("authNotEnabled");
     const issuedSeconds = Math.floor(this.#clock.wallMs() / 1_000);
-    const text = `${Buffer.from(user, "utf8").toString("base64url")}.${checkedAt}.${issuedSeconds}`;
+    const text = `${Buffer.from(user, "utf8").toString("base64url")}.${checkedAt}.${issuedSeconds}.${this.#memberId}`;
     return `${text}.${signature(key, this.#passwordHashOf(user), text)}`;
   }
 }

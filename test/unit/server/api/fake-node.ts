@@ -176,6 +176,10 @@ export class FakeNode implements ServerNode {
   }
 
   /** Only this member responds, because it has no connections. */
+  wallMsOf(): Promise<number> {
+    return Promise.reject(new RequestError("timeoutConnectionLost"));
+  }
+
   statusReportOf(member: bigint, _timeoutMs: number): Promise<Uint8Array> {
     if (member !== this.memberId) return Promise.reject(new RequestError("timeoutConnectionLost"));
     return createStatusReport(this, async () => "");

@@ -37,7 +37,7 @@ describe("A client without write permission", () => {
   });
 
   async function call(rpc: keyof typeof requests, user?: string): Promise<unknown> {
-    const tokens = new SimpleTokens(node.authorizer.users, new SystemClock(), 300_000);
+    const tokens = new SimpleTokens(node.authorizer.users, new SystemClock(), 300_000, node);
     const metadata =
       user === undefined
         ? {}

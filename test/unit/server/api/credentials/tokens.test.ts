@@ -9,6 +9,7 @@ import { TokenCache, type Tokens } from "../../../../../src/server/api/credentia
 
 const TTL_MS = 60_000;
 const caller = { user: "älice", checkedAt: 7 };
+const alone = { memberId: 1n, wallMsOf: () => Promise.reject(new Error("not connected")) };
 
 class SetClock extends SystemClock {
   lateMs = 0;
@@ -45,7 +46,7 @@ const jwt = (signMethod: string, keys: Pick<JwtSettings, "publicKey" | "privateK
   new JwtTokens({ signMethod, ...keys, ttlMs: TTL_MS }, clock);
 
 const kinds: Readonly<Record<string, (clock: SystemClock) => Tokens>> = {
-  simple: (clock) => new SimpleTokens(usersWith(), clock, TTL_MS),
+  simple: (clock) => new SimpleTokens(usersWith(), clock, TTL_MS, alone),
   RS256: (clock) => jwt("RS256", pairOf(rsa), clock),
   PS384: (clock) => jwt("PS384", pairOf(rsa), clock),
   ES256: (clock) => jwt("ES256", pairOf(ec), clock),
@@ -89,7 +90,7 @@ describe("Simple tokens", () => {
   it("stay valid while they are used, and become invalid when the signing key changes", async () => {
     const clock = new SetClock();
     const users = usersWith();
-    const tokens = new SimpleTokens(users, clock, TTL_MS);
+    const tokens = new SimpleTokens(users, clock, TTL_MS, alone);
     const token = await tokens.issue(caller);
     await tokens.verify(token);
     for (let use = 0; use < 5; use++) {
@@ -103,9 +104,30 @@ describe("Simple tokens", () => {
     await assert.rejects(tokens.issue(caller), { code: "authNotEnabled" });
   });
 
+  for (const skewMs of [10 * TTL_MS, -10 * TTL_MS])
+    it(`are valid for their lifetime on a member whose clock differs from the issuer's by ${skewMs} ms`, async () => {
+      const [issuerClock, clock] = [new SetClock(), new SetClock()];
+      clock.lateMs = skewMs;
+      const issuer = new SimpleTokens(usersWith(), issuerClock, TTL_MS, alone);
+      const asked: bigint[] = [];
+      const tokens = new SimpleTokens(usersWith(), clock, TTL_MS, {
+        memberId: 2n,
+        // The issuer responds only once.
+        wallMsOf: async (member) =>
+          asked.push(member) === 1 ? issuerClock.wallMs() : await alone.wallMsOf(),
+      });
+      const token = await issuer.issue(caller);
+      assert.deepEqual(await Promise.all([tokens.verify(token), tokens.verify(token)]), [caller, caller]);
+      assert.deepEqual(asked, [1n]);
+      clock.lateMs += TTL_MS / 2;
+      assert.deepEqual(await tokens.verify(token), caller);
+      clock.lateMs += TTL_MS / 2;
+      assert.equal(await tokens.verify(token), undefined);
+    });
+
   describe("forged with a stolen signing key", () => {
     const tokensOf = (passwordHash: string) =>
-      new SimpleTokens(usersWith(passwordHash), new SystemClock(), TTL_MS);
+      new SimpleTokens(usersWith(passwordHash), new SystemClock(), TTL_MS, alone);
 
     it("are rejected after the user's password has changed", async () => {
       const forged = await tokensOf("old hash").issue(caller);
@@ -143,19 +165,28 @@ describe("JSON Web Tokens", () => {
     assert.equal(await ours.verify(`${unsigned}.`), undefined);
   });
 
+  const signed = (claims: unknown): string => {
+    const text = [{ alg: "HS256" }, claims]
+      .map((part) => Buffer.from(JSON.stringify(part)).toString("base64url"))
+      .join(".");
+    return `${text}.${createHmac("sha256", secret.privateKey).update(text).digest("base64url")}`;
+  };
+
+  it("are accepted without an expiry time and with the largest 64-bit revision, as in etcd", async () => {
+    const tokens = jwt("HS256", secret, new SystemClock());
+    assert.deepEqual(await tokens.verify(signed({ username: "root", revision: 2 ** 63 })), {
+      user: "root",
+      checkedAt: Number.MAX_SAFE_INTEGER,
+    });
+  });
+
   it("are rejected despite a valid signature if a claim is missing or has the wrong type (etcd PR 15676, CVE-2025-30204)", async () => {
     const tokens = jwt("HS256", secret, new SystemClock());
-    const signed = (claims: unknown): string => {
-      const text = [{ alg: "HS256" }, claims]
-        .map((part) => Buffer.from(JSON.stringify(part)).toString("base64url"))
-        .join(".");
-      return `${text}.${createHmac("sha256", secret.privateKey).update(text).digest("base64url")}`;
-    };
     const good = { username: "root", revision: 9, exp: 9_999_999_999 };
     assert.deepEqual(await tokens.verify(signed(good)), { user: "root", checkedAt: 9 });
     for (const [name, right] of Object.entries(good))
       for (const value of [
-        undefined,
+        ...(name === "exp" ? [] : [undefined]),
         null,
         true,
         [right],

@@ -99,7 +99,7 @@ describe("The JSON gateway", () => {
       authChange("enable", { tokenKey: fromUtf8("key") }),
     ])
       await fixture.node.propose({ kind: "auth", change });
-    const tokens = new SimpleTokens(fixture.node.authorizer.users, new SystemClock(), 300_000);
+    const tokens = new SimpleTokens(fixture.node.authorizer.users, new SystemClock(), 300_000, fixture.node);
     const authorization = await tokens.issue({
       user: "root",
       checkedAt: fixture.node.authorizer.users.revision,

@@ -198,7 +198,7 @@ describe("Lock service", () => {
       await change(authChange("userGrantRole", { name: "alice", role: "db" }));
       await change(authChange("enable", { tokenKey: fromUtf8("key") }));
       const { users } = node.authorizer;
-      const tokens = new SimpleTokens(users, clock, tableOptions.authentication.tokenTtlMs);
+      const tokens = new SimpleTokens(users, clock, tableOptions.authentication.tokenTtlMs, node);
       const token = await tokens.issue({ user: "alice", checkedAt: users.revision });
       const waiting = lock(0xb2n, new FakeContext({ token }));
       await until(() => node.watchHub.metrics().streams === 1);

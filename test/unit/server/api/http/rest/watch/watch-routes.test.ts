@@ -232,7 +232,7 @@ describe("GET /v1/watch", () => {
     it("ends the stream at the first heartbeat after its token has expired, and rejects the reconnect with 401", async () => {
       const { clock, node } = fixture;
       const { users } = node.authorizer;
-      const token = await new SimpleTokens(users, clock, 1).issue({
+      const token = await new SimpleTokens(users, clock, 1, fixture.node).issue({
         user: "root",
         checkedAt: users.revision,
       });
