@@ -190,6 +190,11 @@ export interface WatchStream {
   /** Handles a client's request for a progress notification on this watch stream. */
   requestProgress(): void;
   /**
+   * Sends a progress notification for each watcher that is up to date. If the stream then ends, the client can
+   * resume an idle watch although the revision of its last event has been compacted.
+   */
+  reportProgress(): void;
+  /**
    * Cancels every watcher on this stream for whose key range `isAllowed` returns false. `reason` supplies the
    * cancellation message.
    */

@@ -400,10 +400,10 @@ export class CatchUpPass {
       for (const watcher of group.watchers) {
         if (record.modRevision < watcher.nextRevision || isDropped(record, watcher.options)) continue;
         if (watcher.stream.isFull) {
-          this.#leaveBehind(watcher, record.modRevision);
+          this.#leave(watcher, record.modRevision, "behind");
           continue;
         }
-        if (isOutOfTurn && watcher.options.prevKv) this.#postpone(watcher, record.modRevision);
+        if (isOutOfTurn && watcher.options.prevKv) this.#leave(watcher, record.modRevision, "unsynced");
         else this.#addEvent(watcher, viewEvent(events, watcher.options, this.#previous));
       }
     }
@@ -419,13 +419,6 @@ export class CatchUpPass {
     const group = found.find(({ watchers }) => [...watchers].some((each) => wantsPrevious(each, record)));
     if (group !== undefined) this.#turn = { revision: record.modRevision, group };
     return false;
-  }
-
-  /** Leaves a watcher for a later pass, and discards the events that were read for it but not sent. */
-  #postpone(watcher: Watcher, revision: number): void {
-    watcher.nextRevision = watcher.batch?.firstRevision ?? revision;
-    this.remove(watcher);
-    this.#outcome.unsynced(watcher);
   }
 
   #addEvent(watcher: Watcher, event: WatchEvent): void {
@@ -494,7 +487,7 @@ export class CatchUpPass {
     const { batch } = watcher;
     if (batch === undefined) return true;
     if (watcher.stream.isFull) {
-      this.#leaveBehind(watcher, batch.firstRevision);
+      this.#leave(watcher, batch.firstRevision, "behind");
       return false;
     }
     // The stream may encode the events later and share the encoding between watchers, so the batch must not
@@ -506,10 +499,11 @@ export class CatchUpPass {
     return true;
   }
 
-  #leaveBehind(watcher: Watcher, revision: number): void {
+  /** Leaves a watcher for a later pass, and discards the events that were read for it but not sent. */
+  #leave(watcher: Watcher, revision: number, outcome: "behind" | "unsynced"): void {
     watcher.nextRevision = watcher.batch?.firstRevision ?? revision;
     this.remove(watcher);
-    this.#outcome.behind(watcher);
+    this.#outcome[outcome](watcher);
   }
 
   /**

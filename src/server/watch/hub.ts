@@ -230,7 +230,8 @@ export class WatchHub implements WatchHubContract {
       const { options } = watcher;
       const events = variants[options.variant] ?? this.#eventsOf(matched, options);
       variants[options.variant] = events;
-      if ((events !== "tooLarge" && events.length === 0) || this.#large.defers(watcher, revision)) continue;
+      if (events !== "tooLarge" && events.length === 0) continue;
+      if (this.#large.defers(watcher, revision)) continue;
       if (watcher.stream.isFull) {
         this.#synced.remove(watcher);
         watcher.nextRevision = revision;

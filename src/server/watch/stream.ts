@@ -178,6 +178,11 @@ export class HubStream implements WatchStream, WatcherStream {
     });
   }
 
+  reportProgress(): void {
+    for (const watcher of this.#watchers.values())
+      if (this.#hasProgress(watcher)) this.#sendProgress(watcher.id);
+  }
+
   resume(): void {
     this.#isFull = false;
     const behind = [...this.#behind];

@@ -97,8 +97,8 @@ export const watchMutants: readonly Mutant[] = [
     number: 515,
     rule: "an event does not overtake a very large commit that may affect the same watcher",
     file: "hub.ts",
-    from: "if (events.length === 0 || this.#large.defers(watcher, revision)) continue;",
-    to: "if (events.length === 0) continue;",
+    from: "if (this.#large.defers(watcher, revision)) continue;",
+    to: "",
   },
   {
     number: 516,

@@ -14,6 +14,7 @@ import { EventClient } from "./http/rest/watch/event-client.ts";
 
 const fixture = new AuthFixture();
 const REJECTED = /permission denied|invalid auth token|user name not found|revision of auth store is old/;
+const REOPEN = /^14 .* authenticate and open a new stream$/;
 
 const put = (key: string, value: string, lease = 0): Promise<Json> =>
   fixture.root("KV/Put", { key: base64(key), value: base64(value), lease });
@@ -40,6 +41,8 @@ interface Scenario {
   /** Opens the call as the user. */
   open(request: Json): Call;
   revoke(): Promise<unknown>;
+  /** What the user loses, as a key of `revocations`. */
+  readonly lost: string;
   /** The user's name, which is also the prefix of the keys that only this scenario uses. */
   readonly name: string;
 }
@@ -62,17 +65,23 @@ async function waiting({ open, revoke, name }: Scenario): Promise<void> {
 }
 
 const scenarios: Readonly<Record<string, (scene: Scenario) => Promise<void>>> = {
-  "Watch/Watch": async ({ open, revoke, name }) => {
-    const call = open({ create_request: spanOf(name) });
+  "Watch/Watch": async ({ open, revoke, name, lost }) => {
+    let call = open({ create_request: spanOf(name) });
     assert.ok(!(await next(call))["canceled"]);
     await revoke();
     const startMs = performance.now();
+    if (lost === "password") {
+      assert.equal((await next(call))["events"], undefined, "expected a progress notification");
+      assert.match((await failureOf(next(call))) ?? "", REOPEN);
+      call = open({ create_request: spanOf(name) });
+    }
     assert.match((await next(call))["cancel_reason"], REJECTED);
     assert.ok(performance.now() - startMs < 1_000);
     await put(name, "secret");
     // If the event had been sent, it would arrive before the response to this request.
     call.send({ create_request: spanOf(name) });
-    assert.match((await next(call))["cancel_reason"], REJECTED);
+    if (lost === "account") assert.match((await failureOf(next(call))) ?? "", REOPEN);
+    else assert.match((await next(call))["cancel_reason"], REJECTED);
   },
   "Lease/LeaseKeepAlive": async ({ open, revoke, name }) => {
     await put(name, "", 1);
@@ -152,7 +161,7 @@ describe("Access control for long-running calls", () => {
             calls.push(fixture.clients[clientName].open(rpc, request, headers));
             return calls.at(-1) as Call;
           };
-          await play({ name, open, revoke: () => revocation(name, needsRoot ? "root" : `${name}0`) });
+          await play({ name, lost, open, revoke: () => revocation(name, needsRoot ? "root" : `${name}0`) });
         }
       });
 

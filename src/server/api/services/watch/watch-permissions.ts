@@ -1,6 +1,7 @@
 /** Cancels watches whose user has lost the permission to read the watched keys. */
 
 import { type Clock, type Timer, yieldToEventLoop } from "../../../../lib/clock.ts";
+import type { Logger } from "../../../../lib/logger.ts";
 import type { AuthStore } from "../../../auth/index.ts";
 
 /**
@@ -10,6 +11,8 @@ import type { AuthStore } from "../../../auth/index.ts";
 const REVIEW_DELAY_MS = 100;
 /** Number of Watch calls whose permissions are rechecked per event-loop iteration. */
 const CALLS_PER_BATCH = 100;
+/** Minimum interval between log lines about streams that were ended for their credentials. */
+const LOG_INTERVAL_MS = 10_000;
 
 /** An open Watch call whose read permissions must be rechecked when users or roles change. */
 export interface PermittedCall {
@@ -24,9 +27,12 @@ export interface PermittedCall {
 export class WatchPermissions {
   readonly #clock: Clock;
   readonly #calls = new Set<PermittedCall>();
+  readonly #log: Logger;
   #timer: Timer | undefined;
+  #nextLogMs = Number.NEGATIVE_INFINITY;
 
-  constructor(users: AuthStore, clock: Clock) {
+  constructor(users: AuthStore, clock: Clock, log: Logger) {
+    this.#log = log;
     this.#clock = clock;
     users.onChange = () => this.#changed();
   }
@@ -37,6 +43,17 @@ export class WatchPermissions {
 
   delete(call: PermittedCall): void {
     this.#calls.delete(call);
+  }
+
+  /** Logs that a client's Watch call was ended because it needs new credentials. Further calls are omitted for a while. */
+  logEnded(peer: string): void {
+    const nowMs = this.#clock.nowMs();
+    if (nowMs < this.#nextLogMs) return;
+    this.#nextLogMs = nowMs + LOG_INTERVAL_MS;
+    this.#log.info(
+      "ended a watch stream whose token is missing, expired or revoked; the client must authenticate again",
+      { peer },
+    );
   }
 
   #changed(): void {

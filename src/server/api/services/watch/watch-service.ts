@@ -5,7 +5,7 @@
 
 import type { WatchCreateRequest, WatchRequest } from "../../../../codec/index.ts";
 import { type ByteString, EMPTY } from "../../../../lib/bytes.ts";
-import { codeNameOf, RequestError } from "../../../../lib/errors.ts";
+import { codeNameOf, type ErrorName, grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { Caller } from "../../../auth/index.ts";
 import type { WatchDelivery, WatchSink, WatchStream } from "../../../mvcc/index.ts";
@@ -16,11 +16,14 @@ import { LongWatchResponseQueue, WatchOutput } from "./watch-output.ts";
 import { type PermittedCall, WatchPermissions } from "./watch-permissions.ts";
 import { WatchResponseEncoder } from "./watch-response.ts";
 
+/** The rejections that a client with a valid password avoids by getting a new token. */
+const staleCredentialErrors: readonly ErrorName[] = ["userEmpty", "authTokenInvalid", "authRevisionOld"];
+
 /** Creates the handler of the Watch service. */
 export function createWatchService(context: ServiceContext): Handlers<"etcdserverpb.Watch"> {
   const encoder = new WatchResponseEncoder(context.node, context.requestBytesMax + limits.grpcOverheadBytes);
   const longResponses = new LongWatchResponseQueue(encoder, context.clock);
-  const permissions = new WatchPermissions(context.node.authorizer.users, context.clock);
+  const permissions = new WatchPermissions(context.node.authorizer.users, context.clock, context.log);
   return {
     Watch: (stream, decode) => {
       const createOutput = (onWritable: () => void) =>
@@ -48,6 +51,8 @@ class WatchCall implements WatchSink, PermittedCall {
    * checked again after an auth change. Undefined until the user has been identified.
    */
   #caller: Caller | undefined;
+  /** True if the stream was opened while authentication was disabled, or has created a watcher without it. */
+  #wasOpenToAnyone = false;
   /**
    * True while the permissions for creating a watcher are being checked. Later requests on the Watch stream
    * wait for the outcome.
@@ -73,6 +78,7 @@ class WatchCall implements WatchSink, PermittedCall {
     const stream = this.#stream;
     this.#stopRequiringLeader = this.#context.guard.monitorLeader(stream, () => this.#close());
     this.#watchers = this.#context.node.watchHub.openStream(this);
+    this.#wasOpenToAnyone = !this.#context.node.authorizer.users.isEnabled;
     this.#permissions.add(this);
     stream.context.onCancel(() => {
       this.#close();
@@ -136,6 +142,7 @@ class WatchCall implements WatchSink, PermittedCall {
     this.#stream.context.audit?.restart();
     this.#stream.context.audit?.setRequest(request);
     if (!node.authorizer.users.isEnabled) {
+      this.#wasOpenToAnyone = true;
       watchers.create(request);
       return;
     }
@@ -172,9 +179,14 @@ class WatchCall implements WatchSink, PermittedCall {
       this.#stream.end(error as Error);
       return;
     }
+    this.#stream.context.audit?.finish({ code: codeNameOf(error.grpc) });
+    const wasAccepted = this.#wasOpenToAnyone || this.#caller !== undefined;
+    if (wasAccepted && staleCredentialErrors.includes(error.code)) {
+      this.#endForNewCredentials();
+      return;
+    }
     const { currentRevision: revision } = this.#context.node.kv;
     const response = { watchId: -1, created: true, canceled: true, cancelReason: reasonOf(error) };
-    this.#stream.context.audit?.finish({ code: codeNameOf(error.grpc) });
     this.#deliver({ ...response, revision, compactRevision: 0, events: [], fragment: false });
     // Stop reading until the rejection is sent. A full send queue takes far more memory than the stream limit
     // assumes, so a client without any permission must not be able to fill it.
@@ -184,24 +196,38 @@ class WatchCall implements WatchSink, PermittedCall {
   async review(): Promise<void> {
     const { node, credentials } = this.#context;
     if (!node.authorizer.users.isEnabled) return;
-    let rejection: RequestError | undefined;
     try {
       // The watchers may have been created before authentication was enabled, so the user may be unknown.
       this.#caller ??= await credentials.identifyCaller(this.#stream.context);
-    } catch (error) {
-      rejection = error instanceof RequestError ? error : undefined;
+    } catch {
+      // The user stays unknown, so the check below finds that the stream needs new credentials.
     }
-    const isAllowed = (key: ByteString, rangeEnd: ByteString): boolean => {
+    let isStale = false;
+    const isKept = (key: ByteString, rangeEnd: ByteString): boolean => {
       try {
         node.authorizer.assertRead({ key, rangeEnd }, this.#caller);
         return true;
       } catch (error) {
         if (!(error instanceof RequestError)) throw error;
-        rejection ??= error;
-        return false;
+        isStale = staleCredentialErrors.includes(error.code);
+        return isStale;
       }
     };
-    this.#watchers?.retain(isAllowed, () => reasonOf(rejection ?? new RequestError("permissionDenied")));
+    this.#watchers?.retain(isKept, () => reasonOf(new RequestError("permissionDenied")));
+    if (isStale) this.#endForNewCredentials();
+  }
+
+  /**
+   * Ends a stream whose credentials were sufficient but no longer are. A stream cannot change its token, and etcd's
+   * Go client never recreates a cancelled watcher. After UNAVAILABLE it authenticates again and resumes its watchers.
+   */
+  #endForNewCredentials(): void {
+    this.#permissions.logEnded(this.#stream.context.peer);
+    this.#watchers?.reportProgress();
+    this.#close();
+    const text =
+      "etcdserver: the credentials of this watch stream are missing or no longer valid; authenticate and open a new stream";
+    this.#stream.end(new StatusError(grpcCode.unavailable, text));
   }
 
   #close(): void {

@@ -12,7 +12,7 @@ import {
   type WatchResponse,
 } from "../../../../../codec/index.ts";
 import { type ByteString, EMPTY, prefixEnd } from "../../../../../lib/bytes.ts";
-import { RequestError } from "../../../../../lib/errors.ts";
+import { RequestError, StatusError } from "../../../../../lib/errors.ts";
 import type { WatchEvent } from "../../../../../lib/rest/types.ts";
 import type { KeyRange } from "../../../../auth/index.ts";
 import { logStalled } from "../../gateway/gateway-call.ts";
@@ -187,6 +187,10 @@ export class WatchSession {
       return response.canceled
         ? this.#onCanceled(response)
         : this.#output.send(this.#blocksOf(response, start));
+    }).catch(async (error: unknown) => {
+      // If the call has ended because its credentials are outdated, repeating the check yields the status 401.
+      if (error instanceof StatusError) await this.#authorize();
+      throw error;
     });
   }
 
