@@ -6,7 +6,7 @@
  * passed, N failed, N skipped". A part that needs a missing tool is reported as skipped.
  */
 import { spawn } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
@@ -44,10 +44,16 @@ const { values: flags } = parseArgs({
 
 const here = join(repositoryRoot, "test/compatibility/clients");
 const etcd = process.env["ETCD_PROGRAM"] ?? findProgram("etcd");
+const singleStorage = flags.storage === "mixed" ? "rocksdb" : flags.storage;
 
 const parts: readonly Part[] = [
   { name: "go", title: "Go clientv3 against MetaStore", run: (folder) => goCases(folder, "metastore") },
   { name: "go-cluster", title: "Go clientv3 against a three-member cluster", run: goClusterCases },
+  {
+    name: "go-auth",
+    title: "Go clientv3's watches while authentication changes",
+    run: goAuthenticationCases,
+  },
   { name: "go-etcd", title: "Go clientv3 against etcd", run: (folder) => goCases(folder, "etcd") },
   { name: "etcdctl", title: "etcdctl against MetaStore and etcd side by side", run: etcdctlCommands },
   { name: "etcd3", title: "npm etcd3 against MetaStore", run: etcd3Cases },
@@ -65,12 +71,14 @@ async function goCases(folder: string, kind: ServerKind): Promise<Counts> {
     kind,
     folder: join(folder, kind),
     ...(etcd === undefined ? {} : { program: etcd }),
-    ...(kind === "metastore"
-      ? { flags: ["--storage", flags.storage === "mixed" ? "rocksdb" : flags.storage] }
-      : {}),
+    ...(kind === "metastore" ? { flags: ["--storage", singleStorage] } : {}),
   });
   try {
-    return await runGoCases(binary, { METASTORE_ENDPOINT: server.endpoint, METASTORE_FRESH: "1" });
+    return await runGoCases(binary, {
+      METASTORE_ENDPOINT: server.endpoint,
+      METASTORE_FRESH: "1",
+      METASTORE_IS_ETCD: kind === "etcd" ? "1" : "",
+    });
   } finally {
     await server.kill();
   }
@@ -92,29 +100,53 @@ async function goClusterCases(folder: string): Promise<Counts> {
   });
   try {
     const single = cluster.members.map(({ endpoint }) => endpoint);
-    const total: Counts = { passed: 0, failed: 0, skipped: 0, reasons: [] };
-    for (const endpoints of [...single, single.join(",")]) {
-      const counts = await runGoCases(binary, { METASTORE_ENDPOINT: endpoints });
-      total.passed += counts.passed;
-      total.failed += counts.failed;
-      total.skipped += counts.skipped;
-      total.reasons.push(...counts.reasons);
-    }
-    return total;
+    const runs: Counts[] = [];
+    for (const endpoints of [...single, single.join(",")])
+      runs.push(await runGoCases(binary, { METASTORE_ENDPOINT: endpoints }));
+    return sumOf(runs);
   } finally {
     await cluster.close();
   }
+}
+
+/** Runs the Go tests of authentication against one member for each kind of token. */
+async function goAuthenticationCases(folder: string): Promise<Counts> {
+  const binary = await buildGoCases(folder, "./authentication");
+  if (typeof binary !== "string") return binary;
+  const secretFile = join(folder, "secret");
+  writeFileSync(secretFile, "the key that signs the tokens of this test");
+  const tokenFlags = {
+    simple: "--auth-token-ttl=2",
+    jwt: `--auth-token=jwt,sign-method=HS256,priv-key=${secretFile},ttl=2s`,
+  };
+  const runs: Counts[] = [];
+  for (const [name, tokenFlag] of Object.entries(tokenFlags)) {
+    const server = await ServerProcess.start({
+      kind: "metastore",
+      folder: join(folder, name),
+      flags: [tokenFlag, "--bcrypt-cost=4", "--storage", singleStorage],
+    });
+    runs.push(await runGoCases(binary, { METASTORE_ENDPOINT: server.endpoint }).finally(() => server.kill()));
+  }
+  return sumOf(runs);
+}
+
+function sumOf(runs: readonly Counts[]): Counts {
+  const sum = (outcome: "passed" | "failed" | "skipped"): number =>
+    runs.reduce((total, counts) => total + counts[outcome], 0);
+  const reasons = runs.flatMap((counts) => counts.reasons);
+  return { passed: sum("passed"), failed: sum("failed"), skipped: sum("skipped"), reasons };
 }
 
 /**
  * Compiles the Go tests and returns the path of the binary. Returns the counts to report if Go is missing or
  * the build fails.
  */
-async function buildGoCases(folder: string): Promise<string | Counts> {
+async function buildGoCases(folder: string, goPackage = "."): Promise<string | Counts> {
   const go = findProgram("go");
   if (go === undefined) return skipped("go is not on the PATH");
   const binary = join(folder, "conformance.test");
-  const built = await command(go, ["test", "-c", "-o", binary, "."], join(here, "go"), {});
+  const built = await command(go, ["test", "-c", "-o", binary, goPackage], join(here, "go"), {});
   return built.code === 0 ? binary : { passed: 0, failed: 1, skipped: 0, reasons: [] };
 }
 

@@ -75,6 +75,22 @@ export function buildEtcd(): string {
   return folder;
 }
 
+/**
+ * Builds etcd 3.6 unless it is cached, and returns its folder. The folder also has etcdctl and etcdutl of the
+ * version that `buildEtcd` builds, so that only the server differs. Throws if Go fails.
+ */
+export function buildEtcd36(): string {
+  const olderModule = join(module, "etcd-3.6");
+  const folder = buildFolder(olderModule);
+  if (!existsSync(join(folder, "etcd")))
+    goIn(olderModule, "build", "-o", join(folder, "etcd"), "go.etcd.io/etcd/server/v3");
+  for (const tool of tools) {
+    rmSync(join(folder, tool), { force: true });
+    symlinkSync(join(buildEtcd(), tool), join(folder, tool));
+  }
+  return folder;
+}
+
 function compile(): string {
   const folder = buildEtcd();
   for (const name of suiteNames) {
@@ -85,12 +101,12 @@ function compile(): string {
 }
 
 /**
- * Returns the folder in which the Go binaries are cached. Its name depends on go.sum, so a new etcd version
- * gets a new folder.
+ * Returns the folder in which the binaries of a Go module are cached. Its name depends on go.sum, so a new
+ * version gets a new folder.
  */
-export function buildFolder(): string {
+export function buildFolder(goModule = module): string {
   const pins = createHash("sha256")
-    .update(readFileSync(join(module, "go.sum")))
+    .update(readFileSync(join(goModule, "go.sum")))
     .digest("hex");
   const folder = join(tmpdir(), `metastore-etcd-suites-${pins.slice(0, 12)}`);
   mkdirSync(folder, { recursive: true });
@@ -99,8 +115,13 @@ export function buildFolder(): string {
 
 /** Runs Go in the module of this folder and returns its output. Throws if Go fails. */
 export function go(...args: string[]): string {
+  return goIn(module, ...args);
+}
+
+/** Runs Go in the module in the given folder and returns its output. Throws if Go fails. */
+export function goIn(goModule: string, ...args: string[]): string {
   const { status, stdout, stderr } = spawnSync(findProgram("go") ?? "go", args, {
-    cwd: module,
+    cwd: goModule,
     encoding: "utf8",
   });
   if (status !== 0) throw new Error(`go ${args.join(" ")} failed:\n${stderr}`);

@@ -3,6 +3,8 @@ package conformance
 import (
 	"context"
 	"fmt"
+	"os"
+	"strings"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -121,6 +123,18 @@ func TestKeysOnlySendsNoValues(t *testing.T) {
 	}
 	f.is("create revision", resp.Kvs[0].CreateRevision, before+2)
 	f.is("version", resp.Kvs[0].Version, int64(2))
+}
+
+// Vitess recognises a held lock by the lease of a key in a keys-only listing.
+func TestKeysOnlyKeepsTheLease(t *testing.T) {
+	if os.Getenv("METASTORE_IS_ETCD") == "1" && strings.HasPrefix(serverVersion, "3.7.") {
+		t.Skip("etcd 3.7 drops the lease (etcd-io/etcd#22209)")
+	}
+	f := start(t)
+	lease, err := f.client.Grant(f.ctx, 60)
+	f.ok(err)
+	f.put("held", "v", clientv3.WithLease(lease.ID))
+	f.is("lease", f.get("", clientv3.WithPrefix(), clientv3.WithKeysOnly()).Kvs[0].Lease, int64(lease.ID))
 }
 
 func TestSortByEveryTargetAscendingAndDescending(t *testing.T) {
