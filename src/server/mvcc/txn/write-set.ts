@@ -2,8 +2,8 @@
  * The part of request validation that looks for conflicting writes to the same key within one transaction.
  */
 
-import type { RequestOp, TxnRequest } from "../../../codec/index.ts";
-import { type ByteString, compare, EMPTY, OPEN_END } from "../../../lib/bytes.ts";
+import type { DeleteRangeRequest, PutRequest, RequestOp, TxnRequest } from "../../../codec/index.ts";
+import { type ByteString, compare, EMPTY, keyAfter, OPEN_END } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
 
 /**
@@ -14,147 +14,113 @@ import { RequestError } from "../../../lib/errors.ts";
  * - A nested transaction may delete a key that an earlier nested transaction puts.
  * - A range delete with no upper bound may cover a key that is put. MetaStore rejects this if the put sets
  *   ignore_value or ignore_lease, a case in which etcd panics.
+ *
+ * This function recurses into nested transactions, so the caller must have checked the nesting depth. It takes
+ * O(n log² n) steps for n operations, however they are nested.
  */
 export function assertNoDuplicates(request: TxnRequest): void {
-  collect(request.success);
-  collect(request.failure);
-}
-
-/** The keys that a list of operations may write. */
-interface WriteSet {
-  /**
-   * The keys that the operations may put. A key maps to true if any put of it sets ignore_value or
-   * ignore_lease.
-   */
-  puts: Map<ByteString, boolean>;
-  deletes: DeletedKeys;
-}
-
-/**
- * Returns the keys that a transaction's operations may put or delete. Throws if two of the writes conflict,
- * such as two puts of the same key.
- *
- * This function recurses into nested transactions, so the caller must have checked the nesting depth. For
- * speed, it always merges the smaller set of keys into the larger.
- */
-function collect(operations: readonly RequestOp[]): WriteSet {
-  const all: WriteSet = { puts: new Map(), deletes: new DeletedKeys() };
-  for (const operation of operations) {
-    if (operation.case === "deleteRange") all.deletes.add(operation.request.key, operation.request.rangeEnd);
-  }
-  for (const operation of operations) {
-    if (operation.case !== "txn") continue;
-    const success = collect(operation.request.success);
-    const failure = collect(operation.request.failure);
-    assertDisjoint(all, success.puts);
-    assertDisjoint(all, failure.puts);
-    // Only one of the two branches runs, so a key that appears in both is not a duplicate.
-    all.puts = union(all.puts, union(success.puts, failure.puts));
-    all.deletes = all.deletes.union(success.deletes).union(failure.deletes);
-  }
-  for (const operation of operations) {
-    if (operation.case !== "put") continue;
-    const { key, ignoreValue, ignoreLease } = operation.request;
-    const isKeeping = ignoreValue || ignoreLease;
-    if (all.puts.has(key) || all.deletes.forbids(key, isKeeping)) throw new RequestError("duplicateKey");
-    all.puts.set(key, isKeeping);
-  }
-  return all;
-}
-
-function assertDisjoint(all: WriteSet, puts: ReadonlyMap<ByteString, boolean>): void {
-  const [fewer, more] = all.puts.size < puts.size ? [all.puts, puts] : [puts, all.puts];
-  for (const key of fewer.keys()) if (more.has(key)) throw new RequestError("duplicateKey");
-  if (all.deletes.isEmpty) return;
-  for (const [key, isKeeping] of puts) {
-    if (all.deletes.forbids(key, isKeeping)) throw new RequestError("duplicateKey");
-  }
-}
-
-/**
- * Returns the union of two maps of keys that a transaction puts. To avoid copying, the larger map is modified
- * and returned.
- */
-function union(left: Map<ByteString, boolean>, right: Map<ByteString, boolean>): Map<ByteString, boolean> {
-  const [smaller, larger] = left.size < right.size ? [left, right] : [right, left];
-  for (const [key, isKeeping] of smaller) larger.set(key, isKeeping || larger.get(key) === true);
-  return larger;
-}
-
-interface Interval {
-  readonly start: ByteString;
-  readonly end: ByteString;
-}
-
-/** A set of keys and key intervals. */
-class DeletedKeys {
-  #points = new Set<ByteString>();
-  #intervals: Interval[] = [];
-  /** True if the list of deleted key ranges is currently sorted and has no overlaps. */
-  #isOrdered = true;
-  /**
-   * The lowest start key among the transaction's range deletes that extend to the end of the keyspace.
-   * Undefined if there are none.
-   */
-  #openStart: ByteString | undefined = undefined;
-
-  get isEmpty(): boolean {
-    return this.#points.size === 0 && this.#intervals.length === 0 && this.#openStart === undefined;
-  }
-
-  add(start: ByteString, end: ByteString): void {
-    if (end === EMPTY) {
-      this.#points.add(start);
-    } else if (end === OPEN_END) {
-      if (this.#openStart === undefined || start < this.#openStart) this.#openStart = start;
-    } else if (start < end) {
-      this.#intervals.push({ start, end });
-      this.#isOrdered = false;
+  const putKeys: ByteString[] = [];
+  const writeCounts = new Map<Branch, number>();
+  const survey = (branch: Branch): number => {
+    let count = 0;
+    for (const operation of branch) {
+      if (operation.case === "put") putKeys.push(operation.request.key);
+      if (operation.case === "txn")
+        count += survey(operation.request.success) + survey(operation.request.failure);
+      else if (operation.case !== "range") count++;
     }
+    writeCounts.set(branch, count);
+    return count;
+  };
+  const writeCount = survey(request.success) + survey(request.failure);
+  if (writeCount > 1 && putKeys.length > 0) new WriteSet(putKeys.sort(compare), writeCounts).addTxn(request);
+}
+
+type Branch = readonly RequestOp[];
+
+/** A half-open range of positions in a `WriteSet`. */
+type Span = readonly [from: number, to: number];
+
+/**
+ * Counts, for each key that a transaction puts, the earlier writes that conflict with that put.
+ *
+ * A key's position is its index among the sorted keys, so every write covers one span. Deletes without an upper
+ * bound use a second run of positions, because they conflict with fewer puts.
+ */
+class WriteSet {
+  readonly #keys: readonly ByteString[];
+  readonly #writeCounts: ReadonlyMap<Branch, number>;
+  /** A Fenwick tree whose prefix sums are the counts. */
+  readonly #tree: number[];
+  readonly #spans: Span[] = [];
+
+  constructor(sortedKeys: readonly ByteString[], writeCounts: ReadonlyMap<Branch, number>) {
+    this.#keys = sortedKeys;
+    this.#writeCounts = writeCounts;
+    this.#tree = new Array<number>(2 * sortedKeys.length + 1).fill(0);
   }
 
-  /** Combines two sets of deleted keys by adding the smaller set to the larger, and returns the larger. */
-  union(other: DeletedKeys): DeletedKeys {
-    const [smaller, larger] =
-      this.#points.size + this.#intervals.length < other.#points.size + other.#intervals.length
-        ? [this, other]
-        : [other, this];
-    for (const key of smaller.#points) larger.#points.add(key);
-    for (const { start, end } of smaller.#intervals) larger.add(start, end);
-    if (smaller.#openStart !== undefined) larger.add(smaller.#openStart, OPEN_END);
-    return larger;
+  /**
+   * Adds both branches of a transaction. Only one of them runs, so the writes of the first are withdrawn while the
+   * second is checked. Taking the smaller branch first limits how often a write is withdrawn.
+   */
+  addTxn({ success, failure }: TxnRequest): void {
+    const isSuccessSmaller = this.#writeCounts.get(success)! < this.#writeCounts.get(failure)!;
+    const from = this.#spans.length;
+    this.#addBranch(isSuccessSmaller ? success : failure);
+    const withdrawn = this.#spans.slice(from);
+    for (const span of withdrawn) this.#change(span, -1);
+    this.#addBranch(isSuccessSmaller ? failure : success);
+    for (const span of withdrawn) this.#change(span, 1);
   }
 
-  /** Returns whether a put of `key` conflicts with the deletes of the same transaction. */
-  forbids(key: ByteString, isKeeping: boolean): boolean {
-    if (this.#points.has(key)) return true;
-    if (isKeeping && this.#openStart !== undefined && key >= this.#openStart) return true;
-    return this.#isInInterval(key);
+  /** Adds the writes of a branch in the order in which etcd checks them. */
+  #addBranch(branch: Branch): void {
+    for (const operation of branch) if (operation.case === "deleteRange") this.#addDelete(operation.request);
+    for (const operation of branch) if (operation.case === "txn") this.addTxn(operation.request);
+    for (const operation of branch) if (operation.case === "put") this.#addPut(operation.request);
   }
 
-  #isInInterval(key: ByteString): boolean {
-    if (!this.#isOrdered) this.#order();
+  #addDelete({ key, rangeEnd }: DeleteRangeRequest): void {
+    const { length } = this.#keys;
+    const from = this.#positionOf(key);
+    if (rangeEnd === OPEN_END) this.#add([length + from, 2 * length]);
+    else this.#add([from, Math.max(from, this.#positionOf(rangeEnd === EMPTY ? keyAfter(key) : rangeEnd))]);
+  }
+
+  #addPut({ key, ignoreValue, ignoreLease }: PutRequest): void {
+    const at = this.#positionOf(key);
+    if (this.#countAt(at) > 0 || ((ignoreValue || ignoreLease) && this.#countAt(this.#keys.length + at) > 0))
+      throw new RequestError("duplicateKey");
+    this.#add([at, at + 1]);
+  }
+
+  #add(span: Span): void {
+    this.#spans.push(span);
+    this.#change(span, 1);
+  }
+
+  #change([from, to]: Span, amount: number): void {
+    const tree = this.#tree;
+    for (let i = from + 1; i < tree.length; i += i & -i) tree[i]! += amount;
+    for (let i = to + 1; i < tree.length; i += i & -i) tree[i]! -= amount;
+  }
+
+  #countAt(position: number): number {
+    let count = 0;
+    for (let i = position + 1; i > 0; i -= i & -i) count += this.#tree[i]!;
+    return count;
+  }
+
+  /** Returns the position of the first key that is not below `key`. */
+  #positionOf(key: ByteString): number {
     let low = 0;
-    let high = this.#intervals.length;
+    let high = this.#keys.length;
     while (low < high) {
       const middle = (low + high) >> 1;
-      if ((this.#intervals[middle] as Interval).end <= key) low = middle + 1;
+      if (this.#keys[middle]! < key) low = middle + 1;
       else high = middle;
     }
-    const interval = this.#intervals[low];
-    return interval !== undefined && interval.start <= key;
-  }
-
-  #order(): void {
-    this.#intervals.sort((left, right) => compare(left.start, right.start));
-    const disjoint: Interval[] = [];
-    for (const interval of this.#intervals) {
-      const last = disjoint.at(-1);
-      if (last === undefined || last.end < interval.start) disjoint.push(interval);
-      else if (last.end < interval.end)
-        disjoint[disjoint.length - 1] = { start: last.start, end: interval.end };
-    }
-    this.#intervals = disjoint;
-    this.#isOrdered = true;
+    return low;
   }
 }

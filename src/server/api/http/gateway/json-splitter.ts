@@ -39,7 +39,7 @@ export class JsonSplitter {
   /**
    * Creates a parser that splits one HTTP request body into JSON objects.
    *
-   * @param bytesMax - Maximum number of bytes that are buffered for an incomplete JSON object.
+   * @param bytesMax - Maximum size of a JSON object, in bytes.
    * @param onEvicted - Called if the server discards the incomplete object because all buffered request
    *   bodies together use too much memory.
    */
@@ -71,8 +71,10 @@ export class JsonSplitter {
       if (this.#isInString) this.#scanString(byte);
       else if (byte === QUOTE) this.#isInString = true;
       else if (byte === OPEN && this.#depth++ === 0) this.#from = this.#at - 1;
-      else if (byte === CLOSE && this.#depth > 0 && --this.#depth === 0)
+      else if (byte === CLOSE && this.#depth > 0 && --this.#depth === 0) {
+        this.#assertFits(this.#at - this.#from);
         return parseBody(Buffer.concat([this.takePartial(), chunk.subarray(this.#from, this.#at)]));
+      }
     }
     this.#chunk = NOTHING;
     if (this.#depth > 0 && chunk.length > 0) this.#buffer(chunk.subarray(this.#from));
@@ -97,10 +99,14 @@ export class JsonSplitter {
     else if (byte === QUOTE) this.#isInString = false;
   }
 
+  #assertFits(addedBytes: number): void {
+    if (this.partialBytes + addedBytes > this.#bytesMax)
+      throw new DecodeError(`a request message is larger than the limit of ${this.#bytesMax} bytes`);
+  }
+
   #buffer(rest: Buffer): void {
     this.#partial ??= requestBodyBudgetOf(this.#clock).begin(this.#bytesMax, this.#onEvicted);
-    if (this.#partial.length + rest.length > this.#bytesMax)
-      throw new DecodeError(`a request message is larger than the limit of ${this.#bytesMax} bytes`);
+    this.#assertFits(rest.length);
     this.#partial.add(rest);
   }
 }

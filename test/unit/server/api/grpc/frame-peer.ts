@@ -86,12 +86,32 @@ export class FramePeer {
   readonly streams: ServerStream[] = [];
   /** Functions that complete the calls of /t.T/Late. */
   readonly late: ((response: Buffer) => void)[] = [];
+  /** Functions that admit the calls of /t.T/Checked. */
+  readonly admissions: (() => void)[] = [];
   readonly #decoder = new HpackDecoder({ tableBytesMax: 4_096, listBytesMax: 65_536, fieldsMax: 256 });
   #unread = Buffer.alloc(0);
 
   constructor(options: Partial<TransportOptions> = {}) {
     const methods = new Map<string, MethodHandler>([
       ["/t.T/Echo", { kind: "unary", handle: (request) => request }],
+      [
+        "/t.T/Slow",
+        {
+          kind: "unary",
+          handle: () => {
+            this.clock.moveBy(100);
+            return Buffer.alloc(0);
+          },
+        },
+      ],
+      [
+        "/t.T/Checked",
+        {
+          kind: "unary",
+          admit: () => new Promise((resolve) => this.admissions.push(() => resolve(undefined))),
+          handle: (request) => request,
+        },
+      ],
       ["/t.T/Never", { kind: "unary", handle: () => new Promise<Buffer>(() => {}) }],
       [
         "/t.T/Late",

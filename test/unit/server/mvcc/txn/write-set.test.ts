@@ -158,6 +158,19 @@ describe("assertNoDuplicates (conflicting writes in a transaction)", () => {
     assertNoDuplicates(request);
     assert.ok(performance.now() - start < 3_000, "76,000 operations under 60 levels");
   });
+
+  it("takes about as much CPU time for many deletes if further nested transactions follow them", () => {
+    const deletes = op.txn({ success: Array.from({ length: 20_000 }, (_, i) => op.del(`${i}`, `${i}!`)) });
+    const cpuMsWith = (count: number): number => {
+      const more = Array.from({ length: count }, (_, i) =>
+        op.txn({ success: [op.put(`a${i}`)], failure: [op.del(`b${i}`, `b${i}!`)] }),
+      );
+      const start = process.cpuUsage();
+      assertNoDuplicates(txnOf({ success: [deletes, ...more] }));
+      return process.cpuUsage(start).user / 1_000;
+    };
+    assert.ok(cpuMsWith(2_000) < 20 * cpuMsWith(2) + 500);
+  });
 });
 
 /**

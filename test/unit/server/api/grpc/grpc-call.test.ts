@@ -1,0 +1,66 @@
+import assert from "node:assert/strict";
+import { gzipSync } from "node:zlib";
+import { frameFlag } from "../../../../../src/server/api/grpc/http2/frames.ts";
+import { until } from "../fake-call.ts";
+import { callOf, dataFrame, headersFrame, messageOf, requestFields, resetFrame } from "./frame-peer.ts";
+import { echoed, nothing, opened } from "./http2/connection-fixture.ts";
+
+const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const streams = [1, 3, 5, 7, 9];
+
+describe("A gRPC call whose admission is pending", () => {
+  it("reaches its handler only after it has been admitted", async () => {
+    const peer = opened();
+    assert.deepEqual(peer.send(callOf(1, "Checked", nothing)), []);
+    peer.admissions[0]?.();
+    await settle();
+    assert.deepEqual(peer.read(), echoed(1));
+  });
+
+  it("counts toward the connection's limit on streams after the client has reset it", async () => {
+    const peer = opened({ concurrentStreamsMax: 2 });
+    for (const stream of [1, 3, 5]) peer.send(callOf(stream, "Checked", nothing), resetFrame(stream));
+    assert.equal(peer.admissions.length, 2);
+    for (const admit of peer.admissions) admit();
+    await settle();
+    assert.deepEqual(peer.send(callOf(7, "Echo", nothing)), echoed(7));
+  });
+});
+
+describe("Large gRPC requests that are slow to handle", () => {
+  const large = Buffer.alloc(5_000);
+
+  it("are handled one per event-loop iteration if they are completed together", () => {
+    const peer = opened();
+    const message = messageOf(large);
+    for (const stream of streams)
+      peer.send(headersFrame(stream, requestFields("/t.T/Slow")), dataFrame(stream, message.subarray(0, -1)));
+    const startMs = peer.clock.nowMs();
+    const ends = streams.map((stream) => dataFrame(stream, message.subarray(-1), frameFlag.endStream));
+    peer.socket.emit("data", Buffer.concat(ends));
+    assert.equal(peer.clock.nowMs() - startMs, 100);
+    const responses = streams.flatMap(() => peer.read());
+    assert.deepEqual(
+      responses,
+      streams.flatMap((stream) => echoed(stream)),
+    );
+  });
+
+  it("are handled one per event-loop iteration if they are compressed", async () => {
+    const peer = opened();
+    const message = messageOf(gzipSync(large));
+    message[0] = 1;
+    const startMs = peer.clock.nowMs();
+    for (const stream of streams)
+      peer.send(
+        headersFrame(stream, requestFields("/t.T/Slow", "grpc-encoding", "gzip")),
+        dataFrame(stream, message, frameFlag.endStream),
+      );
+    for (const [handled] of streams.entries()) {
+      await until(() => peer.clock.nowMs() - startMs > 100 * handled);
+      await settle();
+      assert.equal(peer.clock.nowMs() - startMs, 100 * (handled + 1));
+      peer.read();
+    }
+  });
+});
