@@ -141,3 +141,7 @@ assert(
   peerLimits.frameBytesMax > limits.proposalBytesInFlightMax / 2 + 2 * peerLimits.frameBytesTarget,
   `peerLimits.frameBytesMax (${peerLimits.frameBytesMax} bytes) is too small to send the largest allowed Raft entry to a peer; raise it, or lower limits.proposalBytesInFlightMax`,
 );
+assert(
+  peerLimits.suspensionMs > peerLimits.redialMsMax + peerLimits.announcedUrlsMax * peerLimits.dialStaggerMs,
+  `a suspension (${peerLimits.suspensionMs} ms) would end before the peer that caused it dials again; raise peerLimits.suspensionMs`,
+);

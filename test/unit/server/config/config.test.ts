@@ -23,9 +23,9 @@ describe("loadConfig", () => {
     assert.equal(config.slowApplyMs, 100);
     assert.equal(config.heartbeatIntervalMs, 100);
     assert.equal(config.electionTimeoutMs, 1_000);
-    assert.equal(config.quotaBytes, limits.quotaBytes);
-    assert.equal(config.txnOpsMax, limits.txnOpsMax);
-    assert.equal(config.requestSizeBytesMax, limits.requestSizeBytesMax);
+    assert.equal(config.quotaBytes, 2 * 1024 ** 3);
+    assert.equal(config.txnOpsMax, 128);
+    assert.equal(config.requestSizeBytesMax, 1.5 * 1024 ** 2);
     assert.deepEqual(config.keepalive, { minTimeMs: 5_000, intervalMs: 7_200_000, timeoutMs: 20_000 });
     assert.deepEqual(config.autoCompaction, { kind: "off" });
     assert.equal(config.watchProgressIntervalMs, 600_000);

@@ -358,6 +358,26 @@ describe("Admission of peer connections", () => {
       assert.ok(verdict.isAdmitted && verdict.replacesProcess);
     });
 
+    it("rejects the second process if the first is idle and sends only keepalive pings", () => {
+      const { request, silenceMs } = fixture();
+      request();
+      silenceMs.set(2n, peerLimits.linkHeartbeatMs);
+      assert.equal(outcome(request({ process: "second" })), "duplicate-peer");
+    });
+
+    it("admits a member that restarts after a power loss before the rejections shut it down", () => {
+      const peer = fixture();
+      const restarted = fixture();
+      peer.request();
+      // The connection of the old process stays open, but is silent.
+      for (let elapsedMs = 0; ; elapsedMs += peerLimits.redialMsMax) {
+        peer.silenceMs.set(2n, elapsedMs);
+        if (peer.request({ process: "second" }).isAdmitted) break;
+        assert.equal(outcome(restarted.response({ connectedProcess: "first" }, 412)), "duplicate-self");
+        restarted.clock.advance(peerLimits.redialMsMax);
+      }
+    });
+
     it("does not shut this member down if an unverified sender claims that another process uses this member's id", () => {
       const { request, clock } = fixture();
       for (let elapsedMs = 0; elapsedMs <= 2 * peerLimits.duplicateReportMsMin; elapsedMs += 1_000) {

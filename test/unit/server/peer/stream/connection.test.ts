@@ -1,9 +1,11 @@
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import { crc32 } from "../../../../../src/lib/hash/crc32.ts";
+import { peerLimits } from "../../../../../src/server/peer/limits.ts";
 import { decodeFrame, encodeFrame } from "../../../../../src/server/peer/stream/frame.ts";
 import { FrameReader } from "../../../../../src/server/peer/stream/frame-reader.ts";
 import { type Message, messageType } from "../../../../../src/server/raft/index.ts";
+import { SimClock } from "../../../../simulation/environment/clock.ts";
 import { message, PeerFixture, rawStream, type TestMember, until } from "../peer-fixture.ts";
 
 const noBounds = { messagesPerFrameMax: 100, entriesPerFrameMax: 100 };
@@ -100,12 +102,24 @@ describe("An incoming connection from another member", () => {
     await until(() => member.handler.messages.length === 2, "messages on both");
   });
 
-  it("is closed if no data arrives for several keepalive intervals (linkSilenceHeartbeatsMax)", async () => {
-    const member = await listener({ linkHeartbeatMs: 20 });
+  it("is closed after four to five seconds without data", async () => {
+    const clock = new SimClock();
+    const member = await fixture.member(1n, { clock, limits: peerLimits });
+    member.network.setPeers([{ id: 2n, peerUrls: ["http://127.0.0.1:1"] }]);
+    member.network.start(member.handler);
     const stream = await rawStream(member, 2n);
-    const startMs = performance.now();
-    await until(() => stream.isClosed, "closed");
-    assert.ok(performance.now() - startMs >= 55);
+    try {
+      clock.advance(4_000);
+      stream.socket.write(frameOf(message(messageType.vote, 2n, 1n)));
+      await until(() => member.handler.messages.length === 1, "a message after 4 s of silence");
+      clock.advance(5_000);
+      await until(() => stream.isClosed, "closed after 5 s of silence");
+    } finally {
+      // The member's shutdown waits for a timer.
+      const closing = member.network.close();
+      clock.advance(1_000);
+      await closing;
+    }
   });
 
   it("uses bounded memory if the peer floods it with pings and never reads the replies", async () => {
