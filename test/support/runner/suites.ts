@@ -30,13 +30,14 @@ const runbookFiles = matching(/^test\/e2e\/docs\/troubleshooting\.test/);
 const guideFiles = matching(/^test\/e2e\/docs\//).filter((file) => !runbookFiles.includes(file));
 const operatorFiles = matching(/^test\/e2e\/cluster\/operator\//);
 const prometheusFiles = matching(/^test\/e2e\/cluster\/prometheus\.test/);
+const matrixFiles = matching(/^test\/e2e\/matrix\//);
 const eventSourceFiles = matching(/^test\/e2e\/browser\/event-source\.test/);
 const clusterFiles = matching(/^test\/e2e\/cluster\//).filter(
   (file) => ![...operatorFiles, ...prometheusFiles].includes(file),
 );
 
 /** Every test file that is in no other group, so that a new file cannot be left out by accident. */
-const unitFiles = matching(/^test\/(?!e2e\/(cluster|deploy|docs)|compatibility)/).filter(
+const unitFiles = matching(/^test\/(?!e2e\/(cluster|deploy|docs|matrix)|compatibility)/).filter(
   (file) => ![...commandFiles, ...toolFiles, ...eventSourceFiles].includes(file),
 );
 
@@ -75,6 +76,8 @@ export const defaultSuites: readonly Suite[] = [
     command: script("test:kill", "--kills 5 --keys 20000 --seed 1 --ready-limit-ms none"),
     isOneTest: true,
   },
+  { name: "Disk faults, a fixed sample", command: script("test:disk", "--sample") },
+  { name: "Configuration matrix, one row", command: mocha(...matrixFiles) },
   {
     name: "Conformance with the npm etcd3 client",
     command: script("test:conformance", "--only etcd3"),
@@ -153,6 +156,8 @@ export const extendedSuites = (seed: string): readonly Suite[] => [
     command: script("test:kill", `--kills 20 --keys 20000 --seed ${seed} --ready-limit-ms none`),
     isOneTest: true,
   },
+  { name: "Disk faults", command: script("test:disk", `--seed ${seed}`) },
+  { name: "Configuration matrix", command: script("test:matrix") },
   ...["memory", "mixed"].map((storage) => ({
     name: `Simulator, ${storage}`,
     command: script("test:simulation", `--seeds 20 --seed ${seed} --time 30s --harsh --storage ${storage}`),

@@ -1,0 +1,142 @@
+/** `npm run test:disk`: runs members on a file system that fails. README.md describes the options. */
+
+import { parseArgs } from "node:util";
+import { checkBuild } from "../../support/harness/build.ts";
+import type { Case } from "./case.ts";
+import { damageCases } from "./damage.ts";
+import { FaultFs, FuseUnavailable } from "./fault-fs.ts";
+import { controlCase, powerFailureCases } from "./power-failures.ts";
+import { Recordings } from "./recordings.ts";
+import { leading, scenarios } from "./scenarios.ts";
+import { setups } from "./setup.ts";
+import { closeIdleTrios, siteCases } from "./sites.ts";
+
+/** Cases that share a recording. The group's name is known before that recording is made. */
+interface Group {
+  readonly name: string;
+  cases(recordings: Recordings): Promise<Case[]>;
+}
+
+/** The options of `--sample`. It has no time limit that a slow host could miss, and only sites that every run reaches. */
+const sample = {
+  only: "^(control memory|damage memory|sites memory serving|power (memory|rocksdb\\+wal-dir) serving)$",
+  case: '^(control|power)|flip .*(wal|snap)$|EIO at "sync \\S*\\.wal"|ENOSPC at "write .*snap/|hang at "write \\S*\\.wal"',
+  "power-failures": "6",
+  flips: "1",
+};
+
+const { values: given } = parseArgs({
+  options: {
+    only: { type: "string", default: "" },
+    case: { type: "string", default: "" },
+    shard: { type: "string", default: "1/1" },
+    seed: { type: "string", default: process.env["METASTORE_SEED"] ?? "1" },
+    "power-failures": { type: "string", default: "1000" },
+    flips: { type: "string", default: "3" },
+    jobs: { type: "string", default: "4" },
+    sample: { type: "boolean", default: false },
+    list: { type: "boolean", default: false },
+  },
+});
+const values = given.sample ? { ...given, ...sample } : given;
+
+function integerOf(name: string, text: string | undefined): number {
+  if (!/^\d+$/.test(text ?? ""))
+    throw new Error(`--${name} must consist of whole numbers, but got "${text}"`);
+  return Number(text);
+}
+
+const seed = integerOf("seed", values.seed);
+const [shard, shardCount] = [0, 1].map((i) => integerOf("shard", values.shard.split("/")[i])) as [
+  number,
+  number,
+];
+
+function selectGroups(): Group[] {
+  const isSelected = ({ name }: { name: string }): boolean => new RegExp(values.only).test(name);
+  const runs = setups.flatMap((setup) => scenarios.map((scenario) => ({ setup, scenario })));
+  // A leader writes the same files as a single member, whose power failures no peer can make up for.
+  const powerRuns = runs
+    .filter(({ scenario }) => scenario !== leading)
+    .map((run) => ({ ...run, name: `power ${run.setup.name} ${run.scenario.name}` }))
+    .filter(isSelected);
+  const count = Math.ceil(integerOf("power-failures", values["power-failures"]) / powerRuns.length);
+  const flipCount = integerOf("flips", values.flips);
+  const groups: Group[] = [
+    ...setups.map((setup) => ({
+      name: `control ${setup.name}`,
+      cases: async (recordings: Recordings) => [controlCase(recordings, setup)],
+    })),
+    ...powerRuns.map(({ name, scenario, setup }) => ({
+      name,
+      cases: (recordings: Recordings) => powerFailureCases(recordings, scenario, setup, { seed, count }),
+    })),
+    ...setups.map((setup) => ({
+      name: `damage ${setup.name}`,
+      cases: (recordings: Recordings) => damageCases(recordings, setup, { seed, flipCount }),
+    })),
+    ...runs.map(({ scenario, setup }) => ({
+      name: `sites ${setup.name} ${scenario.name}`,
+      cases: (recordings: Recordings) => siteCases(recordings, scenario, setup, seed),
+    })),
+  ];
+  return groups.filter(isSelected);
+}
+
+let passed = 0;
+const failures: string[] = [];
+
+function fail(title: string, error: unknown): void {
+  failures.push(title);
+  const text = error instanceof Error ? error.message : String(error);
+  console.log(`FAILED ${title}\n${text.replace(/^/gm, "    ")}`);
+}
+
+async function runGroup(group: Group, recordings: Recordings): Promise<void> {
+  const startMs = performance.now();
+  const queue = (await group.cases(recordings))
+    .map((each) => ({ ...each, title: `${group.name}: ${each.title}` }))
+    .filter(({ title }, i) => new RegExp(values.case).test(title) && i % shardCount === shard - 1);
+  if (values.list) return queue.forEach(({ title }) => void console.log(title));
+  const outcomes = new Map<string, number>();
+  const work = async (): Promise<void> => {
+    for (let next = queue.shift(); next !== undefined; next = queue.shift()) {
+      let outcome = "FAILED";
+      try {
+        outcome = await next.run();
+        passed++;
+      } catch (error) {
+        fail(next.title, error);
+      }
+      outcomes.set(outcome, (outcomes.get(outcome) ?? 0) + 1);
+    }
+  };
+  await Promise.all(Array.from({ length: integerOf("jobs", values.jobs) }, work));
+  await closeIdleTrios();
+  const totals = [...outcomes].map(([outcome, count]) => `${count} ${outcome}`).join("; ");
+  console.log(
+    `${group.name} (${((performance.now() - startMs) / 1_000).toFixed(0)} s): ${totals || "no cases"}`,
+  );
+}
+
+async function main(): Promise<void> {
+  checkBuild();
+  const fs = await FaultFs.mount();
+  console.log(`seed ${seed}`);
+  try {
+    const recordings = new Recordings(fs);
+    for (const group of selectGroups())
+      await runGroup(group, recordings).catch((error) => fail(group.name, error));
+  } finally {
+    await fs.close();
+  }
+  if (values.list) return;
+  for (const title of failures) console.log(`failed with --seed ${seed}: ${title}`);
+  console.log(`${passed} passed, ${failures.length} failed`);
+  process.exitCode = failures.length === 0 && passed > 0 ? 0 : 1;
+}
+
+await main().catch((error) => {
+  if (!(error instanceof FuseUnavailable)) throw error;
+  console.log(`skipped: test:disk: ${error.message}\n0 passed, 0 failed, 1 skipped`);
+});
