@@ -284,3 +284,20 @@ tests:
             exp_annotations:
               summary: "n1 is close to its memory limit. Give it more memory."
               runbook_url: docs/operations/troubleshooting.md#a-member-runs-out-of-memory
+
+  - name: MetaStoreConnectionExceptions fires after one exception
+    interval: 1m
+    input_series:
+      - series: 'metastore_connection_exceptions_total{job="metastore", instance="n1"}'
+        values: 0x4 1x5
+      - series: 'metastore_connection_exceptions_total{job="metastore", instance="n2"}'
+        values: 0x10
+    alert_rule_test:
+      - { alertname: MetaStoreConnectionExceptions, eval_time: 4m, exp_alerts: [] }
+      - alertname: MetaStoreConnectionExceptions
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore, instance: n1 }
+            exp_annotations:
+              summary: "n1 has closed a connection after an unexpected exception. Find the stack in its log and report the bug."
+              runbook_url: docs/operations/troubleshooting.md#a-connection-was-closed-after-an-exception

@@ -111,3 +111,10 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is close to its memory limit. Give it more memory."
           runbook_url: docs/operations/troubleshooting.md#a-member-runs-out-of-memory
+      - alert: MetaStoreConnectionExceptions
+        expr: increase(metastore_connection_exceptions_total{job="metastore"}[15m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has closed a connection after an unexpected exception. Find the stack in its log and report the bug."
+          runbook_url: docs/operations/troubleshooting.md#a-connection-was-closed-after-an-exception

@@ -8,6 +8,8 @@ import { parseListenAddress } from "../cli/input/listen-address.ts";
 import { assertNoSelfEndpoint } from "../cli/proxy/self-address.ts";
 import { type GatewayTarget, TcpGateway } from "../cli/proxy/tcp-gateway.ts";
 import { UsageError } from "../lib/errors.ts";
+import { containUncaughtExceptions } from "../lib/exceptions/uncaught-exceptions.ts";
+import { errorLogger } from "../lib/logger.ts";
 
 export default class Gateway extends BaseCommand {
   static override readonly isService = true;
@@ -50,10 +52,11 @@ For compatibility with etcd, "gateway start" is also accepted.`;
     const out = this.outputFor(flags);
     const { parseEndpoints } = await import("../client/index.ts");
     const endpoints = parseEndpoints(flags.endpoints);
-    const stopped = stopRequested();
+    const stopped = Promise.race([stopRequested(), containUncaughtExceptions()]);
     const gateway = new TcpGateway({
       targets: endpoints.map(({ name }) => targetOf(name)),
       retryMs: parseDuration(flags["retry-delay"]),
+      log: errorLogger((text) => out.notice(text)),
       onUnavailable: (target, reason) => out.notice(`${nameOf(target)} is marked as unavailable: ${reason}`),
     });
     const { host, port } = parseListenAddress(flags["listen-addr"]);
@@ -63,8 +66,9 @@ For compatibility with etcd, "gateway start" is also accepted.`;
     });
     out.notice(`ready to proxy client requests on ${host}:${listening}`);
     void notifySystemdReady((text) => out.notice(text));
-    await stopped;
+    const failure = await stopped;
     gateway.close();
+    if (failure !== undefined) throw failure;
   }
 }
 

@@ -14,7 +14,9 @@ import { ProxyUpstream } from "../cli/proxy/proxy-upstream.ts";
 import { assertNoSelfEndpoint, isSelfEndpoint } from "../cli/proxy/self-address.ts";
 import { SystemClock } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
+import { containUncaughtExceptions } from "../lib/exceptions/uncaught-exceptions.ts";
 import { limits } from "../lib/limits.ts";
+import { errorLogger } from "../lib/logger.ts";
 
 const HTTP2_SETTING_MAX = 2 ** 32 - 1;
 
@@ -102,7 +104,7 @@ For compatibility with etcd, "grpc-proxy start" is also accepted. etcd's --names
       );
     const { library, options } = await this.connect({ ...flags, context: null });
     assertNoCommonName(options);
-    const stopped = stopRequested();
+    const stopped = Promise.race([stopRequested(), containUncaughtExceptions()]);
     const endpoints = library.parseEndpoints(options.endpoints ?? "127.0.0.1:2379");
     const { host, port } = parseListenAddress(flags["listen-addr"]);
     await assertNoSelfEndpoint(endpoints, { host, port });
@@ -115,6 +117,7 @@ For compatibility with etcd, "grpc-proxy start" is also accepted. etcd's --names
       concurrentStreamsMax: flags["max-concurrent-streams"] || HTTP2_SETTING_MAX,
       advertisedUrl: advertised === "" ? undefined : advertised,
       checkHealth: () => members.checkHealth(),
+      log: errorLogger((text) => out.notice(text)),
       warn: (message) => out.notice(message),
     });
     const listening = await proxy.listen(host, port).catch((error: Error) => {
@@ -136,10 +139,11 @@ For compatibility with etcd, "grpc-proxy start" is also accepted. etcd's --names
     const timer = syncMs === 0 ? undefined : new SystemClock().every(syncMs, () => void sync().catch(failed));
     const users = { proxy, upstream, members };
     const reloadTimer = startCertificateReload(flags, [tls, options.tls], users, (text) => out.notice(text));
-    await stopped;
+    const failure = await stopped;
     timer?.cancel();
     clearInterval(reloadTimer);
     proxy.close();
     members.close();
+    if (failure !== undefined) throw failure;
   }
 }

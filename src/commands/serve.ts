@@ -3,6 +3,7 @@
 import { readFileSync } from "node:fs";
 import { Flags, type Interfaces } from "@oclif/core";
 import { BaseCommand, notifySystemdReady, stopRequested } from "../cli/index.ts";
+import { containUncaughtExceptions } from "../lib/exceptions/uncaught-exceptions.ts";
 import { disableMarkingTasks, limitHeapGrowth, restoreGcDefaults } from "../lib/gc-tuning.ts";
 import {
   ETCD_API_VERSION,
@@ -75,12 +76,13 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
     if (config.auditOutputs.length > 0) process.on("SIGHUP", () => {});
     const stopping = new AbortController();
     const stop = stopRequested().then(() => stopping.abort());
+    const uncaught = containUncaughtExceptions().then((error) => Promise.reject(error));
     const starting = startServer(config, stopping.signal, async (...args) =>
       // Imported lazily, because discovery is the only part of the server that needs the client library.
       (await import("../cli/cluster/discovery.ts")).findMembers(...args),
     );
     // Start-up waits indefinitely for a quorum. A stop signal aborts the wait.
-    const server = await starting.catch((error: unknown) => {
+    const server = await Promise.race([starting, uncaught]).catch((error: unknown) => {
       if (stopping.signal.aborted) return undefined;
       throw error;
     });
@@ -91,7 +93,7 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
     // If the user selected JSON logging, stderr must contain only JSON. The addresses are in the log too.
     if (!(config.log.isFormatSet && config.log.format === "json")) printAddresses(server);
     const notified = notifySystemdReady((text, level) => server.log[level](text));
-    const failure = await Promise.race([stop, server.fatal, uncaught()]);
+    const failure = await Promise.race([stop, server.fatal, uncaught]);
     if (failure !== undefined) throw failure;
     // The notification writes to the log, so wait for it before the log is closed.
     await notified;
@@ -117,17 +119,4 @@ function printAddresses({ addresses }: RunningServer): void {
   if (addresses.keys !== undefined) lines.push(`serving plain HTTP keys on ${addresses.keys}`);
   if (addresses.metrics.length > 0) lines.push(`serving metrics on ${addresses.metrics.join(", ")}`);
   process.stderr.write(`${lines.join("\n")}\n`);
-}
-
-/**
- * Resolves with the first uncaught exception. Such a bug may leave state half updated, so the process must
- * exit (with code 70 for a failed assertion).
- */
-function uncaught(): Promise<Error> {
-  return new Promise((resolve) => {
-    process.once("uncaughtException", (error) => {
-      process.stderr.write(`${error.stack ?? error}\n`);
-      resolve(error);
-    });
-  });
 }

@@ -1,8 +1,8 @@
 /** Assertions for internal invariants. */
 
 /**
- * A violated invariant, which indicates a bug. The process must stop instead of acting on an impossible
- * state.
+ * A violated invariant, which indicates a bug. In Raft, the state machine or storage, it stops the process. In the
+ * code that serves a connection, it closes that connection.
  */
 export class AssertionError extends Error {
   /** Always `"AssertionError"`. */

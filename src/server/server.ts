@@ -207,7 +207,15 @@ async function serve(
     if (config.corruptionChecks.isAtStart)
       await new CorruptionCheck(node, clock, log.forModule("corruption")).assertMatchesPeers();
   };
-  const shared = { node, config, metrics, tls: tls.client, tracer: tracing?.tracer, fs, clock };
+  const shared = {
+    node,
+    config,
+    metrics,
+    tls: tls.client,
+    tracer: tracing?.tracer,
+    fs,
+    clock: context.connectionClock,
+  };
   parts.listeners = await openListeners({
     ...shared,
     earlyPorts,

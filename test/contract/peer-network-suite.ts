@@ -460,7 +460,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
       it('reject with "timeout" (unknown outcome) if the handler throws an unexpected error', async () => {
         const [a, b] = await pair();
         b.handler.onCall = async () => {
-          throw new Error("a bug");
+          throw Object.assign(new Error("a read failed"), { code: "EIO" });
         };
         assert.equal(await codeOf(sendCall(a, 2n)), "timeout");
       });

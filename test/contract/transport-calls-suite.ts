@@ -109,7 +109,7 @@ export function describeCalls(create: TransportFactory): void {
         "/t.T/Unforeseen": {
           kind: "unary",
           handle: async () => {
-            throw new TypeError("first line\n    at secret (file.ts:1)");
+            throw Object.assign(new Error("first line\n    at secret (file.ts:1)"), { code: "EIO" });
           },
         },
       });

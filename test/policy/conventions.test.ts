@@ -45,6 +45,21 @@ interface Ban {
 
 const bans: readonly Ban[] = [
   {
+    title:
+      "passes every server that it creates to guardServer, so that an exception closes only one connection",
+    pattern: /\bcreate(Secure|Tls|Tcp|Http|Http2)?Server\(/,
+    appliesTo: (file) => !text.get(file)?.includes("guardServer("),
+    // These serve no clients or peers of a production member.
+    except: [
+      "src/lib/fs/file-lock.ts",
+      "src/playground/member-ports.ts",
+      "src/server/failpoints/failpoint-server.ts",
+      "src/testing/proxy.ts",
+    ],
+    matches: ["createServer(options)", "createTlsServer({"],
+    nonMatches: ["createServerLog(options)"],
+  },
+  {
     title: "reads the time in the server only through lib/clock.ts",
     pattern: /\bDate\.now\b|\bnew Date\(\)|\bset(Timeout|Interval|Immediate)\((?!0\))|\bperformance\.now\b/,
     appliesTo: inServer,

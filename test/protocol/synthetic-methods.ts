@@ -10,8 +10,7 @@ import type { DuplexStream, MethodHandler, MethodTable, ServerStream } from "../
 export type FailureSpec =
   | { readonly kind: "status"; readonly code: number; readonly text: string }
   | { readonly kind: "row"; readonly row: keyof typeof errorTable }
-  | { readonly kind: "unexpected"; readonly text: string }
-  | { readonly kind: "non-error"; readonly text: string };
+  | { readonly kind: "unexpected"; readonly text: string };
 
 /** The JSON request of `Pour` (which respects backpressure) and `Flood` (which does not). */
 export interface PourSpec {
@@ -77,7 +76,7 @@ export const syntheticMethods: MethodTable = new Map<string, MethodHandler>(
     ),
     ThrowAtHalfClose: duplex((stream) =>
       stream.onHalfClose(() => {
-        throw new TypeError("at the half-close\nwith a second line");
+        throw systemError("at the half-close\nwith a second line");
       }),
     ),
     EndAtOpen: duplex((stream) => {
@@ -95,6 +94,11 @@ function failureOf(request: Buffer): unknown {
   return errorOf(JSON.parse(request.toString()) as FailureSpec);
 }
 
+/** Returns the error of a failed system call. Unlike a bug's exception, it leaves the connection open. */
+function systemError(message: string): Error {
+  return Object.assign(new Error(message), { code: "EIO" });
+}
+
 function errorOf(spec: FailureSpec): Error {
   switch (spec.kind) {
     case "status":
@@ -102,10 +106,7 @@ function errorOf(spec: FailureSpec): Error {
     case "row":
       return new RequestError(spec.row);
     case "unexpected":
-      return new TypeError(spec.text);
-    case "non-error":
-      // Deliberately not an Error, because some code throws strings.
-      return spec.text as unknown as Error;
+      return systemError(spec.text);
   }
 }
 

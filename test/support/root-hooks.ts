@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import fc from "fast-check";
+import { takeConnectionExceptions } from "./harness/connection-exceptions.ts";
 import "./harness/user-config.ts";
 
 // Property tests use a fixed seed so that a run is repeatable. `npm run test:extended` sets a new one each time.
@@ -15,7 +16,7 @@ const recordRejection = (reason: unknown): number => reasons.push(reason);
 
 /**
  * Fails a test that leaves an unhandled promise rejection. Such a rejection would crash a real server, but
- * Mocha does not report it.
+ * Mocha does not report it. Also fails a test during which a server closed a connection because of an exception.
  */
 export const mochaHooks = {
   beforeAll(): void {
@@ -24,10 +25,13 @@ export const mochaHooks = {
   afterAll(): void {
     process.off("unhandledRejection", recordRejection);
   },
-  async afterEach(): Promise<void> {
+  async afterEach(this: Mocha.Context): Promise<void> {
     await new Promise((resolve) => setImmediate(resolve));
     const [first] = reasons.splice(0);
     assert.equal(first, undefined, `unhandled promise rejection: ${describe(first)}`);
+    const [exception] = takeConnectionExceptions();
+    // Unlike a throw, this fails the test and lets the others run.
+    if (exception !== undefined) (this.test as Mocha.Hook).error(new Error(`an exception closed a connection: ${exception}`));
   },
 };
 

@@ -8,9 +8,11 @@ import { hostname } from "node:os";
 import { getHeapStatistics } from "node:v8";
 import { encodeMemberListResponse } from "../../codec/index.ts";
 import { errorTable, grpcCode } from "../../lib/errors.ts";
+import { boundaryOf } from "../../lib/exceptions/connection-boundary.ts";
 import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
 import { percentEncoded } from "../../lib/grpc-message.ts";
 import { limits } from "../../lib/limits.ts";
+import type { Logger } from "../../lib/logger.ts";
 import { ProxyListener, type ProxyTls, proxyConnectionsMax } from "./proxy-listener.ts";
 import type { MemberConnection, ProxyUpstream } from "./proxy-upstream.ts";
 
@@ -29,6 +31,8 @@ export interface GrpcProxyOptions {
    * undefined.
    */
   readonly checkHealth: () => Promise<string | undefined>;
+  /** Receives the exceptions that close a connection. */
+  readonly log: Logger;
   readonly warn: (message: string) => void;
 }
 
@@ -53,6 +57,7 @@ export class GrpcProxy {
     const connectionsMax = proxyConnectionsMax(descriptorsMax());
     this.#listener = new ProxyListener({
       tls: options.tls,
+      log: options.log,
       connectionsMax,
       concurrentStreamsMax: options.concurrentStreamsMax,
       streamsMax: Math.floor(getHeapStatistics().heap_size_limit / limits.proxyStreamHeapBytes),
@@ -191,6 +196,7 @@ function forwardCall(
 ): void {
   const startMs = performance.now();
   const member = connection.request(headersOf(fields));
+  boundaryOf(call)?.guard(member);
   const checkStatus = (received: IncomingHttpHeaders): void => {
     if (hasAlternatives && isUnavailableStatus(received)) connection.drain();
   };

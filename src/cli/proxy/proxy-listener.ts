@@ -11,9 +11,11 @@ import {
 } from "node:http2";
 import { createServer, type Server, type Socket } from "node:net";
 import { createServer as createTlsServer, type SecureVersion } from "node:tls";
-import { SystemClock } from "../../lib/clock.ts";
+import { type Clock, SystemClock } from "../../lib/clock.ts";
+import { guardClock } from "../../lib/exceptions/connection-boundary.ts";
+import { guardServer } from "../../lib/exceptions/guard-server.ts";
 import { limits } from "../../lib/limits.ts";
-import { silentLogger } from "../../lib/logger.ts";
+import { type Logger, silentLogger } from "../../lib/logger.ts";
 import {
   closeRejectedConnections,
   listeningOptions,
@@ -42,6 +44,8 @@ export interface ProxyListenerOptions {
     headers: IncomingHttpHeaders,
     fields: readonly string[],
   ) => void;
+  /** Receives the exceptions that close a connection. */
+  readonly log: Logger;
   readonly onRequest: RequestListener;
   /** Maximum number of client connections. Further connections are closed immediately. */
   readonly connectionsMax: number;
@@ -90,7 +94,7 @@ export class ProxyListener {
   readonly #http2: Http2Server;
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
-  readonly #clock = new SystemClock();
+  readonly #clock: Clock;
   readonly #streamsMax: number;
   readonly #streamsBySession = new Map<Http2Session, number>();
   #streams = 0;
@@ -98,6 +102,7 @@ export class ProxyListener {
 
   constructor(options: ProxyListenerOptions) {
     const { tls, onCall, onRequest, connectionsMax, onLimitReached } = options;
+    this.#clock = guardClock(new SystemClock(), options.log);
     this.#streamsMax = options.streamsMax;
     this.#http = createHttpServer(onRequest);
     // Node enforces its header and request timeouts only on a server that has emitted "listening".
@@ -117,6 +122,7 @@ export class ProxyListener {
       tls === undefined
         ? createServer({ noDelay: true }, (socket) => this.#serveByFirstBytes(socket))
         : this.#createTlsServer(tls);
+    for (const server of [this.#server, this.#http, this.#http2]) guardServer(server, options.log);
     this.#server.maxConnections = connectionsMax;
     this.#server.once("drop", onLimitReached);
     this.#server.on("connection", (socket: Socket) => {

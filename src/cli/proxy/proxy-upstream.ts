@@ -1,5 +1,6 @@
 /** Opens and monitors the gRPC proxy's HTTP/2 connections to the members. */
 
+import { currentBoundary } from "../../lib/exceptions/connection-boundary.ts";
 import {
   type ClientHttp2Session,
   type ClientHttp2Stream,
@@ -148,6 +149,8 @@ export class ProxyUpstream {
         rejectUnauthorized: tls.insecureSkipVerify !== true,
       }),
     });
+    // Each connection to a member serves one client, and belongs to that client's boundary.
+    currentBoundary()?.guard(session);
     const handshakeTrust = this.#trust.material;
     session.once("connect", (_session, socket) => {
       if (!(socket instanceof TLSSocket) || socket.destroyed || tls?.insecureSkipVerify === true) return;

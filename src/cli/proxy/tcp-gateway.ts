@@ -4,7 +4,10 @@
  */
 
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
+import { guardConnection } from "../../lib/exceptions/connection-boundary.ts";
+import { guardServer } from "../../lib/exceptions/guard-server.ts";
 import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
+import type { Logger } from "../../lib/logger.ts";
 import { listenOn } from "../input/listen-address.ts";
 import { reachesListener } from "./self-address.ts";
 
@@ -20,6 +23,8 @@ export interface TcpGatewayOptions {
    * servers respond, in milliseconds.
    */
   readonly greetingTimeoutMs?: number;
+  /** Receives the exceptions that close a connection. */
+  readonly log: Logger;
   readonly onUnavailable: (target: GatewayTarget, reason: string) => void;
 }
 
@@ -55,6 +60,7 @@ export class TcpGateway {
       this.#track(socket);
       this.#serve(socket, this.#connectionOrder());
     });
+    guardServer(this.#server, options.log);
     // Derive the connection limit from the file descriptor limit. A client takes one descriptor, and about
     // one more for each server while the servers are probed. The process needs some for itself.
     this.#server.maxConnections = Math.max(
@@ -143,10 +149,11 @@ export class TcpGateway {
         server.destroy();
       });
     };
-    const timer = setInterval(() => {
+    const check = (): void => {
       if (server.destroyed || server.bytesRead > 0) clearInterval(timer);
       else for (const other of targets) if (other !== target) probe(other);
-    }, greetingTimeoutMs);
+    };
+    const timer = setInterval(() => guardConnection(server, this.#options.log).run(check), greetingTimeoutMs);
     server.once("close", () => clearInterval(timer));
   }
 
@@ -161,6 +168,7 @@ export class TcpGateway {
   }
 
   #track(socket: Socket): void {
+    guardConnection(socket, this.#options.log);
     this.#sockets.add(socket);
     socket.on("error", () => {}); // A 'close' event follows.
     socket.once("close", () => this.#sockets.delete(socket));

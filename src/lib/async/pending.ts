@@ -1,6 +1,7 @@
 /** Delivers the result of a request to one listener at a lower cost than a promise. */
 
 import { assert } from "../assert.ts";
+import { type ConnectionBoundary, currentBoundary } from "../exceptions/connection-boundary.ts";
 
 /**
  * Receives the result of an asynchronous operation. Either `onValue` or `onError` is called, exactly once.
@@ -15,10 +16,12 @@ export interface PendingListener<T> {
  * per request.
  *
  * The listener is called synchronously from `resolve()` or `reject()`, whereas a promise would call it in a
- * later microtask. A `Pending` can also be awaited.
+ * later microtask. It runs inside the boundary of the connection that registered it, so its exceptions do not
+ * reach the applier. A `Pending` can also be awaited.
  */
 export class Pending<T> implements PromiseLike<T> {
   #listener: PendingListener<T> | undefined = undefined;
+  #boundary: ConnectionBoundary | undefined = undefined;
   #convert: ((value: never) => T) | undefined = undefined;
   #value: T | undefined = undefined;
   #error: Error | undefined = undefined;
@@ -47,7 +50,8 @@ export class Pending<T> implements PromiseLike<T> {
       "listen() was called twice on the same pending result, which supports only one listener",
     );
     this.#listener = listener;
-    if (this.#isSettled) this.#notify(listener);
+    this.#boundary = currentBoundary();
+    if (this.#isSettled) this.#notify();
   }
 
   /**
@@ -58,14 +62,14 @@ export class Pending<T> implements PromiseLike<T> {
     if (this.#isSettled) return;
     this.#isSettled = true;
     this.#accept(value);
-    if (this.#listener !== undefined) this.#notify(this.#listener);
+    if (this.#listener !== undefined) this.#notify();
   }
 
   reject(error: Error): void {
     if (this.#isSettled) return;
     this.#isSettled = true;
     this.#error = error;
-    if (this.#listener !== undefined) this.#notify(this.#listener);
+    if (this.#listener !== undefined) this.#notify();
   }
 
   promise(): Promise<T> {
@@ -88,8 +92,13 @@ export class Pending<T> implements PromiseLike<T> {
     }
   }
 
-  #notify(listener: PendingListener<T>): void {
-    if (this.#error === undefined) listener.onValue(this.#value as T);
-    else listener.onError(this.#error);
+  #notify(): void {
+    if (this.#boundary === undefined) Pending.#callListener(this);
+    else this.#boundary.run(Pending.#callListener<T>, this);
+  }
+
+  static #callListener<T>(pending: Pending<T>): void {
+    if (pending.#error === undefined) pending.#listener?.onValue(pending.#value as T);
+    else pending.#listener?.onError(pending.#error);
   }
 }

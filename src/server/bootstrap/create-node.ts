@@ -27,7 +27,7 @@ const SNAPSHOT_LOG_BYTES_MIN = 16 * 1024 * 1024;
  * @param node - Returns this member's Raft node, or undefined if the node has not been created yet.
  */
 export function openNetwork(
-  { config, clock, fs, prng, log, metrics, tls }: StartContext,
+  { config, connectionClock: clock, fs, prng, log, metrics, tls }: StartContext,
   { identity, state, paths }: MemberStorage,
   node: () => MemberNode | undefined,
 ): Promise<SocketPeerNetwork> {

@@ -4,6 +4,7 @@
  */
 
 import type { Clock } from "../../lib/clock.ts";
+import { guardClock } from "../../lib/exceptions/connection-boundary.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import { createPrng, type Prng } from "../../lib/prng.ts";
 import { secretUint32 } from "../../lib/secure-random.ts";
@@ -35,6 +36,8 @@ export interface Embedding {
 export interface StartContext {
   readonly config: Config;
   readonly clock: Clock;
+  /** The clock of the code that serves clients and peers. An exception in one of its callbacks is not fatal. */
+  readonly connectionClock: Clock;
   readonly fs: Fs;
   readonly log: ServerLog;
   readonly prng: Prng;
@@ -79,6 +82,7 @@ export async function createStartContext(
   return {
     config,
     clock,
+    connectionClock: guardClock(clock, log.forModule("api")),
     fs,
     log,
     prng,

@@ -1,6 +1,7 @@
 /** Assembles the Prometheus metrics of a member. docs/reference/metrics.md is generated from them. */
 
 import type { Clock } from "../../lib/clock.ts";
+import { caughtExceptions } from "../../lib/exceptions/connection-boundary.ts";
 import { EventLoopLag } from "../../lib/metrics/event-loop-lag.ts";
 import { type CounterFamily, type MetricDescription, MetricsRegistry } from "../../lib/metrics/registry.ts";
 import type { CheckKind, HealthObserver, MetricsPage } from "../api/http/index.ts";
@@ -73,6 +74,13 @@ export class ServerMetrics implements MetricsPage {
         help: "1 if --auto-compaction-retention is set on this member, otherwise 0.",
       },
       () => (hasAutoCompaction === true ? 1 : 0),
+    );
+    this.#registry.pulledCounter(
+      {
+        name: "metastore_connection_exceptions_total",
+        help: "Unexpected exceptions in this process that closed a client or peer connection. Each is a bug, and is logged with its stack.",
+      },
+      () => caughtExceptions().total,
     );
     this.#lag = new EventLoopLag(clock);
     this.#registry.pulledGauge(

@@ -5,6 +5,7 @@
 
 import { andThen, type MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../lib/clock.ts";
+import { stopOnException } from "../../lib/exceptions/fatal-origin.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { type Entry, entryType, type HardState, MemoryLog, RawNode, type Snapshot } from "../raft/index.ts";
@@ -189,7 +190,7 @@ export class NodeParts {
   #newRaft(stableLog: MemoryLog, hardState: HardState): RawNode {
     const { log, raftLog = log, prng, isPreVote } = this.#options;
     const { index: appliedIndex, confState } = this.#state.position;
-    return new RawNode({
+    const raw = new RawNode({
       id: this.#memberId,
       electionTicks: this.electionTicks,
       stableLog,
@@ -206,6 +207,12 @@ export class NodeParts {
       prng,
       log: raftLog,
     });
+    // Proposals and peers call Raft from the stack of a connection, where an exception would only close it.
+    return stopOnException(
+      raw,
+      (error) => this.#host.fail(error),
+      () => true,
+    );
   }
 
   #newProposer(incarnation: Omit<CommandId, "sequence">): Proposer {

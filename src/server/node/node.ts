@@ -4,9 +4,11 @@
  */
 
 import type { AlarmMember, LeaseGrantResponse, LeaseTimeToLiveResponse, Member } from "../../codec/index.ts";
+import { AssertionError } from "../../lib/assert.ts";
 import type { Pending } from "../../lib/async/pending.ts";
 import { type Clock, type Timer, yieldToEventLoop } from "../../lib/clock.ts";
 import { type ErrorName, RequestError } from "../../lib/errors.ts";
+import { stopOnException } from "../../lib/exceptions/fatal-origin.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Caller } from "../auth/index.ts";
 import type { ContentHash, KvReader, WatchHubContract } from "../mvcc/index.ts";
@@ -23,6 +25,9 @@ import type { ApplyResults, ClientCall, DiskStall, MemberAdded, NodeStats, Serve
 
 /** Interval between scans for proposals that have timed out or were lost. */
 const PENDING_SCAN_MS = 250;
+
+/** The methods of the store that run on the stack of a connection. */
+const storeReads = ["range", "readTxn", "lastChange", "changeAt", "hashKv"] as const;
 
 /** One member of a cluster. The code of this class runs on a single thread. */
 export class MemberNode implements ServerNode {
@@ -84,6 +89,10 @@ export class MemberNode implements ServerNode {
     this.#raw = this.#parts.raw;
     this.identityInfo = this.#parts.identityInfo;
     this.#startup = new Startup(options, this.#parts, this.#host);
+    // A failed assertion means that the stored state is inconsistent, even if it is a connection that finds it.
+    const isAssertion = (error: Error): boolean => error instanceof AssertionError;
+    stopOnException(this.#state.store, this.#host.fail, isAssertion, storeReads);
+    stopOnException(this.#parts.snapshotTransfer, this.#host.fail, isAssertion, ["receive"]);
   }
 
   #newHost(): NodeHost {

@@ -6,6 +6,7 @@ import type { AddressInfo, Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { TLSSocket } from "node:tls";
 import type { Clock } from "../../lib/clock.ts";
+import { guardServer } from "../../lib/exceptions/guard-server.ts";
 import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
 import { freeSocketPath } from "../../lib/fs/socket-path.ts";
 import { validateHostHeader } from "../../lib/host-whitelist.ts";
@@ -164,7 +165,7 @@ export class PeerServer {
     }
     server.on("connection", (socket: Socket) => this.#limiter.add(socket));
     this.#attach(server);
-    return server;
+    return guardServer(server, log);
   }
 
   #attach(server: Server): void {

@@ -97,7 +97,7 @@ export function openEarlyPorts({ clientListeners }: Config, clock: Clock, log: L
   const connectionLimiter = new ConnectionLimiter(clientConnectionsMax(descriptorsMax()), clock, log);
   return Promise.all(
     clientListeners.map((at) =>
-      at.path === undefined ? StartupListener.open(at, connectionLimiter, clock) : undefined,
+      at.path === undefined ? StartupListener.open(at, connectionLimiter, clock, log) : undefined,
     ),
   );
 }

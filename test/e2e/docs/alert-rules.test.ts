@@ -1,4 +1,5 @@
 /** Checks deploy/prometheus/alerts.yaml with promtool, and against the metrics of real members in trouble. */
+
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -6,6 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parse } from "yaml";
 import { connect } from "../../../src/client/index.ts";
+import { takeConnectionExceptions } from "../../support/harness/connection-exceptions.ts";
 import { findProgram, freePorts, repositoryRoot, ServerProcess } from "../../support/harness/index.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { Cluster, type Member, until } from "../cluster/harness/index.ts";
@@ -198,6 +200,23 @@ describe("The Prometheus alert rules that have thresholds, tested on running mem
     } finally {
       await server.kill();
     }
+  });
+
+  it("fire if an exception has closed a connection", async () => {
+    const preload = join(repositoryRoot, "test/integration/support/planted-bugs.cjs");
+    const server = await ServerProcess.start({
+      kind: "metastore",
+      folder,
+      nodeFlags: [`--require=${preload}`],
+    });
+    try {
+      const before = await scrape(server);
+      await assert.rejects(fetch(`http://${server.endpoint}/throw/listener`));
+      await waitUntilFiring("MetaStoreConnectionExceptions", server, before);
+    } finally {
+      await server.kill();
+    }
+    assert.equal(takeConnectionExceptions().length, 1);
   });
 
   it("have each been triggered by at least one test in this file", () => {

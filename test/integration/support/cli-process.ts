@@ -5,6 +5,7 @@ import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { watchForConnectionExceptions } from "../../support/harness/connection-exceptions.ts";
 import { freePorts, noUserConfig } from "../../support/harness/index.ts";
 import { buildCli } from "./cli-build.ts";
 
@@ -117,6 +118,7 @@ export async function startTestServer(
     { env: environment({}), stdio: ["ignore", "ignore", "pipe"] },
   );
   children.add(child);
+  watchForConnectionExceptions(child.stderr);
   let log = "";
   await new Promise<void>((resolve, reject) => {
     child.stderr.on("data", (chunk: Buffer) => {

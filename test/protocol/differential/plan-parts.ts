@@ -64,8 +64,6 @@ export function anyFailure(draw: Random): FailureSpec {
       return { kind: "row", row: draw.pick(Object.keys(errorTable) as (keyof typeof errorTable)[]) };
     case 1:
       return { kind: "unexpected", text: draw.pick(texts) };
-    case 2:
-      return { kind: "non-error", text: draw.pick(texts) };
     default:
       return { kind: "status", code: draw.between(1, 16), text: draw.pick(texts) };
   }

@@ -5,6 +5,7 @@ import { createWriteStream, existsSync, mkdirSync, readFileSync } from "node:fs"
 import { connect } from "node:net";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { watchForConnectionExceptions } from "./connection-exceptions.ts";
 import { freePorts } from "./ports.ts";
 import { findProgram, repositoryRoot } from "./programs.ts";
 import { RawClient } from "./raw-client.ts";
@@ -103,6 +104,7 @@ export class ServerProcess {
     const child = spawn(program, args, { stdio: ["ignore", "pipe", "pipe"], cwd: this.folder });
     child.stdout?.pipe(log, { end: false });
     child.stderr?.pipe(log, { end: false });
+    for (const output of [child.stdout, child.stderr]) watchForConnectionExceptions(output);
     this.#child = child;
     this.#startedAt = performance.now();
     this.#exited = new Promise((resolve) => {

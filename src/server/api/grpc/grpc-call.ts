@@ -5,11 +5,11 @@
 
 import { promisify } from "node:util";
 import { gunzip, inflate } from "node:zlib";
-import { AssertionError } from "../../../lib/assert.ts";
 import { ByteSemaphore } from "../../../lib/async/byte-semaphore.ts";
 import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import type { Timer } from "../../../lib/clock.ts";
 import { errorCode, type GrpcCode, grpcCode } from "../../../lib/errors.ts";
+import { isException } from "../../../lib/exceptions/connection-boundary.ts";
 import { limits } from "../../../lib/limits.ts";
 import { perMember } from "../per-member.ts";
 import { type CallStatus, deadlineExceeded, toStatus } from "../transport/status.ts";
@@ -291,8 +291,9 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
     this.#reader?.stop();
   }
 
-  /** Ends the call with the gRPC status that corresponds to `error`. */
+  /** Ends the call with the gRPC status that corresponds to `error`. An exception closes the connection instead. */
   fail(error: unknown): void {
+    if (isException(error)) this.host.boundary.fail(error);
     this.finish(toStatus(error, this.options.log));
   }
 
@@ -367,7 +368,6 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
       this.#decompressedBytes = decompressed.length;
       this.#deliverMessage(decompressed);
     } catch (error) {
-      if (error instanceof AssertionError) throw error;
       this.endByTransport(
         isOutputTooLarge(error)
           ? { code: grpcCode.resourceExhausted, text: decompressedTooLargeText(messageBytesMax) }

@@ -46,6 +46,8 @@ const SLOW_READER_CHECK_MS = 1_000;
  */
 const CONTENDED_CHECKS_MAX = 10;
 
+const flush = (connection: Connection): void => connection.flush();
+
 /**
  * The gRPC server, built on this project's own HTTP/2 implementation (see DESIGN.md).
  *
@@ -110,7 +112,8 @@ export class GrpcServer implements Transport, ConnectionHooks {
     this.#sweepTimer ??= clock.every(
       Math.min(limits.livenessCheckIntervalMsMax, keepalive.intervalMs),
       () => {
-        for (const connection of this.#connections.values()) connection.sweep();
+        for (const connection of this.#connections.values())
+          connection.boundary.run(() => connection.sweep());
       },
     );
     this.#slowReaderTimer ??= clock.every(SLOW_READER_CHECK_MS, () => this.#closeSlowReaders());
@@ -273,15 +276,15 @@ export class GrpcServer implements Transport, ConnectionHooks {
     // watch events.
     const later: Connection[] = [];
     for (const connection of connections) {
-      if (connection.hasResponse) connection.flush();
+      if (connection.hasResponse) connection.boundary.run(flush, connection);
       else later.push(connection);
     }
-    for (const connection of later) connection.flush();
+    for (const connection of later) connection.boundary.run(flush, connection);
   };
 
   readonly #flushLate = (): void => {
     const connections = this.#toFlushLate;
     this.#toFlushLate = [];
-    for (const connection of connections) connection.flushLate();
+    for (const connection of connections) connection.boundary.run(() => connection.flushLate());
   };
 }

@@ -100,6 +100,7 @@ export class HttpStream extends Http2Stream {
   #dispatch(): void {
     const [client, server] = duplexPair();
     this.#halves = [client, server];
+    for (const half of this.#halves) this.host.boundary.guard(half);
     // Destroying one half of the in-memory stream pair does not close the other half.
     server.once("close", () => client.destroy());
     server.once("authenticated", () => this.host.markAuthenticated());
@@ -129,6 +130,7 @@ export class HttpStream extends Http2Stream {
       return;
     }
     this.#request = request;
+    this.host.boundary.guard(request);
     request.on("response", (response) => this.#respond(response));
     request.on("error", (error) => this.#abort(error));
     request.on("upgrade", (_response, socket) => socket.destroy());
@@ -218,6 +220,7 @@ export class HttpStream extends Http2Stream {
 
   #respond(response: IncomingMessage): void {
     this.#response = response;
+    this.host.boundary.guard(response);
     const fields = [":status", String(response.statusCode ?? 500)];
     for (let i = 0; i < response.rawHeaders.length; i += 2) {
       const name = (response.rawHeaders[i] as string).toLowerCase();

@@ -12,7 +12,7 @@ import { clusterVersionText } from "../../state/index.ts";
 import { createConsoleRouter, readConsoleFiles } from "./console.ts";
 import { corsHeaders, hostCheck } from "./cors-and-host-check.ts";
 import { debugVars } from "./debug-vars.ts";
-import { crashOnAssertion, sendBody, sendError, sendPlainError, toHttpError } from "./errors.ts";
+import { closeOnException, sendBody, sendError, sendPlainError, toHttpError } from "./errors.ts";
 import { createGateway, type GatewayHandler, type GatewayOptions } from "./gateway/gateway.ts";
 import { type CheckKind, createHealthChecks, type HealthObserver, isGet } from "./health.ts";
 import { parseRequestTarget } from "./io/request-target.ts";
@@ -200,5 +200,5 @@ function notFound(res: Response): void {
 }
 
 function handleError(error: unknown, req: IncomingMessage, res: ServerResponse, log: Logger): void {
-  if (!crashOnAssertion(error, res)) sendError(req, res, toHttpError(error, log));
+  if (!closeOnException(req, error, log)) sendError(req, res, toHttpError(error, log));
 }

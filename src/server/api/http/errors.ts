@@ -4,8 +4,8 @@
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { AssertionError } from "../../../lib/assert.ts";
 import { type GrpcCode, grpcCode, RequestError, StatusError, StorageFailure } from "../../../lib/errors.ts";
+import { boundaryOf, guardConnection, isException } from "../../../lib/exceptions/connection-boundary.ts";
 import type { Logger } from "../../../lib/logger.ts";
 
 /**
@@ -130,7 +130,7 @@ const hints: Partial<Record<RequestError["code"], string>> = {
 };
 
 /**
- * Converts any error to an {@link HttpError}. Unexpected errors are logged and become a 500 without details.
+ * Converts any error to an {@link HttpError}. A failed system call is logged and becomes a 500 without details.
  * A storage failure becomes "server stopped", because the member is about to shut down.
  */
 export function toHttpError(error: unknown, log: Logger): HttpError {
@@ -164,7 +164,7 @@ export function toHttpError(error: unknown, log: Logger): HttpError {
     });
   }
   if (error instanceof StorageFailure) return toHttpError(new RequestError("stopped"), log);
-  log.error("an HTTP request failed unexpectedly", { error });
+  if (!isException(error)) log.error("an HTTP request failed unexpectedly", { error });
   return new HttpError({
     status: 500,
     code: "INTERNAL",
@@ -195,16 +195,10 @@ export function sendError(req: IncomingMessage, res: ServerResponse, error: Http
   }
 }
 
-/**
- * Terminates the process and returns true if `error` is an AssertionError. Express would turn the error into a
- * response, but a member with a broken invariant must stop.
- */
-export function crashOnAssertion(error: unknown, res: ServerResponse): boolean {
-  if (!(error instanceof AssertionError)) return false;
-  queueMicrotask(() => {
-    throw error;
-  });
-  res.destroy();
+/** Closes the connection and returns true if the error of a request is an exception, and not an outcome. */
+export function closeOnException(req: IncomingMessage, error: unknown, log: Logger): boolean {
+  if (error instanceof HttpError || !isException(error)) return false;
+  (boundaryOf(req) ?? guardConnection(req.socket, log)).fail(error);
   return true;
 }
 

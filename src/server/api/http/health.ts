@@ -5,7 +5,8 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { alarmType, createRangeRequest } from "../../../codec/index.ts";
-import { AssertionError } from "../../../lib/assert.ts";
+import { grpcCode, StatusError } from "../../../lib/errors.ts";
+import { isException } from "../../../lib/exceptions/connection-boundary.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { diskStallText } from "../../../lib/rest/member-sample.ts";
 import type { ServerNode } from "../../node/index.ts";
@@ -105,7 +106,7 @@ function checksOf(node: ServerNode): Record<CheckKind, readonly Check[]> {
         name: "data_corruption",
         run: async () => {
           const isCorrupt = node.alarms().some(({ alarm }) => alarm === alarmType.corrupt);
-          if (isCorrupt) throw new Error("alarm activated: CORRUPT");
+          if (isCorrupt) throw new StatusError(grpcCode.dataLoss, "alarm activated: CORRUPT");
         },
       },
       {
@@ -126,7 +127,7 @@ function checksOf(node: ServerNode): Record<CheckKind, readonly Check[]> {
       {
         name: "non_learner",
         run: async () => {
-          if (node.isLearner) throw new Error("not supported for learner");
+          if (node.isLearner) throw new StatusError(grpcCode.failedPrecondition, "not supported for learner");
         },
       },
     ],
@@ -193,7 +194,7 @@ async function failureOf(run: () => Promise<void>): Promise<string | undefined> 
     await run();
     return undefined;
   } catch (error) {
-    if (error instanceof AssertionError) throw error;
+    if (isException(error)) throw error;
     return error instanceof Error ? error.message : String(error);
   }
 }

@@ -14,6 +14,7 @@ import { createServer as createTlsServer } from "node:https";
 import { type AddressInfo, Server as NetServer } from "node:net";
 import type { Duplex } from "node:stream";
 import type { Clock } from "../../../lib/clock.ts";
+import { guardServer } from "../../../lib/exceptions/guard-server.ts";
 import { freeSocketPath } from "../../../lib/fs/socket-path.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Logger } from "../../../lib/logger.ts";
@@ -103,6 +104,7 @@ export class HttpServer {
       tls === undefined
         ? createServer(options, ordered)
         : createSecureServer(options, tls, ordered, clock, log);
+    guardServer(this.#server, log);
     // Some clients (`nc -N`, some proxies) half-close the connection after the request and still expect the
     // response.
     Object.assign(this.#server, { httpAllowHalfOpen: true });

@@ -8,6 +8,8 @@ import { createServer as createTlsServer, TLSSocket } from "node:tls";
 import { assert } from "../../../lib/assert.ts";
 import { afterIdleTimeout } from "../../../lib/clock.ts";
 import { IntMap } from "../../../lib/collections/int-map.ts";
+import { guardConnection } from "../../../lib/exceptions/connection-boundary.ts";
+import { guardServer } from "../../../lib/exceptions/guard-server.ts";
 import { freeSocketPath } from "../../../lib/fs/socket-path.ts";
 import { limits } from "../../../lib/limits.ts";
 import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../../tls/index.ts";
@@ -102,7 +104,10 @@ class Listener {
   }
 
   #createTcp(): Server {
-    return createTcpServer({ noDelay: true, allowHalfOpen: true }, (socket) => this.#detectProtocol(socket));
+    const server = createTcpServer({ noDelay: true, allowHalfOpen: true }, (socket) =>
+      this.#detectProtocol(socket),
+    );
+    return guardServer(server, this.#options.log);
   }
 
   #createTls(source: TlsSource): Server {
@@ -121,7 +126,7 @@ class Listener {
     });
     secureServer(server, { source, endpoint: "client", handshakeMsMax, clock, log });
     server.on("connection", (socket: Socket) => dropListenersOnClose(socket));
-    return server;
+    return guardServer(server, log);
   }
 
   #track(socket: Socket): void {
@@ -173,7 +178,7 @@ class Listener {
         // Pass the socket to the HTTP/1.1 server on the next tick. Otherwise the pushed-back bytes would
         // reach the server before Node starts reading the socket for it. A pause in between would be lost,
         // and a request body that is never consumed could exhaust memory.
-        process.nextTick(() => this.#sinks.onHttp1(socket));
+        process.nextTick(() => guardConnection(socket, this.#options.log).run(this.#sinks.onHttp1, socket));
         return;
       }
       // Only HTTP/1.1 clients are known to half-close the connection and then wait for a response.

@@ -5,7 +5,9 @@
 
 import { createServer, type Server, type Socket } from "node:net";
 import type { Clock, Timer } from "../../../lib/clock.ts";
+import { guardServer } from "../../../lib/exceptions/guard-server.ts";
 import { limits } from "../../../lib/limits.ts";
+import type { Logger } from "../../../lib/logger.ts";
 import { addressOf, bind } from "./bind.ts";
 import type { ConnectionLimiter } from "./connection-limiter.ts";
 
@@ -21,7 +23,7 @@ export class StartupListener {
   readonly #waiting = new Map<Socket, Timer>();
   #isTransferred = false;
 
-  private constructor(limiter: ConnectionLimiter, clock: Clock) {
+  private constructor(limiter: ConnectionLimiter, clock: Clock, log: Logger) {
     this.#server = createServer({ pauseOnConnect: true, noDelay: true, allowHalfOpen: true }, (socket) => {
       this.#waiting.set(
         socket,
@@ -29,7 +31,7 @@ export class StartupListener {
       );
       socket.on("error", ignore).once("close", () => this.#stopTracking(socket));
     });
-    limiter.attach(this.#server);
+    limiter.attach(guardServer(this.#server, log));
   }
 
   /**
@@ -40,8 +42,9 @@ export class StartupListener {
     { host, port }: { readonly host: string; readonly port: number },
     limiter: ConnectionLimiter,
     clock: Clock,
+    log: Logger,
   ): Promise<StartupListener | undefined> {
-    const listener = new StartupListener(limiter, clock);
+    const listener = new StartupListener(limiter, clock, log);
     try {
       await bind(listener.#server, { port, ...(await addressOf(host)) }, ignore);
       return listener;

@@ -1,6 +1,5 @@
 /** Maps the errors of request handlers to gRPC statuses. */
 
-import { AssertionError } from "../../../lib/assert.ts";
 import {
   DecodeError,
   type ErrorName,
@@ -11,6 +10,7 @@ import {
   StatusError,
   StorageFailure,
 } from "../../../lib/errors.ts";
+import { isException } from "../../../lib/exceptions/connection-boundary.ts";
 import type { Logger } from "../../../lib/logger.ts";
 
 /** The outcome of a call: a gRPC status code and the text of `grpc-message`. */
@@ -40,10 +40,9 @@ export const deadlineExceeded: CallStatus = {
 /**
  * Converts a handler's error to the gRPC status that the client receives.
  *
- * An unexpected error becomes UNKNOWN with the first line of its message, and its stack is only logged. A
- * storage failure becomes "server stopped", because the member is about to stop.
- *
- * @throws AssertionError unchanged, because a broken invariant must crash the process.
+ * A failed system call is logged, and becomes UNKNOWN with the first line of its message. An exception has that
+ * status only in metrics and audit records, because its connection is closed.
+ * A storage failure becomes "server stopped", because the member is about to stop.
  */
 export function toStatus(error: unknown, log: Logger): CallStatus {
   if (error instanceof RequestError) {
@@ -54,11 +53,10 @@ export function toStatus(error: unknown, log: Logger): CallStatus {
   if (error instanceof DecodeError) {
     return { code: grpcCode.internal, text: `grpc: error unmarshalling request: ${error.message}` };
   }
-  if (error instanceof AssertionError) throw error;
   if (error instanceof StorageFailure) {
     return { code: errorTable.stopped.grpc, text: errorTable.stopped.text };
   }
-  log.error("request failed with an unexpected error", { error });
+  if (!isException(error)) log.error("request failed with an unexpected error", { error });
   const message = error instanceof Error ? error.message : String(error);
   return { code: grpcCode.unknown, text: firstLineOf(message) };
 }

@@ -1,8 +1,8 @@
 /** Request/response calls (RPCs) between members, multiplexed over a Raft stream connection. */
 
-import { AssertionError } from "../../../lib/assert.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { DecodeError, type ErrorName, errorTable, RequestError } from "../../../lib/errors.ts";
+import { isException } from "../../../lib/exceptions/connection-boundary.ts";
 import type { PeerLimits } from "../limits.ts";
 import type { CallFrame } from "./frame.ts";
 
@@ -23,6 +23,8 @@ export interface CallsOptions {
   readonly execute: (method: string, body: Uint8Array) => Promise<Uint8Array>;
   /** Called if a remote procedure call received from another member fails with an unexpected error. */
   readonly onFailure: (method: string, error: unknown) => void;
+  /** Called instead of `onFailure` if the error is a bug. It must close the connection. */
+  readonly onException: (error: unknown) => void;
 }
 
 interface PendingCall {
@@ -112,7 +114,7 @@ export class Calls {
       if (result.length > limits.callBytesMax) fail("requestTooLarge");
       else write({ id, method: "", body: result, error: "" });
     } catch (error) {
-      if (error instanceof AssertionError) throw error;
+      if (isException(error)) return this.#options.onException(error);
       if (error instanceof RequestError) return fail(error.code);
       if (error instanceof DecodeError) return fail(NOT_EXECUTED);
       onFailure(method, error);

@@ -6,6 +6,7 @@
 import type { Socket } from "node:net";
 import type { Clock, Timer } from "../../../lib/clock.ts";
 import { DecodeError } from "../../../lib/errors.ts";
+import { guardConnection } from "../../../lib/exceptions/connection-boundary.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { PeerHandler } from "../../node/index.ts";
 import { type Message, messageType } from "../../raft/index.ts";
@@ -92,7 +93,9 @@ export class Connection {
       onSent: (bytes) => observer.sent(peer, bytes),
     });
     this.#reader = new FrameReader(limits.frameBytesMax, (payload) => this.#onFrame(payload));
+    const boundary = guardConnection(socket, log);
     this.calls = new Calls({
+      onException: (error) => boundary.fail(error),
       clock,
       limits,
       write: (frame) => this.#writeCall(frame),
@@ -100,7 +103,7 @@ export class Connection {
       onFailure: (method, error) =>
         log.error("failed to handle an RPC from a peer", { peer: hexId(peer), method, error }),
     });
-    this.#heartbeat = clock.every(limits.linkHeartbeatMs, () => this.#onHeartbeat());
+    this.#heartbeat = clock.every(limits.linkHeartbeatMs, () => boundary.run(() => this.#onHeartbeat()));
     socket.setNoDelay(true);
     socket.setTimeout(0);
     socket.on("error", (error) => this.close(error.message));

@@ -142,12 +142,13 @@ export class PeerLink {
    */
   start(): void {
     if (this.#dialers.size > 0) return;
-    const { peer, admission, dialer, clock, prng, limits, handler } = this.#options;
+    const { peer, admission, dialer, clock, log, prng, limits, handler } = this.#options;
     for (const channel of channels) {
       const streamDialer = new StreamDialer({
         channel,
         dialer,
         clock,
+        log,
         prng,
         limits,
         urls: () => this.urls,

@@ -5,6 +5,8 @@
 import type { ClientRequest, OutgoingHttpHeaders } from "node:http";
 import type { Socket } from "node:net";
 import type { Clock, Timer } from "../../../lib/clock.ts";
+import { guardConnection } from "../../../lib/exceptions/connection-boundary.ts";
+import type { Logger } from "../../../lib/logger.ts";
 import type { Prng } from "../../../lib/prng.ts";
 import { type Dialer, readErrorBody } from "../http/dialer.ts";
 import { CHANNEL_HEADER, decodeHandshake, type Handshake, paths, STREAM_PROTOCOL } from "../http/headers.ts";
@@ -24,6 +26,7 @@ export interface StreamDialerOptions {
    */
   readonly checkResponse: (url: string, handshake: Handshake, status: number) => string | undefined;
   readonly clock: Clock;
+  readonly log: Logger;
   readonly prng: Prng;
   readonly limits: PeerLimits;
   readonly onConnected: (upgraded: UpgradedSocket) => void;
@@ -98,6 +101,7 @@ export class StreamDialer {
     const upgrade = { Connection: "Upgrade", Upgrade: STREAM_PROTOCOL, [CHANNEL_HEADER]: channel };
     const headers = { ...this.#options.headers(), ...upgrade };
     const request = dialer.request({ url, method: "GET", path: paths.stream, headers });
+    const boundary = guardConnection(request, this.#options.log);
     this.#attempts.set(url, request);
     const timer = clock.after(limits.dialTimeoutMs, () =>
       request.destroy(new Error("timed out waiting for a response")),
@@ -111,6 +115,7 @@ export class StreamDialer {
     request.on("error", fail);
     request.on("close", () => fail(new Error("the connection was closed")));
     request.on("response", (response) => {
+      boundary.guard(response);
       const status = response.statusCode ?? 0;
       // A 101 response that Node did not treat as an upgrade must not admit the peer.
       if (status !== 101) checkResponse(url, decodeHandshake(response.headers), status);

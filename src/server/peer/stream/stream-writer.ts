@@ -1,5 +1,6 @@
 /** Queues and writes the outgoing messages on the long-lived connection to another member. */
 
+import { boundaryOf } from "../../../lib/exceptions/connection-boundary.ts";
 import type { Duplex } from "node:stream";
 import type { Message } from "../../raft/index.ts";
 import type { PeerLimits } from "../limits.ts";
@@ -39,7 +40,9 @@ export class StreamWriter {
     this.#options = options;
     socket.on("drain", () => {
       this.#isBlocked = false;
-      this.#flush();
+      const boundary = boundaryOf(this.#socket);
+      if (boundary === undefined) this.#flush();
+      else boundary.run(() => this.#flush());
     });
   }
 

@@ -4,6 +4,7 @@ import { type ClientHttp2Session, connect, createSecureServer } from "node:http2
 import { GrpcProxy } from "../../../../src/cli/proxy/grpc-proxy.ts";
 import { ProxyUpstream } from "../../../../src/cli/proxy/proxy-upstream.ts";
 import { parseEndpoints } from "../../../../src/client/index.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import { caFile, createCa, listenOnLoopback, threeLevels } from "../../tls/tls-fixture.ts";
 
 const { root, intermediate, leaf } = await threeLevels();
@@ -36,6 +37,7 @@ describe("GrpcProxy with an intermediate CA as its only trust anchor", () => {
       ca: tls.ca,
     });
     proxy = new GrpcProxy({
+      log: silentLogger,
       upstream,
       tls,
       concurrentStreamsMax: 100,

@@ -9,6 +9,7 @@ import {
   proxyConnectionsMax,
 } from "../../../../src/cli/proxy/proxy-listener.ts";
 import { limits } from "../../../../src/lib/limits.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import { canRenegotiate, certificate } from "../../tls/tls-fixture.ts";
 
 const { cert, key } = await certificate("proxy");
@@ -35,6 +36,7 @@ describe("ProxyListener", () => {
     it(`closes ${isTls ? "TLS" : "plain-text"} connections beyond proxyConnectionsMax until a client leaves`, async () => {
       let warnings = 0;
       const listener = new ProxyListener({
+        log: silentLogger,
         tls: isTls ? tls : undefined,
         onCall: () => {},
         onRequest: (_request, response) => response.writeHead(200).flushHeaders(),
@@ -61,6 +63,7 @@ describe("ProxyListener", () => {
 
   it("limits the streams of each connection, and closes the busiest connection when all together reach their limit", async () => {
     const listener = new ProxyListener({
+      log: silentLogger,
       tls: undefined,
       onCall: (call) => call.respond({ ":status": 200 }),
       onRequest: () => {},
@@ -100,6 +103,7 @@ describe("ProxyListener", () => {
 
   it("rejects TLS renegotiation, also after its TLS settings were reloaded", async () => {
     const listener = new ProxyListener({
+      log: silentLogger,
       tls,
       onCall: () => {},
       onRequest: () => {},

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { type GatewayTarget, TcpGateway } from "../../../../src/cli/proxy/tcp-gateway.ts";
 import { createDeferred } from "../../../../src/lib/async/deferred.ts";
+import { silentLogger } from "../../../../src/lib/logger.ts";
 import { freePorts } from "../../../support/harness/ports.ts";
 
 const host = "127.0.0.1";
@@ -37,6 +38,7 @@ describe("TcpGateway", () => {
     const unavailable: GatewayTarget[] = [];
     const targets = [a, b].map((port) => ({ host, port }));
     const gateway = new TcpGateway({
+      log: silentLogger,
       targets,
       retryMs: 60_000,
       onUnavailable: (target) => unavailable.push(target),
@@ -82,6 +84,7 @@ describe("TcpGateway", () => {
     function gatewayTo(ports: readonly number[], retryMs: number): Promise<number> {
       const targets = ports.map((port) => ({ host, port }));
       const gateway = new TcpGateway({
+        log: silentLogger,
         targets,
         retryMs,
         greetingTimeoutMs,
@@ -147,6 +150,7 @@ describe("TcpGateway", () => {
       { host, port: a },
     ];
     const gateway = new TcpGateway({
+      log: silentLogger,
       targets,
       retryMs: 1,
       onUnavailable: (_, reason) => reasons.push(reason),
@@ -163,7 +167,12 @@ describe("TcpGateway", () => {
 
   it("closes the client connection if no server is reachable", async () => {
     const [dead = 0] = await freePorts(1);
-    const gateway = new TcpGateway({ targets: [{ host, port: dead }], retryMs: 1, onUnavailable: () => {} });
+    const gateway = new TcpGateway({
+      log: silentLogger,
+      targets: [{ host, port: dead }],
+      retryMs: 1,
+      onUnavailable: () => {},
+    });
     try {
       assert.equal(await send(await gateway.listen(host, 0), "1").catch(() => ""), "");
     } finally {

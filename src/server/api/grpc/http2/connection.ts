@@ -5,8 +5,8 @@
 
 import type { Duplex } from "node:stream";
 import { TLSSocket } from "node:tls";
-import { AssertionError } from "../../../../lib/assert.ts";
 import type { Clock } from "../../../../lib/clock.ts";
+import { type ConnectionBoundary, guardConnection } from "../../../../lib/exceptions/connection-boundary.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { Logger } from "../../../../lib/logger.ts";
 import { verifiedCommonName } from "../../../../tls/index.ts";
@@ -91,6 +91,7 @@ export interface ConnectionHooks extends StreamFactory {
  */
 export class Connection implements StreamHost, FrameSink, ControlFrameHost, ShutdownHost {
   readonly sender: Sender;
+  readonly boundary: ConnectionBoundary;
   plainRequests = 0;
   abandonedCalls = 0;
   readonly peer: string;
@@ -139,6 +140,7 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
   ) {
     this.number = number;
     this.#socket = socket;
+    this.boundary = guardConnection(socket, options.log);
     this.peer = peer;
     this.#options = options;
     this.#hooks = hooks;
@@ -423,7 +425,6 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
       if (chunk === undefined) this.#reader.resume();
       else this.#reader.push(chunk);
     } catch (error) {
-      if (error instanceof AssertionError) throw error;
       if (error instanceof ConnectionError) this.#onConnectionError(error.code, error.message);
       else if (error instanceof HpackError)
         this.#onConnectionError(http2Error.compressionError, error.message);
@@ -437,7 +438,7 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
   #scheduleResume(): void {
     if (this.#isResumeScheduled) return;
     this.#isResumeScheduled = true;
-    this.#hooks.scheduler.pause(this.#resumeReading);
+    this.#hooks.scheduler.pause(() => this.boundary.run(this.#resumeReading));
   }
 
   readonly #resumeReading = (): void => {

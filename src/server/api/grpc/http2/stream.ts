@@ -4,6 +4,7 @@
  */
 
 import type { ConnectionShare } from "./fair-scheduler.ts";
+import type { ConnectionBoundary } from "../../../../lib/exceptions/connection-boundary.ts";
 import type { Http2ErrorCode } from "./frames.ts";
 import type { ReceiveWindow } from "./receive-window.ts";
 import { type Sender, SendState } from "./sender.ts";
@@ -13,6 +14,7 @@ export interface StreamHost {
   readonly sender: Sender;
   /** Accounts for the processing time that the connection uses. */
   readonly share: ConnectionShare;
+  readonly boundary: ConnectionBoundary;
   /** Network address and port of the client. */
   readonly peer: string;
   /** Common name of the client's verified TLS certificate, if any. */

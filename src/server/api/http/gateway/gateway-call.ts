@@ -10,7 +10,7 @@ import { limits } from "../../../../lib/limits.ts";
 import type { Logger } from "../../../../lib/logger.ts";
 import { type CallStatus, deadlineExceeded, toStatus } from "../../transport/status.ts";
 import type { CallContext, TransportObserver } from "../../transport/transport.ts";
-import { HttpError, sendBody, statusByCode } from "../errors.ts";
+import { closeOnException, HttpError, sendBody, statusByCode } from "../errors.ts";
 import { markAuthenticated } from "../request-limit.ts";
 import { metadataOf } from "./caller.ts";
 
@@ -43,6 +43,7 @@ export interface GatewayCallOptions {
 
 /** The context of a gRPC call that arrived as an HTTP request. It reports the call to the gRPC metrics. */
 export class GatewayCall implements CallContext {
+  readonly req: IncomingMessage;
   readonly metadata: ReadonlyMap<string, string>;
   readonly timeoutMs: number | undefined;
   readonly peer: string;
@@ -63,6 +64,7 @@ export class GatewayCall implements CallContext {
 
   /** Creates the gRPC call context for a JSON gateway request, and records the start of the call in the metrics. */
   constructor(req: IncomingMessage, res: ServerResponse, options: GatewayCallOptions) {
+    this.req = req;
     const { path, timeoutMs, observer, clock } = options;
     this.metadata = options.metadata ?? metadataOf(req);
     this.timeoutMs = timeoutMs;
@@ -154,8 +156,9 @@ export class GatewayCall implements CallContext {
   }
 }
 
-/** Maps an error to the gRPC status that the JSON gateway reports to the client. Rethrows AssertionError. */
-export function statusOf(error: unknown, log: Logger): CallStatus {
+/** Maps an error to the gRPC status that the JSON gateway reports to the client. An exception closes the connection. */
+export function statusOf(req: IncomingMessage, error: unknown, log: Logger): CallStatus {
+  closeOnException(req, error, log);
   // Here a decoding error means that the client's request body is malformed or too large, so it is reported
   // as an invalid argument.
   if (error instanceof DecodeError) return { code: grpcCode.invalidArgument, text: error.message };

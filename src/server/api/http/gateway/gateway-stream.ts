@@ -115,7 +115,7 @@ export class GatewayStream implements DuplexStream {
     this.#stopReading();
     this.#writer.discard();
     const { res, log } = this.#options;
-    const status = statusOf(error, log);
+    const status = statusOf(this.context.req, error, log);
     this.context.finish(status.code);
     if (res instanceof ServerResponse && !res.headersSent) res.statusCode = statusByCode[status.code];
     res.end(`{"error":${errorBody(status)}}\n`);

@@ -130,7 +130,7 @@ async function serveUnary(routed: RoutedRequest, method: UnaryMethod): Promise<v
       sendBody(res, "application/json", JSON.stringify(toJson(type, message)));
     else await sendLargeResponse(res, { json: jsonChunks(type, message), message, onStalled, clock });
   } catch (error) {
-    const status = statusOf(error, log);
+    const status = statusOf(req, error, log);
     call.finish(status.code);
     sendStatus(res, status);
   }

@@ -5,6 +5,7 @@ import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
 import type { WebSocket } from "ws";
 import type { Clock } from "../../../../lib/clock.ts";
+import { boundaryOf } from "../../../../lib/exceptions/connection-boundary.ts";
 import { requestBodyBudgetOf } from "../io/body-budget.ts";
 
 /** Close code for a call that has ended (RFC 6455, section 7.4.1). An error is sent as a message before it. */
@@ -36,9 +37,12 @@ export async function acceptWebSocket(
     // The other offered subprotocol is the token, which must not be echoed.
     handleProtocols: (offered) => (offered.has("Bearer") ? "Bearer" : false),
   });
-  server.handleUpgrade(req, req.socket, Buffer.alloc(0), (webSocket) =>
-    onOpen(new WebSocketBody(webSocket, req.socket, clock)),
-  );
+  server.handleUpgrade(req, req.socket, Buffer.alloc(0), (webSocket) => {
+    const body = new WebSocketBody(webSocket, req.socket, clock);
+    // Messages are delivered in later event-loop iterations, outside the socket's own events.
+    for (const emitter of [webSocket, body]) boundaryOf(req.socket)?.guard(emitter);
+    onOpen(body);
+  });
 }
 
 /**

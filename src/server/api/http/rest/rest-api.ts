@@ -2,10 +2,9 @@
 
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import express, { type Request, type Response } from "express";
-import { AssertionError } from "../../../../lib/assert.ts";
 import type { CallContext } from "../../transport/transport.ts";
 import { hostErrorOf } from "../cors-and-host-check.ts";
-import { crashOnAssertion } from "../errors.ts";
+import { closeOnException } from "../errors.ts";
 import { parseRequestTarget } from "../io/request-target.ts";
 import { browserPolicy } from "./browser-policy.ts";
 import { pathPattern, readJson, type TargetParser, targetParser } from "./input.ts";
@@ -68,8 +67,8 @@ export function createRestApi(options: RestOptions): RequestListener {
         runCall(options, route, req, res, (call, bytesMax) =>
           execute(req, res, call, req.url ?? "", bytesMax),
         ).catch((error) => {
-          if (error instanceof AssertionError || !route.sendError?.(req, res, error, options.log))
-            throw error;
+          if (closeOnException(req, error, options.log)) return;
+          if (!route.sendError?.(req, res, error, options.log)) throw error;
         });
       handlers.set(route.method, handler);
       if (route.method === "GET") handlers.set("HEAD", handler);
@@ -83,7 +82,8 @@ export function createRestApi(options: RestOptions): RequestListener {
   }
   return (req, res) =>
     router(req as Request, res as Response, (error: unknown) => {
-      if (!crashOnAssertion(error, res)) sendProblem(req, res, error ?? routeNotFound(), options.log);
+      const failure = error ?? routeNotFound();
+      if (!closeOnException(req, failure, options.log)) sendProblem(req, res, failure, options.log);
     });
 }
 

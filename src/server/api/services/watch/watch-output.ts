@@ -34,7 +34,7 @@ export class LongWatchResponseQueue {
    * sent, or earlier if `isWanted` returns false.
    */
   enqueue(delivery: WatchDelivery, send: (message: Buffer) => void, isWanted: () => boolean): Promise<void> {
-    this.#tail = this.#tail.then(async () => {
+    const sent = this.#tail.then(async () => {
       await yieldToEventLoop(this.#clock);
       if (isWanted() && this.budget.isFull) await this.budget.waitForCapacity();
       if (!isWanted()) return;
@@ -44,7 +44,9 @@ export class LongWatchResponseQueue {
         if (!isWanted()) return;
       }
     });
-    return this.#tail;
+    // An exception must reach only the stream that this response belongs to.
+    this.#tail = sent.catch(() => {});
+    return sent;
   }
 }
 
@@ -105,7 +107,7 @@ export class WatchOutput {
     }
     this.#waiting.push(delivery);
     this.#waitingBytes += sizeOf(delivery.events);
-    if (this.#waiting.length === 1) void this.#sendWaiting();
+    if (this.#waiting.length === 1) this.#sendWaiting().catch((error: Error) => this.#stream.end(error));
     return !this.isFull;
   }
 

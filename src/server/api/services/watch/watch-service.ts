@@ -88,7 +88,17 @@ class WatchCall implements WatchSink, PermittedCall {
     stream.onMessage((message) => this.#receive(message, decode));
   }
 
+  /** Runs on the stack of the applier, so an exception must not escape. It ends this call instead. */
   send(delivery: WatchDelivery): boolean {
+    try {
+      return this.#auditAndDeliver(delivery);
+    } catch (error) {
+      this.#stream.end(error as Error);
+      return false;
+    }
+  }
+
+  #auditAndDeliver(delivery: WatchDelivery): boolean {
     if (delivery.created) {
       const reason = delivery.cancelReason || undefined;
       this.#stream.context.audit?.finish({ code: delivery.canceled ? "InvalidArgument" : "OK", reason });

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { AssertionError } from "../../../../../src/lib/assert.ts";
+import { takeConnectionExceptions } from "../../../../support/harness/connection-exceptions.ts";
 import { HttpFixture } from "./http-fixture.ts";
 
 describe("createHttpApp", () => {
@@ -33,7 +34,9 @@ describe("createHttpApp", () => {
   });
 
   it("responds with 500 and no details if the metrics cannot be rendered", async () => {
-    const fixture = await start({ renderMetrics: () => Promise.reject(new Error("secret detail")) });
+    const fixture = await start({
+      renderMetrics: () => Promise.reject(Object.assign(new Error("secret detail"), { code: "EIO" })),
+    });
     const response = await fixture.call("GET", "/metrics");
     assert.equal(response.status, 500);
     assert.ok(!response.text.includes("secret detail"));
@@ -130,17 +133,10 @@ describe("createHttpApp", () => {
     assert.match(options, /^HTTP\/1\.1 200 /);
   });
 
-  it("rethrows an AssertionError as an uncaught exception instead of responding", async () => {
+  it("closes the connection and counts the exception if a handler fails an assertion", async () => {
     const fixture = await start();
     fixture.node.proposeError = new AssertionError("impossible");
-    const listeners = process.listeners("uncaughtException");
-    process.removeAllListeners("uncaughtException");
-    const thrown = new Promise<Error>((resolve) => process.once("uncaughtException", resolve));
-    try {
-      await assert.rejects(fixture.call("PUT", "/k", { body: "v" }));
-      assert.ok((await thrown) instanceof AssertionError);
-    } finally {
-      for (const listener of listeners) process.on("uncaughtException", listener);
-    }
+    await assert.rejects(fixture.call("PUT", "/k", { body: "v" }));
+    assert.match(takeConnectionExceptions().join(), /^AssertionError: impossible/);
   });
 });

@@ -136,7 +136,11 @@ describe("The files of the web console", () => {
 
   it("are read from disk again after a failed read, and then served from memory", async () => {
     let reads = 0;
-    const url = await serve(() => (++reads === 1 ? Promise.reject(new Error("EMFILE")) : readConsoleFiles()));
+    const url = await serve(() =>
+      ++reads === 1
+        ? Promise.reject(Object.assign(new Error("read failed"), { code: "EIO" }))
+        : readConsoleFiles(),
+    );
     const statuses = [(await fetch(url)).status, (await fetch(url)).status, (await fetch(url)).status];
     assert.deepEqual([statuses, reads], [[500, 200, 200], 2]);
   });

@@ -112,6 +112,7 @@ describe("Clients that connect while a member is starting", () => {
       { host: "127.0.0.1", port },
       new ConnectionLimiter(10, clock, silentLogger),
       clock,
+      silentLogger,
     );
     await once(await reach(port), "close");
     const server = createServer(() => assert.fail("an expired connection was transferred to the server"));

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { AssertionError } from "../../../../../src/lib/assert.ts";
 import {
   DecodeError,
   type ErrorName,
@@ -47,18 +46,14 @@ describe("toStatus (converts an error to a gRPC status)", () => {
     });
   });
 
-  it("returns only the first line of an unexpected error, as valid Unicode, and logs the whole error", () => {
+  it("returns only the first line of a system error, as valid Unicode, and logs the whole error", () => {
     const logged: unknown[] = [];
     const log: Logger = { ...silentLogger, error: (_message, fields) => logged.push(fields?.["error"]) };
-    const error = new TypeError("odd \ud800 thing\n    at secret.ts:1");
+    const error = Object.assign(new Error("odd \ud800 thing\n    at secret.ts:1"), { code: "EIO" });
     const status = toStatus(error, log);
     assert.deepEqual(status, { code: grpcCode.unknown, text: "odd \ufffd thing" });
     encodeURI(status.text);
     assert.deepEqual(logged, [error]);
     assert.deepEqual(toStatus("text", log), { code: grpcCode.unknown, text: "text" });
-  });
-
-  it("rethrows an AssertionError", () => {
-    assert.throws(() => toStatus(new AssertionError("W2"), silentLogger), AssertionError);
   });
 });

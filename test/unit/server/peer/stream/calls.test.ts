@@ -14,12 +14,14 @@ function fixture(limits: Partial<PeerLimits> = {}, execute: CallsOptions["execut
   const clock = new SimClock();
   const written: CallFrame[] = [];
   const failures: unknown[] = [];
+  const exceptions: unknown[] = [];
   const calls = new Calls({
     clock,
     limits: { ...peerLimits, ...limits },
     execute,
     write: (frame) => written.push(frame) > 0,
     onFailure: (_method, error) => failures.push(error),
+    onException: (error) => exceptions.push(error),
   });
   /** Makes a call and resolves with "ok" or the error code. */
   const call = (timeoutMs = 1_000, body = empty): Promise<string> =>
@@ -27,7 +29,7 @@ function fixture(limits: Partial<PeerLimits> = {}, execute: CallsOptions["execut
       () => "ok",
       (error: RequestError) => error.code,
     );
-  return { calls, call, clock, written, failures };
+  return { calls, call, clock, written, failures, exceptions };
 }
 
 describe("Remote calls between members", () => {
@@ -75,7 +77,11 @@ describe("Remote calls between members", () => {
   });
 
   it("return a RequestError's code to the caller, and hide the details of any other error", async () => {
-    const errors = [new RequestError("notLeader"), new DecodeError("bad"), new Error("secret")];
+    const errors = [
+      new RequestError("notLeader"),
+      new DecodeError("bad"),
+      Object.assign(new Error("secret"), { code: "EIO" }),
+    ];
     const { calls, written, failures } = fixture({}, () => Promise.reject(errors.shift()));
     for (const id of [1, 2, 3]) calls.receive(request(id));
     await settled();
@@ -85,5 +91,13 @@ describe("Remote calls between members", () => {
       response(3, "timeout"),
     ]);
     assert.equal(failures.length, 1);
+  });
+
+  it("report a bug in the handler as an exception, and send no response", async () => {
+    const bug = new TypeError("a bug");
+    const { calls, written, exceptions } = fixture({}, () => Promise.reject(bug));
+    calls.receive(request(1));
+    await settled();
+    assert.deepEqual([written, exceptions], [[], [bug]]);
   });
 });

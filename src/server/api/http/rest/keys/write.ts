@@ -1,9 +1,9 @@
 /** Executes `PUT` and `DELETE` on `/v1/keys`. */
 
 import type { Compare, PutRequest, RequestOp } from "../../../../../codec/index.ts";
-import { AssertionError } from "../../../../../lib/assert.ts";
 import { type ByteString, EMPTY, fromBytes, toUtf8 } from "../../../../../lib/bytes.ts";
 import { RequestError } from "../../../../../lib/errors.ts";
+import { isException } from "../../../../../lib/exceptions/connection-boundary.ts";
 import { silentLogger } from "../../../../../lib/logger.ts";
 import type { DeleteResult } from "../../../../../lib/rest/types.ts";
 import { parseDuration } from "../../../../../lib/settings.ts";
@@ -117,7 +117,7 @@ async function withNewLease(
     try {
       await operations.leaseRevoke({ id }, detached);
     } catch (cause) {
-      if (cause instanceof AssertionError) throw cause;
+      if (isException(cause)) throw cause;
       log.debug("the lease of a failed put was not revoked and will expire", {
         lease: hexId(id),
         error: cause,

@@ -410,8 +410,8 @@ describe("The key aliases on --port", () => {
       assert.equal((await put("/k", "v")).status, 503);
     });
 
-    it("are 500 without details if they are unexpected, and are logged", async () => {
-      fixture.node.proposeError = new Error("secret detail");
+    it("are 500 without details if a system call has failed, and are logged", async () => {
+      fixture.node.proposeError = Object.assign(new Error("secret detail"), { code: "EIO" });
       const response = await put("/k", "v");
       assert.equal(response.status, 500);
       assert.ok(!response.text.includes("secret"));

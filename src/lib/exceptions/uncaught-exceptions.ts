@@ -1,0 +1,72 @@
+/**
+ * Finds the connection that an uncaught exception or an unhandled rejection belongs to. This covers promise
+ * continuations and Node's own callbacks, which no listener encloses. It changes the whole process, so only
+ * the commands that run a server use it, and embedded members do not.
+ */
+
+import { executionAsyncResource } from "node:async_hooks";
+import { promiseHooks } from "node:v8";
+import {
+  boundaryOf,
+  type ConnectionBoundary,
+  currentBoundary,
+  setBoundaryOf,
+  setCurrentBoundary,
+} from "./connection-boundary.ts";
+
+/**
+ * Passes uncaught exceptions and unhandled rejections to the boundary of their connection. Resolves with the
+ * first one that belongs to no connection. That one may have left shared state half updated, so the process
+ * must exit.
+ */
+export function containUncaughtExceptions(): Promise<Error> {
+  // These hooks take about 65 ns per promise. Unlike AsyncLocalStorage, they do not track other resources.
+  promiseHooks.createHook({
+    init(promise) {
+      const boundary = currentBoundary();
+      if (boundary !== undefined) setBoundaryOf(promise, boundary);
+    },
+    before: (promise) => setCurrentBoundary(boundaryOf(promise)),
+    after: () => setCurrentBoundary(undefined),
+  });
+  return new Promise((resolve) => {
+    const handle = (error: unknown, boundary: ConnectionBoundary | undefined): void => {
+      try {
+        if (boundary === undefined) throw error;
+        boundary.fail(error);
+      } catch (fatal) {
+        process.stderr.write(`${(fatal instanceof Error && fatal.stack) || fatal}\n`);
+        resolve(fatal instanceof Error ? fatal : new Error(String(fatal)));
+      }
+    };
+    process.on("unhandledRejection", (error, promise) => handle(error, boundaryOf(promise)));
+    process.on("uncaughtException", (error) => handle(error, boundaryOfCallback()));
+  });
+}
+
+/** The fields of Node's asynchronous resources that lead to a socket or a stream. */
+interface Resource {
+  /** Set on the resource of the HTTP parser. */
+  readonly socket?: unknown;
+  /** Set on a write or shutdown request. */
+  readonly handle?: object | null;
+  /** Set on a `process.nextTick` callback. That of a completed write has the stream in a field. */
+  readonly args?: readonly ({ readonly stream?: unknown } | null | undefined)[];
+}
+
+/** Returns the boundary of the callback that has just thrown. Node has not left its context yet. */
+function boundaryOfCallback(): ConnectionBoundary | undefined {
+  const resource: Resource = executionAsyncResource();
+  const { socket, handle, args = [] } = resource;
+  const streams = args.map((each) => each?.stream);
+  return [socket, ...args, ...streams, ...ownersOf(resource), ...ownersOf(handle ?? {})]
+    .map(boundaryOf)
+    .find(Boolean);
+}
+
+/** Returns the JavaScript object that a native handle belongs to, which Node stores under a private symbol. */
+function ownersOf(handle: object): unknown[] {
+  return Object.getOwnPropertySymbols(handle)
+    .filter(({ description }) => description === "owner_symbol")
+    .map((symbol) => Reflect.get(handle, symbol));
+}
