@@ -343,6 +343,32 @@ describe("startServer", () => {
     }
   });
 
+  it("responds to a write that is still waiting for the disk when the grace period of a shutdown ends", async function () {
+    this.timeout(60_000);
+    const [port] = (await freePorts(1)) as [number];
+    const failpoints = { address: { host: "127.0.0.1", port }, terms: "" };
+    const server = await startServer({ ...fixture.config(), failpoints });
+    try {
+      const client = fixture.connect(server);
+      const metrics = async () => (await fetch(`http://${server.addresses.client[0]}/metrics`)).text();
+      // The first requests load modules, which can take longer than the delay below.
+      await Promise.all([client.kv.put("a", "0"), metrics()]);
+      await fetch(`http://127.0.0.1:${port}/raftAfterSave`, { method: "PUT", body: '1*sleep("1800ms")' });
+      let isSettled = false;
+      const put = client.kv.put("a", "1").finally(() => {
+        isSettled = true;
+      });
+      const closeOncePending = async (): Promise<void> => {
+        while (!/^etcd_server_proposals_pending 1$/m.test(await metrics()))
+          assert.equal(isSettled, false, "the write finished before the shutdown began");
+        await server.close();
+      };
+      await Promise.all([put, closeOncePending()]);
+    } finally {
+      await server.close();
+    }
+  });
+
   it("closes only once when close() is called repeatedly, and stops serving", async () => {
     const server = await fixture.start();
     const client = fixture.connect(server);

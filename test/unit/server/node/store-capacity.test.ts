@@ -59,6 +59,15 @@ describe("A member with limited memory", () => {
     assert.ok(peakBytes > storeBytes && peakBytes < 4 * storeBytes, `${peakBytes} bytes at the peak`);
   });
 
+  it("rejects a write while the pending proposals fill their share of the memory, and accepts it afterwards", async () => {
+    const fixture = await started({ memory: { ...memory, proposalBytes: 25_000 } });
+    const value = "x".repeat(10_000);
+    const accepted = [fixture.put("a", value), fixture.put("b", value)];
+    await assert.rejects(fixture.settle(fixture.put("c", value)), /too many requests/);
+    await fixture.settle(Promise.all(accepted));
+    await fixture.settle(fixture.put("c", value));
+  });
+
   it("stops with a hint to add memory if its live keys do not fit", async () => {
     const failures: Error[] = [];
     const fixture = await started({ memory, onFatal: (error) => failures.push(error) });

@@ -323,11 +323,13 @@ describe("LeaseManager", () => {
     assert.equal(lessor.timeToLive(1n, clock.nowMs(), false)?.ttlSeconds, 10);
   });
 
-  it("eventually revokes all leases if more than leaseRevokesPerScanMax expire together", async () => {
+  it("spreads the revocations over several scans if more than leaseRevokesPerScanMax leases expire together", async () => {
     const { manager, lessor, pass } = setUp();
     const count = limits.leaseRevokesPerScanMax + 100;
     for (let i = 1; i <= count; i++) await manager.grant(BigInt(i), 2);
-    await pass(10_000);
+    await pass(2_400);
+    assert.equal(lessor.size, 100);
+    await pass(500);
     assert.equal(lessor.size, 0);
     assert.equal(manager.expiredTotal, count);
   });

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { RequestError } from "../../../../../src/lib/errors.ts";
-import { limits as productLimits } from "../../../../../src/lib/limits.ts";
 import { PendingProposals } from "../../../../../src/server/node/proposals/pending-proposals.ts";
 import type { Command } from "../../../../../src/server/state/index.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
@@ -71,18 +70,18 @@ describe("PendingProposals", () => {
     assert.throws(() => proposals.assertCapacity(41), /too many requests/);
   });
 
-  it("lets a caller wait until no proposal is pending, up to a timeout (stopWritesMsMax)", async () => {
-    const { stopWritesMsMax } = productLimits;
+  it("lets a caller wait until no proposal is pending, up to a timeout", async () => {
+    const timeoutMs = 3_000;
     const clock = new SimClock();
     const proposals = new PendingProposals(clock, limits);
-    await proposals.drain(stopWritesMsMax);
+    await proposals.drain(timeoutMs);
     const recorded: string[] = [];
     const settled = () => new Promise((resolve) => setImmediate(resolve));
     for (const sequence of [1, 2]) void proposals.register(sequence, Buffer.alloc(1), { term: 1 });
-    void proposals.drain(2 * stopWritesMsMax).then(() => recorded.push("long drain"));
-    void proposals.drain(stopWritesMsMax).then(() => recorded.push("short drain"));
+    void proposals.drain(2 * timeoutMs).then(() => recorded.push("long drain"));
+    void proposals.drain(timeoutMs).then(() => recorded.push("short drain"));
     proposals.resolve(1, undefined);
-    clock.advance(stopWritesMsMax - 1);
+    clock.advance(timeoutMs - 1);
     await settled();
     assert.deepEqual(recorded, []);
     clock.advance(1);
