@@ -113,7 +113,8 @@ async function createEntry(path: string, platform: string): Promise<HeldLock> {
   const release = async (): Promise<void> => {
     server.close();
     ownEntries.delete(basename(path));
-    await rm(path, { force: true });
+    // A file that a failing disk cannot remove is stale from now on, like that of a killed process.
+    await rm(path, { force: true }).catch(() => undefined);
   };
   ownEntries.add(basename(path));
   try {

@@ -59,6 +59,16 @@ describe("The lock that gives one process exclusive use of a directory", () => {
     return { pid: holder.pid, output: String(output).trim(), kill };
   }
 
+  it("is released even if its file cannot be removed", async () => {
+    const lock = await lockFile(path);
+    const entry = join(directory, readdirSync(directory)[0]!);
+    // The removal of a file fails if a directory has taken its name.
+    rmSync(entry);
+    mkdirSync(entry);
+    await lock.release();
+    await assertUnlocked(path);
+  });
+
   it("cannot be taken while another process holds it, and is free immediately after kill -9", async function () {
     this.timeout(30_000);
     const holder = await startHolder();
