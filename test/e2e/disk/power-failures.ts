@@ -1,12 +1,13 @@
 /** Cuts the power at a point of a recording, and checks the member that starts on what remains. */
 
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
 import type { Prng } from "../../../src/lib/prng.ts";
 import { type Case, pick, randomFor } from "./case.ts";
 import type { Disk, PowerFailure } from "./fault-fs.ts";
-import type { Member } from "./program.ts";
+import { type Member, Program } from "./program.ts";
 import type { Recording, Recordings } from "./recordings.ts";
-import { installing, restart, restore, type Scenario } from "./scenarios.ts";
+import { backingUp, backupPathOn, installing, restart, restore, type Scenario } from "./scenarios.ts";
 import { type Setup, startRestore, startSingle } from "./setup.ts";
 import { Workload } from "./workload.ts";
 
@@ -19,6 +20,12 @@ export async function assertRecovers(member: Member, workload: Workload): Promis
   } finally {
     await member.kill();
   }
+}
+
+/** Checks that a backup is complete if it exists, and that it exists if it was reported as saved. */
+export async function assertBackup(disk: Disk, isSaved: boolean): Promise<void> {
+  const path = backupPathOn(disk);
+  if (isSaved || existsSync(path)) await new Program(["snapshot", "status", path]).succeed();
 }
 
 export async function powerFailureCases(
@@ -65,6 +72,10 @@ async function checkPowerFailure(
 ): Promise<string> {
   const disk = await recordings.fs.createDisk({}, recording.disk, failure);
   try {
+    if (scenario === backingUp) {
+      await assertBackup(disk, failure.position >= recording.window.end);
+      return "has a complete backup or none";
+    }
     const acknowledged = recording.acknowledgements.findLast(({ position }) => position <= failure.position);
     if (acknowledged === undefined && scenario === restore) {
       const hasWritten = recording.trace.slice(0, failure.position).some((site) => site.startsWith("write "));

@@ -12,6 +12,8 @@ export const PATIENCE_MS = 120_000;
 /** Exit code of a process whose storage has failed. */
 export const STORAGE_FAILURE_EXIT_CODE = 74;
 const OUTPUT_LINES_SHOWN = 8;
+/** Log lines that say nothing about a failure: the configuration, and slow requests on a busy host. */
+const NOISE = /"data-dir":|"msg":"request stats"/;
 
 const running = new Set<ChildProcess>();
 process.on("exit", () => {
@@ -48,7 +50,11 @@ export class Program {
 
   /** Describes the state of the process and the end of its output, for an error message. */
   describe(): string {
-    const lines = this.output.trimEnd().split("\n").slice(-OUTPUT_LINES_SHOWN);
+    const lines = this.output
+      .trimEnd()
+      .split("\n")
+      .filter((line) => !NOISE.test(line))
+      .slice(-OUTPUT_LINES_SHOWN);
     const state = this.isRunning ? "is running" : `exited with ${this.status}`;
     return `the process ${state}:\n${lines.map((line) => line.slice(0, 600)).join("\n")}`;
   }

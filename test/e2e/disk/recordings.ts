@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Disk, DiskOptions, FaultFs } from "./fault-fs.ts";
-import { PATIENCE_MS, Program } from "./program.ts";
+import { PATIENCE_MS, type Program } from "./program.ts";
 import {
   type FaultWindow,
   installing,
@@ -15,7 +15,7 @@ import {
   serving,
   type TrioScenario,
 } from "./scenarios.ts";
-import { type Setup, startSingle } from "./setup.ts";
+import { type Setup, startSave, startSingle } from "./setup.ts";
 import { Trio } from "./trio.ts";
 import { noProgress, type Progress, persist, Workload } from "./workload.ts";
 
@@ -198,13 +198,7 @@ export class Recordings {
     try {
       const path = join(this.fs.folder, `${setup.name}.backup`);
       await member.ready();
-      await new Program([
-        "snapshot",
-        "save",
-        path,
-        `--endpoints=${member.endpoint}`,
-        "--timeout=2m",
-      ]).succeed();
+      await startSave(member, path).succeed();
       return { path, progress };
     } finally {
       await member.kill();

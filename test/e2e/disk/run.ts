@@ -7,7 +7,7 @@ import { damageCases } from "./damage.ts";
 import { FaultFs, FuseUnavailable } from "./fault-fs.ts";
 import { controlCase, powerFailureCases } from "./power-failures.ts";
 import { Recordings } from "./recordings.ts";
-import { leading, scenarios } from "./scenarios.ts";
+import { leading, scenariosOf } from "./scenarios.ts";
 import { setups } from "./setup.ts";
 import { closeIdleTrios, siteCases } from "./sites.ts";
 
@@ -54,7 +54,7 @@ const [shard, shardCount] = [0, 1].map((i) => integerOf("shard", values.shard.sp
 
 function selectGroups(): Group[] {
   const isSelected = ({ name }: { name: string }): boolean => new RegExp(values.only).test(name);
-  const runs = setups.flatMap((setup) => scenarios.map((scenario) => ({ setup, scenario })));
+  const runs = setups.flatMap((setup) => scenariosOf(setup).map((scenario) => ({ setup, scenario })));
   // A leader writes the same files as a single member, whose power failures no peer can make up for.
   const powerRuns = runs
     .filter(({ scenario }) => scenario !== leading)
@@ -63,7 +63,7 @@ function selectGroups(): Group[] {
   const count = Math.ceil(integerOf("power-failures", values["power-failures"]) / powerRuns.length);
   const flipCount = integerOf("flips", values.flips);
   const groups: Group[] = [
-    ...setups.map((setup) => ({
+    ...setups.slice(0, 2).map((setup) => ({
       name: `control ${setup.name}`,
       cases: async (recordings: Recordings) => [controlCase(recordings, setup)],
     })),

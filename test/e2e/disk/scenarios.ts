@@ -3,10 +3,11 @@
  * the sites. It then runs again for every fault, and may throw at any point once the fault has fired.
  */
 
+import { join } from "node:path";
 import { until } from "../cluster/harness/polling.ts";
 import type { Disk } from "./fault-fs.ts";
 import { type Member, PATIENCE_MS, type Program } from "./program.ts";
-import { type Setup, SNAPSHOT_COUNT, startRestore, startSingle } from "./setup.ts";
+import { type Setup, SNAPSHOT_COUNT, startRestore, startSave, startSingle } from "./setup.ts";
 import type { Trio } from "./trio.ts";
 import { persist, type Workload } from "./workload.ts";
 
@@ -35,6 +36,8 @@ interface ScenarioBase {
   expectedSites(setup: Setup): readonly RegExp[];
   /** Whether a site that both engines have is tested with each, because the engine works while the fault fires. */
   readonly hasSitesPerEngine?: boolean;
+  /** Sites that get no faults, because they belong to another scenario. */
+  readonly foreignSites?: RegExp;
   /** A prefix of the site at which the fault window really opens. */
   readonly from?: string;
 }
@@ -65,12 +68,17 @@ async function untilLogged(
   await until(`the member logs "${message}"`, PATIENCE_MS, isOver);
 }
 
-/** Makes `member` switch segments, take a snapshot, compact, rewrite its database and read its history. */
-async function serve(member: Member, entry: Member, workload: Workload, window: FaultWindow): Promise<void> {
+/** Makes `member` switch segments, take a snapshot, compact, rewrite its database and read its history. The writes go through `entry`. */
+async function serve(
+  { member, entry, isCompacting }: { member: Member; entry: Member; isCompacting: boolean },
+  workload: Workload,
+  window: FaultWindow,
+): Promise<void> {
   const snapshotCount = member.countLogged("saved snapshot");
   await window.open();
-  await workload.fillSegment(entry.client);
+  await workload.fillSegment(entry.client, { isCompacting });
   await untilLogged(member, "saved snapshot", snapshotCount, window);
+  await workload.compact(entry.client);
   await member.client.maintenance.defragment();
   await member.client.maintenance.hashKv(0);
 }
@@ -88,7 +96,8 @@ export const firstStart: SingleScenario = {
   async run(run) {
     await run.window.open();
     const member = await start(run);
-    await run.workload.write(member.client, 5);
+    // The next start replays these entries, and then takes a snapshot.
+    await run.workload.write(member.client, SNAPSHOT_COUNT / 2);
     await run.workload.verify(member.client);
     return member;
   },
@@ -98,10 +107,19 @@ export const serving: SingleScenario = {
   name: "serving",
   hasSitesPerEngine: true,
   after: firstStart,
-  expectedSites: servingSites,
+  expectedSites: (setup) => [
+    ...servingSites(setup),
+    ...(setup.engine === "memory" ? [/^read .*\.snap$/] : []),
+  ],
   async run(run) {
     const member = await start(run);
-    await serve(member, member, run.workload, run.window);
+    await untilLogged(member, "saved snapshot", 0, run.window);
+    // Without a compaction in between, the memory engine copies from its previous snapshot.
+    await serve(
+      { member, entry: member, isCompacting: run.setup.engine !== "memory" },
+      run.workload,
+      run.window,
+    );
     // The next start replays these entries, and then takes a snapshot.
     await run.workload.write(member.client, SNAPSHOT_COUNT / 2);
     await run.workload.verify(member.client);
@@ -141,13 +159,29 @@ export const restore: SingleScenario = {
   },
 };
 
+export const backupPathOn = (disk: Disk): string => join(disk.path, "backup");
+
+export const backingUp: SingleScenario = {
+  name: "backing-up",
+  after: firstStart,
+  foreignSites: / data\//,
+  expectedSites: () => [/^rename backup/],
+  async run(run) {
+    const member = await start(run);
+    await run.window.open();
+    await run.track(startSave(member, backupPathOn(run.disk))).succeed();
+    await run.window.close();
+    return member;
+  },
+};
+
 export const leading: TrioScenario = {
   name: "leading",
   hasSitesPerEngine: true,
   expectedSites: servingSites,
   async runInTrio(trio, window) {
     await trio.elect(trio.subject);
-    await serve(trio.subject, trio.healthy[0], trio.workload, window);
+    await serve({ member: trio.subject, entry: trio.healthy[0], isCompacting: true }, trio.workload, window);
   },
 };
 
@@ -168,4 +202,9 @@ export const installing: TrioScenario = {
   },
 };
 
-export const scenarios: readonly Scenario[] = [firstStart, serving, restart, restore, leading, installing];
+/** Returns the scenarios in which a setup can differ from the others. */
+export function scenariosOf({ hasAutoTls, hasWalDir, engine }: Setup): readonly Scenario[] {
+  if (hasAutoTls) return [firstStart, restart];
+  const common = [firstStart, serving, restart, restore, leading, installing];
+  return engine === "memory" && !hasWalDir ? [...common, backingUp] : common;
+}

@@ -2,12 +2,14 @@
 
 import { join } from "node:path";
 import type { Disk } from "./fault-fs.ts";
-import { Member, Program } from "./program.ts";
+import { Member, PATIENCE_MS, Program } from "./program.ts";
 
 export interface Setup {
   readonly name: string;
   readonly engine: "memory" | "rocksdb";
   readonly hasWalDir: boolean;
+  /** Whether a single member generates a certificate, and keeps it in its data directory. */
+  readonly hasAutoTls?: boolean;
 }
 
 export const setups: readonly Setup[] = [
@@ -15,6 +17,7 @@ export const setups: readonly Setup[] = [
   { name: "rocksdb", engine: "rocksdb", hasWalDir: false },
   { name: "memory+wal-dir", engine: "memory", hasWalDir: true },
   { name: "rocksdb+wal-dir", engine: "rocksdb", hasWalDir: true },
+  { name: "memory+auto-tls", engine: "memory", hasWalDir: false, hasAutoTls: true },
 ];
 
 /** Number of log entries after which a snapshot may be taken. */
@@ -47,7 +50,20 @@ export function storageFlags(setup: Omit<Setup, "name">, folder: string): string
 }
 
 export function startSingle(setup: Setup, disk: Disk, flags: readonly string[] = singleFlags): Member {
-  return new Member([...storageFlags(setup, disk.path), "--listen-peer-urls=http://127.0.0.1:0", ...flags]);
+  const listen = setup.hasAutoTls
+    ? ["--listen-peer-urls=https://127.0.0.1:0", "--peer-auto-tls"]
+    : ["--listen-peer-urls=http://127.0.0.1:0"];
+  return new Member([...storageFlags(setup, disk.path), ...listen, ...flags]);
+}
+
+export function startSave(member: Member, path: string): Program {
+  return new Program([
+    "snapshot",
+    "save",
+    path,
+    `--endpoints=${member.endpoint}`,
+    `--timeout=${PATIENCE_MS}ms`,
+  ]);
 }
 
 /** Starts to restore a single member. The revisions stay the same, so that the workload can check them. */

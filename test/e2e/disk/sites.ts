@@ -4,10 +4,11 @@ import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Case, randomFor } from "./case.ts";
 import type { Disk, Fault } from "./fault-fs.ts";
-import { assertRecovers } from "./power-failures.ts";
+import { assertBackup, assertRecovers } from "./power-failures.ts";
 import { Member, PATIENCE_MS, type Program, STORAGE_FAILURE_EXIT_CODE } from "./program.ts";
 import { type PreparedRun, type Recordings, SETTLE_MS } from "./recordings.ts";
 import {
+  backingUp,
   type FaultWindow,
   restore,
   type Scenario,
@@ -78,7 +79,9 @@ async function countSites(
 ): Promise<Map<string, number>> {
   const { trace, window } = await recordings.of(scenario, setup);
   const counts = new Map<string, number>();
-  for (const site of trace.slice(window.start, window.end)) counts.set(site, (counts.get(site) ?? 0) + 1);
+  for (const site of trace.slice(window.start, window.end)) {
+    if (!scenario.foreignSites?.test(site)) counts.set(site, (counts.get(site) ?? 0) + 1);
+  }
   return counts;
 }
 
@@ -151,6 +154,7 @@ async function checkSingle(
     if (isComplete && fault.kind === "hang") return "continued";
     const hasFailed = await hasLastProcessFailed(run, fault);
     await run.killAll();
+    if (scenario === backingUp) await assertBackup(disk, !hasFailed);
     if (scenario === restore && run.programs.length === 1)
       await startRestore(setup, disk, run.backup).succeed();
     await assertRecovers(startSingle(setup, disk), workload);

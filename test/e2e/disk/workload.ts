@@ -80,11 +80,11 @@ export class Workload {
     await settleAll([repeat("leased"), repeat("plain")]);
   }
 
-  /** Writes enough to cause a new log segment and a snapshot. Compactions keep the store small meanwhile. */
-  async fillSegment(client: MetaStoreClient): Promise<void> {
+  /** Writes enough to cause a new log segment and a snapshot. Compactions can keep the store small meanwhile. */
+  async fillSegment(client: MetaStoreClient, { isCompacting = true } = {}): Promise<void> {
     for (let i = 1; i <= SEGMENT_STEPS; i++) {
       await settleAll([this.step(client, "bulk"), this.step(client, "leased")]);
-      if (i % STEPS_PER_COMPACTION === 0) await this.compact(client);
+      if (isCompacting && i % STEPS_PER_COMPACTION === 0) await this.compact(client);
     }
   }
 
