@@ -21,6 +21,7 @@ import {
   openNetwork,
   recoverLog,
   type StartContext,
+  type StartSteps,
   withDiscoveredMembers,
 } from "./bootstrap/index.ts";
 import { type Config, clientUrlsOf } from "./config/index.ts";
@@ -29,6 +30,7 @@ import type { ServerMetrics } from "./metrics/index.ts";
 import { ClusterVersionMonitor, CorruptionCheck, type MemberNode } from "./node/index.ts";
 import type { SocketPeerNetwork } from "./peer/index.ts";
 import {
+  assertCanServe,
   type BackgroundTasks,
   type EarlyPorts,
   type Listeners,
@@ -143,18 +145,28 @@ async function start(
     fatal.resolve(error);
   };
   let node: MemberNode | undefined;
-  const member = await openMember(context, importEtcdDirectory, (failure) =>
+  let checked: Promise<void> | undefined;
+  const steps: StartSteps = {
+    importEtcdDirectory,
+    assertRestoredMembers,
+    assertCanServe: () => {
+      checked ??= assertCanServe(context, earlyPorts);
+      return checked;
+    },
+  };
+  const member = await openMember(context, steps, (failure) =>
     node === undefined ? onFatal(failure) : node.fail(failure),
   ).catch(async (error: unknown) => {
     await closeServices(context);
-    throw error;
+    throw asUsageError(error);
   });
   const { close, identity } = member.storage;
   const parts: Components = { log, metrics, tls, failpointHooks, tracing, storage: { close } };
   const onAbort = (): void => void node?.stop();
   try {
+    const recovered = await recoverLog(context, member.storage, fatal.promise, steps);
+    await tls.saveGenerated();
     tls.watch();
-    const recovered = await recoverLog(context, member.storage, fatal.promise, assertRestoredMembers);
     parts.network = await openNetwork(context, member.storage, () => node);
     context.embedding?.onPeerPorts(identity.memberId, parts.network.ports);
     await member.bootstrapCheck.waitForOldClusterToEnd(context, signal);

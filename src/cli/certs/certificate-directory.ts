@@ -6,8 +6,9 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { link, lstat, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { isIP } from "node:net";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { UsageError } from "../../lib/errors.ts";
+import { createDirectoryDurably } from "../../lib/fs/file-operations.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
 import { type CertifiedKey, certificatesIn, generateCertificate } from "../../tls/index.ts";
 
@@ -143,7 +144,7 @@ async function openCa(folder: string, file: string, name: string): Promise<Issue
 }
 
 async function createDirectory(folder: string): Promise<void> {
-  await new NodeFs().createDirectory(folder).catch(({ message }: Error) => {
+  await createDirectoryDurably(new NodeFs(), folder).catch(({ message }: Error) => {
     throw new UsageError(`cannot create the directory: ${message}`, "choose another directory with --dir");
   });
 }
@@ -238,7 +239,7 @@ function exists(path: string): Promise<boolean> {
 /**
  * Writes a certificate and its key through temporary files.
  *
- * Both temporary files are written before either is renamed, so a full disk cannot leave a key without its
+ * Both temporary files are synced before either is renamed, so a full disk cannot leave a key without its
  * certificate. The key is renamed first, so the two files briefly do not match. If the certificate cannot be
  * replaced, the function tries to restore the old key.
  */
@@ -255,8 +256,8 @@ async function writePair(
   if (!isNew) await link(keyPath, formerKey).catch(() => undefined);
   if (!isOverwriting) await reserve(keyPath);
   try {
-    await writeFile(certTempPath, cert, { mode: 0o644, flag: "wx" });
-    await writeFile(keyTempPath, key, { mode: 0o600, flag: "wx" });
+    await writeFile(certTempPath, cert, { mode: 0o644, flag: "wx", flush: true });
+    await writeFile(keyTempPath, key, { mode: 0o600, flag: "wx", flush: true });
     await rename(keyTempPath, keyPath);
     await rename(certTempPath, certPath);
   } catch (error) {
@@ -267,6 +268,7 @@ async function writePair(
   } finally {
     await rm(formerKey, { force: true });
   }
+  await new NodeFs().syncDirectory(dirname(certPath));
 }
 
 /**

@@ -5,6 +5,8 @@ import { dirname } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { type Document, parseDocument } from "yaml";
 import { UsageError } from "../../lib/errors.ts";
+import { createDirectoryDurably } from "../../lib/fs/file-operations.ts";
+import { NodeFs } from "../../lib/fs/fs.ts";
 import { shellWord } from "../cluster/join-instructions.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { type Contexts, invalidConfig, toContexts } from "./context.ts";
@@ -29,7 +31,8 @@ export async function updateConfig(
   change: (document: Document, before: Contexts) => void,
 ): Promise<void> {
   try {
-    fs.mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+    const disk = new NodeFs(process.platform, false);
+    await createDirectoryDurably(disk, dirname(path));
     // If the config file is a symbolic link, replace its target and keep the link.
     const target = fs.existsSync(path) ? fs.realpathSync(path) : path;
     const deadlineMs = performance.now() + LOCK_TIMEOUT_MS;
@@ -40,6 +43,7 @@ export async function updateConfig(
       }
       await pause(LOCK_RETRY_MS);
     }
+    await disk.syncDirectory(dirname(target));
   } catch (error) {
     if (!(error instanceof Error && "syscall" in error)) throw error;
     const hint =

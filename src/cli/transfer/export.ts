@@ -2,8 +2,10 @@
 
 import { rmSync } from "node:fs";
 import { open, realpath, rename, stat } from "node:fs/promises";
+import { dirname } from "node:path";
 import type { KeyValue } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { NodeFs } from "../../lib/fs/fs.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
 import { escapeControls } from "../output/escape.ts";
 import type { Output } from "../output/output.ts";
@@ -52,6 +54,7 @@ export async function exportToFile(path: string, source: Export): Promise<void> 
     await file.sync();
     await file.close();
     await rename(partial, target);
+    await new NodeFs(process.platform, false).syncDirectory(dirname(target));
   } finally {
     process.off("exit", remove);
     await file.close();

@@ -1,6 +1,6 @@
 /** Higher-level file operations built on the `Fs` interface. */
 
-import { dirname } from "node:path";
+import { dirname, resolve } from "node:path";
 import { pauseAfterWork, type Throttle } from "../async/throttle.ts";
 import { errorCode, type Fs, type FsFile } from "./fs.ts";
 
@@ -82,6 +82,19 @@ export async function writeAtomically(fs: Fs, path: string, bytes: Uint8Array): 
   }
   await fs.rename(temporary, path);
   await fs.syncDirectory(dirname(path));
+}
+
+/** Removes a file, if it exists, so that a power failure does not bring it back. */
+export async function removeDurably(fs: Fs, path: string): Promise<void> {
+  await fs.removeTree(path);
+  await fs.syncDirectory(dirname(path));
+}
+
+/** Creates a directory and its missing parents, so that they survive a power failure. Does nothing if it exists. */
+export async function createDirectoryDurably(fs: Fs, path: string): Promise<void> {
+  if ((await fs.stat(path))?.kind === "directory") return;
+  await fs.createDirectory(path);
+  await syncAncestors(fs, resolve(path));
 }
 
 /**

@@ -4,6 +4,7 @@
  */
 
 export type { AuthenticationSettings } from "./credentials/credentials.ts";
+export { assertJwtKeys } from "./credentials/jwt-tokens.ts";
 export { AuditEntry, type AuditSink } from "./dispatch/audit-entry.ts";
 export { createMethodTable, type MethodTableOptions } from "./dispatch/method-table.ts";
 export type { CallObserver } from "./dispatch/observed-call.ts";
@@ -14,6 +15,7 @@ export { Operations, type OperationsOptions } from "./operations.ts";
 export { createStatusReport } from "./services/maintenance/status-report.ts";
 export { SpillFiles } from "./services/shared/spill-files.ts";
 export { StreamLimit, streamsMaxOf } from "./stream-limit.ts";
+export { addressOf, bind } from "./transport/bind.ts";
 export {
   ConnectionLimiter,
   clientConnectionsMax,

@@ -39,7 +39,7 @@ export async function importEtcdDirectory(options: ImportOptions): Promise<void>
   // Check before locking, so that no lock file is created in a directory that is rejected.
   const wal = await etcdLogDirectory(fs, path, options.walDir);
   const restored = await readUnusedLog(fs, path, wal);
-  const directory = await DataDir.open(fs, path, log, "takeOver");
+  const directory = await DataDir.open(fs, path, "takeOver");
   try {
     // Another process may have completed the import in the meantime.
     if (directory.identity !== undefined) return;

@@ -246,7 +246,7 @@ async function makeDirectory(
   const existed = (await fs.stat(path)) !== undefined;
   let directory: DataDir | undefined;
   try {
-    directory = await DataDir.open(fs, path, silentLogger, "restore");
+    directory = await DataDir.open(fs, path, "restore");
     // Check again while holding the lock, because another restore may have finished in the meantime.
     await assertUnusedDirectory(fs, path);
     let backup: BackupReport | undefined;

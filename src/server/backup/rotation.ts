@@ -2,6 +2,7 @@
 
 import { dirname, join } from "node:path";
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
+import { createDirectoryDurably } from "../../lib/fs/file-operations.ts";
 import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs/fs.ts";
 import { BackupFile } from "./backup-file.ts";
 import { BackupReader, type BackupReport } from "./reader.ts";
@@ -154,7 +155,7 @@ async function createDurably(fs: Fs, directory: string): Promise<void> {
   const parent = dirname(directory);
   if (parent === directory || (await fs.stat(directory))?.kind === "directory") return;
   await createDurably(fs, parent);
-  await fs.createDirectory(directory);
+  await createDirectoryDurably(fs, directory);
   await fs.syncDirectory(parent);
 }
 

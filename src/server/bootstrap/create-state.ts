@@ -75,6 +75,8 @@ export interface MemberStateOptions {
    * buffers. Defaults to a fraction of the JavaScript heap.
    */
   readonly memoryBytes?: number;
+  /** Opens an existing RocksDB database without changing it (see `DiskEngineOptions.isReadOnly`). */
+  readonly isReadOnly?: boolean;
 }
 
 /**
@@ -108,7 +110,7 @@ export async function createMemberState(
   const { kind, path, cacheSizeBytes, clock, onWritten, onFailure } = options;
   if (kind === "memory") {
     return {
-      state: createStateMachine(new MemoryEngine(), options),
+      state: createEmptyState(options),
       durable: undefined,
       close: async () => {},
     };
@@ -121,6 +123,7 @@ export async function createMemberState(
     cacheSizeBytes: cacheSizeBytes - recordBytes,
     writeBufferSizeBytes: Math.min(WRITE_BUFFER_BYTES, Math.floor(memoryBytesOf(options) / 4)),
     isMemoryLow: memoryBytesOf(options) < LOW_MEMORY_BYTES,
+    isReadOnly: options.isReadOnly ?? false,
   });
   const watched = options.activity?.watchDatabase(opened, path) ?? opened;
   const database = onWritten === undefined ? watched : timed(watched, clock, onWritten);
@@ -171,6 +174,7 @@ export async function openDurableState(
       ...(partBytesMax === undefined ? {} : { partBytesMax }),
       readBytesMax: memoryBytesOf(options),
       rewriteMin: options.rewriteMin,
+      isReadOnly: options.isReadOnly ?? false,
       yieldControl: () => yieldToEventLoop(clock),
       onFailure,
       onRewriteSkipped: options.onRewriteSkipped,
@@ -183,6 +187,11 @@ export async function openDurableState(
     await database.close();
     throw error;
   }
+}
+
+/** Creates an empty state machine on the memory engine. */
+export function createEmptyState(options: MemberStateOptions): StateMachine {
+  return createStateMachine(new MemoryEngine(), options);
 }
 
 function createStateMachine(engine: Engine, options: MemberStateOptions): StateMachine {

@@ -2,6 +2,7 @@
  * Keeps a member that is known to have lost its data from starting again as if it were a new, empty cluster.
  */
 
+import { writeAtomically } from "../../lib/fs/file-operations.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import { supersededError } from "../node/index.ts";
 import type { MemberPaths } from "../storage/index.ts";
@@ -14,25 +15,19 @@ import type { MemberPaths } from "../storage/index.ts";
  * (see peer/admission/admission.ts). Without the file, it could restart while its peers are down and serve an
  * empty store.
  */
-export async function writeDataLossMarker(fs: Fs, { member, dataLossMarker }: MemberPaths): Promise<void> {
-  await (await fs.open(dataLossMarker, { access: "create" })).close();
-  await fs.syncDirectory(member);
+export function writeDataLossMarker(fs: Fs, { dataLossMarker }: MemberPaths): Promise<void> {
+  return writeAtomically(fs, dataLossMarker, new Uint8Array(0));
 }
 
 /**
  * Throws UsageError if the data directory has the marker file which records that this member lost its data.
- * With `isForced` (--force-new-cluster), deletes the marker instead.
  *
  * @param self - This member's id, name and peer URLs, for the error message.
  */
-export async function checkDataLossMarker(
+export async function assertNoDataLossMarker(
   fs: Fs,
-  { member, dataLossMarker }: MemberPaths,
+  { dataLossMarker }: MemberPaths,
   self: Parameters<typeof supersededError>[0],
-  isForced: boolean,
 ): Promise<void> {
-  if ((await fs.stat(dataLossMarker)) === undefined) return;
-  if (!isForced) throw supersededError(self);
-  await fs.removeTree(dataLossMarker);
-  await fs.syncDirectory(member);
+  if ((await fs.stat(dataLossMarker)) !== undefined) throw supersededError(self);
 }

@@ -12,27 +12,35 @@ import { type ConfChange, confChangeType, type Entry, encodeConfChange, entryTyp
 import { encodeProposedChange, type Membership, membershipInLog } from "../state/index.ts";
 import type { MemberIdentity, OpenedWal } from "../storage/index.ts";
 import type { FetchMembers } from "./cluster-bootstrap.ts";
-import type { MemberStorage } from "./open-storage.ts";
+import type { InspectedMember, MemberStorage } from "./open-storage.ts";
 
 /** The Raft hard state and log entries that a member has recovered from its write-ahead log at startup. */
 export type RecoveredLog = Pick<OpenedWal, "hardState" | "entries">;
 
 /**
- * If --force-new-cluster is set, removes all other members from the cluster. Returns the Raft log that this
+ * Throws UsageError if --force-new-cluster cannot be used, because another member of the cluster is running or this
+ * member is no longer in the cluster. Changes nothing.
+ */
+export async function assertForceable(
+  { identity, opened, state }: Pick<InspectedMember, "identity" | "opened" | "state">,
+  fetchMembers: FetchMembers,
+): Promise<void> {
+  const members = membershipInLog(state, opened.entries);
+  await assertNoPeerRunning(members.list(), identity, fetchMembers);
+  changesToSingleMember(members, identity.memberId);
+}
+
+/**
+ * Removes all other members from the cluster. Returns the Raft log that this
  * member starts with. Entries that are not known to be committed are kept, because clients may have been told
  * that they succeeded.
  *
  * The removal is a single write to the WAL, so a crash leaves either the old cluster or the new one. As in
  * etcd, the removal happens on every start with the flag. Removed members are rejected if they come back.
- *
- * @throws UsageError if another member of the cluster is running, or if this member is no longer in the
- *   cluster.
+ * The caller must have called `assertForceable`.
  */
 export async function forceNewCluster(options: {
-  /** Whether --force-new-cluster is set. */
-  readonly isForced: boolean;
   readonly storage: Pick<MemberStorage, "identity" | "opened" | "state" | "durable">;
-  readonly fetchMembers: FetchMembers;
   /**
    * Resolves with the error if the disk fails. Startup uses this promise to stop waiting for a WAL write that
    * will never complete.
@@ -41,11 +49,9 @@ export async function forceNewCluster(options: {
   readonly clock: Clock;
   readonly log: Logger;
 }): Promise<RecoveredLog> {
-  const { isForced, storage, log, clock } = options;
+  const { storage, log, clock } = options;
   const { opened, state, durable } = storage;
-  if (!isForced) return opened;
   const members = membershipInLog(state, opened.entries);
-  await assertNoPeerRunning(members.list(), storage.identity, options.fetchMembers);
   const changes = changesToSingleMember(members, storage.identity.memberId);
   const recovered = await Promise.race([writeChanges(storage, changes), options.failure]);
   if (recovered instanceof Error) throw recovered;

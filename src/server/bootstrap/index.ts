@@ -8,6 +8,6 @@ export { createNode, openNetwork } from "./create-node.ts";
 export { createMemberState } from "./create-state.ts";
 export { type FindMembers, withDiscoveredMembers } from "./discovery.ts";
 export type { OpenedMember } from "./first-start.ts";
-export { openMember, recoverLog } from "./open-member.ts";
+export { openMember, recoverLog, type StartSteps } from "./open-member.ts";
 export { dataFormatOf, type MemberState, type MemberStorage, recover } from "./open-storage.ts";
 export { createStartContext, type Embedding, type StartContext } from "./start-context.ts";

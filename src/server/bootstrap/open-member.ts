@@ -5,20 +5,26 @@
 
 import type { Member } from "../../codec/index.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { removeDurably } from "../../lib/fs/file-operations.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Config } from "../config/index.ts";
 import type { StoreObserver } from "../mvcc/index.ts";
 import { recoverMembership } from "../state/index.ts";
-import { DataDir, type MemberIdentity, wasTakenOver } from "../storage/index.ts";
+import { DataDir, holdsRocksDatabase, type MemberIdentity, wasTakenOver } from "../storage/index.ts";
 import { BootstrapCheck } from "./bootstrap-check.ts";
 import type { ClusterStart } from "./cluster-bootstrap.ts";
-import { assertEngineAvailable, createMemberState } from "./create-state.ts";
+import { assertEngineAvailable, createEmptyState, createMemberState } from "./create-state.ts";
 import { assertOwnDataDir } from "./data-dir-checks.ts";
-import { checkDataLossMarker } from "./data-loss-marker.ts";
+import { assertNoDataLossMarker } from "./data-loss-marker.ts";
 import { type OpenedMember, openByFlags } from "./first-start.ts";
-import { forceNewCluster, type RecoveredLog } from "./force-new-cluster.ts";
-import { type MemberStorage, openMemberStorage } from "./open-storage.ts";
+import { assertForceable, forceNewCluster, type RecoveredLog } from "./force-new-cluster.ts";
+import {
+  type InspectedMember,
+  type MemberStorage,
+  openMemberStorage,
+  type StartChecks,
+} from "./open-storage.ts";
 import type { StartContext } from "./start-context.ts";
 
 /**
@@ -34,6 +40,24 @@ const FETCH_TIMEOUT_MS = 2_000;
  */
 const DUPLICATE_PROBE_TIMEOUT_MS = 1_000;
 
+/** The steps of a start that belong to modules above this one. */
+export interface StartSteps {
+  readonly importEtcdDirectory: (options: {
+    fs: Fs;
+    log: Logger;
+    path: string;
+    walDir: string | undefined;
+    engine: Config["engine"];
+  }) => Promise<unknown>;
+  readonly assertRestoredMembers: (
+    peers: Config["peers"],
+    memberId: bigint,
+    members: readonly Member[],
+  ) => void;
+  /** Throws if something outside the data directory, such as a port in use, would fail the start later. */
+  readonly assertCanServe: () => Promise<void>;
+}
+
 /**
  * Opens the member's storage, creating it if the data directory is new and importing it if etcdutl restored
  * it.
@@ -43,20 +67,16 @@ const DUPLICATE_PROBE_TIMEOUT_MS = 1_000;
  * @throws StorageFailure if the data cannot be read or written.
  */
 export async function openMember(
-  { config, clock, fs, log, metrics, failpointHooks, queryMembers, embedding }: StartContext,
-  importEtcdDirectory: (options: {
-    fs: Fs;
-    log: Logger;
-    path: string;
-    walDir: string | undefined;
-    engine: Config["engine"];
-  }) => Promise<unknown>,
+  context: StartContext,
+  steps: StartSteps,
   onFailure: (failure: Error) => void,
 ): Promise<OpenedMember & { readonly bootstrapCheck: BootstrapCheck }> {
+  const { config, clock, fs, log, metrics, failpointHooks, queryMembers, embedding } = context;
   const { engine, dataDir, walDir, cacheSizeBytes, compactionThrottle } = config;
   if (await DataDir.holdsEtcd(fs, dataDir)) {
     await assertEngineAvailable(engine);
-    await importEtcdDirectory({ fs, log: log.forModule("storage"), path: dataDir, walDir, engine });
+    await steps.assertCanServe();
+    await steps.importEtcdDirectory({ fs, log: log.forModule("storage"), path: dataDir, walDir, engine });
   }
   const observer: StoreObserver = {
     ...metrics.timings,
@@ -68,6 +88,31 @@ export async function openMember(
       log.forModule("compactor").info("finished scheduled compaction", fields);
     },
   };
+  const stateOptions = {
+    kind: engine,
+    cacheSizeBytes,
+    memoryBytes: config.memory.storeBytes,
+    compactionThrottle,
+    clock,
+    observer,
+    onWritten: metrics.timings.databaseWritten,
+    onRewriteSkipped: (error: Error) => log.warn(error.message),
+    onFailure,
+  };
+  const checks: StartChecks = {
+    emptyState: () => createEmptyState(stateOptions),
+    async readDatabase(path) {
+      if (!(await holdsRocksDatabase(fs, path))) return undefined;
+      const member = await createMemberState({ ...stateOptions, path, isReadOnly: true });
+      await member.close(false);
+      return member;
+    },
+    async assertStartable(found) {
+      // A pristine directory holds nothing of value, and may yet be re-created with other ids (see `recoverLog`).
+      if (!found.isPristine) await assertOwnMember(context, found, steps);
+      await steps.assertCanServe();
+    },
+  };
   const open = (identify: () => Promise<MemberIdentity>): Promise<MemberStorage> =>
     openMemberStorage({
       fs,
@@ -77,21 +122,14 @@ export async function openMember(
       walDir,
       engine,
       onFailure,
-      identify: () => assertEngineAvailable(engine).then(identify),
-      openState: (path, _engine, activity) =>
-        createMemberState({
-          kind: engine,
-          path,
-          activity,
-          cacheSizeBytes,
-          memoryBytes: config.memory.storeBytes,
-          compactionThrottle,
-          clock,
-          observer,
-          onWritten: metrics.timings.databaseWritten,
-          onRewriteSkipped: (error) => log.warn(error.message),
-          onFailure,
-        }),
+      checks,
+      async identify() {
+        await assertEngineAvailable(engine);
+        const identity = await identify();
+        await steps.assertCanServe();
+        return identity;
+      },
+      openState: (path, _engine, activity) => createMemberState({ ...stateOptions, path, activity }),
       segmentBytes: embedding?.segmentBytes ?? SEGMENT_BYTES,
       capacity: config.memory,
       onSync: metrics.timings.walSynced,
@@ -106,49 +144,48 @@ export async function openMember(
 }
 
 /**
- * Returns the Raft log with which the member starts. First checks that the data directory belongs to this
- * member, and that no other process is running with this member's id.
- *
- * With --force-new-cluster, this also appends log entries that remove all other members.
+ * Returns the Raft log with which the member starts. With --force-new-cluster, this first appends log entries that
+ * remove all other members.
  *
  * @param failure - A promise that resolves with an error if the disk fails. A disk failure while those
  *   entries are being appended makes this function throw.
- * @throws UsageError if a check fails.
+ * @throws UsageError if the directory is pristine and fails a check. `openMember` has checked any other directory.
  */
 export async function recoverLog(
   context: StartContext,
   storage: MemberStorage,
   failure: Promise<Error>,
-  assertRestoredMembers: (peers: Config["peers"], memberId: bigint, members: readonly Member[]) => void,
+  steps: StartSteps,
 ): Promise<RecoveredLog> {
-  const { config, clock, fs, log, queryMembers } = context;
-  const { identity, state } = storage;
+  const { config, clock, fs, log } = context;
+  if (storage.isPristine) await assertOwnMember(context, storage, steps);
+  if (!config.forceNewCluster) return storage.opened;
+  await removeDurably(fs, storage.paths.dataLossMarker);
+  return await forceNewCluster({ storage, clock, log: log.forModule("storage"), failure });
+}
+
+/**
+ * Throws UsageError unless the data directory belongs to this member, no other process runs as this member, and
+ * --force-new-cluster is possible if it is set. Changes nothing.
+ */
+async function assertOwnMember(
+  { config, fs, queryMembers }: StartContext,
+  found: InspectedMember,
+  { assertRestoredMembers }: StartSteps,
+): Promise<void> {
+  const { identity, state, opened, paths } = found;
   // A member restored by etcdutl is often started without --initial-cluster. Flags that list no peers are not
   // a conflict then.
   const isImportedWithoutPeerFlags =
     config.peers.members.length === 1 && (await wasTakenOver(fs, config.dataDir));
-  if (isFirstStartOfRestored(storage) && !isImportedWithoutPeerFlags) {
+  if (isFirstStartOfRestored(found) && !isImportedWithoutPeerFlags) {
     assertRestoredMembers(config.peers, identity.memberId, state.membership.list());
   }
   const probeMembers = (urls: readonly string[]) => queryMembers(urls, DUPLICATE_PROBE_TIMEOUT_MS);
-  const fetchMembers = (urls: readonly string[]) => queryMembers(urls, FETCH_TIMEOUT_MS);
-  const recorded = recoverMembership(state, storage.opened.entries, storage.opened.hardState.commit);
+  const recorded = recoverMembership(state, opened.entries, opened.hardState.commit);
   await assertOwnDataDir(config.dataDir, config.peers.self, identity, recorded, probeMembers);
-  await checkDataLossMarker(
-    fs,
-    storage.paths,
-    { ...config.peers.self, id: identity.memberId },
-    config.forceNewCluster,
-  );
-  // This runs last, so that a rejected start leaves the membership in the log unchanged.
-  return await forceNewCluster({
-    isForced: config.forceNewCluster,
-    storage,
-    clock,
-    log: log.forModule("storage"),
-    fetchMembers,
-    failure,
-  });
+  if (config.forceNewCluster) await assertForceable(found, (urls) => queryMembers(urls, FETCH_TIMEOUT_MS));
+  else await assertNoDataLossMarker(fs, paths, { ...config.peers.self, id: identity.memberId });
 }
 
 /**
@@ -163,7 +200,7 @@ function noDataToForceError(path: string): UsageError {
 }
 
 /** Returns whether this is the member's first start after a restore from a backup. */
-function isFirstStartOfRestored({ opened, identity, state }: MemberStorage): boolean {
+function isFirstStartOfRestored({ opened, identity, state }: InspectedMember): boolean {
   const isAtSnapshot = opened.snapshotRecord !== undefined && opened.entries.length === 0;
   return isAtSnapshot && state.membership.get(identity.memberId)?.name === "";
 }

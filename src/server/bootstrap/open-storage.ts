@@ -4,8 +4,9 @@
  */
 
 import { join } from "node:path";
+import { assert } from "../../lib/assert.ts";
 import type { Clock } from "../../lib/clock.ts";
-import { isResourceShortage, StorageFailure, UsageError } from "../../lib/errors.ts";
+import { errorCode, isResourceShortage, StorageFailure, UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
 import {
@@ -16,7 +17,12 @@ import {
   snapshotSizeCheck,
 } from "../node/index.ts";
 import type { SnapshotMetadata } from "../raft/index.ts";
-import { clusterVersionBaseline, type StateMachine } from "../state/index.ts";
+import {
+  clusterVersionBaseline,
+  decodeStateChunk,
+  type StateMachine,
+  type StateMeta,
+} from "../state/index.ts";
 import {
   createWal,
   DataDir,
@@ -24,11 +30,13 @@ import {
   dataDirFormats,
   type EngineKind,
   FileSnapshotStore,
+  type InspectedWal,
+  inspectWal,
   type MemberIdentity,
   type MemberPaths,
   type OpenedWal,
-  openWal,
   pathsIn,
+  recoveryHint,
   WalDir,
   type WalOptions,
   type WalSync,
@@ -84,6 +92,22 @@ export interface MemberStorage extends Omit<MemberState, "close"> {
   close(isStateKept?: boolean): Promise<void>;
 }
 
+/** What a start has read from the data directory before it changes anything. */
+export interface InspectedMember extends Pick<MemberStorage, "identity" | "paths" | "isPristine"> {
+  readonly opened: Pick<OpenedWal, "hardState" | "entries" | "snapshotRecord">;
+  /** The state at the start of the log's replay. With RocksDB it has the metadata, but no readable keys. */
+  readonly state: StateMachine;
+}
+
+/** The checks that a start must pass before it changes the data directory. */
+export interface StartChecks {
+  /** Returns the metadata of the RocksDB database in `path`, or undefined if there is none. Changes nothing. */
+  readonly readDatabase: (path: string) => Promise<Omit<MemberState, "close"> | undefined>;
+  readonly emptyState: () => StateMachine;
+  /** Throws if the member must not start. */
+  readonly assertStartable: (found: InspectedMember) => Promise<void>;
+}
+
 export interface MemberStorageOptions {
   readonly fs: Fs;
   readonly path: string;
@@ -101,6 +125,8 @@ export interface MemberStorageOptions {
    * and its operations are recorded in `activity`.
    */
   readonly openState: (path: string, engine: EngineKind, activity: DiskActivity) => Promise<MemberState>;
+  /** May be omitted only for a simulated database, which opening does not damage. */
+  readonly checks?: StartChecks;
   readonly clock: Clock;
   readonly log: Logger;
   /** Size of one WAL segment file, in bytes. */
@@ -113,7 +139,8 @@ export interface MemberStorageOptions {
 
 /**
  * Opens the data directory, initializing it if it is new, loads the latest snapshot and reads the log entries
- * after it. The directory is unlocked again on failure.
+ * after it. An existing member's files stay unchanged until all checks have passed. The directory is unlocked again on
+ * failure.
  *
  * @throws UsageError, StorageFailure, or the error of `identify`, which is called before anything is created.
  */
@@ -124,7 +151,7 @@ export async function openMemberStorage(given: MemberStorageOptions): Promise<Me
   const holdsMember = await DataDir.holdsMember(fs, options.path);
   if (!holdsMember) await WalDir.assertUnused(fs, pathsIn(join(options.path, "member")), options.walDir);
   const fresh = holdsMember ? undefined : await identify();
-  const directory = await DataDir.open(fs, options.path, log);
+  const directory = await DataDir.open(fs, options.path);
   const resources = new OpenResources();
   let isStateKept = true;
   let isDiscarded = false;
@@ -143,25 +170,44 @@ export async function openMemberStorage(given: MemberStorageOptions): Promise<Me
     const engine = directory.engine ?? "memory";
     assertEngine(engine, options);
     const { paths } = directory;
-    walDir = await WalDir.open(fs, paths, options.walDir, log);
-    const opened = await openWal(walOptions(directory, options, paths.wal, identity, walDir));
+    const snapshots = new FileSnapshotStore({ fs, directory: paths.snapshots, ...identity });
+    const inspect = () => inspectWal(walOptions(directory, options, paths.wal, identity, walDir));
+    const openState = async (found: InspectedWal): Promise<MemberState> => {
+      const member = await options.openState(paths.database, engine, diskActivity);
+      resources.add(() => member.close(isStateKept));
+      await recover(member.state, member.durable, snapshots, found, options);
+      return member;
+    };
+
+    // Read and check everything. None of this changes the directory.
+    if (await WalDir.isInUse(fs, paths)) walDir = await WalDir.open(fs, paths, options.walDir, log);
+    let found = await inspect();
+    const term = Math.max(found.hardState.term, found.entries.at(-1)?.term ?? 0);
+    const isPristine = isPristineRaftState(found.snapshotRecord !== undefined, term);
+    const inMemory = engine === "memory" ? await openState(found) : undefined;
+    await options.checks?.assertStartable({
+      identity,
+      paths,
+      isPristine,
+      opened: found,
+      state: inMemory?.state ?? (await inspectDatabase(options.checks, paths.database, snapshots, found)),
+    });
+
+    // Prepare the directory for writing. From here on, only an I/O error or an unusable new --wal-dir fails the start.
+    if (walDir === undefined) {
+      walDir = await WalDir.open(fs, paths, options.walDir, log);
+      if (walDir !== undefined) found = await inspect();
+    }
+    await directory.tidy(log);
+    const opened = await found.open();
     // Capture only `wal`. A closure over `opened` would keep all recovered entries in memory.
     const { wal } = opened;
     resources.add(() => wal.close());
-    const snapshots = new FileSnapshotStore({ fs, directory: paths.snapshots, ...identity });
-    const {
-      state,
-      durable,
-      close: closeState,
-    } = await options.openState(paths.database, engine, diskActivity);
-    resources.add(() => closeState(isStateKept));
-    await recover(state, durable, snapshots, opened, options);
-    // This comes after all checks. Otherwise a rejected WAL directory would make the right one look stale.
+    const { state, durable } = inMemory ?? (await openState(found));
     await walDir?.beginWriting();
     await removeObsoleteSnapshots(snapshots, opened, log);
     const check = clock.every(LOCK_CHECK_MS, () => void wal.checkHeld());
     resources.add(async () => check.cancel());
-    const term = Math.max(opened.hardState.term, opened.entries.at(-1)?.term ?? 0);
     return {
       identity,
       opened,
@@ -171,7 +217,7 @@ export async function openMemberStorage(given: MemberStorageOptions): Promise<Me
       state,
       durable,
       close,
-      isPristine: isPristineRaftState(opened.snapshotRecord !== undefined, term),
+      isPristine,
       markVersion: (clusterVersion) => directory.raiseFormat(dataFormatOf(clusterVersion)),
       discardOnClose: () => {
         isDiscarded = true;
@@ -182,6 +228,41 @@ export async function openMemberStorage(given: MemberStorageOptions): Promise<Me
     await close().catch(() => undefined);
     throw error;
   }
+}
+
+/**
+ * Checks that `recover` will succeed on the RocksDB database in `path`, and returns the metadata that it will
+ * produce. Changes nothing, whereas opening the database for writing deletes all tables that its MANIFEST omits.
+ */
+async function inspectDatabase(
+  { readDatabase, emptyState }: StartChecks,
+  path: string,
+  snapshots: FileSnapshotStore,
+  found: InspectedWal,
+): Promise<StateMachine> {
+  const { state, durable } = (await readDatabase(path)) ?? { state: emptyState(), durable: undefined };
+  assertNotAhead(state, found);
+  const snapshot = found.snapshotRecord;
+  if (snapshot === undefined || snapshot.index <= state.appliedIndex) {
+    durable?.assertConsistent();
+    return state;
+  }
+  // With this engine, only a snapshot from a restore or from the leader has a file, until the database holds it.
+  const { chunks } = await snapshots.open(snapshot).catch((error: Error) => {
+    if (errorCode(error.cause) !== "ENOENT") throw error;
+    throw new StorageFailure(
+      `the database in ${path} is incomplete: it ends at log index ${state.appliedIndex}, but the log continues from index ${snapshot.index}`,
+      `The database's files are missing or outdated, or its MANIFEST is cut short. After a restore or a snapshot transfer, the file in member/snap may be missing instead. Nothing was changed, so put the complete files back if you have them. ${recoveryHint}`,
+      { cause: error },
+    );
+  });
+  let meta: StateMeta | undefined;
+  // Reading to the end verifies the file's checksums.
+  for await (const chunk of chunks) meta ??= decodeStateChunk(chunk).meta;
+  assert(meta !== undefined, "a snapshot must contain the metadata of the state machine");
+  const restored = emptyState();
+  restored.recover(snapshot, meta, [], []);
+  return restored;
 }
 
 /**

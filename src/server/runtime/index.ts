@@ -8,3 +8,4 @@ export {
   openListeners,
   type ServerAddresses,
 } from "./listeners.ts";
+export { assertCanServe } from "./preflight.ts";

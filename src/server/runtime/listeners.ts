@@ -263,7 +263,7 @@ function addressesOf(
 }
 
 /** Returns the configured addresses that serve only HTTP and not gRPC, such as the metrics addresses. */
-function separateHttpListeners(
+export function separateHttpListeners(
   config: Config,
 ): { readonly at: ListenAddress; readonly surface: HttpSurface }[] {
   return [

@@ -3,6 +3,7 @@
  * can then clear its NOSPACE alarm automatically once there is space again.
  */
 
+import { removeDurably, writeAtomically } from "../../lib/fs/file-operations.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
 
@@ -51,8 +52,9 @@ export class QuotaMarker {
     await this.#done;
   }
 
-  async #set(isFull: boolean): Promise<void> {
-    await this.#fs.removeTree(this.#path);
-    if (isFull) await (await this.#fs.open(this.#path, { access: "create" })).close();
+  #set(isFull: boolean): Promise<void> {
+    return isFull
+      ? writeAtomically(this.#fs, this.#path, new Uint8Array(0))
+      : removeDurably(this.#fs, this.#path);
   }
 }

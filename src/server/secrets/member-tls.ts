@@ -5,8 +5,8 @@ import type { Clock } from "../../lib/clock.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { TlsSource } from "../../tls/index.ts";
-import type { Config, ListenAddress, TlsConfig } from "../config/index.ts";
-import { selfSignedPair } from "./self-signed.ts";
+import type { Config, ListenAddress, PairFiles, TlsConfig } from "../config/index.ts";
+import { type SelfSignedPair, selfSignedPair } from "./self-signed.ts";
 import { TlsReloader } from "./tls-reloader.ts";
 
 /**
@@ -16,6 +16,8 @@ import { TlsReloader } from "./tls-reloader.ts";
 export interface MemberTls {
   readonly client: TlsSource | undefined;
   readonly peer: TlsSource | undefined;
+  /** Writes newly generated certificates to the data directory, which must be locked. Throws StorageFailure. */
+  saveGenerated(): Promise<void>;
   /** Starts reloading the certificates when their files change. */
   watch(): void;
   close(): void;
@@ -23,6 +25,7 @@ export interface MemberTls {
 
 /** Loads the client and peer certificates. Throws UsageError, naming the flag, if a file is unusable. */
 export async function openMemberTls(config: Config, fs: Fs, clock: Clock, log: Logger): Promise<MemberTls> {
+  const selfSignedPairs: SelfSignedPair[] = [];
   const open = async (
     side: "client" | "peer",
     tls: TlsConfig | undefined,
@@ -36,8 +39,12 @@ export async function openMemberTls(config: Config, fs: Fs, clock: Clock, log: L
       hosts: [...new Set([...listeners.map(({ host }) => host), ...advertised.map(hostOf)])],
       years: config.selfSignedYears,
     };
-    const pair = tls.files.pair ?? (await selfSignedPair({ ...selfSigned, fs, clock, log }));
-    return await TlsReloader.open({ files: { ...tls.files, pair }, rules: tls.rules, fs, clock, log });
+    const load = (pair: PairFiles, unwritten?: SelfSignedPair["generated"]): Promise<TlsReloader> =>
+      TlsReloader.open({ files: { ...tls.files, pair }, rules: tls.rules, fs, clock, log }, unwritten);
+    if (tls.files.pair !== undefined) return await load(tls.files.pair);
+    const own = await selfSignedPair({ ...selfSigned, fs, clock, log });
+    selfSignedPairs.push(own);
+    return await load(own.pair, own.generated);
   };
   const { clientListeners, clientHttpListeners, keyApiListener, advertiseClientUrls, peers } = config;
   const clientSide = [
@@ -50,6 +57,9 @@ export async function openMemberTls(config: Config, fs: Fs, clock: Clock, log: L
   return {
     client,
     peer,
+    async saveGenerated() {
+      for (const each of selfSignedPairs) await each.save();
+    },
     watch() {
       client?.watch();
       peer?.watch();

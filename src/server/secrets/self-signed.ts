@@ -1,9 +1,10 @@
 /** Generates and stores the self-signed certificates of --auto-tls and --peer-auto-tls. */
 
-import { X509Certificate } from "node:crypto";
+import { createPrivateKey, X509Certificate } from "node:crypto";
 import { join } from "node:path";
 import type { Clock } from "../../lib/clock.ts";
-import { readWhole, writeFully } from "../../lib/fs/file-operations.ts";
+import { StorageFailure } from "../../lib/errors.ts";
+import { createDirectoryDurably, readWhole, writeAtomically } from "../../lib/fs/file-operations.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { generateCertificate } from "../../tls/index.ts";
@@ -32,45 +33,67 @@ export interface SelfSignedOptions {
   readonly log: Logger;
 }
 
+/** A self-signed certificate and its key. */
+export interface SelfSignedPair {
+  readonly pair: PairFiles;
+  /** The contents of the two files by path, if they are new and not yet written. */
+  readonly generated: ReadonlyMap<string, Buffer>;
+  /** Writes the files if they are new. Throws StorageFailure. */
+  save(): Promise<void>;
+}
+
 /**
- * Returns the paths of the self-signed certificate and key in `folder`. Generates a new pair if either file
- * is missing or the certificate expires within 30 days. File system errors propagate.
+ * Finds the self-signed certificate and key in `folder`. Generates a new pair in memory if the stored one is missing
+ * or unusable, or expires within 30 days. Changes nothing, because the data directory is not locked yet.
  */
-export async function selfSignedPair(options: SelfSignedOptions): Promise<PairFiles> {
+export async function selfSignedPair(options: SelfSignedOptions): Promise<SelfSignedPair> {
   const { flag, folder, hosts, years, fs, clock, log } = options;
   const pair = {
     cert: { flag, path: join(folder, "cert.pem") },
     key: { flag, path: join(folder, "key.pem") },
   };
   const startWallMs = clock.wallMs();
-  if (await isValidAt(startWallMs + VALIDITY_LEFT_MS_MIN, fs, pair)) return pair;
+  if (await isValidAt(startWallMs + VALIDITY_LEFT_MS_MIN, fs, pair))
+    return { pair, generated: new Map(), save: async () => {} };
   const endWallMs = startWallMs + years * YEAR_MS;
-  const generated = await generateCertificate({ name: "MetaStore", hosts, startWallMs, endWallMs });
-  await fs.createDirectory(folder);
-  await replace(fs, pair.key.path, generated.key);
-  await replace(fs, pair.cert.path, generated.cert);
-  log.warn(
-    "generated a self-signed certificate: traffic is encrypted, but this member's identity cannot be verified",
-    {
-      flag,
-      path: pair.cert.path,
-      until: new Date(endWallMs).toISOString(),
-    },
-  );
-  return pair;
+  const { key, cert } = await generateCertificate({ name: "MetaStore", hosts, startWallMs, endWallMs });
+  const generated = new Map([
+    [pair.key.path, Buffer.from(key)],
+    [pair.cert.path, Buffer.from(cert)],
+  ]);
+  const save = async (): Promise<void> => {
+    try {
+      await createDirectoryDurably(fs, folder);
+      // A crash between the two files leaves a pair that does not match, which the next start replaces.
+      for (const [path, content] of generated) await writeAtomically(fs, path, content);
+    } catch (error) {
+      throw new StorageFailure(
+        `${flag}: cannot save the generated certificate in ${folder}: ${(error as Error).message}`,
+        "Check that this user can write to the directory, and that the disk is healthy and has free space.",
+        { cause: error },
+      );
+    }
+    log.warn(
+      "generated a self-signed certificate: traffic is encrypted, but this member's identity cannot be verified",
+      {
+        flag,
+        path: pair.cert.path,
+        until: new Date(endWallMs).toISOString(),
+      },
+    );
+  };
+  return { pair, generated, save };
 }
 
 async function isValidAt(wallMs: number, fs: Fs, { cert, key }: PairFiles): Promise<boolean> {
   if ((await fs.stat(cert.path)) === undefined || (await fs.stat(key.path)) === undefined) return false;
-  return Date.parse(new X509Certificate(await readWhole(fs, cert.path)).validTo) > wallMs;
-}
-
-async function replace(fs: Fs, path: string, text: string): Promise<void> {
-  await fs.removeTree(path);
-  const file = await fs.open(path, { access: "create" });
+  const [certBytes, keyBytes] = [await readWhole(fs, cert.path), await readWhole(fs, key.path)];
   try {
-    await writeFully(file, [Buffer.from(text)], 0);
-  } finally {
-    await file.close();
+    const certificate = new X509Certificate(certBytes);
+    return (
+      certificate.checkPrivateKey(createPrivateKey(keyBytes)) && Date.parse(certificate.validTo) > wallMs
+    );
+  } catch {
+    return false;
   }
 }

@@ -96,12 +96,12 @@ export class DataDir {
    *   opened for conversion, and when starting a member on a partly restored backup.
    * @throws StorageFailure on an I/O error, or if the directory is corrupt or has an unsupported format.
    */
-  static async open(fs: Fs, path: string, log: Logger, purpose: DataDirPurpose = "serve"): Promise<DataDir> {
+  static async open(fs: Fs, path: string, purpose: DataDirPurpose = "serve"): Promise<DataDir> {
     await guard(path, () => fs.createDirectory(path));
     await guard(path, () => assertReadableMetadata(fs, path));
     const lock = await takeLock(fs, path);
     try {
-      const metadata = await guard(path, () => inspect(fs, path, log, purpose));
+      const metadata = await guard(path, () => inspect(fs, path, purpose));
       return new DataDir(fs, path, lock, metadata, purpose);
     } catch (error) {
       await lock.release();
@@ -193,7 +193,12 @@ export class DataDir {
     await guard(this.path, async () => {
       const paths = pathsIn(staging);
       await syncAncestors(this.#fs, resolve(this.path));
-      await this.#fs.removeTree(staging);
+      // The staging directory shows that a restore has begun. It must survive a power failure, also if an
+      // interrupted restore is repeated.
+      await this.#fs.createDirectory(staging);
+      await this.#fs.syncDirectory(this.path);
+      for (const name of await this.#fs.readDirectory(staging))
+        await this.#fs.removeTree(join(staging, name));
       await this.#fs.createDirectory(paths.wal);
       await this.#fs.createDirectory(paths.snapshots);
       await writeAtomically(this.#fs, join(staging, "metadata"), encodeMetadata(metadata));
@@ -205,6 +210,22 @@ export class DataDir {
       await this.#fs.syncDirectory(this.path);
     });
     this.#metadata = metadata;
+  }
+
+  /**
+   * Removes what an interrupted update of the metadata has left, and restricts the directory to its owner. Call
+   * this once the start has passed its checks. Throws StorageFailure.
+   */
+  async tidy(log: Logger): Promise<void> {
+    const { member } = this.paths;
+    await guard(this.path, async () => {
+      await this.#fs.removeTree(join(member, "metadata.tmp"));
+      if ((((await this.#fs.stat(member))?.mode ?? 0) & 0o077) === 0) return;
+      log.warn("the data directory was accessible to other users; restricting its permissions to the owner", {
+        path: member,
+      });
+      await this.#fs.restrictMode(member);
+    });
   }
 
   /**
@@ -314,16 +335,10 @@ async function assertReadableMetadata(fs: Fs, directory: string): Promise<void> 
   if ((await fs.stat(path)) !== undefined) decodeMetadata((await readWhole(fs, path)).toString("utf8"), path);
 }
 
-async function inspect(
-  fs: Fs,
-  path: string,
-  log: Logger,
-  purpose: DataDirPurpose,
-): Promise<Metadata | undefined> {
+async function inspect(fs: Fs, path: string, purpose: DataDirPurpose): Promise<Metadata | undefined> {
   await finishTakeOver(fs, path);
   const member = join(path, "member");
-  const found = await fs.stat(member);
-  if (found === undefined) {
+  if ((await fs.stat(member)) === undefined) {
     const isHalfRestored = (await fs.stat(join(path, stagingNames.restore))) !== undefined;
     if (isHalfRestored && purpose === "serve") {
       throw new UsageError(
@@ -331,7 +346,6 @@ async function inspect(
         'Run the same "metastore snapshot restore" command again, or remove the directory to start with an empty store.',
       );
     }
-    await fs.removeTree(join(path, stagingNames[purpose]));
     return undefined;
   }
   if (await holdsEtcd(fs, path)) {
@@ -347,15 +361,7 @@ async function inspect(
   }
   // The process that created `member` may have been killed before it synced the parent directory.
   await fs.syncDirectory(path);
-  const metadata = decodeMetadata((await readWhole(fs, metadataPath)).toString("utf8"), metadataPath);
-  await fs.removeTree(`${metadataPath}.tmp`);
-  if ((found.mode & 0o077) !== 0) {
-    log.warn("the data directory was accessible to other users; restricting its permissions to the owner", {
-      path: member,
-    });
-    await fs.restrictMode(member);
-  }
-  return metadata;
+  return decodeMetadata((await readWhole(fs, metadataPath)).toString("utf8"), metadataPath);
 }
 
 /** Encodes the metadata as one line of JSON. The checksum covers all other fields. */

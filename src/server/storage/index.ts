@@ -20,6 +20,7 @@ export {
   type DiskPair,
   type DiskRange,
   type EngineCheckpoint,
+  holdsRocksDatabase,
   makeScratchCopy,
   openRocksDatabase,
   type SideChange,
@@ -42,5 +43,14 @@ export {
   snapshotChunkBytesMax,
 } from "./snapshot/index.ts";
 export type { WalBatch, WalOptions, WalStats, WalSync } from "./wal/index.ts";
-export { createWal, isAuxiliaryFile, type OpenedWal, openWal, readWal, Wal } from "./wal/index.ts";
+export {
+  createWal,
+  type InspectedWal,
+  inspectWal,
+  isAuxiliaryFile,
+  type OpenedWal,
+  openWal,
+  readWal,
+  Wal,
+} from "./wal/index.ts";
 export { WalDir } from "./wal-dir.ts";

@@ -8,7 +8,12 @@
 
 import { join, resolve } from "node:path";
 import { isResourceShortage, StorageFailure, UsageError } from "../../lib/errors.ts";
-import { readWhole, syncAncestors, writeAtomically } from "../../lib/fs/file-operations.ts";
+import {
+  createDirectoryDurably,
+  readWhole,
+  syncAncestors,
+  writeAtomically,
+} from "../../lib/fs/file-operations.ts";
 import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { secretUint32 } from "../../lib/secure-random.ts";
@@ -93,18 +98,26 @@ export class WalDir {
       isMoved ? assertPaired(fs, paths, walDir, recorded) : assertUnused(fs, walDir, recorded);
     return await guard(walDir, async () => {
       await check();
-      await fs.createDirectory(walDir);
+      await createDirectoryDurably(fs, walDir);
       const lock = await fs.lock(join(walDir, LOCK));
       try {
         await check();
         const pairing = isMoved ? { ...recorded, walDir } : await copyLog(fs, paths, walDir, recorded);
-        if (pairing.generation === COPIED) await removeSegments(fs, paths.wal);
         return new WalDir(fs, paths, lock, pairing, log);
       } catch (error) {
         await lock.release();
         throw error;
       }
     });
+  }
+
+  /**
+   * Returns whether the member's log is in a separate directory. If so, `open` changes nothing apart from its lock.
+   * Throws StorageFailure.
+   */
+  static async isInUse(fs: Fs, paths: MemberPaths): Promise<boolean> {
+    const recorded = await guard(paths.member, () => readPairing(fs, paths.walLocation));
+    return recorded !== undefined && recorded.generation !== COPYING;
   }
 
   /** Throws UsageError unless a new member can use `given` as its --wal-dir. Changes nothing. */
@@ -137,6 +150,8 @@ export class WalDir {
    * StorageFailure.
    */
   async beginWriting(): Promise<void> {
+    if (this.#pairing.generation === COPIED)
+      await guard(this.path, () => removeSegments(this.#fs, this.#paths.wal));
     await this.#advance();
     this.#isWriting = true;
   }

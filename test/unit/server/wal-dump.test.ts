@@ -61,7 +61,7 @@ async function memberWith(write: (wal: Wal) => Promise<void>): Promise<SimFs> {
     onFailure() {},
     ...identity,
   };
-  const directory = await DataDir.open(fs, "/data", silentLogger);
+  const directory = await DataDir.open(fs, "/data");
   await directory.initialize(identity, "memory", ({ wal }) => createWal({ ...options, directory: wal }));
   const { wal } = await openWal({ ...options, directory: directory.paths.wal });
   await write(wal);

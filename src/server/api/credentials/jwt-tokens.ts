@@ -107,6 +107,11 @@ function keysOf({ signMethod, publicKey, privateKey }: JwtSettings): JwtKeys {
   }
 }
 
+/** Throws UsageError if a key is missing or cannot be parsed, or if the public and private key do not match. */
+export function assertJwtKeys(settings: JwtSettings): void {
+  keysOf(settings);
+}
+
 function keyError(reason: string): UsageError {
   return new UsageError(`--auth-token=jwt: ${reason}`, keyHint);
 }

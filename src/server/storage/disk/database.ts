@@ -84,4 +84,6 @@ export interface DiskDatabaseOptions {
    * not read large values ahead.
    */
   readonly isMemoryLow?: boolean;
+  /** If true, the database must exist and rejects writes. Opening it neither changes nor locks its directory. */
+  readonly isReadOnly?: boolean;
 }

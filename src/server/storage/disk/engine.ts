@@ -109,6 +109,11 @@ export interface DiskEngineOptions {
    * many bytes since the last rewrite. Default: no minimum.
    */
   readonly rewriteMin?: { readonly records: number; readonly sizeBytes: number } | undefined;
+  /**
+   * If true, opening writes nothing. The keys may then include those of an incomplete command, so only the metadata
+   * may be used, and the engine must be closed without a flush.
+   */
+  readonly isReadOnly?: boolean;
   readonly yieldControl: () => Promise<void>;
   /**
    * Called once if the engine fails, for example because a database read or write fails or data is corrupt.
@@ -187,22 +192,13 @@ export class DiskEngine implements Engine {
     const [bytes] = await database.getMany([rootKey]);
     const root = bytes === undefined ? undefined : decodeRoot(bytes);
     const generation = root?.generation ?? FIRST_GENERATION;
-    // Delete all copies of the data except the current one. An interrupted snapshot restore may have left one
-    // behind.
-    await clearAll(database, generationStart(0), generationStart(root === undefined ? 0 : generation));
-    await clearAll(database, generationStart(root === undefined ? 0 : generation + 1), rootKey);
     const layout = new DiskLayout(generation);
-    if (root?.format === rootFormat.inParts) {
-      await undoAfter(database, layout, root.last);
-      await database.write([{ key: rootKey, value: encodeRoot({ ...root, format: rootFormat.whole }) }], {
-        isSynced: true,
-      });
-    }
+    if (options.isReadOnly !== true) await repair(database, root, layout);
     const side = await readSpace(database, layout, space.side);
     const attachments = await readSpace(database, layout, space.attachments);
     const engine = new DiskEngine(options, root, {
       side: side.map(({ key, value }) => ({ name: layout.nameOf(key), value })),
-      attachments: attachments.map(({ key }) => layout.attachmentOf(key)),
+      attachments: options.isReadOnly === true ? [] : attachments.map(({ key }) => layout.attachmentOf(key)),
     });
     await engine.#store.open();
     return engine;
@@ -435,6 +431,19 @@ export class DiskEngine implements Engine {
     this.#hasFailed = true;
     this.#options.onFailure(error);
   }
+}
+
+/** Removes the incomplete data that a crash has left. */
+async function repair(database: DiskDatabase, root: DiskRoot | undefined, layout: DiskLayout): Promise<void> {
+  const { generation } = layout;
+  // Delete all copies of the data except the current one. An interrupted snapshot restore may have left one behind.
+  await clearAll(database, generationStart(0), generationStart(root === undefined ? 0 : generation));
+  await clearAll(database, generationStart(root === undefined ? 0 : generation + 1), rootKey);
+  if (root?.format !== rootFormat.inParts) return;
+  await undoAfter(database, layout, root.last);
+  await database.write([{ key: rootKey, value: encodeRoot({ ...root, format: rootFormat.whole }) }], {
+    isSynced: true,
+  });
 }
 
 async function readSpace(database: DiskDatabase, layout: DiskLayout, name: Space) {

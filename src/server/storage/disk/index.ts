@@ -11,3 +11,4 @@ export { DiskEngine, type EngineCheckpoint, type SideChange } from "./engine.ts"
 export { alive } from "./loaded-reads.ts";
 export { makeScratchCopy } from "./rocks/rocks-copy.ts";
 export { assertRocksModule, openRocksDatabase } from "./rocks/rocks-database.ts";
+export { holdsRocksDatabase } from "./rocks/rocks-files.ts";

@@ -10,7 +10,7 @@ import { type Entry, emptyHardState, type HardState, type SnapshotMetadata } fro
 import { walFailure } from "./failure.ts";
 import { encodeMarker, frameType } from "./format/frame.ts";
 import { sectorBytes } from "./format/layout.ts";
-import { parseSegmentName } from "./format/segment.ts";
+import { isAuxiliaryFile, parseSegmentName } from "./format/segment.ts";
 import { type RecoveredLog, recoverLog, zeroTorn } from "./recovery.ts";
 import { LogReplay } from "./replay.ts";
 import { SegmentPreparer } from "./segment-preparer.ts";
@@ -67,6 +67,19 @@ export async function createWal(options: WalOptions, salt = secretUint32()): Pro
   }
 }
 
+/** A write-ahead log that has been read and validated, but not changed. */
+export interface InspectedWal extends Pick<OpenedWal, "hardState" | "entries" | "snapshotRecord"> {
+  /** Completes `openWal` without reading the log again. */
+  open(): Promise<OpenedWal>;
+}
+
+/** Reads and validates a write-ahead log without changing any file. Throws like `openWal`. */
+export async function inspectWal(options: WalOptions): Promise<InspectedWal> {
+  const recovered = await recoverLog(options, LogReplay);
+  const { state: hardState, entries, newestSnapshot: snapshotRecord } = recovered.replay;
+  return { hardState, entries, snapshotRecord, open: () => openRecovered(options, recovered) };
+}
+
 /**
  * Opens an existing write-ahead log for appending. Reads and validates the log, discards an incomplete final
  * write, and makes everything that was read durable.
@@ -75,7 +88,10 @@ export async function createWal(options: WalOptions, salt = secretUint32()): Pro
  *   has a newer format.
  */
 export async function openWal(options: WalOptions): Promise<OpenedWal> {
-  const recovered = await recoverLog(options, LogReplay);
+  return await (await inspectWal(options)).open();
+}
+
+async function openRecovered(options: WalOptions, recovered: RecoveredLog): Promise<OpenedWal> {
   const { replay, scan, header, segments } = recovered;
   const last = segments.at(-1)!;
   const identity = identityOf(options, header.salt);
@@ -83,6 +99,7 @@ export async function openWal(options: WalOptions): Promise<OpenedWal> {
   const { sizeBytes } = header;
   let writer: SegmentWriter;
   try {
+    await removeTempFiles(options);
     await breakHardLink(options.fs, last.path);
     const file = await options.fs.open(last.path, { access: "write", durable: true });
     await makeDurable(options, recovered, file);
@@ -106,6 +123,11 @@ export async function openWal(options: WalOptions): Promise<OpenedWal> {
     snapshots,
   });
   return { wal, hardState, entries, snapshotRecord, repaired };
+}
+
+async function removeTempFiles({ fs, directory }: WalOptions): Promise<void> {
+  for (const name of await fs.readDirectory(directory))
+    if (name.endsWith(".tmp") && !isAuxiliaryFile(name)) await fs.unlink(join(directory, name));
 }
 
 /**

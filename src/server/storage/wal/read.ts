@@ -24,7 +24,7 @@ export interface WalContents {
  * read or is invalid.
  */
 export async function readWal(options: RecoveryOptions): Promise<WalContents> {
-  const { replay } = await recoverLog({ ...options, keepsTempFiles: true }, RetainingReplay);
+  const { replay } = await recoverLog(options, RetainingReplay);
   return {
     hardState: replay.state,
     entries: [...replay.covered.flat(), ...replay.entries],

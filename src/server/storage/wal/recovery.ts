@@ -65,11 +65,6 @@ export interface RecoveryOptions {
   readonly directory: string;
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /**
-   * If true, temporary files of the write-ahead log are not removed, so that reading the log changes nothing
-   * in its directory.
-   */
-  readonly keepsTempFiles?: boolean;
 }
 
 interface ReadSegment {
@@ -81,8 +76,8 @@ interface ReadSegment {
 }
 
 /**
- * Reads and validates all segment files of the write-ahead log. Changes nothing on disk except for removing
- * temporary files. Throws StorageFailure if the log cannot be read or is invalid.
+ * Reads and validates all segment files of the write-ahead log. Changes nothing on disk.
+ * Throws StorageFailure if the log cannot be read or is invalid.
  */
 export async function recoverLog<Replay extends LogReplay>(
   options: RecoveryOptions,
@@ -146,14 +141,13 @@ export async function zeroTorn(
   await writeZeros(file, endOffset, slotEnd);
 }
 
-async function listSegments({ fs, directory, log, keepsTempFiles }: RecoveryOptions): Promise<SegmentName[]> {
+async function listSegments({ fs, directory, log }: RecoveryOptions): Promise<SegmentName[]> {
   const names: SegmentName[] = [];
   for (const name of await reading(directory, fs.readDirectory(directory))) {
     const segment = parseSegmentName(name);
     if (segment !== undefined) names.push(segment);
-    else if (keepsTempFiles || isAuxiliaryFile(name)) continue;
-    else if (name.endsWith(".tmp")) await reading(directory, fs.unlink(join(directory, name)));
-    else log.warn("ignoring an unexpected file in the write-ahead log directory", { directory, name });
+    else if (!isAuxiliaryFile(name) && !name.endsWith(".tmp"))
+      log.warn("ignoring an unexpected file in the write-ahead log directory", { directory, name });
   }
   names.sort((left, right) => left.sequence - right.sequence);
   for (let i = 1; i < names.length; i++) {

@@ -381,7 +381,7 @@ describe("Restoring a backup into a data directory", function () {
     await assert.rejects(restore(served, backup), usage(/not empty/));
     assert.equal(served.operations, before);
     const locked = new SimFs({ seed: 1 });
-    const directory = await DataDir.open(locked, path, silentLogger);
+    const directory = await DataDir.open(locked, path);
     await assert.rejects(restore(locked, backup), usage(/in use by process/));
     assert.deepEqual(await locked.readDirectory(path), []);
     await directory.close();
@@ -537,7 +537,7 @@ describe("Restoring a backup into a data directory", function () {
           await storage.close();
           continue;
         }
-        const found = await DataDir.open(survivor, path, silentLogger).catch((error: unknown) => error);
+        const found = await DataDir.open(survivor, path).catch((error: unknown) => error);
         if (found instanceof DataDir) assert.equal(found.identity, undefined);
         else {
           usage(/a restore into the data directory \/restored did not finish/)(found);

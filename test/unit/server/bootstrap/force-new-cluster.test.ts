@@ -1,7 +1,11 @@
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import type { FetchMembers } from "../../../../src/server/bootstrap/cluster-bootstrap.ts";
-import { forceNewCluster, type RecoveredLog } from "../../../../src/server/bootstrap/force-new-cluster.ts";
+import {
+  assertForceable,
+  forceNewCluster,
+  type RecoveredLog,
+} from "../../../../src/server/bootstrap/force-new-cluster.ts";
 import type { MemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
 import { replayLog } from "../../../../src/server/node/index.ts";
 import { confChangeType, encodeConfChange, entryType } from "../../../../src/server/raft/index.ts";
@@ -11,15 +15,16 @@ import { usageError } from "../config/config-fixture.ts";
 
 const unreachable: FetchMembers = () => Promise.reject(new Error("connection refused"));
 
-function force(
+async function force(
   fixture: StoppedMemberFixture,
   storage: MemberStorage,
-  options: { readonly isForced?: boolean; readonly fetchMembers?: FetchMembers } = {},
+  options: { readonly fetchMembers?: FetchMembers } = {},
 ): Promise<RecoveredLog> {
-  const { isForced = true, fetchMembers = unreachable } = options;
+  const { fetchMembers = unreachable } = options;
   const { clock } = fixture;
   const failure = fixture.failure.promise;
-  return forceNewCluster({ isForced, storage, fetchMembers, failure, clock, log: silentLogger });
+  await assertForceable(storage, fetchMembers);
+  return await forceNewCluster({ storage, failure, clock, log: silentLogger });
 }
 
 const membersOf = ({ state }: MemberStorage): bigint[] => state.membership.list().map(({ id }) => id);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { X509Certificate } from "node:crypto";
-import { mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
+import { createPrivateKey, X509Certificate } from "node:crypto";
+import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { SystemClock } from "../../../../src/lib/clock.ts";
@@ -16,7 +16,7 @@ describe("Generation of a self-signed TLS certificate", () => {
 
   const make = async (clock = new SystemClock()): Promise<X509Certificate> => {
     const hosts = ["127.0.0.1", "a.example"];
-    const pair = await selfSignedPair({
+    const { pair, save } = await selfSignedPair({
       flag: "--auto-tls",
       folder,
       hosts,
@@ -25,6 +25,7 @@ describe("Generation of a self-signed TLS certificate", () => {
       clock,
       log,
     });
+    await save();
     assert.equal(pair.cert.path, join(folder, "cert.pem"));
     return new X509Certificate(readFileSync(pair.cert.path));
   };
@@ -36,6 +37,15 @@ describe("Generation of a self-signed TLS certificate", () => {
     assert.equal(Math.round(days), 730);
     assert.equal(statSync(join(folder, "key.pem")).mode & 0o777, 0o600);
     assert.equal(log.lines.length, 1);
+  });
+
+  it("replaces a pair that a crash has left empty or with another certificate's key", async () => {
+    const keyPath = join(folder, "key.pem");
+    const formerKey = readFileSync(keyPath);
+    for (const key of [Buffer.alloc(0), formerKey]) {
+      writeFileSync(keyPath, key);
+      assert.ok((await make()).checkPrivateKey(createPrivateKey(readFileSync(keyPath))));
+    }
   });
 
   it("reuses the existing certificate unless it expires within 30 days", async () => {

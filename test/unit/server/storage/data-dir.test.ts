@@ -19,7 +19,7 @@ import { identity, logFixture, salt } from "./wal/wal-fixture.ts";
 const path = "/var/store";
 
 async function initialized(fs = new SimFs({ seed: 1 })): Promise<SimFs> {
-  const directory = await DataDir.open(fs, path, silentLogger);
+  const directory = await DataDir.open(fs, path);
   await directory.initialize(identity, "memory", populate(fs));
   await directory.close();
   return fs;
@@ -32,13 +32,13 @@ function populate(fs: SimFs): (paths: MemberPaths) => Promise<void> {
 describe("DataDir", () => {
   it("keeps the cluster id and member id from its initialization across a power loss", async () => {
     const fs = new SimFs({ seed: 1 });
-    const fresh = await DataDir.open(fs, path, silentLogger);
+    const fresh = await DataDir.open(fs, path);
     assert.equal(fresh.identity, undefined);
     await fresh.initialize(identity, "memory", populate(fs));
     assert.deepEqual(fresh.identity, identity);
     await assert.rejects(fresh.initialize(identity, "memory", populate(fs)), /is already initialized/);
     await fresh.close();
-    const again = await DataDir.open(fs.reboot("dropped", { seed: 2 }), path, silentLogger);
+    const again = await DataDir.open(fs.reboot("dropped", { seed: 2 }), path);
     assert.deepEqual(again.identity, identity);
     assert.deepEqual(again.paths, {
       wal: `${path}/member/wal`,
@@ -56,18 +56,18 @@ describe("DataDir", () => {
     const temporary = `${path}/member/snap/0000000000000009-f000000000000000.snap.tmp`;
     const whole = `${path}/member/snap/0000000000000007-0000000000000001.snap`;
     for (const each of [temporary, whole]) fs.place(each, Buffer.alloc(1_000));
-    const holder = await DataDir.open(fs, path, silentLogger);
+    const holder = await DataDir.open(fs, path);
     fs.capacityBytes = 0;
     fs.capacityBytes = -(await fs.freeBytes());
-    await assert.rejects(DataDir.open(fs, path, silentLogger), /in use by process/);
+    await assert.rejects(DataDir.open(fs, path), /in use by process/);
     assert.ok((await fs.stat(temporary)) !== undefined, "the running server may still be writing this file");
     await holder.close();
-    await (await DataDir.open(fs, path, silentLogger)).close();
+    await (await DataDir.open(fs, path)).close();
     assert.equal(await fs.stat(temporary), undefined);
     assert.ok((await fs.stat(whole)) !== undefined);
     fs.capacityBytes -= 1_000;
     await assert.rejects(
-      DataDir.open(fs, path, silentLogger),
+      DataDir.open(fs, path),
       (error) => error instanceof StorageFailure && /^The disk is full.*Free space/.test(error.hint),
     );
   });
@@ -76,7 +76,7 @@ describe("DataDir", () => {
     const fs = new SimFs({ seed: 1 });
     assert.equal(await DataDir.holdsMember(fs, path), false);
     assert.equal(await fs.stat(path), undefined);
-    const directory = await DataDir.open(fs, path, silentLogger);
+    const directory = await DataDir.open(fs, path);
     assert.equal(await DataDir.holdsMember(fs, path), false);
     await directory.initialize(identity, "memory", populate(fs));
     assert.equal(await DataDir.holdsMember(fs, path), true);
@@ -97,16 +97,23 @@ describe("DataDir", () => {
     assert.equal(await DataDir.isUnused(fs, "/file"), false);
   });
 
+  it("reports an unfinished restore after a power failure in the middle of it", async () => {
+    const fs = new SimFs({ seed: 1 });
+    const directory = await DataDir.open(fs, path, "restore");
+    const interrupt = (): Promise<void> => Promise.reject(new Error("interrupted"));
+    await assert.rejects(directory.initialize(identity, "memory", interrupt), /interrupted/);
+    await assert.rejects(DataDir.open(fs.reboot("dropped", { seed: 2 }), path), /did not finish/);
+  });
+
   it("allows a new backup restore, but not a server start, after a restore was interrupted", async () => {
     const fs = new SimFs({ seed: 1 });
     await fs.createDirectory(`${path}/member.restore/wal`);
     await assert.rejects(
-      DataDir.open(fs, path, silentLogger),
+      DataDir.open(fs, path),
       (error) =>
         error instanceof UsageError && /did not finish/.test(error.message) && /again/.test(error.hint),
     );
-    const directory = await DataDir.open(fs, path, silentLogger, "restore");
-    assert.equal(await fs.stat(`${path}/member.restore`), undefined);
+    const directory = await DataDir.open(fs, path, "restore");
     const failing = directory.initialize(identity, "memory", () => Promise.reject(new Error("no more")));
     await assert.rejects(failing, /no more/);
     assert.deepEqual(await fs.readDirectory(path), ["member.restore"]);
@@ -115,23 +122,23 @@ describe("DataDir", () => {
     await directory.initialize(identity, "memory", populate(fs));
     await assert.rejects(directory.discard(), /it is already initialized/);
     await directory.close();
-    assert.deepEqual((await DataDir.open(fs, path, silentLogger)).identity, identity);
+    assert.deepEqual((await DataDir.open(fs, path)).identity, identity);
   });
 
   it("can be initialized for a different member after it has been emptied", async () => {
     const fs = new SimFs({ seed: 1 });
-    const directory = await DataDir.open(fs, path, silentLogger);
+    const directory = await DataDir.open(fs, path);
     await directory.initialize(identity, "memory", populate(fs));
     await directory.empty();
     assert.deepEqual(await fs.readDirectory(path), []);
     await directory.close();
-    const again = await DataDir.open(fs, path, silentLogger);
+    const again = await DataDir.open(fs, path);
     await again.initialize({ ...identity, memberId: 77n }, "memory", populate(fs));
     assert.equal(again.identity?.memberId, 77n);
   });
 
   it("empty() durably renames the member directory before deleting it, so a power loss cannot leave half a member", async () => {
-    const emptied = async (fs: SimFs): Promise<void> => (await DataDir.open(fs, path, silentLogger)).empty();
+    const emptied = async (fs: SimFs): Promise<void> => (await DataDir.open(fs, path)).empty();
     const counted = (await initialized()).reboot("clean", { seed: 1 });
     await emptied(counted);
     const fs = (await initialized()).reboot("clean", { seed: 1, crashAt: counted.operations });
@@ -141,7 +148,7 @@ describe("DataDir", () => {
 
   it("empty() fails and deletes nothing if another process has taken the lock", async () => {
     const fs = await initialized();
-    const directory = await DataDir.open(fs, path, silentLogger);
+    const directory = await DataDir.open(fs, path);
     fs.takeLock(`${path}/lock`);
     await assert.rejects(directory.empty(), /another process has taken/);
     assert.ok(await DataDir.holdsMember(fs, path));
@@ -151,7 +158,7 @@ describe("DataDir", () => {
     for (const name of ["notes.txt", "snap/backup.snap", "wal/mine"]) {
       const fs = await initialized();
       fs.place(`${path}/member/${name}`, Buffer.from("x"));
-      const directory = await DataDir.open(fs, path, silentLogger);
+      const directory = await DataDir.open(fs, path);
       await directory.empty();
       assert.deepEqual(fs.contentOf(`${path}/member/${name}`), Buffer.from("x"));
     }
@@ -165,17 +172,13 @@ describe("DataDir", () => {
         const fs = new SimFs({ seed: crashAt, crashAt });
         await Promise.race([initialized(fs), fs.crashed]);
         const survivor = fs.reboot(mode, { seed: crashAt });
-        const found = await DataDir.open(survivor, path, silentLogger);
+        const found = await DataDir.open(survivor, path);
         if (found.identity === undefined) await found.initialize(identity, "memory", populate(survivor));
         assert.deepEqual(found.identity, identity);
         const { wal } = await openWal({ ...logFixture(survivor).options, directory: found.paths.wal });
         await wal.close();
         assert.deepEqual(await survivor.readDirectory(path), ["member"]);
-        const afterPowerLoss = await DataDir.open(
-          survivor.reboot("dropped", { seed: 1 }),
-          path,
-          silentLogger,
-        );
+        const afterPowerLoss = await DataDir.open(survivor.reboot("dropped", { seed: 1 }), path);
         assert.deepEqual(afterPowerLoss.identity, identity, `crash at ${crashAt}, ${mode}`);
       }
     }
@@ -192,37 +195,33 @@ describe("DataDir", () => {
 
   it("rejects a second open() until the first is closed", async () => {
     const fs = new SimFs({ seed: 1 });
-    const first = await DataDir.open(fs, path, silentLogger);
-    await assert.rejects(DataDir.open(fs, path, silentLogger), (error) => {
+    const first = await DataDir.open(fs, path);
+    await assert.rejects(DataDir.open(fs, path), (error) => {
       assert.ok(error instanceof UsageError);
       assert.match(error.message, /in use by process \d+/);
       return error.hint !== "";
     });
     await first.close();
-    await (await DataDir.open(fs, path, silentLogger)).close();
+    await (await DataDir.open(fs, path)).close();
   });
 
   it("rejects an etcd data directory", async () => {
     const fs = new SimFs({ seed: 1 });
     await fs.createDirectory(`${path}/member/snap`);
     fs.place(`${path}/member/snap/db`, Buffer.alloc(10));
-    await assert.rejects(DataDir.open(fs, path, silentLogger), (error) => {
+    await assert.rejects(DataDir.open(fs, path), (error) => {
       assert.ok(error instanceof UsageError);
       return /is an etcd data directory/.test(error.message);
     });
     fs.place(`${path}/other`, Buffer.alloc(1));
-    await assert.rejects(
-      DataDir.open(fs, path, silentLogger),
-      UsageError,
-      "the failed open() must release the lock",
-    );
+    await assert.rejects(DataDir.open(fs, path), UsageError, "the failed open() must release the lock");
   });
 
   it("rejects a directory with a newer format", async () => {
     const fs = await initialized();
     fs.place(`${path}/member/metadata`, Buffer.from('{"format":99,"shape":"unknown"}'));
     await assert.rejects(
-      DataDir.open(fs, path, silentLogger),
+      DataDir.open(fs, path),
       /format 99, but this version of MetaStore reads only formats up to \d/,
     );
   });
@@ -236,7 +235,7 @@ describe("DataDir", () => {
       );
       fs.place(`${path}/member/metadata.tmp`, Buffer.from("left by a crash"));
       fs.lock = () => assert.fail("taking the lock would modify the directory");
-      await assert.rejects(DataDir.open(fs, path, silentLogger), {
+      await assert.rejects(DataDir.open(fs, path), {
         message: new RegExp(`has format ${format}, which only development builds`),
         hint: new RegExp(`snapshot save FILE --data-dir ${path}"\\..*snapshot restore FILE`),
       });
@@ -246,7 +245,7 @@ describe("DataDir", () => {
 
   it("upgrades its format version atomically even if the process crashes, and never downgrades it", async () => {
     const raised = async (fs: SimFs): Promise<SimFs> => {
-      const directory = await DataDir.open(fs, path, silentLogger);
+      const directory = await DataDir.open(fs, path);
       await directory.raiseFormat(dataDirFormats.last + 1);
       await directory.raiseFormat(dataDirFormats.first);
       await directory.close();
@@ -261,7 +260,7 @@ describe("DataDir", () => {
       await Promise.race([raised(fs), fs.crashed]);
       const survivor = fs.reboot("dropped", { seed: crashAt });
       if (crashAt > operations) assert.equal(formatOf(survivor), dataDirFormats.last + 1);
-      const opening = DataDir.open(survivor, path, silentLogger);
+      const opening = DataDir.open(survivor, path);
       if (formatOf(survivor) > dataDirFormats.last)
         await assert.rejects(opening, /MetaStore reads only formats up to/);
       else assert.deepEqual((await opening).identity, identity, `at ${crashAt}`);
@@ -275,24 +274,24 @@ describe("DataDir", () => {
       const copy = Buffer.from(metadata);
       copy[bit >> 3]! ^= 1 << (bit & 7);
       fs.place(`${path}/member/metadata`, copy);
-      await assert.rejects(DataDir.open(fs, path, silentLogger), StorageFailure, `bit ${bit}: ${copy}`);
+      await assert.rejects(DataDir.open(fs, path), StorageFailure, `bit ${bit}: ${copy}`);
     }
     for (let length = 0; length < metadata.length - 1; length++) {
       fs.place(`${path}/member/metadata`, metadata.subarray(0, length));
-      await assert.rejects(DataDir.open(fs, path, silentLogger), StorageFailure, `${length} bytes`);
+      await assert.rejects(DataDir.open(fs, path), StorageFailure, `${length} bytes`);
     }
     for (const text of ["null", "7", '{"format":4}', '{"format":4,"clusterId":"c1","memberId":"xyz"}']) {
       fs.place(`${path}/member/metadata`, Buffer.from(text));
-      await assert.rejects(DataDir.open(fs, path, silentLogger), /is corrupt/);
+      await assert.rejects(DataDir.open(fs, path), /is corrupt/);
     }
     await fs.unlink(`${path}/member/metadata`);
-    await assert.rejects(DataDir.open(fs, path, silentLogger), /metadata is missing/);
+    await assert.rejects(DataDir.open(fs, path), /metadata is missing/);
   });
 
   it("throws StorageFailure if the path is below a regular file", async () => {
     const fs = new SimFs({ seed: 1 });
     fs.place("/file", Buffer.alloc(1));
-    await assert.rejects(DataDir.open(fs, "/file/store", silentLogger), StorageFailure);
+    await assert.rejects(DataDir.open(fs, "/file/store"), StorageFailure);
   });
 
   it("restricts permissions to the owner on a real file system, also for an existing directory (CVE-2020-15113, etcd PR 11798)", async function () {
@@ -301,7 +300,7 @@ describe("DataDir", () => {
     try {
       const store = join(parent, "a", "b");
       const fs = new NodeFs();
-      const directory = await DataDir.open(fs, store, silentLogger);
+      const directory = await DataDir.open(fs, store);
       const options = { ...logFixture(fs).options, ...identity };
       await directory.initialize(identity, "memory", ({ wal }) =>
         createWal({ ...options, directory: wal }, salt),
@@ -313,7 +312,8 @@ describe("DataDir", () => {
       chmodSync(member, 0o755);
       writeFileSync(join(member, "metadata.tmp"), "left behind");
       const warnings: string[] = [];
-      const again = await DataDir.open(fs, store, { ...silentLogger, warn: (text) => warnings.push(text) });
+      const again = await DataDir.open(fs, store);
+      await again.tidy({ ...silentLogger, warn: (text) => warnings.push(text) });
       assert.equal(statSync(member).mode & 0o777, 0o700);
       assert.equal(warnings.length, 1);
       assert.equal(await fs.stat(join(member, "metadata.tmp")), undefined);

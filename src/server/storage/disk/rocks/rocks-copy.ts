@@ -4,6 +4,7 @@ import { join, resolve } from "node:path";
 import { StorageFailure } from "../../../../lib/errors.ts";
 import { copyOrLink, type Fs } from "../../../../lib/fs/fs.ts";
 import { secretUint32 } from "../../../../lib/secure-random.ts";
+import { holdsRocksDatabase } from "./rocks-files.ts";
 
 /**
  * Makes a disposable copy of the RocksDB database at `path` in a new directory below `parent`, and returns that directory.
@@ -13,11 +14,12 @@ import { secretUint32 } from "../../../../lib/secure-random.ts";
  * @throws {@link StorageFailure} if the copy cannot be made.
  */
 export async function makeScratchCopy(fs: Fs, path: string, parent: string): Promise<string> {
+  // A member that was restored and never started has no database yet.
+  const hasDatabase = await holdsRocksDatabase(fs, path);
   const copy = join(parent, `metastore-scratch-${secretUint32().toString(16)}${secretUint32().toString(16)}`);
   try {
     await fs.createDirectory(copy);
-    // A member that was restored and never started has no database directory yet.
-    const names = (await fs.stat(path)) === undefined ? [] : await fs.readDirectory(path);
+    const names = hasDatabase ? await fs.readDirectory(path) : [];
     for (const name of names.filter((each) => /\.sst$|^CURRENT$|^MANIFEST-/.test(each))) {
       await copyOrLink(resolve(path, name), join(copy, name), name.endsWith(".sst"));
     }

@@ -21,6 +21,7 @@ import {
   readFailure,
   reasonOf,
 } from "./rocks-binding.ts";
+import { corruptionHint } from "./rocks-files.ts";
 import { RocksIterator } from "./rocks-iterator.ts";
 import { lowerCompactionPriority } from "./rocks-threads.ts";
 
@@ -38,6 +39,11 @@ const BACKGROUND_JOBS_MAX = 2;
  * With data files of 64 MiB, it is enough for a 16 GiB database.
  */
 const OPEN_FILES_MAX = 256;
+/**
+ * A prefix that no key has. A read-only database cannot delete RocksDB's write-ahead log, so it is told to replay
+ * only the keys with this prefix.
+ */
+const UNUSED_KEY_PREFIX = "no key starts with this text";
 
 /**
  * Opens the RocksDB database in the directory `path`, creating it if necessary.
@@ -51,13 +57,15 @@ export async function openRocksDatabase(
   load: () => Promise<RocksConstructor> = loadRocks,
   fs: Fs = new NodeFs(),
 ): Promise<DiskDatabase> {
-  const { path } = options;
+  const { path, isReadOnly = false } = options;
   const RocksDB = await loadOrThrow(load);
-  const lock = await lockDirectory(fs, path);
+  const lock = isReadOnly ? undefined : await lockDirectory(fs, path);
   try {
-    await removeLogs(fs, path);
+    if (!isReadOnly) await removeLogs(fs, path);
     const hasBlockCache = options.cacheSizeBytes > 0 && options.isMemoryLow !== true;
     const rocks = new RocksDB(path, {
+      readOnly: isReadOnly,
+      walFilterPrefixes: isReadOnly ? [UNUSED_KEY_PREFIX] : [],
       writeBufferSize: options.writeBufferSizeBytes,
       maxBackgroundJobs: BACKGROUND_JOBS_MAX,
       maxOpenFiles: OPEN_FILES_MAX,
@@ -71,10 +79,12 @@ export async function openRocksDatabase(
     await database.measure();
     return database;
   } catch (error) {
-    await lock.release();
+    await lock?.release();
     throw new StorageFailure(
       `cannot open the database in ${path}: ${reasonOf(error)}`,
-      `Check the permissions, the free space and the disk. If they are fine, the database may be corrupt. ${recoveryHint}`,
+      isCorruption(error)
+        ? corruptionHint
+        : `Check the permissions, the free space and the disk. If they are fine, the database may be corrupt. ${recoveryHint}`,
       { cause: error },
     );
   }
@@ -146,7 +156,7 @@ class RocksDatabase implements DiskDatabase {
   readonly #reserveBytes: number;
   readonly #isMemoryLow: boolean;
   readonly #path: string;
-  readonly #lock: FsLock;
+  readonly #lock: FsLock | undefined;
   #isClosed = false;
   readonly #iterators = new Set<RocksIterator>();
   /** The error of the first RocksDB write that failed. All later writes are rejected with it. */
@@ -166,7 +176,7 @@ class RocksDatabase implements DiskDatabase {
   #sizeBytesSinceMeasured = 0;
   #measuring: Promise<void> | undefined;
 
-  constructor(rocks: Rocks, fs: Fs, options: DiskDatabaseOptions, lock: FsLock) {
+  constructor(rocks: Rocks, fs: Fs, options: DiskDatabaseOptions, lock: FsLock | undefined) {
     const { path, writeBufferSizeBytes, isMemoryLow = false } = options;
     this.#isMemoryLow = isMemoryLow;
     // RocksDB preallocates its own log at the size of a write buffer, and a flush writes as much.
@@ -268,7 +278,7 @@ class RocksDatabase implements DiskDatabase {
       await this.#measuring;
       await Promise.all([...this.#iterators].map((iterator) => iterator.close()));
       await this.#rocks.close();
-      await this.#lock.release();
+      await this.#lock?.release();
     }
   }
 
@@ -333,9 +343,14 @@ class RocksDatabase implements DiskDatabase {
   }
 
   #fail(error: unknown): StorageFailure {
+    // If a background compaction finds a corrupt table, RocksDB reports that as the error of the next write.
     this.#failure ??= new StorageFailure(
-      `cannot write to the database in ${this.#path}: ${reasonOf(error)}`,
-      "Check the disk and its free space, then restart the member. Acknowledged writes are safe in the write-ahead log.",
+      isCorruption(error)
+        ? `the database in ${this.#path} is corrupt: ${reasonOf(error)}`
+        : `cannot write to the database in ${this.#path}: ${reasonOf(error)}`,
+      isCorruption(error)
+        ? `A restart does not repair it. Check the disk for errors. ${recoveryHint}`
+        : "Check the disk and its free space, then restart the member. Acknowledged writes are safe in the write-ahead log.",
       { cause: error },
     );
     return this.#failure;
@@ -344,6 +359,12 @@ class RocksDatabase implements DiskDatabase {
   #checkOpen(): void {
     assert(!this.#isClosed, "the database is closed");
   }
+}
+
+function isCorruption(error: unknown): boolean {
+  return /^Corruption|checksum mismatch|may be corrupted|Bad table magic number|Corrupt(?:ed)? /.test(
+    reasonOf(error),
+  );
 }
 
 function noSpaceToRewrite(reason: string): Error {

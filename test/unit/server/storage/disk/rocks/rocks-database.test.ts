@@ -143,6 +143,8 @@ describe("RocksDatabase", () => {
       await write(database, 1, false);
       binding.compactionError = new Error("Corruption: block checksum mismatch");
       const failure = await failureOf(database.compact(start, end));
+      assert.match(failure.message, /is corrupt: Corruption: block checksum mismatch/);
+      assert.match(failure.hint, /A restart does not repair it/);
       assert.equal(await failureOf(write(database, 2, false)), failure);
       await database.close();
     });
