@@ -14,7 +14,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { findProgram, ServerProcess } from "../../../support/harness/index.ts";
+import { findProgram, ServerProcess, versionOf } from "../../../support/harness/index.ts";
 import { differences } from "./differences.ts";
 import { normalise, rules } from "./rules.ts";
 import { type Step, steps } from "./steps.ts";
@@ -129,6 +129,10 @@ async function main(): Promise<number> {
     console.log("0 passed, 0 failed, 1 skipped");
     return 0;
   }
+  const isEtcd36 = / 3\.6\./.test(versionOf(etcd, "--version"));
+  // MetaStore reports the version numbers of etcd 3.7.
+  const comparable = (outcome: Outcome): Outcome =>
+    isEtcd36 ? { ...outcome, stdout: outcome.stdout.replaceAll(/\b3\.[67]\.\d+\b/g, "<version>") } : outcome;
   const folder = mkdtempSync(join(tmpdir(), "metastore-etcdctl-"));
   const kind = process.env["METASTORE_TEST_SELF"] === "1" ? "etcd" : "metastore";
   const servers: ServerProcess[] = [];
@@ -148,7 +152,7 @@ async function main(): Promise<number> {
     for (const step of steps) {
       const [ours, theirs] = await Promise.all([right.run(step), left.run(step)]);
       if (process.argv.includes("--print")) console.log(step.name, JSON.stringify(ours));
-      const found = difference(theirs, ours);
+      const found = difference(comparable(theirs), comparable(ours));
       const known = differences.find((entry) => entry.step === step.name);
       if (found === "" && known === undefined) passed += 1;
       else if (found === "" && known !== undefined) {

@@ -2,7 +2,7 @@
  * Runs the unmodified tests of Vitess's topology server for etcd, `etcd2topo`, once for each storage engine. The
  * tests start the `etcd` on the PATH, so that name is linked to MetaStore.
  *
- * Usage: `npm run test:vitess [-- --server PATH]`. The option tests another server, such as an etcd.
+ * Usage: `npm run test:vitess`. README.md in the parent folder lists the options.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
@@ -12,29 +12,36 @@ import { parseArgs } from "node:util";
 import { findProgram, repositoryRoot } from "../../../support/harness/index.ts";
 import { buildFolder, goIn } from "../../etcd-suites/programs.ts";
 
-const { server } = parseArgs({ options: { server: { type: "string" } } }).values;
+const { values: flags } = parseArgs({
+  options: { server: { type: "string" }, verbose: { type: "boolean" } },
+});
+const { server } = flags;
 const goModule = join(repositoryRoot, "test/compatibility/clients/vitess");
 const totals = { PASS: 0, FAIL: 0, SKIP: 0 };
 
-function buildTests(): string {
-  const binary = join(buildFolder(goModule), "etcd2topo.test");
-  if (!existsSync(binary))
-    goIn(goModule, "test", "-c", "-vet=off", "-o", binary, "vitess.io/vitess/go/vt/topo/etcd2topo");
-  return binary;
+/** Builds the tests, and the program `vtctldclient` that one of them runs. Returns their folder. */
+function buildPrograms(): string {
+  const folder = buildFolder(goModule);
+  const [tests, client] = [join(folder, "etcd2topo.test"), join(folder, "vtctldclient")];
+  if (!existsSync(tests))
+    goIn(goModule, "test", "-c", "-vet=off", "-o", tests, "vitess.io/vitess/go/vt/topo/etcd2topo");
+  if (!existsSync(client)) goIn(goModule, "build", "-o", client, "vitess.io/vitess/go/cmd/vtctldclient");
+  return folder;
 }
 
-function runTests(binary: string, title: string, environment: Record<string, string>): void {
+function runTests(programs: string, title: string, environment: Record<string, string>): void {
   const folder = mkdtempSync(join(tmpdir(), "metastore-vitess-"));
   try {
     symlinkSync(resolve(server ?? join(repositoryRoot, "bin", "run.js")), join(folder, "etcd"));
-    const { status, stdout, stderr } = spawnSync(binary, ["-test.v", "-test.timeout=10m"], {
+    const { status, stdout } = spawnSync(join(programs, "etcd2topo.test"), ["-test.v", "-test.timeout=10m"], {
       cwd: folder,
-      env: { ...process.env, ...environment, PATH: folder + delimiter + process.env["PATH"] },
+      env: { ...process.env, ...environment, PATH: [folder, programs, process.env["PATH"]].join(delimiter) },
       encoding: "utf8",
+      stdio: ["ignore", "pipe", flags.verbose ? "inherit" : "ignore"],
       maxBuffer: 2 ** 28,
     });
     const results = [...stdout.matchAll(/^--- (PASS|FAIL|SKIP): .*/gm)];
-    if (status !== 0) console.log(stdout, stderr);
+    if (status !== 0) console.log(stdout);
     for (const [line, outcome] of results) {
       console.log(`${title} ${line}`);
       totals[outcome as keyof typeof totals]++;
@@ -49,8 +56,9 @@ function runTests(binary: string, title: string, environment: Record<string, str
 if (findProgram("go") === undefined) {
   console.log("skipped: go is not on the PATH");
   totals.SKIP++;
-} else if (server !== undefined) runTests(buildTests(), server, {});
+} else if (server !== undefined) runTests(buildPrograms(), server, {});
 else
-  for (const engine of ["memory", "rocksdb"]) runTests(buildTests(), engine, { METASTORE_STORAGE: engine });
+  for (const engine of ["memory", "rocksdb"])
+    runTests(buildPrograms(), engine, { METASTORE_STORAGE: engine });
 console.log(`${totals.PASS} passed, ${totals.FAIL} failed, ${totals.SKIP} skipped`);
 process.exitCode = totals.FAIL === 0 ? 0 : 1;
