@@ -74,7 +74,7 @@ function allMetrics(): MetricDescription[] {
   };
   try {
     metrics.attach(sources);
-    metrics.observePeers(1n);
+    metrics.observePeers(1n, 100);
     metrics.observeAudit({ writeErrors: 0, linesDropped: 0 });
     return metrics.describe();
   } finally {

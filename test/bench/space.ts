@@ -52,7 +52,10 @@ async function main(): Promise<void> {
   });
   const client = connect({ endpoints: [server.endpoint] });
   const raw = new RawClient(server.endpoint);
-  const sizeBytes = async (): Promise<number> => (await client.maintenance.status()).dbSize;
+  const sizeBytes = async (): Promise<number> => {
+    const metrics = await (await fetch(`http://${server.endpoint}/metrics`)).text();
+    return Number(/^metastore_mvcc_stored_bytes (\S+)/m.exec(metrics)?.[1]);
+  };
   try {
     console.log(`metastore, ${flags.storage}: ${keys} 24-byte keys with 256-byte values`);
     await load(raw, 1);

@@ -129,13 +129,13 @@ function freeSpaceSteps({ member, quotaBytes, ratio }: Usage, examination: Exami
   const grow =
     'delete keys and leases that you do not need and run "compact now", or restart the members one at a time with a larger --quota-backend-bytes';
   if (metrics?.metastoreVersion !== undefined) {
-    // Unlike etcd, MetaStore reports as "in use" what a compaction would keep.
-    const isEnough = compact.length > 0 && status.inUseBytes < quotaBytes * quotaRatioMax;
+    const liveBytes = metrics.liveBytes ?? status.inUseBytes;
+    const isEnough = compact.length > 0 && liveBytes < quotaBytes * quotaRatioMax;
     return isEnough
       ? compact
       : [
           {
-            text: `The current keys and values take ${formatSize(status.inUseBytes)}, so compacting the history does not free enough space. Either ${grow}.`,
+            text: `The current keys and values take ${formatSize(liveBytes)}, so compacting the history does not free enough space. Either ${grow}.`,
           },
         ];
   }

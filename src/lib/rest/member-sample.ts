@@ -61,6 +61,8 @@ export interface MemberMetrics {
   readonly slowWatchers: number | undefined;
   readonly quotaBytes: number | undefined;
   readonly quotaUsedRatio: number | undefined;
+  /** The size of the current keys and values, which a compaction keeps. etcd does not report it. */
+  readonly liveBytes: number | undefined;
   readonly heapUsedBytes: number | undefined;
   readonly heapLimitBytes: number | undefined;
   /** 1 if the member knows a leader, otherwise 0. */

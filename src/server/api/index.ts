@@ -12,6 +12,7 @@ export { type MethodKind, type RpcRow, rpcTable } from "./dispatch/rpc-table.ts"
 export { withSlowRequestLog } from "./dispatch/slow-requests.ts";
 export { createGrpcServer } from "./grpc/index.ts";
 export { Operations, type OperationsOptions } from "./operations.ts";
+export { dbSizeOf } from "./services/maintenance/maintenance-service.ts";
 export { createStatusReport } from "./services/maintenance/status-report.ts";
 export { SpillFiles } from "./services/shared/spill-files.ts";
 export { StreamLimit, streamsMaxOf } from "./stream-limit.ts";

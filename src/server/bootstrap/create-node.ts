@@ -59,7 +59,7 @@ export function openNetwork(
       isHealthy: (node()?.leaderId ?? 0n) !== 0n,
       hasLeaderContact: node()?.hasLeaderContact ?? false,
     }),
-    observer: metrics.observePeers(identity.memberId),
+    observer: metrics.observePeers(identity.memberId, config.heartbeatIntervalMs),
   });
 }
 

@@ -50,6 +50,7 @@ export class ServerMetrics implements MetricsPage {
   readonly health: HealthObserver;
   readonly #registry = new MetricsRegistry();
   readonly #versions: ReportedVersions;
+  readonly #clock: ServerMetricsOptions["clock"];
   readonly #lag: EventLoopLag;
   readonly #scrapes: CounterFamily;
   #scrapesInFlight = 0;
@@ -63,6 +64,7 @@ export class ServerMetrics implements MetricsPage {
     hasAutoCompaction,
   }: ServerMetricsOptions) {
     this.#versions = versions;
+    this.#clock = clock;
     this.timings = registerTimings(this.#registry, clock);
     this.transport = new TransportMetrics(this.#registry, methods, isExtensive);
     this.health = registerHealth(this.#registry);
@@ -112,8 +114,8 @@ export class ServerMetrics implements MetricsPage {
   }
 
   /** Registers the peer network metrics and returns their observer. Call once. */
-  observePeers(memberId: bigint): PeerObserver {
-    return registerPeerMetrics(this.#registry, memberId);
+  observePeers(memberId: bigint, heartbeatMs: number): PeerObserver {
+    return registerPeerMetrics(this.#registry, memberId, { clock: this.#clock, heartbeatMs });
   }
 
   /** Adds the failure counters of the audit log. Call once. */

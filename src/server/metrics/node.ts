@@ -4,6 +4,7 @@
  */
 
 import type { MetricsRegistry, Pull } from "../../lib/metrics/registry.ts";
+import { dbSizeOf } from "../api/index.ts";
 import type { OperationCounts } from "../mvcc/index.ts";
 import type { NodeStats, ServerNode } from "../node/index.ts";
 import { clusterVersionText } from "../state/index.ts";
@@ -143,12 +144,22 @@ function registerStoreMetrics(registry: MetricsRegistry, node: ServerNode): void
   );
   gauge(
     "etcd_mvcc_db_total_size_in_bytes",
-    "Total size of the store, in bytes: the database files with RocksDB, or all records with the memory engine.",
-    () => node.kv.storedBytes(),
+    "Size of the data that counts against the storage quota, in bytes: keys with their history, and leases.",
+    () => dbSizeOf(node),
   );
   gauge(
     "etcd_mvcc_db_total_size_in_use_in_bytes",
-    "Total size of all existing keys and their current values, in bytes. Excludes the history that a compaction could remove.",
+    "The part of the total size that a defragmentation would not free, in bytes. It is all of it, because free space never counts against the quota.",
+    () => dbSizeOf(node),
+  );
+  gauge(
+    "metastore_mvcc_stored_bytes",
+    "Size of the database files with RocksDB, or of all records with the memory engine, in bytes.",
+    () => node.kv.storedBytes(),
+  );
+  gauge(
+    "metastore_mvcc_live_bytes",
+    "Size of the existing keys and their current values as the quota counts it, in bytes. A compaction cannot free it.",
     () => node.kv.stats().sizeInUseBytes,
   );
   gauge(
@@ -166,7 +177,7 @@ function registerWatchMetrics(registry: MetricsRegistry, watch: NonNullable<Metr
   gauge("etcd_debugging_mvcc_watch_stream_total", "Number of open watch streams.", () => watch().streams);
   gauge(
     "etcd_debugging_mvcc_slow_watcher_total",
-    "Number of watchers that are paused because their stream is not accepting more events.",
+    "Number of watchers that are behind the current revision, because they read past events or their client is slow.",
     () => watch().slow,
   );
   gauge(

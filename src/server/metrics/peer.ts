@@ -1,5 +1,6 @@
 /** Registers the metrics of peer traffic: bytes, failures, round-trip times and snapshot transfers. */
 
+import type { Clock } from "../../lib/clock.ts";
 import {
   type CounterCell,
   exponentialBuckets,
@@ -20,6 +21,15 @@ interface PeerCells {
   readonly snapshots: Readonly<Record<"send" | "receive", SnapshotCells>>;
   isKnown: boolean;
   isActive: boolean;
+  /** The Raft term and the time (`Clock.nowMs`) of the latest heartbeat for the peer. */
+  heartbeatTerm: number;
+  heartbeatAtMs: number;
+}
+
+interface HeartbeatTiming {
+  readonly clock: Pick<Clock, "nowMs">;
+  /** The heartbeat interval (`--heartbeat-interval`). */
+  readonly heartbeatMs: number;
 }
 
 interface SnapshotCells {
@@ -33,16 +43,20 @@ interface SnapshotCells {
  * Registers the peer metrics and returns the observer that updates them. A peer's series start at 0 when the
  * peer becomes known. Call once per registry.
  */
-export function registerPeerMetrics(registry: MetricsRegistry, memberId: bigint): PeerObserver {
+export function registerPeerMetrics(
+  registry: MetricsRegistry,
+  memberId: bigint,
+  timing: HeartbeatTiming,
+): PeerObserver {
   const local = memberId.toString(16);
   const peers = new Map<bigint, PeerCells>();
   const cellsFor = registerCells(registry, local);
   registerGauges(registry, local, peers);
   const heartbeatFailures = registry.counter({
     name: "etcd_server_heartbeat_send_failures_total",
-    help: "Number of heartbeats that this member dropped as leader because a peer was disconnected or its connection was congested.",
+    help: "Number of heartbeats that this member sent as leader more than two heartbeat intervals after the previous one, usually because it was overloaded.",
   });
-  return new PeerCounts(peers, cellsFor, heartbeatFailures.cell());
+  return new PeerCounts(peers, cellsFor, heartbeatFailures.cell(), timing);
 }
 
 /**
@@ -93,6 +107,8 @@ function registerCells(registry: MetricsRegistry, local: string): (id: string) =
     snapshots: { send: sentSnapshots(id), receive: receivedSnapshots(id) },
     isKnown: false,
     isActive: false,
+    heartbeatTerm: -1,
+    heartbeatAtMs: 0,
   });
 }
 
@@ -146,11 +162,17 @@ function registerGauges(
       Array.from(peers.values(), (cells) => ({ labels: labels(cells.id), value: value(cells) })),
     );
   const between = (id: string) => ({ Local: local, Remote: id });
-  gauge(
-    "etcd_network_known_peers",
-    "1 for each peer that this member is configured to reach, and 0 for a former peer.",
-    between,
-    ({ isKnown }) => (isKnown ? 1 : 0),
+  registry.pulledGauge(
+    {
+      name: "etcd_network_known_peers",
+      help: "1 for each member of the cluster, including this one, and 0 for a former peer.",
+      labelNames: ["Local", "Remote"],
+    },
+    () =>
+      [{ id: local, isKnown: true }, ...peers.values()].map(({ id, isKnown }) => ({
+        labels: between(id),
+        value: isKnown ? 1 : 0,
+      })),
   );
   gauge(
     "etcd_network_active_peers",
@@ -176,12 +198,15 @@ class PeerCounts implements PeerObserver {
   readonly #peers: Map<bigint, PeerCells>;
   readonly #cellsFor: (id: string) => PeerCells;
   readonly #heartbeatFailures: CounterCell;
+  readonly #timing: HeartbeatTiming;
 
   constructor(
     peers: Map<bigint, PeerCells>,
     cellsFor: (id: string) => PeerCells,
     heartbeatFailures: CounterCell,
+    timing: HeartbeatTiming,
   ) {
+    this.#timing = timing;
     this.#peers = peers;
     this.#cellsFor = cellsFor;
     this.#heartbeatFailures = heartbeatFailures;
@@ -214,8 +239,13 @@ class PeerCounts implements PeerObserver {
     this.#of(peer).sendFailures.value += 1;
   }
 
-  heartbeatFailed(): void {
-    this.#heartbeatFailures.value += 1;
+  heartbeatSent(peer: bigint, term: number): void {
+    const cells = this.#of(peer);
+    const nowMs = this.#timing.clock.nowMs();
+    if (term === cells.heartbeatTerm && nowMs - cells.heartbeatAtMs > 2 * this.#timing.heartbeatMs)
+      this.#heartbeatFailures.value += 1;
+    cells.heartbeatTerm = term;
+    cells.heartbeatAtMs = nowMs;
   }
 
   receiveFailed(peer: bigint): void {

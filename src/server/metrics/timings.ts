@@ -143,7 +143,14 @@ export function registerTimings(registry: MetricsRegistry, clock: Pick<Clock, "w
   );
   const commit = histogram(
     "etcd_disk_backend_commit_duration_seconds",
-    "Duration of a write to RocksDB, in seconds. Not observed with the memory engine.",
+    "Time to make a batch of changes to the store durable, in seconds. Equal to the WAL's fsync duration, because both engines recover recent changes from the WAL.",
+    0.001,
+    2,
+    14,
+  );
+  const databaseWrite = histogram(
+    "metastore_database_write_duration_seconds",
+    "Duration of a write to RocksDB, in seconds. Most writes only reach its memory. Not observed with the memory engine.",
     0.001,
     2,
     14,
@@ -167,6 +174,7 @@ export function registerTimings(registry: MetricsRegistry, clock: Pick<Clock, "w
     walSynced({ entries, bytes, durationMs }) {
       fsync.observe(durationMs / 1e3);
       write.observe(durationMs / 1e3);
+      commit.observe(durationMs / 1e3);
       // Skip syncs of only a snapshot record or hard state, which would distort the group commit size.
       if (entries > 0) entriesPerSync.observe(entries);
       walBytes.value += bytes;
@@ -184,7 +192,7 @@ export function registerTimings(registry: MetricsRegistry, clock: Pick<Clock, "w
       compactionLast.value = Math.floor(clock.wallMs() / 1e3);
     },
     hashed: (durationMs) => hashRevision.observe(durationMs / 1e3),
-    databaseWritten: (durationMs) => commit.observe(durationMs / 1e3),
+    databaseWritten: (durationMs) => databaseWrite.observe(durationMs / 1e3),
     defragmented: (durationMs) => defragment.observe(durationMs / 1e3),
     leaseGranted: (ttlSeconds) => leaseTtl.observe(ttlSeconds),
   };

@@ -5,7 +5,6 @@
 
 import type { GrpcCode } from "../../lib/errors.ts";
 import type { HistogramCell, Labels, MetricsRegistry, Sample } from "../../lib/metrics/registry.ts";
-import { exponentialBuckets } from "../../lib/metrics/registry.ts";
 import type { CallContext, MethodHandler, TransportObserver } from "../api/index.ts";
 import { ClientVersionCounts } from "./client-version-counts.ts";
 
@@ -37,6 +36,9 @@ const codeNames = [
 ] as const;
 
 const grpcTypes = { unary: "unary", serverStream: "server_stream", duplex: "bidi_stream" } as const;
+
+/** The bounds that etcd uses, in seconds. Queries select buckets by their bounds. */
+const handlingBuckets = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 
 const labelNames = ["grpc_type", "grpc_service", "grpc_method"];
 
@@ -72,7 +74,7 @@ export class TransportMetrics implements TransportObserver {
           name: "grpc_server_handling_seconds",
           help: "Duration of gRPC requests from their first byte to their status, in seconds. Exposed only with --metrics=extensive.",
           labelNames,
-          buckets: exponentialBuckets(0.001, 2, 15),
+          buckets: handlingBuckets,
         })
       : undefined;
     const requests = registry.counter({

@@ -146,7 +146,7 @@ export class MemberNode implements ServerNode {
 
   get quotaUsedRatio(): number {
     const storeBytes = this.#options.memory?.storeBytes ?? Number.POSITIVE_INFINITY;
-    return Math.max(this.#chargedBytes / this.quotaBytes, this.#state.leaseBytes / storeBytes);
+    return Math.max(this.chargedBytes / this.quotaBytes, this.#state.leaseBytes / storeBytes);
   }
 
   /**
@@ -155,7 +155,7 @@ export class MemberNode implements ServerNode {
    * After a compaction at the current revision, the remaining tombstones (deletion markers) are not counted.
    * They cannot be removed until another write succeeds, so counting them could block writes forever.
    */
-  get #chargedBytes(): number {
+  get chargedBytes(): number {
     const { store } = this.#state;
     if (store.finishedCompactRevision < store.currentRevision) return this.usedBytes;
     const { sizeBytes, sizeInUseBytes } = store.stats();
@@ -297,7 +297,7 @@ export class MemberNode implements ServerNode {
 
   fitsQuota(costBytes: number): boolean {
     if (costBytes === 0 || this.quotaBytes === Number.POSITIVE_INFINITY) return true;
-    const isAdmitted = this.#chargedBytes + costBytes < this.quotaBytes && this.quotaUsedRatio < 1;
+    const isAdmitted = this.chargedBytes + costBytes < this.quotaBytes && this.quotaUsedRatio < 1;
     if (!isAdmitted) {
       this.quotaRejections++;
       this.onQuotaRejected();

@@ -76,6 +76,8 @@ export interface ServerNode {
   readBarrier(): Promise<void>;
   /** Size of the stored data, in bytes: keys with their history, leases and alarms. */
   readonly usedBytes: number;
+  /** The part of `usedBytes` that counts against the storage quota. */
+  readonly chargedBytes: number;
   /**
    * How full the member is, where 1 means full. It is the used fraction of the storage quota, or the fraction
    * of the member's memory budget that leases take, whichever is larger.

@@ -117,8 +117,8 @@ export interface PeerObserver {
   received(peer: bigint, bytes: number): void;
   /** Reports that a message to the peer was dropped or that a snapshot transfer to it failed. */
   sendFailed(peer: bigint): void;
-  /** Reports that a Raft heartbeat to the peer was dropped. */
-  heartbeatFailed(peer: bigint): void;
+  /** Reports that the leader of `term` has issued a Raft heartbeat for the peer, whether or not it can be sent. */
+  heartbeatSent(peer: bigint, term: number): void;
   /** Reports that the peer sent corrupt or invalid data, or that a snapshot from it could not be received. */
   receiveFailed(peer: bigint): void;
   roundTrip(peer: bigint, durationMs: number): void;

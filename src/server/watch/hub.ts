@@ -50,7 +50,7 @@ export interface WatchHubOptions {
 export interface WatchMetrics {
   readonly watchers: number;
   readonly streams: number;
-  /** Number of watchers that are paused because their Watch stream cannot accept more events yet. */
+  /** Number of watchers that are not synced. As in etcd, they either read the history or wait for their stream. */
   readonly slow: number;
   /** Number of events read from history but not yet passed to a watch stream. */
   readonly pendingEvents: number;
@@ -177,15 +177,11 @@ export class WatchHub implements WatchHubContract {
 
   metrics(): WatchMetrics {
     let watchers = 0;
-    let slow = 0;
-    for (const stream of this.#streams) {
-      watchers += stream.watcherCount;
-      slow += stream.behindCount;
-    }
+    for (const stream of this.#streams) watchers += stream.watcherCount;
     return {
       watchers,
       streams: this.#streams.size,
-      slow,
+      slow: watchers - this.#synced.size,
       pendingEvents: this.#catchUp.pendingEvents,
       eventsTotal: this.#eventsTotal,
     };

@@ -93,10 +93,6 @@ export class HubStream implements WatchStream, WatcherStream {
     return this.#isFull;
   }
 
-  get behindCount(): number {
-    return this.#behind.size;
-  }
-
   get watcherCount(): number {
     return this.#watchers.size;
   }

@@ -22,7 +22,7 @@ const observer: PeerObserver = {
   sent: nothing,
   received: nothing,
   sendFailed: nothing,
-  heartbeatFailed: nothing,
+  heartbeatSent: nothing,
   receiveFailed: nothing,
   roundTrip: nothing,
   snapshotSendStarted: nothing,

@@ -142,6 +142,17 @@ export const extendedSuites = (seed: string): readonly Suite[] => [
   { name: "Tests of the test tools", command: inParallel(2, toolFiles) },
   { name: "Conformance with real clients", command: script("test:conformance") },
   {
+    name: "Conformance, compared with etcd 3.6",
+    command: [
+      "sh",
+      "-c",
+      'etcd36=$(npm run -s build:etcd 3.6) && PATH="$etcd36:$PATH" npm run -s test:conformance -- --only go-etcd,etcdctl',
+    ],
+    requires: ["go", "sh"],
+  },
+  { name: "Vitess's topology tests", command: script("test:vitess"), requires: ["go"] },
+  { name: "etcd's standard alert rules", command: script("test:etcd-alerts"), requires: ["promtool"] },
+  {
     name: "Configurations that start etcd also start MetaStore",
     command: ["env", `METASTORE_SEED=${seed}`, ...mocha("test/compatibility/flags/start.test.ts")],
     requires: ["go"],

@@ -27,7 +27,7 @@ const idleFamilies = new Set([
   "metastore_auto_compaction_enabled",
   // The memory engine does not read or write a database.
   "metastore_apply_load_duration_seconds",
-  "etcd_disk_backend_commit_duration_seconds",
+  "metastore_database_write_duration_seconds",
   // A single member has no peers.
   "etcd_server_heartbeat_send_failures_total",
   "etcd_server_learner_promote_successes",
@@ -44,7 +44,6 @@ const idleFamilies = new Set([
   "etcd_network_snapshot_receive_success",
   "etcd_network_snapshot_receive_failures",
   "etcd_network_snapshot_receive_total_duration_seconds",
-  "etcd_network_known_peers",
   "etcd_network_active_peers",
   "etcd_network_snapshot_send_inflights_total",
   "etcd_network_snapshot_receive_inflights_total",

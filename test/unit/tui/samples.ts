@@ -59,6 +59,7 @@ export function metrics(change: Partial<MemberMetrics> = {}): MemberMetrics {
     slowWatchers: 1,
     quotaBytes: 2_147_483_648,
     quotaUsedRatio: undefined,
+    liveBytes: undefined,
     heapUsedBytes: undefined,
     heapLimitBytes: undefined,
     hasLeader: undefined,

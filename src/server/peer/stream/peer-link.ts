@@ -166,9 +166,9 @@ export class PeerLink {
   }
 
   send(message: Message): void {
-    if (this.#connectionFor(channelOf(message))?.send(message) === true) return;
     const { observer, peer } = this.#options;
-    if (message.type === messageType.heartbeat) observer.heartbeatFailed(peer);
+    if (message.type === messageType.heartbeat) observer.heartbeatSent(peer, message.term);
+    if (this.#connectionFor(channelOf(message))?.send(message) === true) return;
     observer.sendFailed(peer);
     this.#reportUnreachable();
   }

@@ -173,10 +173,12 @@ class ProxiedConnection {
         ? links.faultOf(other, name, carriesMessages)
         : links.faultOf(name, other, carriesMessages);
     if (dialler !== undefined) return faultWith(dialler);
-    // The dialler is unknown. Block it only if the links with all other members are blocked.
+    // The dialler is unknown. Block or delay it only if the links with all other members are.
     const faults = names()
       .filter((other) => other !== name)
       .map(faultWith);
-    return faults.every((fault) => fault !== undefined && fault.kind !== "slow") ? faults[0] : undefined;
+    const isSlow = faults[0]?.kind === "slow";
+    const isShared = faults.every((fault) => fault !== undefined && (fault.kind === "slow") === isSlow);
+    return isShared ? faults[0] : undefined;
   }
 }

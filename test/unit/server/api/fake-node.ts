@@ -137,6 +137,10 @@ export class FakeNode implements ServerNode {
     return this.usedBytes / this.quotaBytes;
   }
 
+  get chargedBytes(): number {
+    return this.usedBytes;
+  }
+
   get usedBytes(): number {
     return this.kv.stats().sizeBytes;
   }

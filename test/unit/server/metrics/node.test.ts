@@ -38,8 +38,10 @@ describe("registerNodeMetrics", () => {
       "etcd_debugging_mvcc_keys_total 1",
       "etcd_debugging_mvcc_current_revision 2",
       "etcd_debugging_mvcc_compact_revision -1",
-      `etcd_mvcc_db_total_size_in_bytes ${node.kv.storedBytes()}`,
-      `etcd_mvcc_db_total_size_in_use_in_bytes ${node.kv.stats().sizeInUseBytes}`,
+      `etcd_mvcc_db_total_size_in_bytes ${4_096 + node.usedBytes}`,
+      `etcd_mvcc_db_total_size_in_use_in_bytes ${4_096 + node.usedBytes}`,
+      `metastore_mvcc_stored_bytes ${node.kv.storedBytes()}`,
+      `metastore_mvcc_live_bytes ${node.kv.stats().sizeInUseBytes}`,
       "metastore_leases 0",
     ]) {
       assert.ok(text.includes(`${line}\n`), line);

@@ -4,11 +4,13 @@ import { registerPeerMetrics } from "../../../../src/server/metrics/peer.ts";
 
 const local = 0xabcn;
 const peer = 0x8e9e05c52164694dn;
+let nowMs = 0;
+const timing = { clock: { nowMs: () => nowMs }, heartbeatMs: 100 };
 
 describe("registerPeerMetrics", () => {
   it("uses etcd's names and labels, and starts each peer's series at 0", async () => {
     const registry = new MetricsRegistry();
-    const observer = registerPeerMetrics(registry, local);
+    const observer = registerPeerMetrics(registry, local, timing);
     assert.deepEqual(registry.names(), [
       "etcd_network_active_peers",
       "etcd_network_disconnected_peers_total",
@@ -46,7 +48,7 @@ describe("registerPeerMetrics", () => {
 
   it("records connections, bytes, failures and snapshot transfers for each peer", async () => {
     const registry = new MetricsRegistry();
-    const observer = registerPeerMetrics(registry, local);
+    const observer = registerPeerMetrics(registry, local, timing);
     observer.known([1n, 2n]);
     observer.connected(1n);
     observer.connected(2n);
@@ -56,7 +58,16 @@ describe("registerPeerMetrics", () => {
     observer.sent(1n, 20);
     observer.received(1n, 7);
     observer.sendFailed(2n);
-    observer.heartbeatFailed(2n);
+    // Only the third heartbeat is late. The fourth is the first of a new term.
+    for (const [delayMs, term] of [
+      [500, 1],
+      [200, 1],
+      [201, 1],
+      [500, 2],
+    ] as const) {
+      nowMs += delayMs;
+      observer.heartbeatSent(peer, term);
+    }
     observer.receiveFailed(2n);
     observer.roundTrip(1n, 0.3);
     observer.snapshotSendStarted(1n);
@@ -66,6 +77,7 @@ describe("registerPeerMetrics", () => {
     observer.snapshotReceiveEnded(1n, true, 1_500);
     const text = await registry.render();
     for (const line of [
+      'etcd_network_known_peers{Local="abc",Remote="abc"} 1',
       'etcd_network_known_peers{Local="abc",Remote="1"} 1',
       'etcd_network_known_peers{Local="abc",Remote="2"} 0',
       'etcd_network_active_peers{Local="abc",Remote="1"} 1',

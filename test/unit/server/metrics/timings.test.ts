@@ -35,7 +35,7 @@ describe("registerTimings", () => {
       "etcd_debugging_mvcc_db_compaction_keys_total 42",
       "etcd_debugging_mvcc_db_compaction_last 1700000000",
       "etcd_mvcc_hash_rev_duration_seconds_sum 0.02",
-      "etcd_disk_backend_commit_duration_seconds_sum 0.009",
+      "metastore_database_write_duration_seconds_sum 0.009",
       "etcd_disk_backend_defrag_duration_seconds_sum 0.1",
       "etcd_debugging_lease_ttl_total_sum 60",
     ]) {

@@ -159,7 +159,7 @@ export class RecordingObserver implements PeerObserver {
   sent = (peer: bigint, bytes: number): void => this.#add("sent", peer, bytes);
   received = (peer: bigint, bytes: number): void => this.#add("received", peer, bytes);
   sendFailed = (peer: bigint): void => this.#add("sendFailed", peer);
-  heartbeatFailed = (peer: bigint): void => this.#add("heartbeatFailed", peer);
+  heartbeatSent = (peer: bigint): void => this.#add("heartbeatSent", peer);
   receiveFailed = (peer: bigint): void => this.#add("receiveFailed", peer);
   roundTrip = (peer: bigint): void => this.#add("roundTrip", peer);
   snapshotSendStarted = (peer: bigint): void => this.#add("snapshotSendStarted", peer);

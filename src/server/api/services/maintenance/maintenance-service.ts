@@ -113,20 +113,27 @@ function assertRaisable({ memberId, alarm }: AlarmRequest, node: ServerNode): vo
     throw new RequestError("memberNotFound");
 }
 
+/**
+ * Returns the size that etcd's status fields and metrics report for the database, in bytes. As in etcd, it includes the
+ * history and is what the quota counts. All of it is in use, because a defragmentation frees none of the quota.
+ */
+export function dbSizeOf(node: Pick<ServerNode, "chargedBytes">): number {
+  return EMPTY_STORE_BYTES + node.chargedBytes;
+}
+
 /** Returns the response to a Status request. */
 export function statusOf(node: ServerNode): StatusResponse {
-  const stats = node.kv.stats();
-  const overheadBytes = EMPTY_STORE_BYTES + node.usedBytes - stats.sizeBytes;
+  const dbSize = dbSizeOf(node);
   return {
     header: headerAt(node.kv.currentRevision, node),
     version: ETCD_API_VERSION,
-    dbSize: overheadBytes + node.kv.storedBytes(),
+    dbSize,
     leader: node.leaderId,
     raftIndex: node.raftIndex,
     raftTerm: node.term,
     raftAppliedIndex: node.appliedIndex,
     errors: statusErrors(node),
-    dbSizeInUse: overheadBytes + stats.sizeInUseBytes,
+    dbSizeInUse: dbSize,
     isLearner: node.isLearner,
     storageVersion: clusterVersionText(node.clusterVersion),
     dbSizeQuota: node.quotaBytes,

@@ -36,11 +36,7 @@ describe("The link to another member", () => {
     assert.equal(a.handler.unreachables.length, 1);
     assert.equal(a.observer.count("sendFailed", 2n), 50);
     a.network.send([{ ...heartbeat(), type: messageType.heartbeatResp }]);
-    assert.equal(
-      a.observer.count("heartbeatFailed", 2n),
-      50,
-      "only dropped heartbeats count as heartbeat failures",
-    );
+    assert.equal(a.observer.count("heartbeatSent", 2n), 50, "only heartbeats count as heartbeats");
     await until(() => {
       a.network.send([heartbeat()]);
       return a.handler.unreachables.length === 2;

@@ -24,6 +24,7 @@ const metrics = z.object({
   slowWatchers: reading("Number of watchers that are catching up."),
   quotaBytes: reading("The storage quota."),
   quotaUsedRatio: reading("The used fraction of the storage quota."),
+  liveBytes: reading("The size of the current keys and values, without the history."),
   heapUsedBytes: reading("The used size of the JavaScript heap."),
   heapLimitBytes: reading("The maximum size of the JavaScript heap."),
   hasLeader: reading("1 if the member knows a leader, otherwise 0."),
