@@ -75,6 +75,7 @@ function allMetrics(): MetricDescription[] {
   try {
     metrics.attach(sources);
     metrics.observePeers(1n, 100);
+    metrics.observeClientMemory({ uses: [] });
     metrics.observeAudit({ writeErrors: 0, linesDropped: 0 });
     return metrics.describe();
   } finally {

@@ -81,11 +81,6 @@ export const limits = {
    * roles fast, because their cost grows with this total.
    */
   authRecordsMax: 100_000,
-  /**
-   * Maximum memory of the cache of auth tokens, and of the cache of password comparisons, in bytes. A token or
-   * password that is not cached is verified again.
-   */
-  credentialCacheBytesMax: 2_097_152,
   /** Maximum size of one line of the audit log, in bytes. */
   auditLineBytesMax: 16_384,
   /**
@@ -140,10 +135,18 @@ export const limits = {
    */
   watchRevisionBytesMax: 134_217_728,
   /**
-   * The server allows at least this many open gRPC streams and HTTP requests in total. It allows more if
-   * enough memory is available (server/api/stream-limit.ts).
+   * Minimum memory for the connections, requests and responses of all clients, in bytes. A member with enough memory
+   * allows more (server/api/memory/DESIGN.md).
    */
-  streamsMin: 4_096,
+  clientBytesMin: 67_108_864,
+  /**
+   * A client is a slow reader if it takes more than `slowReaderSecondsMax` to read this fraction of its unread
+   * responses. Slow readers are disconnected while other responses wait for memory.
+   */
+  slowReaderShareMin: 0.03,
+  slowReaderSecondsMax: 3,
+  /** Time for which a request that is being handled cannot be dropped to free memory, in milliseconds. */
+  runningRequestProtectedMs: 10_000,
   /** Maximum number of watchers on one stream. */
   watchersPerStreamMax: 100_000,
   /**
@@ -232,33 +235,6 @@ export const limits = {
    */
   http2QueuedBytesMax: 67_108_864,
   /**
-   * Maximum size of the partially received messages on one HTTP/2 connection, in bytes. Twice the maximum
-   * message size applies instead if that is larger.
-   */
-  http2PartialMessageBytesMax: 67_108_864,
-  /**
-   * Maximum total size of the partially received gRPC messages on all connections, in bytes. Twice the
-   * maximum message size applies instead if that is larger. Beyond the limit, the server closes the
-   * connection that holds the most, or rejects its message.
-   */
-  unfinishedRequestBytesMax: 134_217_728,
-  /**
-   * Maximum total memory for decompressing gRPC requests on all connections, in bytes. Further compressed
-   * requests wait until memory is free. A request that needs more than the limit is decompressed alone.
-   */
-  decompressedRequestBytesMax: 33_554_432,
-  /**
-   * Maximum memory for data that client reads are loading from disk, in bytes. Further reads wait. Single-key reads and
-   * range reads each have a budget of this size. Very large reads are not counted; they run one at a time instead.
-   */
-  loadedResponseBytesMax: 134_217_728,
-  /**
-   * Maximum total size of the responses that clients have not read yet, in bytes. Beyond it, large responses
-   * wait, and the server disconnects the clients that read nothing, starting with the largest backlog. If
-   * responses still wait for a long time, it also disconnects clients that read slowly.
-   */
-  unreadResponseBytesMax: 134_217_728,
-  /**
    * An HTTP/2 connection is closed if it has unsent data and the client reads nothing for this long, in
    * milliseconds.
    */
@@ -293,18 +269,6 @@ export const limits = {
    * --max-request-bytes. They allow for the encoding of the request.
    */
   httpWriteOverheadBytes: 128,
-  /**
-   * Maximum total size of the partially received HTTP request bodies on all connections, in bytes. Beyond it,
-   * the server rejects large requests, oldest first, until the rest fit. The last remaining request is not
-   * rejected.
-   */
-  httpUnfinishedBytesMax: 134_217_728,
-  /**
-   * Maximum total size of the finished HTTP responses that clients have not read yet, in bytes. Beyond it,
-   * the server drops large responses, oldest first, and closes their connections. The last remaining response
-   * is not dropped.
-   */
-  httpUnreadBytesMax: 134_217_728,
   /**
    * Maximum total number of list entries in one JSON gateway request or one transaction of the REST API. Without it, a
    * body could hold a million empty entries.

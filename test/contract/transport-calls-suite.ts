@@ -15,6 +15,7 @@ import type {
   ServerStream,
   TransportFactory,
 } from "../../src/server/api/transport/transport.ts";
+import { createMemory } from "../support/client-memory.ts";
 import {
   call,
   collect,
@@ -53,10 +54,11 @@ export function describeCalls(create: TransportFactory): void {
       assert.equal((await call(client, "/t.T/Pending", Buffer.from("abc"))).toString(), "abc?");
     });
 
-    it("accepts a message of the maximum size even if it exceeds the memory limit for partly received messages (http2PartialMessageBytesMax)", async () => {
-      const messageBytesMax = limits.http2PartialMessageBytesMax + 1_048_576;
+    it("accepts a message of the maximum size even if it exceeds the usual memory for requests", async () => {
+      const messageBytesMax = 16_777_216;
+      const memory = createMemory(undefined, { bytesMax: limits.clientBytesMin, messageBytesMax });
       const size: MethodHandler = { kind: "unary", handle: ({ length }) => Buffer.from(String(length)) };
-      const { client } = await start({ "/t.T/Size": size }, { messageBytesMax });
+      const { client } = await start({ "/t.T/Size": size }, { messageBytesMax, memory });
       const response = await call(client, "/t.T/Size", Buffer.alloc(messageBytesMax));
       assert.equal(response.toString(), String(messageBytesMax));
     });

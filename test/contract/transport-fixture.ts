@@ -16,6 +16,7 @@ import type {
   TransportFactory,
   TransportOptions,
 } from "../../src/server/api/transport/transport.ts";
+import { createMemory } from "../support/client-memory.ts";
 
 export const same = (message: Buffer): Buffer => message;
 export const MESSAGE_BYTES_MAX = 4_096;
@@ -32,6 +33,7 @@ export const transportOptions: TransportOptions = {
   onHttp1: undefined,
   observer: undefined,
   clock: new SystemClock(),
+  memory: createMemory(),
   log: silentLogger,
 };
 

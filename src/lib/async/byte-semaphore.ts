@@ -5,12 +5,12 @@ import { type Cancellable, type Waiter, WaitList } from "./wait-list.ts";
 const neverCancelled: Cancellable = { isCancelled: false };
 
 export class ByteSemaphore {
-  readonly #bytesMax: number;
+  readonly bytesMax: number;
   readonly #waiting = new WaitList<Waiter & { readonly bytes: number }>();
   #acquiredBytes = 0;
 
   constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax;
+    this.bytesMax = bytesMax;
   }
 
   get acquiredBytes(): number {
@@ -45,6 +45,6 @@ export class ByteSemaphore {
   }
 
   #fits(bytes: number): boolean {
-    return this.#acquiredBytes === 0 || this.#acquiredBytes + bytes <= this.#bytesMax;
+    return this.#acquiredBytes === 0 || this.#acquiredBytes + bytes <= this.bytesMax;
   }
 }

@@ -47,6 +47,17 @@ export class WaitList<T extends Waiter = Waiter> {
     return this.first && this.#waiters.shift();
   }
 
+  /** Removes and returns the waiter with the lowest rank that is not cancelled. Among equals, the newest is taken. */
+  takeLowest(rankOf: (waiter: T) => number): T | undefined {
+    this.purge();
+    let lowest = { index: 0, rank: Number.POSITIVE_INFINITY };
+    for (const [index, waiter] of this.#waiters.entries()) {
+      const rank = rankOf(waiter);
+      if (rank <= lowest.rank) lowest = { index, rank };
+    }
+    return this.#waiters.splice(lowest.index, 1)[0];
+  }
+
   /** Removes and returns the newest waiter that is not cancelled. */
   takeLast(): T | undefined {
     while (this.#waiters.at(-1)?.call.isCancelled) this.#waiters.pop()?.resume(false);

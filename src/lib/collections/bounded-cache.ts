@@ -6,11 +6,11 @@ const ENTRY_BYTES = 192;
 /** Maps strings to small values. When the cache is full, the oldest entries are evicted. */
 export class BoundedCache<V> {
   readonly #entries = new Map<string, V>();
-  readonly #bytesMax: number;
+  readonly bytesMax: number;
   #bytes = 0;
 
   constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax;
+    this.bytesMax = bytesMax;
   }
 
   /** Estimated memory of all entries, in bytes. */
@@ -27,11 +27,11 @@ export class BoundedCache<V> {
     // The key is copied, because a substring keeps the whole of its original string in memory.
     this.#entries.set(structuredClone(key), value);
     this.#bytes += bytesOf(key);
-    if (this.#bytes <= this.#bytesMax) return;
+    if (this.#bytes <= this.bytesMax) return;
     // Finding the oldest entry of a Map is slow after many deletions, so several entries are evicted together.
     for (const oldest of this.#entries.keys()) {
       this.delete(oldest);
-      if (this.#bytes <= this.#bytesMax * (7 / 8)) return;
+      if (this.#bytes <= this.bytesMax * (7 / 8)) return;
     }
   }
 

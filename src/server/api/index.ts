@@ -11,11 +11,11 @@ export type { CallObserver } from "./dispatch/observed-call.ts";
 export { type MethodKind, type RpcRow, rpcTable } from "./dispatch/rpc-table.ts";
 export { withSlowRequestLog } from "./dispatch/slow-requests.ts";
 export { createGrpcServer } from "./grpc/index.ts";
+export { ClientMemory } from "./memory/client-memory.ts";
 export { Operations, type OperationsOptions } from "./operations.ts";
 export { dbSizeOf } from "./services/maintenance/maintenance-service.ts";
 export { createStatusReport } from "./services/maintenance/status-report.ts";
 export { SpillFiles } from "./services/shared/spill-files.ts";
-export { StreamLimit, streamsMaxOf } from "./stream-limit.ts";
 export { addressOf, bind } from "./transport/bind.ts";
 export {
   ConnectionLimiter,

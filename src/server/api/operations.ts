@@ -45,6 +45,7 @@ import {
 import type { ApplyResults, MemberAdded, ServerNode } from "../node/index.ts";
 import type { Command } from "../state/index.ts";
 import { type AuthenticationSettings, Credentials } from "./credentials/credentials.ts";
+import type { ClientMemory } from "./memory/client-memory.ts";
 import { parsePeerUrls } from "./peer-urls.ts";
 import { type GuardOptions, RequestGuard } from "./request-guard.ts";
 import type { CallContext } from "./transport/transport.ts";
@@ -68,6 +69,7 @@ export function mapResult<T, U>(
 
 export interface OperationsOptions extends GuardOptions {
   readonly authentication: AuthenticationSettings;
+  readonly memory: ClientMemory;
   /** Maximum number of operations in each list of a transaction (--max-txn-ops). */
   readonly txnOpsMax: number;
 }
@@ -93,7 +95,7 @@ export class Operations {
    */
   constructor(node: ServerNode, options: OperationsOptions) {
     this.node = node;
-    this.credentials = Credentials.of(node, options.authentication, options.clock);
+    this.credentials = Credentials.of(node, options.authentication, options.memory);
     this.guard = new RequestGuard(node, this.credentials, options);
     this.#txnOpsMax = options.txnOpsMax;
     this.#clock = options.clock;

@@ -81,6 +81,8 @@ export interface MemoryBudget extends AvailableMemory {
    * storage quota.
    */
   readonly proposalBytes: number;
+  /** Memory for the connections, requests and responses of all clients, in bytes. */
+  readonly clientBytes: number;
   readonly adviceFor: typeof memoryAdvice;
 }
 
@@ -126,6 +128,7 @@ export function memoryBudgetOf(memory: AvailableMemory): MemoryBudget {
     appliedLogBytes: smallest(limits.appliedLogBytesMax, storeBytes / 4),
     catchUpLogBytes: Math.max(2 * BUDGET_BYTES_MIN, smallest(spareBytes / 3, spareHeapBytes / 2)),
     proposalBytes: smallest(limits.proposalBytesInFlightMax, storeBytes / 4),
+    clientBytes: Math.max(limits.clientBytesMin, 2 * storeBytes),
     adviceFor: memoryAdvice,
   };
 }

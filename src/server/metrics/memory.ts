@@ -34,3 +34,31 @@ export function registerMemoryMetrics(registry: MetricsRegistry): void {
     () => process.memoryUsage.rss() / totalBytes,
   );
 }
+
+type Measure = "bytes" | "bytesMax" | "dropCount";
+
+export interface ClientMemoryUses {
+  readonly uses: readonly ({ readonly name: string } & Readonly<Record<Measure, number>>)[];
+}
+
+/** Registers the metrics of each use of the memory that clients can hold. */
+export function registerClientMemoryMetrics(registry: MetricsRegistry, memory: ClientMemoryUses): void {
+  const family = (name: string, help: string) => ({ name, help, labelNames: ["use"] });
+  const pull = (measure: Measure) => () =>
+    memory.uses.map((use) => ({ labels: { use: use.name }, value: use[measure] }));
+  registry.pulledGauge(
+    family("metastore_client_memory_bytes", "Memory that clients hold or have reserved, in bytes."),
+    pull("bytes"),
+  );
+  registry.pulledGauge(
+    family("metastore_client_memory_limit_bytes", "Memory from which clients wait or are dropped, in bytes."),
+    pull("bytesMax"),
+  );
+  registry.pulledCounter(
+    family(
+      "metastore_client_memory_drops_total",
+      "Requests and connections that were dropped to free memory.",
+    ),
+    pull("dropCount"),
+  );
+}

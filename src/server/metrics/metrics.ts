@@ -7,7 +7,7 @@ import { type CounterFamily, type MetricDescription, MetricsRegistry } from "../
 import type { CheckKind, HealthObserver, MetricsPage } from "../api/http/index.ts";
 import type { TransportObserver } from "../api/index.ts";
 import type { PeerObserver } from "../peer/index.ts";
-import { registerMemoryMetrics } from "./memory.ts";
+import { type ClientMemoryUses, registerClientMemoryMetrics, registerMemoryMetrics } from "./memory.ts";
 import { type MetricsSources, type ReportedVersions, registerNodeMetrics } from "./node.ts";
 import { registerPeerMetrics } from "./peer.ts";
 import { registerTimings, type TimingHooks } from "./timings.ts";
@@ -116,6 +116,11 @@ export class ServerMetrics implements MetricsPage {
   /** Registers the peer network metrics and returns their observer. Call once. */
   observePeers(memberId: bigint, heartbeatMs: number): PeerObserver {
     return registerPeerMetrics(this.#registry, memberId, { clock: this.#clock, heartbeatMs });
+  }
+
+  /** Registers the metrics of the memory that clients hold. */
+  observeClientMemory(memory: ClientMemoryUses): void {
+    registerClientMemoryMetrics(this.#registry, memory);
   }
 
   /** Adds the failure counters of the audit log. Call once. */

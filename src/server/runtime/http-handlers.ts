@@ -13,12 +13,12 @@ import { HttpServer, jsonBytesMax, lazyListener, loadHttpApp } from "../api/http
 import {
   AuditEntry,
   type AuditSink,
+  type ClientMemory,
   ConnectionLimiter,
   ETCD_API_VERSION,
   type MethodTable,
   metricsConnectionsMax,
   type Operations,
-  type StreamLimit,
   type TransportObserver,
 } from "../api/index.ts";
 import type { Config, ListenAddress } from "../config/index.ts";
@@ -43,7 +43,7 @@ export interface HttpHandlersOptions {
   readonly tls: TlsSource | undefined;
   /** The connection limit that all client listeners share. */
   readonly connectionLimiter: ConnectionLimiter;
-  readonly streamLimit: StreamLimit;
+  readonly memory: ClientMemory;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -75,7 +75,7 @@ export class HttpHandlers {
     this.#loads.push(lazy.load);
     return new HttpServer({
       connectionLimiter: surface === "metrics" ? this.#metricsLimiter : connectionLimiter,
-      streamLimit: surface === "metrics" ? undefined : this.#options.streamLimit,
+      memory: this.#options.memory,
       listener: lazy.listener,
       hasWebSockets: surface === "client" && config.hasGateway,
       address:
@@ -122,14 +122,14 @@ export class HttpHandlers {
   }
 
   #app(surface: HttpSurface) {
-    const { operations, methods, config, metrics, observer, auditLog, clock, log } = this.#options;
+    const { operations, methods, config, metrics, observer, auditLog, memory, clock, log } = this.#options;
     const isCertificateUser = (): boolean =>
       config.authentication.isCertificateUser && operations.node.authorizer.users.isEnabled;
     const gateway = {
       methods,
       isCertificateUser,
       observer,
-      clock,
+      memory,
       log,
       messageBytesMax: this.#messageBytesMax,
       acceptsCertificateUser: config.isGatewayCertificateUser,
@@ -139,6 +139,7 @@ export class HttpHandlers {
       operations,
       methods,
       observer,
+      memory,
       clock,
       log,
       acceptsCertificateUser: config.isGatewayCertificateUser,
@@ -152,6 +153,7 @@ export class HttpHandlers {
       surface,
       metrics,
       health: metrics.health,
+      clock,
       log,
       hasConsole: config.hasConsole,
       serverVersion: ETCD_API_VERSION,

@@ -12,6 +12,7 @@ import type { Logger } from "../../lib/logger.ts";
 import type { TlsSource } from "../../tls/index.ts";
 import type { HttpServer } from "../api/http/index.ts";
 import {
+  ClientMemory,
   ConnectionLimiter,
   clientConnectionsMax,
   createGrpcServer,
@@ -20,8 +21,6 @@ import {
   Operations,
   SpillFiles,
   StartupListener,
-  StreamLimit,
-  streamsMaxOf,
   type Transport,
   type ListenAddress as TransportAddress,
   type TransportOptions,
@@ -109,14 +108,29 @@ async function createSharedServices(
   const { node, config, metrics, tls, tracer, fs, clock, log } = options;
   const { electionTimeoutMs, txnOpsMax } = config;
   const authentication = await readAuthentication(fs, config.authentication);
-  const operations = new Operations(node, { electionTimeoutMs, txnOpsMax, authentication, clock, log });
+  const memory = new ClientMemory({
+    bytesMax: config.memory.clientBytes,
+    messageBytesMax: config.requestSizeBytesMax + limits.grpcOverheadBytes,
+    isAuthEnabled: () => node.authorizer.users.isEnabled,
+    clock,
+    log,
+  });
+  metrics.observeClientMemory(memory);
+  const operations = new Operations(node, {
+    electionTimeoutMs,
+    txnOpsMax,
+    authentication,
+    memory,
+    clock,
+    log,
+  });
   const connectionLimiter = new ConnectionLimiter(clientConnectionsMax(descriptorsMax()), clock, log);
-  const streamLimit = new StreamLimit(streamsMaxOf(config.memory.storeBytes), clock, log);
   const auditLog = openAuditLog(options);
   const methods = createMethodTable(operations, {
     txnOpsMax,
     auditLog,
     tracer,
+    memory,
     clock,
     log,
     requestBytesMax: config.requestSizeBytesMax,
@@ -137,7 +151,7 @@ async function createSharedServices(
     auditLog,
     tls,
     connectionLimiter,
-    streamLimit,
+    memory,
     clock,
     log,
   };
@@ -224,7 +238,7 @@ function openAuditLog({ config, metrics, isEmbedded, clock, log }: ListenersOpti
  * closed.
  */
 function createTransport(
-  { methods, config, observer, tls, connectionLimiter, streamLimit, clock, log }: HttpHandlersOptions,
+  { methods, config, observer, tls, connectionLimiter, memory, clock, log }: HttpHandlersOptions,
   sharedHttp: HttpServer | undefined,
   earlyPorts: EarlyPorts,
 ): Transport {
@@ -238,7 +252,7 @@ function createTransport(
     onHttp1: sharedHttp === undefined ? undefined : (socket) => sharedHttp.serve(socket),
     observer,
     connectionLimiter,
-    streamLimit,
+    memory,
     clock,
     log,
   });

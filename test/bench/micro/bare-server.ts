@@ -4,10 +4,12 @@
  *
  * Usage: `node --import tsx test/bench/micro/bare-server.ts <port> <wire|grpc-js>`
  */
+
 import { SystemClock } from "../../../src/lib/clock.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { createGrpcServer, type MethodTable } from "../../../src/server/api/index.ts";
 import { createGrpcTransport } from "../../protocol/grpc-js/index.ts";
+import { createMemory } from "../../support/client-memory.ts";
 import { Message } from "../../support/harness/index.ts";
 
 const header = new Message().integer(1, 1).integer(2, 1).integer(3, 1).integer(4, 1);
@@ -31,6 +33,7 @@ const transport = createTransport(methods, {
   onHttp1: undefined,
   observer: undefined,
   clock: new SystemClock(),
+  memory: createMemory(),
   log: silentLogger,
 });
 await transport.listen();

@@ -10,6 +10,7 @@ import { runInNewContext } from "node:vm";
 import { disableMarkingTasks, limitHeapGrowth } from "../../../src/lib/gc-tuning.ts";
 import { limits } from "../../../src/lib/limits.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
+import { createMemory } from "../../support/client-memory.ts";
 import { syntheticMethods } from "../synthetic-methods.ts";
 import { transportNamed } from "../transports.ts";
 import { FastClock } from "./fast-clock.ts";
@@ -72,6 +73,7 @@ const transport = transportNamed(process.argv[2] ?? "grpc-js")(syntheticMethods,
     sent: () => {},
   },
   clock: new FastClock(SPEEDUP),
+  memory: createMemory(new FastClock(SPEEDUP), { bytesMax: 512 << 20 }),
   log: silentLogger,
 });
 await transport.listen();

@@ -86,6 +86,10 @@ export class ServerProcess {
     return `127.0.0.1:${this.clientPort}`;
   }
 
+  get isRunning(): boolean {
+    return this.#child?.exitCode === null && this.#child.signalCode === null;
+  }
+
   get pid(): number {
     const pid = this.#child?.pid;
     if (pid === undefined) throw new Error(`${this.kind} is not running`);

@@ -5,11 +5,11 @@
 
 import { andThen, type MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { EMPTY, fromBytes } from "../../../lib/bytes.ts";
-import type { Clock } from "../../../lib/clock.ts";
 import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
 import { secretBytes } from "../../../lib/secure-random.ts";
 import { type AuthChange, authChange, type Caller, memberItself } from "../../auth/index.ts";
 import type { ServerNode } from "../../node/index.ts";
+import type { ClientMemory } from "../memory/client-memory.ts";
 import type { CallContext } from "../transport/transport.ts";
 import { type JwtSettings, JwtTokens } from "./jwt-tokens.ts";
 import { type PasswordCall, Passwords } from "./passwords.ts";
@@ -60,12 +60,12 @@ export class Credentials {
   static of(
     node: CredentialsOptions["node"],
     { jwt, tokenTtlMs, bcryptCost, passwordLengthMin, isCertificateUser }: AuthenticationSettings,
-    clock: Clock,
+    memory: ClientMemory,
   ): Credentials {
     const { users } = node.authorizer;
     const tokens =
-      jwt === undefined ? new SimpleTokens(users, clock, tokenTtlMs, node) : new JwtTokens(jwt, clock);
-    const passwords = new Passwords(bcryptCost);
+      jwt === undefined ? new SimpleTokens(users, memory, tokenTtlMs, node) : new JwtTokens(jwt, memory);
+    const passwords = new Passwords(bcryptCost, memory);
     return new Credentials({ node, tokens, passwords, passwordLengthMin, isCertificateUser });
   }
 
@@ -77,11 +77,13 @@ export class Credentials {
    * recheck the token.
    */
   identifyCaller(
-    call: Pick<CallContext, "metadata" | "commonName" | "audit" | "markAuthenticated">,
+    call: Pick<CallContext, "metadata" | "commonName" | "audit" | "account">,
   ): MaybePromise<Caller | undefined> {
-    const { audit } = call;
+    const { audit, account } = call;
     return andThen(this.#identify(call), (caller) => {
-      if (caller !== undefined) call.markAuthenticated?.();
+      // A user without a role can do next to nothing, and so gets no preference when memory is short.
+      if (caller !== undefined && account?.isTrusted === false)
+        account.isTrusted = Boolean(this.#options.node.authorizer.users.user(caller.user)?.roles.length);
       if (audit !== undefined) audit.user = caller?.user ?? "";
       return caller;
     });

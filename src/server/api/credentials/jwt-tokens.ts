@@ -7,6 +7,7 @@ import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } fr
 import type { Clock } from "../../../lib/clock.ts";
 import { grpcCode, StatusError, UsageError } from "../../../lib/errors.ts";
 import type { Caller } from "../../auth/index.ts";
+import type { ClientMemory } from "../memory/client-memory.ts";
 import { TokenCache, type Tokens } from "./tokens.ts";
 
 /** The options of --auth-token=jwt,..., with the contents of the key files. */
@@ -38,15 +39,16 @@ export class JwtTokens implements Tokens {
   readonly #settings: JwtSettings;
   readonly #clock: Clock;
   readonly #keys: JwtKeys;
-  readonly #cache = new TokenCache();
+  readonly #cache: TokenCache;
 
   /**
    * Loads the JWT keys. Throws UsageError if a key is missing or cannot be parsed, or if the public and
    * private key do not match.
    */
-  constructor(settings: JwtSettings, clock: Clock) {
+  constructor(settings: JwtSettings, memory: ClientMemory) {
     this.#settings = settings;
-    this.#clock = clock;
+    this.#clock = memory.clock;
+    this.#cache = new TokenCache(memory);
     this.#keys = keysOf(settings);
   }
 

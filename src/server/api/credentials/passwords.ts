@@ -8,10 +8,10 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Worker } from "node:worker_threads";
 import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
-import { BoundedCache } from "../../../lib/collections/bounded-cache.ts";
+import type { BoundedCache } from "../../../lib/collections/bounded-cache.ts";
 import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
-import { limits } from "../../../lib/limits.ts";
 import { secretBytes } from "../../../lib/secure-random.ts";
+import type { ClientMemory } from "../memory/client-memory.ts";
 import type { CallContext } from "../transport/transport.ts";
 import { FairQueue } from "./fair-queue.ts";
 
@@ -73,7 +73,7 @@ interface QueuedTask {
  * round-robin order.
  */
 export class Passwords {
-  // A task takes about 100 ms at the default cost. The limit on open requests bounds the length of the queue.
+  // A task takes about 100 ms at the default cost. The memory for connections bounds the length of the queue.
 
   readonly #cost: number;
   #worker: Worker | undefined;
@@ -84,10 +84,11 @@ export class Passwords {
    * Cached results of password comparisons (true for a match), keyed by an HMAC of the user name, hash and
    * password.
    */
-  readonly #results = new BoundedCache<boolean>(limits.credentialCacheBytesMax);
+  readonly #results: BoundedCache<boolean>;
 
   /** Creates a password hasher. `cost` is the bcrypt cost of new hashes (--bcrypt-cost). */
-  constructor(cost: number) {
+  constructor(cost: number, memory: ClientMemory) {
+    this.#results = memory.createCache();
     this.#cost = cost;
   }
 

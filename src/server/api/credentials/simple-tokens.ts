@@ -8,6 +8,7 @@ import { type ByteString, EMPTY, toBytes } from "../../../lib/bytes.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import type { AuthStore, Caller } from "../../auth/index.ts";
+import type { ClientMemory } from "../memory/client-memory.ts";
 import { type ClockPeers, MemberClocks } from "./member-clocks.ts";
 import { TokenCache, type Tokens } from "./tokens.ts";
 
@@ -27,18 +28,19 @@ export class SimpleTokens implements Tokens {
   readonly #ttlMs: number;
   readonly #memberId: bigint;
   readonly #memberClocks: MemberClocks;
-  readonly #cache = new TokenCache();
+  readonly #cache: TokenCache;
   /**
    * The key that signed the auth tokens in the cache. It is remembered so that the cache can be cleared when
    * the signing key changes.
    */
   #key = EMPTY;
 
-  constructor(users: Users, clock: Clock, ttlMs: number, peers: ClockPeers) {
+  constructor(users: Users, memory: ClientMemory, ttlMs: number, peers: ClockPeers) {
     this.#memberId = peers.memberId;
-    this.#memberClocks = new MemberClocks(peers, clock);
+    this.#memberClocks = new MemberClocks(peers, memory.clock);
     this.#users = users;
-    this.#clock = clock;
+    this.#clock = memory.clock;
+    this.#cache = new TokenCache(memory);
     this.#ttlMs = ttlMs;
   }
 

@@ -1,8 +1,8 @@
 /** The interface and the cache that the two kinds of authentication token (simple and JWT) share. */
 
-import { BoundedCache } from "../../../lib/collections/bounded-cache.ts";
-import { limits } from "../../../lib/limits.ts";
+import type { BoundedCache } from "../../../lib/collections/bounded-cache.ts";
 import type { Caller } from "../../auth/index.ts";
+import type { ClientMemory } from "../memory/client-memory.ts";
 
 /**
  * Issues and verifies authentication tokens. A client presents a token instead of its password, and can also
@@ -33,7 +33,11 @@ interface CachedToken {
  * entry is evicted.
  */
 export class TokenCache {
-  readonly #tokens = new BoundedCache<CachedToken>(limits.credentialCacheBytesMax);
+  readonly #tokens: BoundedCache<CachedToken>;
+
+  constructor(memory: ClientMemory) {
+    this.#tokens = memory.createCache();
+  }
 
   /**
    * Returns the cache entry of an authentication token, or undefined if the token is not cached or has

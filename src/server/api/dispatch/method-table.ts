@@ -25,7 +25,10 @@ import type { AuditSink } from "./audit-entry.ts";
 import { type CallObserver, observedCall } from "./observed-call.ts";
 import { type HandlerKinds, type Handlers, type RpcRow, rpcTable, type ServiceName } from "./rpc-table.ts";
 
-export type MethodTableOptions = Pick<ServiceContext, "clock" | "log" | "requestBytesMax" | "spillFiles"> & {
+export type MethodTableOptions = Pick<
+  ServiceContext,
+  "memory" | "clock" | "log" | "requestBytesMax" | "spillFiles"
+> & {
   /** Maximum number of operations in each list of a transaction (--max-txn-ops). */
   readonly txnOpsMax: number;
   /** Destination of the audit log (--audit-log). */
@@ -44,6 +47,7 @@ export function createMethodTable(operations: Operations, options: MethodTableOp
     guard: operations.guard,
     operations,
     credentials: operations.credentials,
+    memory: options.memory,
     clock: options.clock,
     log: options.log,
     requestBytesMax: options.requestBytesMax,
@@ -119,8 +123,9 @@ function guarded(
         handle: (bytes, stream) => {
           const admitted = admit(stream.context);
           const start = () => handle(requestOf(bytes, stream.context), stream);
-          if (admitted instanceof Promise) admitted.then(start).catch((error: Error) => stream.end(error));
-          else start();
+          if (!(admitted instanceof Promise)) return start();
+          const started = admitted.then(start).catch((error: Error) => stream.end(error));
+          stream.context.holdUntil?.(started);
         },
       };
     }

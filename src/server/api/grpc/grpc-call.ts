@@ -5,13 +5,12 @@
 
 import { promisify } from "node:util";
 import { gunzip, inflate } from "node:zlib";
-import { ByteSemaphore } from "../../../lib/async/byte-semaphore.ts";
 import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import type { Timer } from "../../../lib/clock.ts";
 import { errorCode, type GrpcCode, grpcCode } from "../../../lib/errors.ts";
 import { isException } from "../../../lib/exceptions/connection-boundary.ts";
-import { limits } from "../../../lib/limits.ts";
-import { perMember } from "../per-member.ts";
+import { type ClientAccount, SMALL_REQUEST_BYTES } from "../memory/client-account.ts";
+import type { Hold } from "../memory/memory-pool.ts";
 import { type CallStatus, deadlineExceeded, toStatus } from "../transport/status.ts";
 import type { CallContext, MethodHandler, TransportOptions } from "../transport/transport.ts";
 import { oversized, tooManyRequests, trailersOf, trailersOnly, unexpectedEnd } from "./grpc-status.ts";
@@ -20,9 +19,6 @@ import type { RequestHead } from "./http2/request-head.ts";
 import { grpcOkFields, MESSAGE_PREFIX_BYTES } from "./http2/sender.ts";
 import { Http2Stream, type StreamHost } from "./http2/stream.ts";
 import { MessageReader, type MessageSink } from "./message-reader.ts";
-
-/** A member's memory budget for decompressed requests. */
-const decompressionBudgetOf = perMember(() => new ByteSemaphore(limits.decompressedRequestBytesMax));
 
 /**
  * Size from which a request message is decoded only while the connections have processing time left, in bytes.
@@ -69,6 +65,12 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
    * decompression.
    */
   #decompressedBytes = 0;
+  /** The memory of the message reader's buffer. */
+  #bufferHold: Hold | undefined;
+  /** The memory of the request that is waiting for decompression or that the handler is using. */
+  #requestHold: Hold | undefined;
+  /** Number of unfinished pieces of work that refer to the call. */
+  #workCount = 0;
   /**
    * Bytes of HTTP/2 DATA frames that arrived while this gRPC call had paused reading. The client gets
    * flow-control credit for them when reading resumes.
@@ -109,8 +111,34 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
     );
   }
 
-  markAuthenticated(): void {
-    this.host.markAuthenticated();
+  get account(): ClientAccount {
+    return this.host.account;
+  }
+
+  holdUntil(work: Promise<unknown>): void {
+    if (this.userCount === 0) return;
+    this.beginWork();
+    const end = (): void => this.endWork();
+    work.then(end, end);
+  }
+
+  tryHoldRequest(bytes: number): boolean {
+    if (bytes <= SMALL_REQUEST_BYTES) return true;
+    if (this.userCount === 0) return false;
+    this.#requestHold ??= this.account.openRunningRequest();
+    return this.options.memory.requests.tryAdd(this.#requestHold, bytes);
+  }
+
+  /** Keeps the call and its request counted until `endWork`, even if the stream closes. */
+  protected beginWork(): void {
+    this.#workCount++;
+    this.userCount++;
+  }
+
+  protected endWork(): void {
+    this.#workCount--;
+    this.#releaseRequestIfUnused();
+    this.releaseUse();
   }
 
   onCancel(fn: () => void): void {
@@ -153,6 +181,7 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
     }
     this.#wait();
     this.#admission = admitted;
+    this.holdUntil(admitted);
     admitted
       .finally(() => {
         this.#admission = undefined;
@@ -182,7 +211,11 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
   mayDeliver(bytes: number): boolean {
     if (bytes < TIMED_MESSAGE_BYTES || !this.host.share.scheduler.isSpent) return true;
     this.#wait();
-    this.host.share.scheduler.pause(() => this.#proceed());
+    this.beginWork();
+    this.host.share.scheduler.pause(() => {
+      this.endWork();
+      this.#proceed();
+    });
     return false;
   }
 
@@ -206,6 +239,8 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
       return;
     }
     this.#reader ??= this.#createReader();
+    if (this.#bufferHold !== undefined)
+      this.options.memory.requests.recordArrival(this.#bufferHold, end - start);
     this.#reader.push(source, start, end);
     this.#returnCredit(frameBytes);
   }
@@ -226,7 +261,6 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
     }
     if (!this.isFinished) {
       this.isFinished = true;
-      this.#releaseDecompressed();
       this.#reportHandled(grpcCode.canceled);
     }
     // Return the flow-control credit that was withheld while the call was paused, because the connection's
@@ -242,7 +276,11 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
 
   onRequestMessage(message: Buffer, isCompressed: boolean): void {
     if (this.isFinished) return;
-    if (isCompressed) void this.#decompress(message);
+    // The handler of a unary call takes over the reader's memory, so that the request is not counted twice.
+    if (this.hasOneRequest) this.stopReading();
+    this.#releaseRequest();
+    if (!this.tryHoldRequest(message.length)) this.rejectOverBudget();
+    else if (isCompressed) void this.#decompress(ownCopyOf(message));
     else this.#deliverMessage(message);
   }
 
@@ -251,22 +289,26 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
   }
 
   /**
-   * Fails the gRPC call because request messages that have only partly arrived are using too much memory. The
+   * Fails the gRPC call because the memory for requests is used up. The handler has not seen the message, so the
    * client may retry.
    */
   rejectOverBudget(): void {
+    this.stopReading();
     this.endByTransport(tooManyRequests);
   }
 
-  trackPartialBytes(bytes: number): boolean {
-    return this.host.trackPartialBytes(bytes);
+  tryResizeBuffer(bytes: number): boolean {
+    const { requests } = this.options.memory;
+    if (bytes <= SMALL_REQUEST_BYTES) {
+      if (this.#bufferHold !== undefined) requests.release(this.#bufferHold);
+      return true;
+    }
+    this.#bufferHold ??= requests.open(this.account, () => this.rejectOverBudget());
+    return requests.tryGrowTo(this.#bufferHold, bytes);
   }
 
-  /**
-   * Whether the RPC handler holds on to the request message until the call ends. If so, a decompressed request counts
-   * toward the server's memory limit for decompression until then.
-   */
-  protected get keepsRequest(): boolean {
+  /** Whether any data after the first request message is discarded. */
+  protected get hasOneRequest(): boolean {
     return false;
   }
 
@@ -318,8 +360,8 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
     if (this.isFinished) return;
     this.options.observer?.sent(this.path, message.length);
     this.isFinished = true;
-    this.#releaseDecompressed();
     this.#isEndedByHandler = true;
+    this.account.hasCompletedRequest = true;
     this.#reportHandled(grpcCode.ok);
     this.#deadline?.cancel();
     this.host.sender.sendUnaryResponse(this, message);
@@ -335,12 +377,14 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
       this.fail(error);
     }
     if (isTimed) this.host.share.measure();
+    this.#releaseRequestIfUnused();
   }
 
   /** Decompresses a message and delivers it. Reading is paused meanwhile, so messages stay in order. */
   async #decompress(message: Buffer): Promise<void> {
     const encoding = this.#head.encoding ?? "identity";
     if (encoding !== "gzip" && encoding !== "deflate") {
+      this.#releaseRequest();
       this.endByTransport(
         encoding === "identity"
           ? { code: grpcCode.internal, text: "grpc: compressed flag set with identity or empty encoding" }
@@ -352,10 +396,12 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
       return;
     }
     this.#isDecompressing = true;
+    this.beginWork();
     this.#updatePause();
     const { messageBytesMax } = this;
     // The decompressed size is not known in advance, so reserve the maximum.
-    if (!(await decompressionBudgetOf(this.options.clock).acquire(messageBytesMax, this))) return;
+    const { decompression } = this.options.memory;
+    if (!(await decompression.acquire(messageBytesMax, this))) return this.endWork();
     let unusedBytes = messageBytesMax;
     try {
       if (this.isFinished) return;
@@ -375,20 +421,23 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
       );
       return;
     } finally {
-      decompressionBudgetOf(this.options.clock).release(unusedBytes);
+      decompression.release(unusedBytes);
+      this.endWork();
     }
-    if (!this.keepsRequest) this.#releaseDecompressed();
     this.#isDecompressing = false;
     this.#updatePause();
   }
 
-  /**
-   * Returns the memory that this gRPC call reserved for decompressing its request, so that other compressed requests
-   * can use it.
-   */
-  #releaseDecompressed(): void {
+  #releaseRequestIfUnused(): void {
+    if (this.#workCount === 0) this.#releaseRequest();
+  }
+
+  #releaseRequest(): void {
+    const { requests, decompression } = this.options.memory;
+    if (this.#requestHold !== undefined) requests.release(this.#requestHold);
+    this.#requestHold = undefined;
     if (this.#decompressedBytes === 0) return;
-    decompressionBudgetOf(this.options.clock).release(this.#decompressedBytes);
+    decompression.release(this.#decompressedBytes);
     this.#decompressedBytes = 0;
   }
 
@@ -467,7 +516,6 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
 
   #sendStatus(status: CallStatus): void {
     this.isFinished = true;
-    this.#releaseDecompressed();
     this.#reportHandled(status.code);
     this.#deadline?.cancel();
     const { sender } = this.host;
@@ -504,6 +552,14 @@ function isOneMessage(source: Buffer, start: number, end: number, messageBytesMa
     source[start] === 0 &&
     source.readUInt32BE(start + 1) === length
   );
+}
+
+/** Copies a message that is only a small part of its buffer, so that it does not keep the rest in memory. */
+function ownCopyOf(message: Buffer): Buffer {
+  if (message.buffer.byteLength <= 2 * message.length) return message;
+  const copy = Buffer.allocUnsafeSlow(message.length);
+  message.copy(copy);
+  return copy;
 }
 
 function isOutputTooLarge(error: unknown): boolean {

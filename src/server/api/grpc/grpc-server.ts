@@ -10,7 +10,6 @@ import { IntMap } from "../../../lib/collections/int-map.ts";
 import { grpcCode } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import { Listeners } from "../transport/listener.ts";
-import { responseBudgetOf } from "../transport/response-budget.ts";
 import type {
   MethodTable,
   Transport,
@@ -24,7 +23,6 @@ import { Connection, type ConnectionHooks } from "./http2/connection.ts";
 import { FairScheduler } from "./http2/fair-scheduler.ts";
 import type { RequestHead } from "./http2/request-head.ts";
 import type { Http2Stream, StreamHost } from "./http2/stream.ts";
-import { partialMessageBudget } from "./message-reader.ts";
 import { RejectedCall } from "./rejected-call.ts";
 import { StreamCall } from "./stream-call.ts";
 import { UnaryCall } from "./unary-call.ts";
@@ -35,24 +33,13 @@ import { UnaryCall } from "./unary-call.ts";
  */
 const LATE_FLUSH_MS = 1;
 
-/**
- * Interval between checks for clients that read their responses too slowly. They are disconnected while the
- * memory budget for unread responses is exhausted.
- */
-const SLOW_READER_CHECK_MS = 1_000;
-/**
- * Number of consecutive periodic checks that may find the memory for responses exhausted before the server
- * disconnects clients that read slowly. Until then, it disconnects only clients that read nothing.
- */
-const CONTENDED_CHECKS_MAX = 10;
-
 const flush = (connection: Connection): void => connection.flush();
 
 /**
  * The gRPC server, built on this project's own HTTP/2 implementation (see DESIGN.md).
  *
- * It owns the listeners and connections, creates a call object for each request, batches socket writes per
- * event-loop iteration, and enforces the memory limits that span connections.
+ * It owns the listeners and connections, creates a call object for each request, and batches socket writes
+ * per event-loop iteration.
  */
 export class GrpcServer implements Transport, ConnectionHooks {
   readonly scheduler: FairScheduler;
@@ -66,14 +53,6 @@ export class GrpcServer implements Transport, ConnectionHooks {
   #toFlush: Connection[] = [];
   #toFlushLate: Connection[] = [];
   #sweepTimer: Timer | undefined;
-  #slowReaderTimer: Timer | undefined;
-  /**
-   * Number of consecutive periodic checks that found a response delayed because unread responses had used up
-   * their memory budget.
-   */
-  #contendedChecks = 0;
-  /** Bytes buffered for partially received messages, over all connections. */
-  #partialMessageBytes = 0;
   #isClosing = false;
   #onAllClosed: () => void = () => {};
 
@@ -116,7 +95,6 @@ export class GrpcServer implements Transport, ConnectionHooks {
           connection.boundary.run(() => connection.sweep());
       },
     );
-    this.#slowReaderTimer ??= clock.every(SLOW_READER_CHECK_MS, () => this.#closeSlowReaders());
   }
 
   async close(graceMs: number, waitForPendingWrites?: WaitForPendingWrites): Promise<void> {
@@ -132,8 +110,6 @@ export class GrpcServer implements Transport, ConnectionHooks {
     }
     this.#sweepTimer?.cancel();
     this.#sweepTimer = undefined;
-    this.#slowReaderTimer?.cancel();
-    this.#slowReaderTimer = undefined;
     for (const connection of this.#connections.values()) connection.destroy();
     this.#listeners.closeConnections();
   }
@@ -164,7 +140,7 @@ export class GrpcServer implements Transport, ConnectionHooks {
         return new RejectedCall(host, id, head, invalidContentType(head.contentType));
       if (options.onHttp1 === undefined) return new RejectedCall(host, id, head, [":status", "415"]);
       if (host.plainRequests >= limits.http2PlainRequestsMax) return undefined;
-      return new HttpStream(host, id, head, options.onHttp1, options.clock, options.log);
+      return new HttpStream(host, id, head, options.onHttp1, options.memory, options.log);
     }
     const handler = this.#methods.get(head.path);
     // A call to an unknown method is not reported to the metrics observer, because the client-chosen path
@@ -206,54 +182,6 @@ export class GrpcServer implements Transport, ConnectionHooks {
 
   #notifyIfAllClosed(): void {
     if (this.#isClosing && this.#isEmpty) this.#onAllClosed();
-  }
-
-  trackPartialBytes(connection: Connection, bytes: number): boolean {
-    this.#partialMessageBytes += bytes;
-    const bytesMax = partialMessageBudget(this.#options.messageBytesMax, limits.unfinishedRequestBytesMax);
-    if (bytes <= 0 || this.#partialMessageBytes <= bytesMax) return true;
-    let heaviest = connection;
-    for (const each of this.#connections.values())
-      if (each.partialMessageBytes > heaviest.partialMessageBytes) heaviest = each;
-    if (heaviest === connection) return false;
-    this.#options.log.warn(
-      "closed a client connection that holds too much memory in partially sent requests",
-      {
-        peer: heaviest.peer,
-        keptBytes: heaviest.partialMessageBytes,
-      },
-    );
-    heaviest.closeForMemory();
-    return true;
-  }
-
-  /**
-   * Frees memory when unread responses have used up their memory budget. Closes the connections of clients
-   * that read nothing, starting with the one that has the most unread bytes. Stops once less than half of the
-   * budget is in use.
-   *
-   * A client that reads slowly is closed only after other responses have waited for memory for some time. It
-   * may simply be fetching one large response over a slow link.
-   */
-  #closeSlowReaders(): void {
-    const responseBudget = responseBudgetOf(this.#options.clock);
-    this.#contendedChecks =
-      responseBudget.isFull && responseBudget.hasWaiters ? this.#contendedChecks + 1 : 0;
-    if (!responseBudget.isFull) return;
-    const isContended = this.#contendedChecks > CONTENDED_CHECKS_MAX;
-    const slowReaders = this.#connections
-      .values()
-      .map((connection) => ({ connection, bytes: connection.checkSlowReader(isContended) }))
-      .filter(({ bytes }) => bytes > 0)
-      .sort((left, right) => right.bytes - left.bytes);
-    for (const { connection, bytes } of slowReaders) {
-      if (!responseBudget.isHalfFull) return;
-      this.#options.log.warn("closed a client connection that does not read its responses fast enough", {
-        peer: connection.peer,
-        unreadBytes: bytes,
-      });
-      connection.closeForMemory();
-    }
   }
 
   /**

@@ -5,9 +5,11 @@
 
 import { type ClientRequest, request as httpRequest, type IncomingMessage } from "node:http";
 import { type Duplex, duplexPair } from "node:stream";
-import type { Clock, Timer } from "../../../lib/clock.ts";
+import type { Timer } from "../../../lib/clock.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Logger } from "../../../lib/logger.ts";
+import type { ClientMemory } from "../memory/client-memory.ts";
+import type { Hold } from "../memory/memory-pool.ts";
 import { http2Error } from "./http2/frames.ts";
 import type { RequestHead } from "./http2/request-head.ts";
 import { Http2Stream, type StreamHost } from "./http2/stream.ts";
@@ -35,7 +37,6 @@ const bodilessMethods = new Set(["GET", "HEAD"]);
  */
 const QUEUED_BYTES_MAX = 65_536;
 const noBytes = Buffer.alloc(0);
-const GATHERED_BYTES_MIN = 4_096;
 
 /**
  * An HTTP/2 request that is not gRPC. It is proxied to the HTTP/1.1 server over an in-memory stream pair, so
@@ -44,7 +45,7 @@ const GATHERED_BYTES_MIN = 4_096;
 export class HttpStream extends Http2Stream {
   readonly #head: RequestHead;
   readonly #serve: (socket: Duplex) => void;
-  readonly #clock: Clock;
+  readonly #memory: ClientMemory;
   readonly #log: Logger;
   /**
    * Limits how long the server keeps an HTTP/2 stream open after sending the whole response, while it waits
@@ -65,6 +66,8 @@ export class HttpStream extends Http2Stream {
    */
   #gathered: Buffer = noBytes;
   #gatheredBytes = 0;
+  /** The memory of the gathered data, and of the data that is being forwarded. */
+  readonly #gatheredHold: Hold;
   /** Bytes of DATA frames that have been received but not yet forwarded to the internal HTTP/1.1 server. */
   #unwrittenBytes = 0;
   #isWriting = false;
@@ -75,13 +78,16 @@ export class HttpStream extends Http2Stream {
     id: number,
     head: RequestHead,
     serve: (socket: Duplex) => void,
-    clock: Clock,
+    memory: ClientMemory,
     log: Logger,
   ) {
     super(host, id, head.declaredBytes);
     this.#head = head;
     this.#serve = serve;
-    this.#clock = clock;
+    this.#memory = memory;
+    this.#gatheredHold = memory.requests.open(host.account, () =>
+      host.abort(this, http2Error.enhanceYourCalm),
+    );
     this.#log = log;
   }
 
@@ -103,7 +109,7 @@ export class HttpStream extends Http2Stream {
     for (const half of this.#halves) this.host.boundary.guard(half);
     // Destroying one half of the in-memory stream pair does not close the other half.
     server.once("close", () => client.destroy());
-    server.once("authenticated", () => this.host.markAuthenticated());
+    this.#memory.share(server, this.host.account);
     const { peer, commonName, isTls: encrypted } = this.host;
     const colon = peer.lastIndexOf(":");
     this.#serve(
@@ -144,17 +150,19 @@ export class HttpStream extends Http2Stream {
     }
     this.#withheldCreditBytes += frameBytes;
     this.#unwrittenBytes += frameBytes;
-    if (this.#isWriting) this.#gather(source, start, end);
-    else this.#write(request, source.subarray(start, end));
+    // The data is copied, because a part of a socket read would keep all of that read in memory.
+    this.#gather(source, start, end);
+    if (!this.#isWriting) this.#writeGathered(request);
   }
 
-  #write(request: ClientRequest, bytes: Buffer): void {
+  #write(request: ClientRequest, bytes: Buffer, heldBytes: number): void {
     const frameBytes = this.#unwrittenBytes;
     this.#unwrittenBytes = 0;
     this.#isWriting = true;
     request.write(bytes, () => {
       this.#isWriting = false;
       if (this.#isClosed) return;
+      this.#memory.requests.add(this.#gatheredHold, -heldBytes);
       this.#withheldCreditBytes -= frameBytes;
       this.host.consumed(this, frameBytes);
       this.#writeGathered(request);
@@ -164,7 +172,12 @@ export class HttpStream extends Http2Stream {
   #gather(source: Buffer, start: number, end: number): void {
     const needed = this.#gatheredBytes + end - start;
     if (needed > this.#gathered.length) {
-      const grown = Buffer.allocUnsafeSlow(Math.max(needed, 2 * this.#gathered.length, GATHERED_BYTES_MIN));
+      const bytes = Math.max(needed, 2 * this.#gathered.length);
+      if (!this.#memory.requests.tryAdd(this.#gatheredHold, bytes - this.#gathered.length)) {
+        this.#gatheredHold.onDrop();
+        return;
+      }
+      const grown = Buffer.allocUnsafeSlow(bytes);
       this.#gathered.copy(grown, 0, 0, this.#gatheredBytes);
       this.#gathered = grown;
     }
@@ -173,11 +186,12 @@ export class HttpStream extends Http2Stream {
   }
 
   #writeGathered(request: ClientRequest): void {
-    if (this.#gatheredBytes === 0 || request.destroyed) return;
+    if (this.#unwrittenBytes === 0 || request.destroyed) return;
     const bytes = this.#gathered.subarray(0, this.#gatheredBytes);
+    const heldBytes = this.#gathered.length;
     this.#gathered = noBytes;
     this.#gatheredBytes = 0;
-    this.#write(request, bytes);
+    this.#write(request, bytes, heldBytes);
   }
 
   override onRemoteEnd(): void {
@@ -195,6 +209,7 @@ export class HttpStream extends Http2Stream {
 
   override onClose(): void {
     this.#isClosed = true;
+    this.#memory.requests.release(this.#gatheredHold);
     this.#endTimer?.cancel();
     this.host.plainRequests--;
     this.#request?.destroy();
@@ -233,7 +248,8 @@ export class HttpStream extends Http2Stream {
     });
     response.on("end", () => {
       if (this.isRemoteClosed) this.#endResponse();
-      else this.#endTimer = this.#clock.after(limits.http2ResponseHoldMsMax, () => this.#endResponse());
+      else
+        this.#endTimer = this.#memory.clock.after(limits.http2ResponseHoldMsMax, () => this.#endResponse());
     });
     response.on("error", (error) => this.#abort(error));
   }

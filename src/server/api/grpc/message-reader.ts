@@ -28,11 +28,8 @@ export interface MessageSink {
    * further messages are delivered.
    */
   rejectOverBudget(): void;
-  /**
-   * Adjusts the count of bytes held by partially received gRPC messages. A negative amount releases bytes.
-   * Returns false if the added bytes must be rejected because of a memory limit.
-   */
-  trackPartialBytes(bytes: number): boolean;
+  /** Reports the new size of the reader's buffer, in bytes. Returns false if there is no memory for it. */
+  tryResizeBuffer(bytes: number): boolean;
 }
 
 /**
@@ -88,7 +85,7 @@ export class MessageReader {
   /** Stops delivering messages and releases the buffer. */
   stop(): void {
     this.#isStopped = true;
-    this.#replaceBuffer(undefined);
+    this.#releaseBuffer();
     this.#bufferStart = 0;
     this.#bufferEnd = 0;
   }
@@ -102,7 +99,7 @@ export class MessageReader {
       if (this.#isStopped) return;
       this.#bufferStart = at;
       if (at === this.#bufferEnd) {
-        this.#replaceBuffer(undefined);
+        this.#releaseBuffer();
         this.#bufferStart = 0;
         this.#bufferEnd = 0;
       }
@@ -152,30 +149,21 @@ export class MessageReader {
       const needed = waiting + added;
       const doubled = 2 * waiting;
       const bytes = Math.max(needed, Math.min(doubled, this.#expectedBytes), BUFFER_BYTES_MIN);
-      const grown = Buffer.allocUnsafeSlow(bytes);
-      buffered?.copy(grown, 0, this.#bufferStart, this.#bufferEnd);
-      if (!this.#replaceBuffer(grown)) {
+      if (!this.#sink.tryResizeBuffer(bytes)) {
         this.stop();
         this.#sink.rejectOverBudget();
         return;
       }
+      this.#buffer = Buffer.allocUnsafeSlow(bytes);
+      buffered?.copy(this.#buffer, 0, this.#bufferStart, this.#bufferEnd);
       this.#bufferStart = 0;
       this.#bufferEnd = waiting;
     }
     this.#bufferEnd += source.copy(this.#buffer as Buffer, this.#bufferEnd, start, end);
   }
 
-  #replaceBuffer(buffer: Buffer | undefined): boolean {
-    const change = (buffer?.length ?? 0) - (this.#buffer?.length ?? 0);
-    this.#buffer = buffer;
-    return this.#sink.trackPartialBytes(change);
+  #releaseBuffer(): void {
+    this.#buffer = undefined;
+    this.#sink.tryResizeBuffer(0);
   }
-}
-
-/**
- * Returns the memory limit for partially received gRPC messages: `bytesMax`, or twice the maximum message
- * size if that is larger.
- */
-export function partialMessageBudget(messageBytesMax: number, bytesMax: number): number {
-  return Math.max(bytesMax, 2 * messageBytesMax);
 }

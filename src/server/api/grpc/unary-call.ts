@@ -77,13 +77,15 @@ export class UnaryCall extends GrpcCall implements PendingListener<MaybePromise<
   }
 
   #markHandlerDone(): void {
+    if (!this.#isRunning) return;
     this.#isRunning = false;
+    this.endWork();
     if (!this.#isAbandoned) return;
     this.#isAbandoned = false;
     this.host.abandonedCalls--;
   }
 
-  protected override get keepsRequest(): boolean {
+  protected override get hasOneRequest(): boolean {
     return true;
   }
 
@@ -91,8 +93,8 @@ export class UnaryCall extends GrpcCall implements PendingListener<MaybePromise<
 
   protected override handleRequestMessage(message: Buffer): void {
     this.#hasRequest = true;
-    this.stopReading();
     this.#isRunning = true;
+    this.beginWork();
     const result = this.#handle(message, this);
     if (result instanceof Pending) result.listen(this);
     else this.onValue(result);

@@ -5,10 +5,12 @@
 
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import express, { type NextFunction, type Request, type Response } from "express";
+import type { Clock } from "../../../lib/clock.ts";
 import { grpcCode } from "../../../lib/errors.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { ServerNode } from "../../node/index.ts";
 import { clusterVersionText } from "../../state/index.ts";
+import { YieldQueue } from "../memory/yield-queue.ts";
 import { createConsoleRouter, readConsoleFiles } from "./console.ts";
 import { corsHeaders, hostCheck } from "./cors-and-host-check.ts";
 import { debugVars } from "./debug-vars.ts";
@@ -16,6 +18,8 @@ import { closeOnException, sendBody, sendError, sendPlainError, toHttpError } fr
 import { createGateway, type GatewayHandler, type GatewayOptions } from "./gateway/gateway.ts";
 import { type CheckKind, createHealthChecks, type HealthObserver, isGet } from "./health.ts";
 import { parseRequestTarget } from "./io/request-target.ts";
+import { untilClosed } from "./io/stream-backpressure.ts";
+import { requestMemoryOf } from "./request-limit.ts";
 import { createAliases } from "./rest/aliases.ts";
 import { createRestApi, type RestOptions } from "./rest/rest-api.ts";
 import { isStartPageRequest, startPage } from "./start-page.ts";
@@ -56,6 +60,7 @@ export interface HttpAppOptions {
   readonly gateway?: GatewayOptions;
   /** Options of the REST API (`/v1`). Undefined on a metrics port. */
   readonly rest?: RestOptions;
+  readonly clock: Clock;
   readonly log: Logger;
 }
 
@@ -125,7 +130,7 @@ export function createHttpApp(options: HttpAppOptions): RequestListener {
 
 /** Creates the Express application, which serves every endpoint except the JSON gateway and the REST API. */
 function createExpressApp(options: HttpAppOptions): RequestListener {
-  const { node, surface, metrics, serverVersion, log } = options;
+  const { node, surface, metrics, serverVersion, clock, log } = options;
   const app = express();
   app.disable("x-powered-by");
   app.disable("etag");
@@ -136,7 +141,10 @@ function createExpressApp(options: HttpAppOptions): RequestListener {
   const checks = createHealthChecks(node, options.health, log);
   const get = (path: string | RegExp, serve: (req: Request, res: Response) => Promise<void>): void => {
     app.all(path, async (req, res) => {
-      if (isGet(req, res)) await serve(req, res);
+      if (!isGet(req, res)) return;
+      const served = serve(req, res);
+      requestMemoryOf(res)?.holdUntil(served);
+      await served;
     });
   };
   get("/health", (req, res) => checks.serveHealth(queryOf(req), res));
@@ -147,11 +155,20 @@ function createExpressApp(options: HttpAppOptions): RequestListener {
       if (!(await checks.serveSingle(kind, name, queryOf(req), res))) notFound(res);
     });
   }
+  let nextPage: Promise<Buffer> | undefined;
+  const pageTurns = new YieldQueue(clock);
   app.all("/metrics", async (req, res) => {
     // Go's Prometheus handler accepts any method. On `--port`, a 200 for PUT would look like a stored key.
     if (surface === "keys" && req.method !== "HEAD" && !isGet(req, res)) return;
-    const text = await metrics.render();
-    sendBody(res, metrics.contentType, text);
+    // Rendering and sending a page take milliseconds, and anyone may ask for one. Requests that arrive together
+    // therefore share a page, and one is sent per event-loop iteration.
+    nextPage ??= pageTurns.next({ isCancelled: false }).then(async () => {
+      nextPage = undefined;
+      return Buffer.from(await metrics.render());
+    });
+    const page = await nextPage;
+    await pageTurns.next(untilClosed(res));
+    if (!res.destroyed) sendBody(res, metrics.contentType, page);
   });
   if (surface !== "metrics") {
     app.use(startPage(surface, options.hasConsole));

@@ -19,7 +19,8 @@ import { freeSocketPath } from "../../../lib/fs/socket-path.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../../tls/index.ts";
-import type { StreamLimit } from "../stream-limit.ts";
+import { costBytes } from "../memory/client-account.ts";
+import type { ClientMemory } from "../memory/client-memory.ts";
 import type { ConnectionLimiter } from "../transport/connection-limiter.ts";
 import type { WaitForPendingWrites } from "../transport/transport.ts";
 import { declaredLength } from "./io/body.ts";
@@ -27,7 +28,7 @@ import { hasResponse, hasSentBytes, InFlightResponses } from "./io/in-flight-res
 import { inRequestOrder } from "./io/pipelining.ts";
 import { handshakeResponse, SelectiveUpgradeRequest } from "./io/upgrade.ts";
 import { exposeWriteProgress } from "./io/write-progress.ts";
-import { withinStreamLimit } from "./request-limit.ts";
+import { RequestLimit } from "./request-limit.ts";
 
 /** A listen address: a host and port, or the path of a Unix socket. */
 export type HttpAddress = { readonly host: string; readonly port: number } | { readonly path: string };
@@ -46,8 +47,7 @@ export interface HttpServerOptions {
   readonly hasWebSockets?: boolean;
   /** Limits the number of open connections. If undefined, there is no limit. */
   readonly connectionLimiter?: ConnectionLimiter | undefined;
-  /** Limits the number of open requests. If undefined, there is no limit. */
-  readonly streamLimit?: StreamLimit | undefined;
+  readonly memory: ClientMemory;
   readonly clock: Clock;
   readonly log: Logger;
   /** Overrides the default timeouts in tests. Values are in milliseconds. */
@@ -80,7 +80,7 @@ export class HttpServer {
   readonly #log: Logger;
 
   constructor(serverOptions: HttpServerOptions) {
-    const { listener, address, tls, bodyBytesMax, connectionLimiter, streamLimit, clock, log, timeouts } =
+    const { listener, address, tls, bodyBytesMax, connectionLimiter, memory, clock, log, timeouts } =
       serverOptions;
     const options = {
       maxHeaderSize: limits.headerBytesMax,
@@ -91,9 +91,9 @@ export class HttpServer {
       requireHostHeader: true,
       IncomingMessage: serverOptions.hasWebSockets ? SelectiveUpgradeRequest : IncomingMessage,
     };
-    this.#responses = new InFlightResponses(clock);
-    const unlimited = inRequestOrder(listener);
-    const inOrder = streamLimit === undefined ? unlimited : withinStreamLimit(unlimited, streamLimit);
+    this.#responses = new InFlightResponses(memory);
+    const requestLimit = new RequestLimit(memory);
+    const inOrder = requestLimit.wrap(inRequestOrder(listener));
     const ordered: RequestListener = (req, res) => {
       this.#responses.add(req, res);
       inOrder(req, res);
@@ -111,7 +111,10 @@ export class HttpServer {
     this.#server.on(tls === undefined ? "connection" : "secureConnection", (socket: Duplex) => {
       exposeWriteProgress(socket);
       this.#responses.addConnection(socket);
+      requestLimit.addConnection(socket);
     });
+    if (tls !== undefined)
+      this.#server.on("connection", (socket: Duplex) => memory.accountOf(socket).addFixed(costBytes.tls));
     this.#server.timeout = timeouts?.idleMs ?? limits.httpSocketIdleTimeoutMs;
     this.#server.on("checkContinue", (req, res) => {
       if (declaredLength(req) <= bodyBytesMax) res.writeContinue();

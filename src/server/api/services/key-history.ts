@@ -4,10 +4,10 @@
  */
 
 import { type ByteString, EMPTY } from "../../../lib/bytes.ts";
-import type { Clock } from "../../../lib/clock.ts";
 import { limits } from "../../../lib/limits.ts";
 import { FIRST_REVISION, type KvReader } from "../../mvcc/index.ts";
 import type { VersionedRecord } from "../../storage/index.ts";
+import type { ClientMemory } from "../memory/client-memory.ts";
 import type { Operations } from "../operations.ts";
 import type { CallContext } from "../transport/transport.ts";
 import { withDiskReadBudget } from "./kv/disk-reads.ts";
@@ -28,7 +28,7 @@ export interface HistoryRequest {
 }
 
 export interface HistoryOptions {
-  readonly clock: Clock;
+  readonly memory: ClientMemory;
   /** Maximum size of a value, in bytes (--max-request-bytes). */
   readonly valueBytesMax: number;
   /** Delays the read after it has been authorized. Changes that are made in the meantime are not returned. */
@@ -54,7 +54,7 @@ export async function readHistory(
   operations: Operations,
   request: HistoryRequest,
   call: CallContext,
-  { clock, valueBytesMax, waitForTurn }: HistoryOptions,
+  { memory, valueBytesMax, waitForTurn }: HistoryOptions,
 ): Promise<HistoryPage> {
   const { node } = operations;
   await node.readBarrier();
@@ -64,7 +64,7 @@ export async function readHistory(
     const revision = node.kv.currentRevision;
     await waitForTurn?.();
     const read = () => readPage(node.kv, request, revision);
-    return await (node.kv.isInMemory ? read() : withDiskReadBudget(clock, reservedBytes, read));
+    return await (node.kv.isInMemory ? read() : withDiskReadBudget(memory, call, reservedBytes, read));
   });
 }
 

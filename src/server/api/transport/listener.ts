@@ -13,6 +13,7 @@ import { guardServer } from "../../../lib/exceptions/guard-server.ts";
 import { freeSocketPath } from "../../../lib/fs/socket-path.ts";
 import { limits } from "../../../lib/limits.ts";
 import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../../tls/index.ts";
+import { costBytes } from "../memory/client-account.ts";
 import { addressOf, bind } from "./bind.ts";
 import type { ListenAddress, TransportOptions } from "./transport.ts";
 
@@ -41,7 +42,7 @@ interface ListenerSinks {
  */
 class Listener {
   readonly #address: ListenAddress;
-  readonly #options: Pick<TransportOptions, "clock" | "log" | "connectionLimiter">;
+  readonly #options: Pick<TransportOptions, "clock" | "log" | "connectionLimiter" | "memory">;
   readonly #sinks: ListenerSinks;
   readonly #server: Server;
   /**
@@ -57,7 +58,7 @@ class Listener {
 
   constructor(
     address: ListenAddress,
-    options: Pick<TransportOptions, "clock" | "log" | "connectionLimiter">,
+    options: Pick<TransportOptions, "clock" | "log" | "connectionLimiter" | "memory">,
     sinks: ListenerSinks,
   ) {
     this.#address = address;
@@ -137,6 +138,7 @@ class Listener {
       this.#sinks.onClosed();
     });
     socket.on("error", (error) => this.#debugSocketError(error));
+    this.#options.memory.accountOf(socket).addFixed(this.#address.tls === undefined ? 0 : costBytes.tls);
   }
 
   #debugSocketError(error: Error): void {

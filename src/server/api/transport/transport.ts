@@ -15,7 +15,8 @@ import type { GrpcCode } from "../../../lib/errors.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { TlsSource } from "../../../tls/index.ts";
 import type { AuditEntry } from "../dispatch/audit-entry.ts";
-import type { StreamLimit } from "../stream-limit.ts";
+import type { ClientAccount } from "../memory/client-account.ts";
+import type { ClientMemory } from "../memory/client-memory.ts";
 import type { ConnectionLimiter } from "./connection-limiter.ts";
 import type { ShownHead } from "./header-debug.ts";
 import type { StartupListener } from "./startup-listener.ts";
@@ -40,11 +41,16 @@ export interface CallContext {
    * The audit record of the call. Undefined if the call is not audited, for example without `--audit-log`.
    */
   audit?: AuditEntry | undefined;
+  /** The memory account of the call's connection. */
+  readonly account?: ClientAccount | undefined;
   /**
-   * Records that the call's connection has presented valid credentials. At the member's limit on open
-   * streams, anonymous connections are normally closed first.
+   * Keeps counting the memory of the call and of its latest request until `work` has settled, even if the call ends
+   * earlier. A streaming handler must call this for work that does not stop on cancellation. A unary call is counted
+   * until its handler has finished.
    */
-  markAuthenticated?(): void;
+  holdUntil?(work: Promise<unknown>): void;
+  /** Counts memory that the decoded request takes beyond its encoded size. Returns false if there is none left. */
+  tryHoldRequest?(bytes: number): boolean;
   /**
    * Runs `fn` once if the call ends before the handler has finished it, for example because the caller
    * cancels, the deadline passes or the connection is lost.
@@ -146,11 +152,7 @@ export interface TransportOptions extends ListenAddress {
   readonly onHead?: ((head: ShownHead) => void) | undefined;
   /** Limits the number of open client connections. If undefined, there is no limit. */
   readonly connectionLimiter?: ConnectionLimiter | undefined;
-  /**
-   * Limits the open streams of all connections together. If undefined, only the per-connection
-   * `concurrentStreamsMax` applies.
-   */
-  readonly streamLimit?: StreamLimit | undefined;
+  readonly memory: ClientMemory;
   readonly clock: Clock;
   readonly log: Logger;
 }

@@ -16,6 +16,7 @@ import {
   sendQueueLimits,
 } from "../../../../src/server/api/index.ts";
 import type { ServerNode } from "../../../../src/server/node/index.ts";
+import { createMemory } from "../../../support/client-memory.ts";
 
 export const tableOptions: MethodTableOptions & OperationsOptions = {
   requestBytesMax: 1_572_864,
@@ -29,6 +30,7 @@ export const tableOptions: MethodTableOptions & OperationsOptions = {
     isCertificateUser: false,
   },
   clock: new SystemClock(),
+  memory: createMemory(),
   log: silentLogger,
 };
 
@@ -174,7 +176,7 @@ export class FakeApi {
   readonly #operations: Operations;
 
   constructor(node: ServerNode, options: Partial<MethodTableOptions> = {}) {
-    const all = { ...tableOptions, ...options };
+    const all = { ...tableOptions, memory: createMemory(options.clock), ...options };
     this.#operations = new Operations(node, all);
     this.methods = createMethodTable(this.#operations, all);
   }

@@ -5,6 +5,7 @@ import { SystemClock } from "../../../../src/lib/clock.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
 import { SimpleTokens } from "../../../../src/server/api/credentials/simple-tokens.ts";
 import { authChange } from "../../../../src/server/auth/index.ts";
+import { createMemory } from "../../../support/client-memory.ts";
 import { FakeApi } from "./fake-call.ts";
 import { FakeNode } from "./fake-node.ts";
 import { putRequest } from "./requests.ts";
@@ -37,7 +38,7 @@ describe("A client without write permission", () => {
   });
 
   async function call(rpc: keyof typeof requests, user?: string): Promise<unknown> {
-    const tokens = new SimpleTokens(node.authorizer.users, new SystemClock(), 300_000, node);
+    const tokens = new SimpleTokens(node.authorizer.users, createMemory(new SystemClock()), 300_000, node);
     const metadata =
       user === undefined
         ? {}

@@ -10,10 +10,9 @@ import { type ConnectionBoundary, guardConnection } from "../../../../lib/except
 import { limits } from "../../../../lib/limits.ts";
 import type { Logger } from "../../../../lib/logger.ts";
 import { verifiedCommonName } from "../../../../tls/index.ts";
-import type { StreamAccount, StreamLimit } from "../../stream-limit.ts";
-import { responseBudgetOf } from "../../transport/response-budget.ts";
+import { type ClientAccount, type ConnectionProtocol, costBytes } from "../../memory/client-account.ts";
+import type { ClientMemory } from "../../memory/client-memory.ts";
 import { HpackError } from "../hpack/hpack-error.ts";
-import { partialMessageBudget } from "../message-reader.ts";
 import { type ControlFrameHost, ControlFrames } from "./control-frames.ts";
 import { ConnectionShare, type FairScheduler } from "./fair-scheduler.ts";
 import { FrameReader, type FrameSink } from "./frame-reader.ts";
@@ -42,10 +41,9 @@ const STREAM_WINDOW_BYTES = 262_144;
 const CONNECTION_WINDOW_BYTES = 4_194_304;
 
 export interface ConnectionOptions {
-  readonly messageBytesMax: number;
   readonly headerBytesMax: number;
   readonly concurrentStreamsMax: number;
-  readonly streamLimit?: StreamLimit | undefined;
+  readonly memory: ClientMemory;
   readonly keepalive: { readonly minTimeMs: number; readonly intervalMs: number; readonly timeoutMs: number };
   readonly clock: Clock;
   readonly log: Logger;
@@ -75,12 +73,6 @@ export interface ConnectionHooks extends StreamFactory {
    */
   requestLateFlush(connection: Connection): void;
   onClosed(connection: Connection): void;
-  /**
-   * Updates the server-wide count of bytes buffered for partially received gRPC messages; `bytes` may be negative. If
-   * the total exceeds its limit, the connection that buffers the most is closed. If that is the calling connection, it
-   * stays open and the result is false, so that it rejects the message.
-   */
-  trackPartialBytes(connection: Connection, bytes: number): boolean;
 }
 
 /**
@@ -89,9 +81,10 @@ export interface ConnectionHooks extends StreamFactory {
  * This class reads the socket, dispatches frames, handles DATA and its flow control, applies backpressure and
  * flushes the output. It delegates to `HeaderFrames`, `ControlFrames`, `StreamTable`, `Sender` and `Shutdown`.
  */
-export class Connection implements StreamHost, FrameSink, ControlFrameHost, ShutdownHost {
+export class Connection implements StreamHost, FrameSink, ControlFrameHost, ShutdownHost, ConnectionProtocol {
   readonly sender: Sender;
   readonly boundary: ConnectionBoundary;
+  readonly account: ClientAccount;
   plainRequests = 0;
   abandonedCalls = 0;
   readonly peer: string;
@@ -109,7 +102,6 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
   readonly #shutdown: Shutdown;
   readonly #headerFrames: HeaderFrames;
   readonly #controlFrames: ControlFrames;
-  readonly #account: StreamAccount | undefined;
   /**
    * HTTP/2 streams whose response was completed while the client was still sending the request. They are
    * reset at the next socket write.
@@ -128,7 +120,7 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
   #isWaitingForDrain = false;
   /** True while this connection has paused its parsing of HTTP/2 frames to give other connections a turn. */
   #isResumeScheduled = false;
-  #partialMessageBytes = 0;
+  #workFramesAtFlush = 0;
   #tinyFrames = 0;
 
   constructor(
@@ -144,12 +136,12 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
     this.peer = peer;
     this.#options = options;
     this.#hooks = hooks;
-    this.#account = options.streamLimit?.open(peer.replace(/:\d+$/, ""), () => this.closeForMemory());
-    this.#output = new WriteBuffer(socket, responseBudgetOf(options.clock));
+    this.account = options.memory.accountOf(socket, peer.replace(/:\d+$/, ""));
+    this.#output = new WriteBuffer(socket, this.account, () => this.#onDrain());
     this.sender = new Sender(this.#output, () => this.requestFlush());
     this.#reader = new FrameReader(this);
     this.share = new ConnectionShare(hooks.scheduler);
-    this.#streams = new StreamTable(this.sender, this.#account, () => this.#shutdown.endIfIdle());
+    this.#streams = new StreamTable(this.sender, this.account, () => this.#shutdown.endIfIdle());
     this.#shutdown = new Shutdown(this, socket, this.#streams, options.clock);
     this.#headerFrames = new HeaderFrames(this, this.#streams, this.#shutdown, hooks, options);
     this.#controlFrames = new ControlFrames(this, {
@@ -177,10 +169,11 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
     socket.on("end", () => this.destroy());
     socket.on("close", () => {
       this.#shutdown.stopServing();
-      this.#output.countHeld();
       hooks.onClosed(this);
     });
     socket.on("error", (error) => options.log.debug("connection error", { error }));
+    this.account.serve(socket, this);
+    this.account.addFixed(costBytes.http2);
   }
 
   get isTls(): boolean {
@@ -191,8 +184,12 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
     return verifiedCommonName(this.#socket);
   }
 
-  markAuthenticated(): void {
-    this.#account?.markAuthenticated();
+  get inputBytes(): number {
+    return this.#reader.bufferedBytes + this.#headerFrames.bufferedBytes;
+  }
+
+  get hasQueuedOutput(): boolean {
+    return this.sender.queuedBytes > 0;
   }
 
   /**
@@ -200,11 +197,8 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
    * the server is at its overall memory limit for unread responses, even a small backlog is enough.
    */
   get hasBackpressure(): boolean {
-    return this.#unreadBytes > (this.#output.budget.isFull ? 0 : limits.http2QueuedBytesMax);
-  }
-
-  get #unreadBytes(): number {
-    return this.sender.queuedBytes + this.#output.heldBytes;
+    if (this.account.unreadBytes === 0) return false;
+    return this.account.pools.responses.isOverdrawn || this.sender.queuedBytes > limits.http2QueuedBytesMax;
   }
 
   /** Whether the connection has no open streams and nothing left to write. */
@@ -267,6 +261,10 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
     // unprocessed input may contain the ends of their requests.
     if (!this.#reader.isPaused) this.#resetRespondedEarly();
     this.#output.flush();
+    if (this.sender.workFrames !== this.#workFramesAtFlush) {
+      this.#workFramesAtFlush = this.sender.workFrames;
+      this.account.recordProgress(this.#options.clock.nowMs());
+    }
     // No DATA is written to a congested socket, so a backlog this large means that the client provokes
     // control frames and does not read them.
     if (this.#socket.writableLength > limits.http2ControlBytesMax && !this.#shutdown.isClosed) {
@@ -297,20 +295,6 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
   destroy(): void {
     this.#socket.destroy();
     this.#shutdown.stopServing();
-  }
-
-  /** Bytes that this HTTP/2 connection has buffered for gRPC request messages that have not arrived completely. */
-  get partialMessageBytes(): number {
-    return this.#partialMessageBytes;
-  }
-
-  /**
-   * Checks whether the client reads its responses fast enough. Returns the number of unread bytes if the
-   * client is too slow, and otherwise 0.
-   */
-  checkSlowReader(isContended: boolean): number {
-    const unreadBytes = this.#unreadBytes;
-    return this.#liveness.isSlowReader(unreadBytes, this.#output.drainedBytes, isContended) ? unreadBytes : 0;
   }
 
   /** Closes the connection with ENHANCE_YOUR_CALM to reclaim the memory that it holds. */
@@ -346,13 +330,6 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
   abort(stream: Http2Stream, code: Http2ErrorCode): void {
     if (this.#shutdown.isClosed || this.#streams.get(stream.id) === undefined) return;
     this.#streams.reset(stream, code);
-  }
-
-  trackPartialBytes(bytes: number): boolean {
-    this.#partialMessageBytes += bytes;
-    const isWithinServerBudget = this.#hooks.trackPartialBytes(this, bytes);
-    const bytesMax = partialMessageBudget(this.#options.messageBytesMax, limits.http2PartialMessageBytesMax);
-    return bytes <= 0 || (isWithinServerBudget && this.#partialMessageBytes <= bytesMax);
   }
 
   /** Called when the server has finished its response on an HTTP/2 stream by writing the END_STREAM flag. */
@@ -430,6 +407,7 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
         this.#onConnectionError(http2Error.compressionError, error.message);
       else throw error;
     }
+    this.account.measureInput();
     if (!this.#reader.isPaused || this.#shutdown.isClosed) return;
     this.#socket.pause();
     this.#scheduleResume();
@@ -451,12 +429,11 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
     if (this.#respondedEarly.length > 0) this.requestFlush();
   };
 
-  /** Called when the socket's write queue has drained. */
+  /** Called when the socket's write queue has drained, or when a delayed write has completed. */
   #onDrain(): void {
-    this.#output.countHeld();
     this.sender.writeQueued();
     if (this.#streams.blocked.size > 0) this.requestFlush();
-    if (!this.#isWaitingForDrain) return;
+    if (!this.#isWaitingForDrain || this.#socket.writableLength > 0) return;
     this.#isWaitingForDrain = false;
     this.#scheduleResume();
   }
@@ -524,9 +501,16 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
    * its memory limit for responses that clients have not read.
    */
   #awaitBudget(): void {
-    if (this.#isBudgetAwaited || !this.#output.budget.isFull) return;
+    const { responses } = this.account.pools;
+    if (this.#isBudgetAwaited || !responses.isOverdrawn) return;
     this.#isBudgetAwaited = true;
-    this.#output.budget.onCapacity(() => {
+    const { blocked } = this.#streams;
+    const call = {
+      get isCancelled() {
+        return blocked.size === 0;
+      },
+    };
+    void responses.waitForCapacity(call).then(() => {
       this.#isBudgetAwaited = false;
       if (this.#streams.blocked.size > 0) this.requestFlush();
     });

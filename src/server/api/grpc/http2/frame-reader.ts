@@ -50,6 +50,11 @@ export class FrameReader {
     return this.#isPaused;
   }
 
+  /** Memory of the input that has not been parsed yet, in bytes. */
+  get bufferedBytes(): number {
+    return (this.#partial?.length ?? 0) + (this.#rest?.buffer.byteLength ?? 0);
+  }
+
   /** Stops parsing frames for good. Buffered input and all later input are discarded. */
   stop(): void {
     this.#isStopped = true;

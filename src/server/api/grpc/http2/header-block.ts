@@ -2,6 +2,7 @@
  * Buffers HTTP/2 request headers that arrive in several frames, until they are complete and can be decoded.
  */
 
+import { costBytes } from "../../memory/client-account.ts";
 import { ConnectionError, http2Error } from "./frames.ts";
 
 /**
@@ -47,7 +48,14 @@ export class HeaderBlock implements BlockStart {
     this.#bytes += end - start;
     if (this.#bytes > COMPRESSED_FACTOR * headerBytesMax || this.#parts.length >= FRAMES_MAX)
       throw new ConnectionError(http2Error.enhanceYourCalm, "header block has too many bytes or frames");
-    this.#parts.push(Buffer.from(source.subarray(start, end)));
+    // A part of Node's buffer pool would keep the whole pool in memory.
+    const part = Buffer.allocUnsafeSlow(end - start);
+    source.copy(part, 0, start, end);
+    this.#parts.push(part);
+  }
+
+  get heldBytes(): number {
+    return this.#bytes + this.#parts.length * costBytes.chunk;
   }
 
   bytes(): Buffer {

@@ -3,7 +3,7 @@
  * starts here.
  */
 
-import { streamWeightOf } from "../../stream-limit.ts";
+import { costBytes, headerCostOf } from "../../memory/client-account.ts";
 import { HpackDecoder } from "../hpack/hpack-decoder.ts";
 import {
   failConnection,
@@ -73,6 +73,11 @@ export class HeaderFrames {
       listBytesMax: options.headerBytesMax,
       fieldsMax: HEADER_PAIRS_MAX,
     });
+  }
+
+  /** Size of the header block that is waiting for its last frame, in bytes. */
+  get bufferedBytes(): number {
+    return this.#block?.heldBytes ?? 0;
   }
 
   /** Throws ConnectionError if a frame interrupts a header block (RFC 9113 section 4.3). */
@@ -159,7 +164,7 @@ export class HeaderFrames {
       this.#streams.reject(streamId, http2Error.protocolError);
       return;
     }
-    this.#openStream(streamId, head, block.isEnd, streamWeightOf(list.sizeBytes));
+    this.#openStream(streamId, head, block.isEnd, costBytes.stream + headerCostOf(list.sizeBytes));
   }
 
   /**
@@ -177,9 +182,9 @@ export class HeaderFrames {
     return undefined;
   }
 
-  #openStream(streamId: number, head: RequestHead, isEnd: boolean, weight: number): void {
+  #openStream(streamId: number, head: RequestHead, isEnd: boolean, bytes: number): void {
     const stream = this.#factory.createStream(this.#host, streamId, head);
-    if (stream === undefined || !this.#streams.add(stream, weight)) {
+    if (stream === undefined || !this.#streams.add(stream, bytes)) {
       this.#streams.reject(streamId, http2Error.refusedStream);
       return;
     }

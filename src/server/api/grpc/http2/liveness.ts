@@ -7,13 +7,7 @@ import { afterIdleTimeout, type Clock, type Timer } from "../../../../lib/clock.
 import { limits } from "../../../../lib/limits.ts";
 
 /**
- * A client counts as not reading once this many consecutive periodic checks have seen no response bytes leave
- * its socket. One check is not enough, because a slow link needs several seconds for a write of 1 MiB.
- */
-const IDLE_CHECKS_MAX = 3;
-
-/**
- * Detects that the client of an HTTP/2 connection has disappeared, has stopped reading, or reads too slowly.
+ * Detects that the client of an HTTP/2 connection has disappeared or has stopped reading for minutes.
  * The server calls its checks periodically.
  */
 export class PeerLiveness {
@@ -29,7 +23,6 @@ export class PeerLiveness {
    */
   #stalledMs: number | undefined;
   #sweptAtMs: number;
-  #lastCheck = { unreadBytes: 0, drainedBytes: 0, idleChecks: 0 };
 
   /**
    * Creates the liveness detector of one connection. `onSilent` is called if nothing is received within
@@ -75,21 +68,6 @@ export class PeerLiveness {
     this.#workFramesAtLast = workFrames;
     this.#sweptAtMs = nowMs;
     return this.#stalledMs !== undefined && this.#stalledMs >= limits.http2StallMsMax;
-  }
-
-  /**
-   * Returns whether the client reads its responses too slowly. Call this periodically.
-   *
-   * A client is too slow if it has read nothing for several checks in a row. While the server is short of
-   * memory (`isContended`), a client is also too slow if it has read less than a tenth of the bytes that were
-   * unread at the previous check.
-   */
-  isSlowReader(unreadBytes: number, drainedBytes: number, isContended: boolean): boolean {
-    const before = this.#lastCheck;
-    const readBytes = drainedBytes - before.drainedBytes;
-    const idleChecks = readBytes === 0 && before.unreadBytes > 0 ? before.idleChecks + 1 : 0;
-    this.#lastCheck = { unreadBytes, drainedBytes, idleChecks };
-    return idleChecks >= IDLE_CHECKS_MAX || (isContended && 10 * readBytes < before.unreadBytes);
   }
 
   stop(): void {

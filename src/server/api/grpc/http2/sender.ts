@@ -4,6 +4,7 @@
  */
 
 import { assert } from "../../../../lib/assert.ts";
+import { costBytes } from "../../memory/client-account.ts";
 import { ResponseHeaderEncoder } from "../hpack/hpack-encoder.ts";
 import {
   FRAME_HEADER_BYTES,
@@ -172,7 +173,7 @@ export class Sender {
   discardStream(state: SendState): void {
     state.isSendClosed = true;
     this.queuedBytes -= state.waitingBytes;
-    if (state.waitingBytes > 0) this.#output.budget.add(-state.waitingBytes);
+    for (const piece of state.pieces ?? []) this.#release(piece);
     state.waitingBytes = 0;
     state.pieces = undefined;
     state.pendingEnd = undefined;
@@ -365,9 +366,16 @@ export class Sender {
     state.pieces.push({ bytes, position: 0, messageBytes });
     state.waitingBytes += bytes.length;
     this.queuedBytes += bytes.length;
-    this.#output.budget.add(bytes.length);
+    this.#output.account.addUnread(bytes.length + costBytes.chunk);
     this.#markReady(state);
     this.#requestFlush();
+  }
+
+  /** Stops counting a queued buffer. It counts in full until then, because any unsent part keeps all of it in memory. */
+  #release({ bytes, position }: Piece): void {
+    const heldBytes = bytes.length + costBytes.chunk;
+    if (position > COPIED_BYTES_MAX) this.#output.releaseWhenWritten(heldBytes);
+    else this.#output.account.addUnread(-heldBytes);
   }
 
   #markReady(state: SendState): void {
@@ -393,7 +401,6 @@ export class Sender {
     this.#consumeWindows(state, budget);
     state.waitingBytes -= budget;
     this.queuedBytes -= budget;
-    this.#output.budget.add(-budget);
     this.workFrames++;
     this.#finishFrame(this.#beginFrame(budget, frameType.data, 0, state.id));
     let left = budget;
@@ -401,12 +408,13 @@ export class Sender {
     while (left > 0) {
       const piece = pieces[done] as Piece;
       const bytes = Math.min(left, piece.bytes.length - piece.position);
-      this.#append(piece.bytes, piece.position, bytes);
+      this.#append(piece.bytes, piece.position, bytes, true);
       piece.position += bytes;
       left -= bytes;
       if (piece.position === piece.bytes.length) done++;
     }
     const sent = pieces.splice(0, done);
+    for (const piece of sent) this.#release(piece);
     if (pieces.length === 0) {
       state.pieces = undefined;
       const end = state.pendingEnd;
@@ -418,10 +426,10 @@ export class Sender {
     for (const { messageBytes } of sent) if (messageBytes !== undefined) state.onMessageSent(messageBytes);
   }
 
-  #append(bytes: Buffer, start: number, length: number): void {
+  #append(bytes: Buffer, start: number, length: number, isCounted = false): void {
     const output = this.#output;
     if (length > COPIED_BYTES_MAX) {
-      output.reference(bytes.subarray(start, start + length));
+      output.reference(bytes.subarray(start, start + length), isCounted);
       return;
     }
     const at = output.reserve(length);

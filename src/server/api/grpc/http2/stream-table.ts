@@ -5,7 +5,7 @@
 
 import { IntMap } from "../../../../lib/collections/int-map.ts";
 import { secretUint32 } from "../../../../lib/secure-random.ts";
-import type { StreamAccount } from "../../stream-limit.ts";
+import type { ClientAccount } from "../../memory/client-account.ts";
 import { failConnection, type Http2ErrorCode, http2Error } from "./frames.ts";
 import type { Sender } from "./sender.ts";
 import type { Http2Stream } from "./stream.ts";
@@ -60,10 +60,10 @@ export class StreamTable {
   readonly #open = new IntMap<Http2Stream>(STREAM_HASH_SECRET);
   readonly #closed = new ClosedStreams();
   readonly #sender: Sender;
-  readonly #account: StreamAccount | undefined;
+  readonly #account: ClientAccount;
   readonly #onStreamClosed: () => void;
 
-  constructor(sender: Sender, account: StreamAccount | undefined, onStreamClosed: () => void) {
+  constructor(sender: Sender, account: ClientAccount, onStreamClosed: () => void) {
     this.#sender = sender;
     this.#account = account;
     this.#onStreamClosed = onStreamClosed;
@@ -88,10 +88,10 @@ export class StreamTable {
     return this.#closed.find(streamId);
   }
 
-  /** Registers a new HTTP/2 stream. Returns false if the process already has too many open streams. */
-  add(stream: Http2Stream, weight: number): boolean {
-    if (this.#account?.acquire(weight) === false) return false;
-    stream.weight = weight;
+  /** Registers a new HTTP/2 stream. Returns false if the member has no memory for it. */
+  add(stream: Http2Stream, costBytes: number): boolean {
+    if (!this.#account.tryOpenStream(costBytes)) return false;
+    stream.costBytes = costBytes;
     this.#open.set(stream.id, stream);
     return true;
   }
@@ -136,22 +136,22 @@ export class StreamTable {
   /** Removes an open stream and notifies it. Does nothing if the stream is already closed. */
   close(stream: Http2Stream, end: StreamEnd): void {
     if (!this.#open.delete(stream.id)) return;
-    this.#account?.release(stream.weight);
     this.#closed.add(stream.id, end);
     this.blocked.delete(stream);
     stream.onClose();
+    stream.releaseUse();
     this.#onStreamClosed();
   }
 
   /** Closes all streams without sending any frame, because the connection has stopped serving. */
   closeAll(): void {
-    this.#account?.close();
     const streams = this.#open.values();
     this.#open.clear();
     this.blocked.clear();
     for (const stream of streams) {
       this.#sender.discardStream(stream);
       stream.onClose();
+      stream.releaseUse();
     }
   }
 }

@@ -3,8 +3,9 @@
  * requests extend `Http2Stream`.
  */
 
-import type { ConnectionShare } from "./fair-scheduler.ts";
 import type { ConnectionBoundary } from "../../../../lib/exceptions/connection-boundary.ts";
+import type { ClientAccount } from "../../memory/client-account.ts";
+import type { ConnectionShare } from "./fair-scheduler.ts";
 import type { Http2ErrorCode } from "./frames.ts";
 import type { ReceiveWindow } from "./receive-window.ts";
 import { type Sender, SendState } from "./sender.ts";
@@ -20,11 +21,7 @@ export interface StreamHost {
   /** Common name of the client's verified TLS certificate, if any. */
   readonly commonName: string | undefined;
   readonly isTls: boolean;
-  /**
-   * Records that the client on this connection has presented valid credentials. When the server reaches its limit on
-   * open streams, it normally closes anonymous connections first.
-   */
-  markAuthenticated(): void;
+  readonly account: ClientAccount;
   /**
    * Reports that `bytes` of DATA have been processed, so that the client gets flow-control credit for them.
    */
@@ -50,11 +47,6 @@ export interface StreamHost {
    * called once the client has read enough of them, unless the stream closes first.
    */
   waitUntilWritable(stream: Http2Stream): void;
-  /**
-   * Adds `bytes` to the count of memory held by partly received gRPC messages. A negative number subtracts.
-   * Returns false if the added bytes must be rejected because of a memory limit.
-   */
-  trackPartialBytes(bytes: number): boolean;
 }
 
 /** One stream of a connection, from its HEADERS frame until it is closed. */
@@ -65,11 +57,10 @@ export abstract class Http2Stream extends SendState {
   /** The value of `content-length`, or -1 if it is absent. */
   readonly declaredBytes: number;
   receivedBytes = 0;
-  /**
-   * How much this HTTP/2 stream counts toward the member's limit on open streams. An open stream counts
-   * as 1, or more if its request headers are large.
-   */
-  weight = 0;
+  /** Memory that is counted for this stream and its headers, in bytes. */
+  costBytes = 0;
+  /** Number of reasons to keep counting the stream: one while it is open, and one for each piece of unfinished work. */
+  protected userCount = 1;
   /**
    * The stream's flow-control window for incoming data. It is only created if a DATA frame does not end the
    * request, because most requests consist of a single DATA frame.
@@ -80,6 +71,11 @@ export abstract class Http2Stream extends SendState {
     super(id, host.sender.streamWindowBytes);
     this.host = host;
     this.declaredBytes = declaredBytes;
+  }
+
+  /** Removes one reason to count the stream's memory, and releases the memory if it was the last. */
+  releaseUse(): void {
+    if (--this.userCount === 0) this.host.account.releaseStream(this.costBytes);
   }
 
   override onSendEnded(): void {

@@ -4,7 +4,7 @@
  */
 
 import type { Duplex } from "node:stream";
-import type { ResponseBudget } from "../../transport/response-budget.ts";
+import type { ClientAccount } from "../../memory/client-account.ts";
 
 /** Size of each reusable buffer in which small outgoing HTTP/2 frames are collected, in bytes. */
 const CHUNK_BYTES = 16_384;
@@ -43,18 +43,25 @@ export class WriteBuffer {
   #parts: Buffer[] | undefined;
   #usedChunks: Buffer[] | undefined;
   #partBytes = 0;
-  #flushedBytes = 0;
-  /**
-   * Bytes that are still in the socket's write queue and are charged to the member's memory budget for
-   * unread responses.
-   */
-  #heldBytes = 0;
+  /** Size of the unflushed payloads that do not count as unread yet. */
+  #referencedBytes = 0;
+  /** Size of the messages whose last bytes are among the unflushed frames. They stay in memory until these are sent. */
+  #finishedBytes = 0;
+  readonly #onWritten: () => void;
 
-  readonly budget: ResponseBudget;
+  readonly account: ClientAccount;
 
-  constructor(socket: Duplex, budget: ResponseBudget) {
-    this.budget = budget;
+  /** `onWritten` is called when a write that had to wait for the client has completed. */
+  constructor(socket: Duplex, account: ClientAccount, onWritten: () => void) {
+    this.account = account;
     this.#socket = socket;
+    this.#onWritten = onWritten;
+  }
+
+  /** Stops counting a queued message as unread, as soon as the socket no longer refers to any part of it. */
+  releaseWhenWritten(bytes: number): void {
+    if (this.hasUnflushed) this.#finishedBytes += bytes;
+    else this.#releaseAfterQueue(bytes);
   }
 
   /**
@@ -68,9 +75,10 @@ export class WriteBuffer {
 
   /**
    * Adds a large HTTP/2 frame payload to the connection's output without copying it. The payload must not be
-   * modified afterwards.
+   * modified afterwards. `isCounted` is true if it is part of a queued message, which already counts as unread.
    */
-  reference(payload: Buffer): void {
+  reference(payload: Buffer, isCounted = false): void {
+    if (!isCounted) this.#referencedBytes += payload.length;
     this.#closePart();
     this.#parts ??= [];
     this.#parts.push(payload);
@@ -87,35 +95,21 @@ export class WriteBuffer {
     return this.#partBytes > 0 || this.offset > this.#start;
   }
 
-  /**
-   * Size of the socket's write queue when it was last measured, in bytes. It is 0 if the queue was below the
-   * socket's high-water mark.
-   */
-  get heldBytes(): number {
-    return this.#heldBytes;
-  }
-
-  /**
-   * Estimated number of bytes that the socket has passed to the kernel so far. It is the total written to the
-   * socket, minus the last measured size of the socket's write queue.
-   */
-  get drainedBytes(): number {
-    return this.#flushedBytes - this.#heldBytes;
-  }
-
   get isCongested(): boolean {
     return this.waitingBytes > CONGESTED_BYTES;
   }
 
   flush(): void {
     const socket = this.#socket;
+    const wasBackedUp = socket.writableLength > 0;
+    const chunkCount = (this.#usedChunks?.length ?? 0) + (this.chunk.length > 0 ? 1 : 0);
+    const referencedBytes = this.#referencedBytes;
+    this.#referencedBytes = 0;
     if (this.#parts === undefined) {
       if (this.offset === this.#start) return;
-      this.#flushedBytes += this.offset - this.#start;
       socket.write(this.chunk.subarray(this.#start, this.offset));
     } else {
       this.#closePart();
-      this.#flushedBytes += this.#partBytes;
       socket.cork();
       for (const part of this.#parts) socket.write(part);
       socket.uncork();
@@ -130,21 +124,27 @@ export class WriteBuffer {
     }
     if (isDrained && this.chunk.length > 0) release(this.chunk);
     this.#detachChunk();
-    if (!isDrained || this.#heldBytes > 0) this.countHeld();
+    // A queued write keeps whole chunks in memory, however few bytes it has. A single small write is not counted,
+    // because over TLS every write is briefly queued.
+    const isHeld = !isDrained && (wasBackedUp || chunkCount > 1 || referencedBytes > 0);
+    const heldBytes = isHeld ? chunkCount * CHUNK_BYTES + referencedBytes : 0;
+    this.account.addUnread(heldBytes);
+    const releasedBytes = heldBytes + this.#finishedBytes;
+    this.#finishedBytes = 0;
+    this.#releaseAfterQueue(releasedBytes);
   }
 
-  /**
-   * Measures how many bytes wait in the socket's write queue, and counts them toward the server's memory limit for
-   * responses that clients have not read. A queue below the socket's high-water mark counts as empty. Call this also
-   * when the socket drains or closes.
-   */
-  countHeld(): void {
-    const { writableLength, writableHighWaterMark, closed } = this.#socket;
-    // Below the high-water mark the socket emits no "drain", so those bytes would never be released.
-    const held = closed || writableLength < writableHighWaterMark ? 0 : writableLength;
-    if (held === this.#heldBytes) return;
-    this.budget.add(held - this.#heldBytes);
-    this.#heldBytes = held;
+  #releaseAfterQueue(bytes: number): void {
+    const socket = this.#socket;
+    if (bytes === 0) return;
+    if (socket.writableLength === 0 || !socket.writable) {
+      this.account.addUnread(-bytes);
+      return;
+    }
+    socket.write(noBytes, () => {
+      this.account.addUnread(-bytes);
+      this.#onWritten();
+    });
   }
 
   /** Discards the buffered HTTP/2 frames that have not been written to the socket yet. */

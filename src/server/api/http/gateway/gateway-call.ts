@@ -8,10 +8,13 @@ import type { Clock } from "../../../../lib/clock.ts";
 import { DecodeError, type GrpcCode, grpcCode } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { Logger } from "../../../../lib/logger.ts";
+import type { ClientAccount } from "../../memory/client-account.ts";
+import type { ClientMemory } from "../../memory/client-memory.ts";
 import { type CallStatus, deadlineExceeded, toStatus } from "../../transport/status.ts";
 import type { CallContext, TransportObserver } from "../../transport/transport.ts";
 import { closeOnException, HttpError, sendBody, statusByCode } from "../errors.ts";
-import { markAuthenticated } from "../request-limit.ts";
+import { tooSlow } from "../io/body.ts";
+import { requestMemoryOf } from "../request-limit.ts";
 import { metadataOf } from "./caller.ts";
 
 /**
@@ -38,7 +41,7 @@ export interface GatewayCallOptions {
    */
   readonly commonName: string | undefined;
   readonly observer: TransportObserver;
-  readonly clock: Clock;
+  readonly memory: ClientMemory;
 }
 
 /** The context of a gRPC call that arrived as an HTTP request. It reports the call to the gRPC metrics. */
@@ -48,6 +51,7 @@ export class GatewayCall implements CallContext {
   readonly timeoutMs: number | undefined;
   readonly peer: string;
   readonly commonName: string | undefined;
+  readonly account: ClientAccount;
   isCancelled = false;
   /**
    * Called when the client's deadline (`grpc-timeout`) passes, to send the "deadline exceeded" error.
@@ -55,6 +59,7 @@ export class GatewayCall implements CallContext {
    */
   onTimeout: () => void;
   #isFinished = false;
+  readonly #request: ReturnType<typeof requestMemoryOf>;
   readonly #path: string;
   readonly #observer: TransportObserver;
   readonly #socket: Socket;
@@ -65,7 +70,10 @@ export class GatewayCall implements CallContext {
   /** Creates the gRPC call context for a JSON gateway request, and records the start of the call in the metrics. */
   constructor(req: IncomingMessage, res: ServerResponse, options: GatewayCallOptions) {
     this.req = req;
-    const { path, timeoutMs, observer, clock } = options;
+    const { path, timeoutMs, observer, memory } = options;
+    const { clock } = memory;
+    this.account = memory.accountOf(req.socket);
+    this.#request = requestMemoryOf(res);
     this.metadata = options.metadata ?? metadataOf(req);
     this.timeoutMs = timeoutMs;
     this.commonName = options.commonName;
@@ -124,8 +132,20 @@ export class GatewayCall implements CallContext {
     else this.#listeners.push(fn);
   }
 
-  markAuthenticated(): void {
-    markAuthenticated(this.#socket);
+  holdUntil(work: Promise<unknown>): void {
+    this.#request?.holdUntil(work);
+  }
+
+  tryHoldRequest(bytes: number): boolean {
+    return this.#request?.tryHoldBody(bytes) !== false;
+  }
+
+  /** Passes one message of a stream to `handle`, and counts it for as long as the work that this starts. */
+  withMessageHeld(message: Buffer, handle: (message: Buffer) => void): void {
+    this.#request?.releaseBody();
+    if (!this.tryHoldRequest(message.length)) throw tooSlow();
+    handle(this.countReceived(message));
+    this.#request?.releaseBodyWhenUnused();
   }
 
   /** Records a received request message and its protobuf size in the gRPC metrics. Returns the message unchanged. */
@@ -167,11 +187,6 @@ export function statusOf(req: IncomingMessage, error: unknown, log: Logger): Cal
     return { code: isTooLarge ? grpcCode.resourceExhausted : grpcCode.unavailable, text: error.message };
   }
   return toStatus(error, log);
-}
-
-/** Logs that a connection is being closed because its client does not read. */
-export function logStalled(log: Logger, { peer }: CallContext, unreadBytes: number): void {
-  log.warn("closed a connection because the client is not reading its responses", { peer, unreadBytes });
 }
 
 export const errorBody = ({ code, text }: CallStatus): string => JSON.stringify({ code, message: text });

@@ -4,16 +4,15 @@ import { ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import type { Readable } from "node:stream";
 import { fromJson } from "../../../../codec/index.ts";
-import type { Clock } from "../../../../lib/clock.ts";
 import { grpcCode } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { Logger } from "../../../../lib/logger.ts";
+import type { ClientMemory } from "../../memory/client-memory.ts";
 import type { DuplexStream } from "../../transport/transport.ts";
 import { statusByCode } from "../errors.ts";
 import { tooSlow, YIELD_BYTES } from "../io/body.ts";
 import type { ResponseBody } from "../io/stream-backpressure.ts";
-import { requestYieldQueueOf } from "../io/yield-queue.ts";
-import { errorBody, type GatewayCall, logStalled, statusOf } from "./gateway-call.ts";
+import { errorBody, type GatewayCall, statusOf } from "./gateway-call.ts";
 import { JsonSplitter } from "./json-splitter.ts";
 import { NdjsonWriter } from "./ndjson-writer.ts";
 
@@ -32,7 +31,7 @@ export interface GatewayStreamOptions {
   readonly requestType: string;
   readonly responseType: string;
   readonly messageBytesMax: number;
-  readonly clock: Clock;
+  readonly memory: ClientMemory;
   readonly log: Logger;
 }
 
@@ -60,15 +59,19 @@ export class GatewayStream implements DuplexStream {
   constructor(options: GatewayStreamOptions) {
     this.#options = options;
     this.context = options.context;
-    this.#splitter = new JsonSplitter(options.messageBytesMax, () => this.end(tooSlow()), options.clock);
-    const { req, res, responseType: type, clock } = options;
+    this.#splitter = new JsonSplitter(
+      options.messageBytesMax,
+      () => this.end(tooSlow()),
+      options.context.account,
+    );
+    const { req, res, responseType: type, memory, context } = options;
     this.#writer = new NdjsonWriter({
       res: res,
       type,
-      clock,
+      memory,
+      account: context.account,
       onDrain: () => this.#onDrain?.(),
       onError: (error) => this.#fail(error),
-      onStalled: () => logStalled(options.log, this.context, this.queuedBytes),
     });
     // A watch can be silent for hours, so TCP keepalive replaces the idle timeout. A request over HTTP/2
     // arrives on an in-memory stream, which has no timeout.
@@ -123,7 +126,7 @@ export class GatewayStream implements DuplexStream {
 
   #stopReading(): void {
     this.#isEnded = true;
-    this.#splitter.takePartial();
+    this.#splitter.discard();
     // Discard the rest of the request body.
     this.#options.req.resume();
   }
@@ -176,7 +179,7 @@ export class GatewayStream implements DuplexStream {
           this.#onAllRead?.();
           return;
         }
-        this.#onMessage(this.context.countReceived(fromJson(this.#options.requestType, json)));
+        this.context.withMessageHeld(fromJson(this.#options.requestType, json), this.#onMessage);
       }
       this.#deliverLater();
     } catch (error) {
@@ -187,11 +190,9 @@ export class GatewayStream implements DuplexStream {
   #deliverLater(): void {
     if (this.#isDeliveryScheduled) return;
     this.#isDeliveryScheduled = true;
-    void requestYieldQueueOf(this.#options.clock)
-      .next(this.#options.clock)
-      .then(() => {
-        this.#isDeliveryScheduled = false;
-        this.#deliver();
-      });
+    void this.#options.memory.requestTurns.next(this.context).then(() => {
+      this.#isDeliveryScheduled = false;
+      this.#deliver();
+    });
   }
 }

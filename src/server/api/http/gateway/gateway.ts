@@ -5,11 +5,11 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { fromJson, httpRoutes, jsonChunks, toJson } from "../../../../codec/index.ts";
-import type { Clock } from "../../../../lib/clock.ts";
 import { grpcCode, StatusError } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { Logger } from "../../../../lib/logger.ts";
 import { timeoutMsOf } from "../../grpc/index.ts";
+import type { ClientMemory } from "../../memory/client-memory.ts";
 import { deadlineExceeded } from "../../transport/status.ts";
 import type { MethodHandler, MethodTable, TransportObserver } from "../../transport/transport.ts";
 import { sendBody, sendPlainError } from "../errors.ts";
@@ -17,8 +17,9 @@ import { readBodyForParsing } from "../io/body.ts";
 import { LARGE_BYTES } from "../io/chunked-json.ts";
 import { isWebSocketHandshake } from "../io/upgrade.ts";
 import { jsonBytesMax } from "../io/value-limit.ts";
+import { requestMemoryOf } from "../request-limit.ts";
 import { commonNameOf, isCrossOrigin } from "./caller.ts";
-import { GatewayCall, type GatewayCallOptions, logStalled, sendStatus, statusOf } from "./gateway-call.ts";
+import { GatewayCall, type GatewayCallOptions, sendStatus, statusOf } from "./gateway-call.ts";
 import { GatewayStream, type GatewayStreamOptions } from "./gateway-stream.ts";
 import { parseBody } from "./json-splitter.ts";
 import { sendLargeResponse } from "./large-response.ts";
@@ -43,7 +44,7 @@ export interface GatewayOptions {
    * appear in the same metrics.
    */
   readonly observer: TransportObserver;
-  readonly clock: Clock;
+  readonly memory: ClientMemory;
   readonly log: Logger;
 }
 
@@ -76,7 +77,7 @@ type StreamingMethod = Exclude<MethodHandler, { readonly kind: "unary" }>;
  * process. Streaming RPCs are also served over WebSocket, to pages from the origins in `corsOrigins`.
  */
 export function createGateway(options: GatewayOptions, corsOrigins: readonly string[]): GatewayHandler {
-  const { methods, acceptsCertificateUser, observer, clock, log } = options;
+  const { methods, acceptsCertificateUser, observer, memory, log } = options;
   const messageBytesMax = jsonBytesMax(options.messageBytesMax);
 
   return (req, res) => {
@@ -104,17 +105,23 @@ export function createGateway(options: GatewayOptions, corsOrigins: readonly str
       commonName,
       messageBytesMax,
       observer,
-      clock,
+      memory,
       log,
     };
-    if (method.kind === "unary") return void serveUnary(routed, method);
-    return isWebSocket ? serveWebSocket(routed, method, corsOrigins) : serveStream(routed, method);
+    const served =
+      method.kind === "unary"
+        ? serveUnary(routed, method)
+        : isWebSocket
+          ? serveWebSocket(routed, method, corsOrigins)
+          : serveStream(routed, method);
+    requestMemoryOf(res)?.holdUntil(served);
+    return served;
   };
 }
 
 /** Runs a unary call and sends its response or its error. */
 async function serveUnary(routed: RoutedRequest, method: UnaryMethod): Promise<void> {
-  const { req, res, responseType: type, clock, log } = routed;
+  const { req, res, responseType: type, memory, log } = routed;
   const call = new GatewayCall(req, res, routed);
   try {
     const bytesMax = await admit(routed, method, call);
@@ -125,10 +132,9 @@ async function serveUnary(routed: RoutedRequest, method: UnaryMethod): Promise<v
     if (res.headersSent || res.destroyed) return;
     call.countSent(message);
     call.finish(grpcCode.ok);
-    const onStalled = (): void => logStalled(log, call, message.length);
     if (message.length < LARGE_BYTES)
       sendBody(res, "application/json", JSON.stringify(toJson(type, message)));
-    else await sendLargeResponse(res, { json: jsonChunks(type, message), message, onStalled, clock });
+    else await sendLargeResponse(res, { json: jsonChunks(type, message), message, memory });
   } catch (error) {
     const status = statusOf(req, error, log);
     call.finish(status.code);
@@ -144,8 +150,8 @@ async function admit(routed: RoutedRequest, method: MethodHandler, call: Gateway
 
 /** Reads a request body that holds one message, and converts it to protobuf. */
 async function readRequest(routed: RoutedRequest, call: GatewayCall, bytesMax: number): Promise<Buffer> {
-  const { req, res, requestType, clock } = routed;
-  const body = await readBodyForParsing(req, res, bytesMax, clock);
+  const { req, res, requestType, memory } = routed;
+  const body = await readBodyForParsing(req, res, bytesMax, memory);
   return call.countReceived(fromJson(requestType, parseBody(body) ?? {}));
 }
 

@@ -5,9 +5,10 @@
 
 import { isUtf8 } from "node:buffer";
 import { parseJson } from "../../../../codec/index.ts";
-import type { Clock } from "../../../../lib/clock.ts";
 import { DecodeError } from "../../../../lib/errors.ts";
-import { type PartialBody, requestBodyBudgetOf } from "../io/body-budget.ts";
+import { type ClientAccount, SMALL_REQUEST_BYTES } from "../../memory/client-account.ts";
+import type { Hold } from "../../memory/memory-pool.ts";
+import { PartialBody } from "../io/partial-body.ts";
 
 const NOTHING = Buffer.alloc(0);
 const QUOTE = 0x22;
@@ -20,7 +21,9 @@ const CLOSE = 0x7d;
  * string or an object.
  */
 export class JsonSplitter {
-  readonly #clock: Clock;
+  readonly #account: ClientAccount;
+  /** The memory of the chunk, which may wait for its turn or for a paused handler. */
+  readonly #chunkHold: Hold;
   readonly #bytesMax: number;
   readonly #onEvicted: () => void;
   /**
@@ -43,8 +46,9 @@ export class JsonSplitter {
    * @param onEvicted - Called if the server discards the incomplete object because all buffered request
    *   bodies together use too much memory.
    */
-  constructor(bytesMax: number, onEvicted: () => void, clock: Clock) {
-    this.#clock = clock;
+  constructor(bytesMax: number, onEvicted: () => void, account: ClientAccount) {
+    this.#account = account;
+    this.#chunkHold = account.pools.requests.open(account, onEvicted);
     this.#bytesMax = bytesMax;
     this.#onEvicted = onEvicted;
   }
@@ -57,6 +61,9 @@ export class JsonSplitter {
     this.#chunk = chunk;
     this.#at = 0;
     this.#from = 0;
+    const { requests } = this.#account.pools;
+    if (chunk.length > SMALL_REQUEST_BYTES && !requests.tryGrowTo(this.#chunkHold, chunk.length))
+      this.#onEvicted();
   }
 
   /**
@@ -76,7 +83,7 @@ export class JsonSplitter {
         return parseBody(Buffer.concat([this.takePartial(), chunk.subarray(this.#from, this.#at)]));
       }
     }
-    this.#chunk = NOTHING;
+    this.#releaseChunk();
     if (this.#depth > 0 && chunk.length > 0) this.#buffer(chunk.subarray(this.#from));
     return undefined;
   }
@@ -93,6 +100,17 @@ export class JsonSplitter {
     return partial;
   }
 
+  /** Drops all buffered input. */
+  discard(): void {
+    this.takePartial();
+    this.#releaseChunk();
+  }
+
+  #releaseChunk(): void {
+    this.#chunk = NOTHING;
+    this.#account.pools.requests.release(this.#chunkHold);
+  }
+
   #scanString(byte: number): void {
     if (this.#isEscaped) this.#isEscaped = false;
     else if (byte === BACKSLASH) this.#isEscaped = true;
@@ -105,7 +123,7 @@ export class JsonSplitter {
   }
 
   #buffer(rest: Buffer): void {
-    this.#partial ??= requestBodyBudgetOf(this.#clock).begin(this.#bytesMax, this.#onEvicted);
+    this.#partial ??= new PartialBody(this.#account, this.#bytesMax, this.#onEvicted);
     this.#assertFits(rest.length);
     this.#partial.add(rest);
   }

@@ -4,11 +4,10 @@
  */
 
 import { jsonChunks, toJson } from "../../../../codec/index.ts";
-import type { Clock } from "../../../../lib/clock.ts";
-import { responseBudgetOf } from "../../transport/response-budget.ts";
+import type { ClientAccount } from "../../memory/client-account.ts";
+import type { ClientMemory } from "../../memory/client-memory.ts";
 import { jsonBatches, LARGE_BYTES } from "../io/chunked-json.ts";
-import { type ResponseBody, StreamBackpressure } from "../io/stream-backpressure.ts";
-import { responseYieldQueueOf } from "../io/yield-queue.ts";
+import { type ResponseBody, StreamBackpressure, untilClosed } from "../io/stream-backpressure.ts";
 
 const lines = new WeakMap<Buffer, Buffer>();
 const largeLines = new WeakMap<Buffer, Promise<Buffer>>();
@@ -30,18 +29,19 @@ export function lineOf(type: string, message: Buffer): Buffer {
  * Converts a large protobuf message to one `{"result":...}` line of JSON, yielding to the event loop during
  * the conversion. The line is cached per message.
  */
-function largeLineOf(type: string, message: Buffer, clock: Clock): Promise<Buffer> {
+function largeLineOf(type: string, message: Buffer, memory: ClientMemory): Promise<Buffer> {
   let line = largeLines.get(message);
   if (line === undefined) {
-    line = convertLarge(type, message, clock);
+    line = convertLarge(type, message, memory);
     largeLines.set(message, line);
   }
   return line;
 }
 
-async function convertLarge(type: string, message: Buffer, clock: Clock): Promise<Buffer> {
+async function convertLarge(type: string, message: Buffer, memory: ClientMemory): Promise<Buffer> {
   const parts: Buffer[] = [Buffer.from('{"result":')];
-  for await (const batch of jsonBatches(jsonChunks(type, message), clock)) parts.push(batch);
+  for await (const batch of jsonBatches(jsonChunks(type, message), memory, { isCancelled: false }))
+    parts.push(batch);
   return Buffer.concat([...parts, Buffer.from("}\n")]);
 }
 
@@ -53,9 +53,8 @@ export interface NdjsonWriterOptions {
   readonly onDrain: () => void;
   /** Called if a queued response message cannot be converted to JSON or written to the connection. */
   readonly onError: (error: Error) => void;
-  /** Called just before the connection is closed because the client is not reading. */
-  readonly onStalled: () => void;
-  readonly clock: Clock;
+  readonly memory: ClientMemory;
+  readonly account: ClientAccount;
 }
 
 /**
@@ -71,9 +70,9 @@ export class NdjsonWriter {
   #onSent: (() => void) | undefined;
 
   constructor(options: NdjsonWriterOptions) {
-    const { res, clock, onStalled } = options;
+    const { res, account } = options;
     this.#options = options;
-    this.#output = new StreamBackpressure(res, clock, onStalled);
+    this.#output = new StreamBackpressure(res, account);
     res.on("drain", () => this.#notifyIfDrained());
     res.once("close", () => this.discard());
   }
@@ -114,19 +113,19 @@ export class NdjsonWriter {
 
   #count(bytes: number): void {
     this.#waitingBytes += bytes;
-    responseBudgetOf(this.#options.clock).add(bytes);
+    this.#options.account.addUnread(bytes);
   }
 
   async #sendWaiting(): Promise<void> {
-    const { type, clock, onError } = this.#options;
+    const { res, type, memory, onError } = this.#options;
     const waiting = this.#waiting;
     while (waiting.length > 0) {
-      await responseYieldQueueOf(clock).next(clock);
+      await memory.responseTurns.next(untilClosed(res));
       const message = waiting[0];
       if (this.#waiting !== waiting || message === undefined) return;
       try {
         const isLarge = message.length >= LARGE_BYTES;
-        const line = isLarge ? await largeLineOf(type, message, clock) : lineOf(type, message);
+        const line = isLarge ? await largeLineOf(type, message, memory) : lineOf(type, message);
         if (this.#waiting !== waiting) return;
         this.#output.write(line);
       } catch (error) {

@@ -4,18 +4,19 @@ import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
 import type { WebSocket } from "ws";
-import type { Clock } from "../../../../lib/clock.ts";
 import { boundaryOf } from "../../../../lib/exceptions/connection-boundary.ts";
-import { requestBodyBudgetOf } from "../io/body-budget.ts";
+import { costBytes, SMALL_REQUEST_BYTES } from "../../memory/client-account.ts";
+import type { ClientMemory } from "../../memory/client-memory.ts";
+import type { Hold, MemoryPool } from "../../memory/memory-pool.ts";
 
 /** Close code for a call that has ended (RFC 6455, section 7.4.1). An error is sent as a message before it. */
 const NORMAL_CLOSURE = 1000;
 /** Size of the smallest header of a frame from a client, in bytes. */
 const FRAME_HEADER_BYTES = 6;
-/** Estimated memory overhead of each chunk that is read from a WebSocket's connection, in bytes. */
-const CHUNK_OVERHEAD_BYTES = 256;
 /** Maximum number of frames in one message. Each frame takes memory, however small it is. */
 const FRAGMENTS_MAX = 1_024;
+/** Maximum number of consecutive pings whose answers find earlier output still unread. */
+const UNREAD_PONGS_MAX = 32;
 
 /**
  * Completes a WebSocket handshake and passes the connection to `onOpen`. If the handshake is malformed,
@@ -23,7 +24,7 @@ const FRAGMENTS_MAX = 1_024;
  */
 export async function acceptWebSocket(
   req: IncomingMessage,
-  { messageBytesMax, clock }: { readonly messageBytesMax: number; readonly clock: Clock },
+  { messageBytesMax, memory }: { readonly messageBytesMax: number; readonly memory: ClientMemory },
   onOpen: (body: WebSocketBody) => void,
 ): Promise<void> {
   const { WebSocketServer } = await import("ws");
@@ -38,7 +39,7 @@ export async function acceptWebSocket(
     handleProtocols: (offered) => (offered.has("Bearer") ? "Bearer" : false),
   });
   server.handleUpgrade(req, req.socket, Buffer.alloc(0), (webSocket) => {
-    const body = new WebSocketBody(webSocket, req.socket, clock);
+    const body = new WebSocketBody(webSocket, req.socket, memory);
     // Messages are delivered in later event-loop iterations, outside the socket's own events.
     for (const emitter of [webSocket, body]) boundaryOf(req.socket)?.guard(emitter);
     onOpen(body);
@@ -49,26 +50,28 @@ export async function acceptWebSocket(
  * A WebSocket in the form of an HTTP request body and response body. Reading returns the client's messages.
  * Each written line is sent as one text message, without its newline.
  *
- * Received bytes count toward the budget for incomplete request bodies until the reader has processed them.
+ * Received bytes count toward the memory for requests until the reader has processed them.
  */
 class WebSocketBody extends Duplex {
   readonly socket: Socket;
   readonly #webSocket: WebSocket;
-  readonly #clock: Clock;
+  readonly #pool: MemoryPool;
+  readonly #hold: Hold;
   /** Received bytes that are not yet part of a complete message. */
   #partialBytes = 0;
   /** Number of chunks read from the WebSocket's connection since the last complete message, ping or pong. */
   #chunkCount = 0;
   #lastChunkBytes = 0;
+  #unreadPongs = 0;
   /** Total size of the WebSocket messages that have been received completely but not yet processed, in bytes. */
   #unprocessedBytes = 0;
-  #release: (() => void) | undefined;
 
-  constructor(webSocket: WebSocket, socket: Socket, clock: Clock) {
+  constructor(webSocket: WebSocket, socket: Socket, memory: ClientMemory) {
     super();
     this.socket = socket;
     this.#webSocket = webSocket;
-    this.#clock = clock;
+    this.#pool = memory.requests;
+    this.#hold = memory.requests.open(memory.accountOf(socket), () => this.destroy());
     socket.prependListener("data", ({ length }: Buffer) => {
       this.#lastChunkBytes = length;
       this.#partialBytes += length;
@@ -80,6 +83,11 @@ class WebSocketBody extends Duplex {
       this.#chunkCount = 0;
       this.#count();
     };
+    // `ws` answers every ping, whether or not the client reads the answers.
+    webSocket.on("ping", () => {
+      if (socket.writableLength > 0 && ++this.#unreadPongs > UNREAD_PONGS_MAX) this.destroy();
+      else if (socket.writableLength === 0) this.#unreadPongs = 0;
+    });
     webSocket.on("ping", onParsed).on("pong", onParsed);
     webSocket.on("message", (message: Buffer) => {
       // Frame headers can be larger than assumed. This cap keeps the uncounted header bytes from accumulating.
@@ -121,15 +129,18 @@ class WebSocketBody extends Duplex {
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
-    this.#release?.();
+    this.#pool.release(this.#hold);
     this.#webSocket.terminate();
     done(error);
   }
 
   #count(): void {
-    this.#release?.();
     if (this.destroyed) return;
-    const bytes = this.#partialBytes + this.#chunkCount * CHUNK_OVERHEAD_BYTES + this.#unprocessedBytes;
-    this.#release = requestBodyBudgetOf(this.#clock).hold(bytes, () => this.destroy());
+    const bytes = this.#partialBytes + this.#chunkCount * costBytes.chunk + this.#unprocessedBytes;
+    const hold = this.#hold;
+    // The hold grows in steps, like a buffer, so that a trickle of bytes does not count as progress.
+    if (bytes <= SMALL_REQUEST_BYTES) this.#pool.release(hold);
+    else if (bytes < hold.bytes / 2) this.#pool.add(hold, bytes - hold.bytes);
+    else if (bytes > hold.bytes && !this.#pool.tryGrowTo(hold, Math.ceil(1.5 * bytes))) this.destroy();
   }
 }

@@ -1,10 +1,11 @@
-/** Reads HTTP request bodies within the per-request size limit and the member's memory budget. */
+/** Reads HTTP request bodies within the per-request size limit and the member's memory for requests. */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { Clock } from "../../../../lib/clock.ts";
+import type { ClientMemory } from "../../memory/client-memory.ts";
 import { HttpError } from "../errors.ts";
-import { requestBodyBudgetOf } from "./body-budget.ts";
-import { requestYieldQueueOf } from "./yield-queue.ts";
+import { requestMemoryOf } from "../request-limit.ts";
+import { PartialBody } from "./partial-body.ts";
+import { untilClosed } from "./stream-backpressure.ts";
 
 /**
  * Reads the raw bytes of a request body, ignoring its content type. Never buffers more than `bytesMax` bytes.
@@ -16,7 +17,7 @@ export function readBody(
   req: IncomingMessage,
   res: ServerResponse,
   bytesMax: number,
-  clock: Clock,
+  memory: ClientMemory,
 ): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     // The client may have left while its password was verified. No further event would then arrive.
@@ -33,7 +34,7 @@ export function readBody(
       rejectBody(tooLarge(bytesMax));
       return;
     }
-    const body = requestBodyBudgetOf(clock).begin(bytesMax, () => rejectBody(tooSlow()));
+    const body = new PartialBody(memory.accountOf(req.socket), bytesMax, () => rejectBody(tooSlow()));
     req.on("data", (chunk: Buffer) => {
       if (body.length + chunk.length <= bytesMax) {
         body.add(chunk);
@@ -51,7 +52,9 @@ export function readBody(
     req.on("end", () => {
       // "close" also follows a complete body, and creating an error with its stack trace is expensive.
       req.off("close", onDisconnect);
-      resolve(body.end());
+      const bytes = body.end();
+      if (requestMemoryOf(res)?.tryHoldBody(bytes.length) === false) reject(tooSlow());
+      else resolve(bytes);
     });
   });
 }
@@ -67,17 +70,12 @@ export async function readBodyForParsing(
   req: IncomingMessage,
   res: ServerResponse,
   bytesMax: number,
-  clock: Clock,
+  memory: ClientMemory,
 ): Promise<Buffer> {
-  let body: Buffer | undefined = await readBody(req, res, bytesMax, clock);
+  const body = await readBody(req, res, bytesMax, memory);
   if (body.length < YIELD_BYTES) return body;
-  const release = requestBodyBudgetOf(clock).hold(body.length, () => {
-    body = undefined;
-  });
-  await requestYieldQueueOf(clock).next(clock);
-  release();
+  await memory.requestTurns.next(untilClosed(res));
   if (res.destroyed) throw clientGone();
-  if (body === undefined) throw tooSlow();
   return body;
 }
 

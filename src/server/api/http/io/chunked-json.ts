@@ -1,9 +1,8 @@
+import type { Cancellable } from "../../../../lib/async/wait-list.ts";
+import type { ClientMemory } from "../../memory/client-memory.ts";
 /**
  * Lets the JSON gateway and the REST API convert large responses to JSON without blocking the event loop.
  */
-
-import type { Clock } from "../../../../lib/clock.ts";
-import { responseYieldQueueOf } from "./yield-queue.ts";
 
 /**
  * Response messages of at least this many bytes are converted to JSON incrementally, because the conversion
@@ -21,14 +20,18 @@ const BATCH_LENGTH = 1 << 15;
  * Joins lazily generated pieces of JSON into batches, one batch at a time as the caller requests them. Yields to
  * the event loop between batches.
  */
-export async function* jsonBatches(pieces: Iterable<string>, clock: Clock): AsyncGenerator<Buffer> {
+export async function* jsonBatches(
+  pieces: Iterable<string>,
+  memory: ClientMemory,
+  call: Cancellable,
+): AsyncGenerator<Buffer> {
   let text = "";
   for (const piece of pieces) {
     text += piece;
     if (text.length < BATCH_LENGTH) continue;
     yield Buffer.from(text);
     text = "";
-    await responseYieldQueueOf(clock).next(clock);
+    await memory.responseTurns.next(call);
   }
   if (text !== "") yield Buffer.from(text);
 }

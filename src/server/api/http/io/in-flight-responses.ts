@@ -7,10 +7,9 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { createDeferred } from "../../../../lib/async/deferred.ts";
-import type { Clock } from "../../../../lib/clock.ts";
 import { limits } from "../../../../lib/limits.ts";
+import type { ClientMemory } from "../../memory/client-memory.ts";
 import type { WaitForPendingWrites } from "../../transport/transport.ts";
-import { responseBodyBudgetOf } from "./body-budget.ts";
 
 const knownResults = new WeakSet<ServerResponse>();
 
@@ -47,7 +46,7 @@ function announceShutdown(res: ServerResponse): void {
  * and closes it on shutdown even if much of the response is still buffered.
  */
 export class InFlightResponses {
-  readonly #clock: Clock;
+  readonly #memory: ClientMemory;
   /**
    * The unfinished HTTP responses of each connection. A connection's whole entry is removed when it closes,
    * because Node emits no "close" event for a pipelined response that never started.
@@ -56,8 +55,8 @@ export class InFlightResponses {
   #isClosing = false;
   #onAllClosed: () => void = () => {};
 
-  constructor(clock: Clock) {
-    this.#clock = clock;
+  constructor(memory: ClientMemory) {
+    this.#memory = memory;
   }
 
   addConnection(socket: Duplex): void {
@@ -77,10 +76,10 @@ export class InFlightResponses {
     // the budget for unread responses.
     res.once("prefinish", () => {
       if (res.writableLength === 0) return;
-      res.once(
-        "close",
-        responseBodyBudgetOf(this.#clock).hold(res.writableLength, () => socket.destroy()),
-      );
+      const account = this.#memory.accountOf(socket);
+      const bytes = res.writableLength;
+      account.addUnread(bytes);
+      res.once("close", () => account.addUnread(-bytes));
     });
     res.once("close", () => {
       responses.delete(res);
@@ -131,7 +130,7 @@ export class InFlightResponses {
     if (this.#connections.size === 0) return;
     const allClosed = createDeferred<void>();
     this.#onAllClosed = allClosed.resolve;
-    const timer = this.#clock.after(msMax, allClosed.resolve);
+    const timer = this.#memory.clock.after(msMax, allClosed.resolve);
     await allClosed.promise;
     timer.cancel();
   }

@@ -63,12 +63,12 @@ const getHistory = defineRoute({
   }),
   responses: { 200: { description: "One page of changes.", schema: historySchema } },
   async handle(request) {
-    const { operations, call, key, query, clock, requestBytesMax } = request;
+    const { operations, call, key, query, memory, requestBytesMax } = request;
     const { limit, before, keysOnly } = query;
     if (key === "")
       throw invalidRequest("the key is empty", "add the key to the path, as in /v1/history/KEY");
     const options = {
-      clock,
+      memory,
       valueBytesMax: requestBytesMax,
       waitForTurn: () => waitForResponseTurn(request),
     };

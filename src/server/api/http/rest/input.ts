@@ -59,9 +59,9 @@ export async function readJson<Body>(
   schema: z.ZodType<Body>,
   req: IncomingMessage,
   res: ServerResponse,
-  { requestBytesMax, clock }: RestServices,
+  { requestBytesMax, memory }: RestServices,
 ): Promise<Body> {
-  const bytes = await readBodyForParsing(req, res, jsonBytesMax(requestBytesMax), clock);
+  const bytes = await readBodyForParsing(req, res, jsonBytesMax(requestBytesMax), memory);
   try {
     return validate(schema, bytes.length === 0 ? {} : parseBody(bytes), "request body");
   } catch (error) {

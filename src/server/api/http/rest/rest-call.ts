@@ -1,6 +1,7 @@
 /** Wraps the handling of a REST request in authentication, audit logging and metrics. */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { createDeferred } from "../../../../lib/async/deferred.ts";
 import { type GrpcCode, grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";
 import { silentLogger } from "../../../../lib/logger.ts";
 import { rpcByPath } from "../../dispatch/rpc-table.ts";
@@ -9,7 +10,6 @@ import type { CallContext, TransportObserver } from "../../transport/transport.t
 import { HttpError, sendBody, toHttpError } from "../errors.ts";
 import { commonNameOf, isCrossOrigin } from "../gateway/caller.ts";
 import { GatewayCall } from "../gateway/gateway-call.ts";
-import { responseYieldQueueOf } from "../io/yield-queue.ts";
 import { ProblemError } from "./problem.ts";
 import type { Reply, RestRequest, RestServices, Route } from "./route.ts";
 
@@ -38,12 +38,14 @@ export async function runCall(
     path: rpc ?? "",
     metadata,
     timeoutMs: undefined,
-    clock: services.clock,
+    memory: services.memory,
     // A browser presents its certificate for any page, so a page of another origin must bring a token.
     commonName: services.acceptsCertificateUser && !isCrossOrigin(req) ? commonNameOf(req) : undefined,
     observer: rpc === undefined ? unobserved : services.observer,
   });
   call.audit = services.audit?.(`${req.method} ${withoutSecrets(req.url ?? "")}`, call.peer);
+  const finished = createDeferred<void>();
+  call.holdUntil(finished.promise);
   // The audit record is written when the operation ends, whether or not the client is still connected.
   try {
     const { authorization } = req.headers;
@@ -58,15 +60,20 @@ export async function runCall(
     call.finish(grpcCodeOf(error));
     call.audit?.finish({ status: toHttpError(error, silentLogger).status });
     throw error;
+  } finally {
+    finished.resolve();
   }
 }
 
 /**
- * Waits for an event-loop iteration in which no other large response is built. Reads that share a read barrier
+ * Waits for an event-loop iteration in which no other large response is built and memory is free. Reads that share a read barrier
  * otherwise resume together, and many large ones would block Raft for seconds. Rejects if the client has left.
  */
-export async function waitForResponseTurn({ call, clock }: RestRequest): Promise<void> {
-  await responseYieldQueueOf(clock).next(clock);
+export async function waitForResponseTurn({ call, memory }: RestRequest): Promise<void> {
+  do {
+    if (memory.responses.isOverdrawn) await memory.responses.waitForCapacity(call);
+    await memory.responseTurns.next(call);
+  } while (memory.responses.isOverdrawn && !call.isCancelled);
   if (call.isCancelled) throw new StatusError(grpcCode.canceled, "the client closed the connection");
 }
 

@@ -10,6 +10,7 @@ import type { Clock } from "../../../../lib/clock.ts";
 import type { Logger } from "../../../../lib/logger.ts";
 import type { AuditEntry } from "../../dispatch/audit-entry.ts";
 import type { RpcPath } from "../../dispatch/rpc-table.ts";
+import type { ClientMemory } from "../../memory/client-memory.ts";
 import type { Operations } from "../../operations.ts";
 import type { CallPolicy } from "../../request-guard.ts";
 import type { CallContext, MethodTable, TransportObserver } from "../../transport/transport.ts";
@@ -27,6 +28,7 @@ export interface RestServices {
   readonly observer: TransportObserver;
   /** Creates the audit record of a request. Undefined unless `--audit-log` is set. */
   readonly audit?: ((method: string, peer: string) => AuditEntry) | undefined;
+  readonly memory: ClientMemory;
   readonly clock: Clock;
   readonly log: Logger;
 }

@@ -53,7 +53,10 @@ export function createElectionService(context: ServiceContext): Handlers<"v3elec
       return encodeLeaderResponse({ header, kv: kvs[0] });
     },
     Observe: ({ name }, stream) => {
-      new Observer(stream, queue, context).run(name).catch((error: Error) => stream.end(error));
+      const served = new Observer(stream, queue, context)
+        .run(name)
+        .catch((error: Error) => stream.end(error));
+      stream.context.holdUntil?.(served);
     },
     Resign: async ({ leader }, call) => {
       const { header } = await queue.withdraw(waiterOf(leader), call);

@@ -1,29 +1,18 @@
 /** Limits the memory that concurrent reads from disk use. Each read reserves memory before it starts. */
 
 import type { RangeRequest, TxnRequest } from "../../../../codec/index.ts";
-import { ByteSemaphore } from "../../../../lib/async/byte-semaphore.ts";
 import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
+import type { Cancellable } from "../../../../lib/async/wait-list.ts";
 import { EMPTY } from "../../../../lib/bytes.ts";
-import type { Clock } from "../../../../lib/clock.ts";
-import { RequestError } from "../../../../lib/errors.ts";
-import { limits } from "../../../../lib/limits.ts";
-import { perMember } from "../../per-member.ts";
-import { responseBudgetOf } from "../../transport/response-budget.ts";
+import { grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";
+import type { ClientMemory } from "../../memory/client-memory.ts";
 import { BATCH_BYTES, LARGE_BYTES } from "../shared/chunked-encoder.ts";
 
 /** A read of a key range from disk reserves memory for this many maximum-size values before it starts. */
 const LIST_KEYS_UNSEEN = 16;
 
-/**
- * A member's two memory budgets for disk reads in progress: one for single-key reads and one for larger
- * reads. Single-key reads thus do not wait behind range reads.
- */
-const budgetsOf = perMember(() => ({
-  forKey: new ByteSemaphore(limits.loadedResponseBytesMax),
-  forLists: new ByteSemaphore(limits.loadedResponseBytesMax),
-}));
-
 interface DiskRead<T> {
+  readonly call: Cancellable;
   /**
    * Number of values for which this disk read reserves memory in advance. A value's size is unknown until it
    * is loaded, so the maximum size is assumed for each.
@@ -48,8 +37,8 @@ interface DiskResponse<T> extends DiskRead<T> {
  * Reads the data for a client request from disk and encodes the response. If the result turns out to be
  * large, the read is repeated in a queue that limits memory use.
  */
-export async function respondFromDisk<T>(clock: Clock, diskRead: DiskResponse<T>): Promise<Buffer> {
-  const response = await readFromDisk(clock, diskRead);
+export async function respondFromDisk<T>(memory: ClientMemory, diskRead: DiskResponse<T>): Promise<Buffer> {
+  const response = await readFromDisk(memory, diskRead);
   return response === undefined ? diskRead.readAlone() : diskRead.encode(response);
 }
 
@@ -58,18 +47,17 @@ export async function respondFromDisk<T>(clock: Clock, diskRead: DiskResponse<T>
  * result is too large to load concurrently with other reads.
  */
 export async function readFromDisk<T>(
-  clock: Clock,
-  { keyCount, valueBytesMax, read }: DiskRead<T>,
+  memory: ClientMemory,
+  { call, keyCount, valueBytesMax, read }: DiskRead<T>,
 ): Promise<T | undefined> {
   const isOneKey = keyCount === 1;
-  const budgets = budgetsOf(clock);
-  const budget = isOneKey ? budgets.forKey : budgets.forLists;
+  const budget = isOneKey ? memory.diskReads.keys : memory.diskReads.lists;
   const reservedBytes = keyCount * valueBytesMax;
-  await budget.acquire(reservedBytes);
+  if (!(await budget.acquire(reservedBytes, call))) throw cancelled();
   try {
     // While the budget for unread responses is exhausted, a large result would only wait in memory, so it is
     // not loaded.
-    const bytesMax = responseBudgetOf(clock).isFull
+    const bytesMax = memory.responses.isOverdrawn
       ? LARGE_BYTES
       : isOneKey
         ? Number.POSITIVE_INFINITY
@@ -88,17 +76,22 @@ export async function readFromDisk<T>(
  * more than that.
  */
 export async function withDiskReadBudget<T>(
-  clock: Clock,
+  memory: ClientMemory,
+  call: Cancellable,
   reservedBytes: number,
   read: () => Promise<T>,
 ): Promise<T> {
-  const budget = budgetsOf(clock).forLists;
-  await budget.acquire(reservedBytes);
+  const budget = memory.diskReads.lists;
+  if (!(await budget.acquire(reservedBytes, call))) throw cancelled();
   try {
     return await read();
   } finally {
     budget.release(reservedBytes);
   }
+}
+
+function cancelled(): StatusError {
+  return new StatusError(grpcCode.canceled, "context canceled");
 }
 
 /**

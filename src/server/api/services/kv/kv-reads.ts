@@ -4,6 +4,7 @@
  */
 
 import {
+  encodeRangeResponse,
   type RangeRequest,
   type RangeResponse,
   sortOrder,
@@ -13,13 +14,13 @@ import {
 } from "../../../../codec/index.ts";
 import { andThen, type MaybePromise } from "../../../../lib/async/maybe-promise.ts";
 import { EMPTY } from "../../../../lib/bytes.ts";
-import type { Clock } from "../../../../lib/clock.ts";
 import { RequestError } from "../../../../lib/errors.ts";
 import { isPage } from "../../../mvcc/index.ts";
 import type { ServerNode } from "../../../node/index.ts";
+import type { ClientMemory } from "../../memory/client-memory.ts";
 import { completeHeader } from "../../response-header.ts";
 import type { CallContext } from "../../transport/transport.ts";
-import { fitsMedium, MEDIUM_BYTES_MAX, MEDIUM_KEYS_MAX } from "../shared/chunked-encoder.ts";
+import { fitsMedium, fitsMediumTxn, MEDIUM_BYTES_MAX, MEDIUM_KEYS_MAX } from "../shared/chunked-encoder.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
 import { respondFromDisk, unseenKeys, unseenKeysOfTxn } from "./disk-reads.ts";
 import type { RangeEncoder } from "./range-encoder.ts";
@@ -46,15 +47,15 @@ const unsortedAndUnfiltered = {
  */
 export class KvReads {
   readonly #node: ServerNode;
-  readonly #clock: Clock;
+  readonly #memory: ClientMemory;
   readonly #valueBytesMax: number;
   readonly #encoder: RangeEncoder;
   readonly #complete = <T extends RangeResponse | TxnResponse>(response: T): T =>
     completeHeader(response, this.#node);
 
-  constructor({ node, requestBytesMax, clock }: ServiceContext, encoder: RangeEncoder) {
+  constructor({ node, requestBytesMax, memory }: ServiceContext, encoder: RangeEncoder) {
     this.#node = node;
-    this.#clock = clock;
+    this.#memory = memory;
     this.#valueBytesMax = requestBytesMax;
     this.#encoder = encoder;
   }
@@ -62,16 +63,17 @@ export class KvReads {
   range(request: RangeRequest, call: CallContext): MaybePromise<Buffer> {
     const encoder = this.#encoder;
     const { limit, countOnly, rangeEnd } = request;
-    if (countOnly) return andThen(this.#readFromStore(request), (counted) => encoder.encode(counted, call));
+    if (countOnly) return andThen(this.#readFromStore(request), encodeRangeResponse);
     const mayBeLong = rangeEnd !== EMPTY && (limit <= 0 || limit > IMMEDIATE_KEYS_MAX);
     const firstPage = mayBeLong ? { ...request, limit: IMMEDIATE_KEYS_MAX } : request;
     const read = (loadedBytesMax?: number) => this.#readFromStore(firstPage, !mayBeLong, loadedBytesMax);
     const readAlone = () => this.#readQueued(request, call);
     const encode = (response: RangeResponse): MaybePromise<Buffer> =>
-      mayBeLong && response.more ? readAlone() : encoder.encode(response, call);
+      (mayBeLong && response.more ? undefined : encoder.tryEncode(response, call)) ?? readAlone();
     if (this.#node.kv.isInMemory) return andThen(read(), encode);
     const valueBytesMax = this.#valueBytesMax;
-    return respondFromDisk(this.#clock, {
+    return respondFromDisk(this.#memory, {
+      call,
       keyCount: unseenKeys(request),
       valueBytesMax,
       read,
@@ -115,15 +117,18 @@ export class KvReads {
     const encoder = this.#encoder;
     const { kv } = this.#node;
     const read = (loadedBytesMax?: number) => andThen(kv.readTxn(request, loadedBytesMax), this.#complete);
-    const encode = (response: TxnResponse) => encoder.encodeTxn(response, call);
-    if (kv.isInMemory) return andThen(read(), encode);
     const readAlone = () =>
       unlessTooLarge(
         encoder.readAndEncodeMediumTxn(() => read(MEDIUM_BYTES_MAX), call),
         () => encoder.readAndEncodeTxn(read, call),
       );
+    const encode = (response: TxnResponse) =>
+      encoder.tryEncodeTxn(response, call) ??
+      (fitsMediumTxn(response) ? readAlone() : encoder.readAndEncodeTxn(read, call));
+    if (kv.isInMemory) return andThen(read(), encode);
     const valueBytesMax = this.#valueBytesMax;
-    return respondFromDisk(this.#clock, {
+    return respondFromDisk(this.#memory, {
+      call,
       keyCount: unseenKeysOfTxn(request),
       valueBytesMax,
       read,

@@ -13,19 +13,21 @@ import {
   type TxnResponse,
 } from "../../../../codec/index.ts";
 import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
-import type { Clock } from "../../../../lib/clock.ts";
-import { type ResponseBudget, responseBudgetOf } from "../../transport/response-budget.ts";
+import type { ClientMemory } from "../../memory/client-memory.ts";
+import type { ResponsePool } from "../../memory/response-pool.ts";
 import {
+  BATCH_BYTES,
+  bytesOfKvs,
+  bytesOfTxn,
   fitsMedium,
   fitsMediumTxn,
-  isLarge,
-  isLargeTxn,
   isLong,
-  isLongTxn,
+  MEDIUM_BYTES_MAX,
   partsOfChunk,
   partsOfDeleteRange,
   partsOfRange,
   partsOfTxn,
+  type ResponseParts,
 } from "../shared/chunked-encoder.ts";
 import { type Call, LargeResponseQueue } from "../shared/large-response-queue.ts";
 
@@ -36,39 +38,69 @@ import { type Call, LargeResponseQueue } from "../shared/large-response-queue.ts
 export class RangeEncoder {
   readonly #queue: LargeResponseQueue;
   readonly #mediumQueue: LargeResponseQueue;
-  readonly #budget: ResponseBudget;
+  /** Builds the long responses that were admitted at once, and so must not wait for memory again. */
+  readonly #admittedQueue: LargeResponseQueue;
+  readonly #responses: ResponsePool;
 
-  constructor(clock: Clock) {
-    this.#queue = new LargeResponseQueue(clock);
-    this.#mediumQueue = new LargeResponseQueue(clock);
-    this.#budget = responseBudgetOf(clock);
+  constructor(memory: ClientMemory) {
+    this.#queue = new LargeResponseQueue(memory);
+    this.#mediumQueue = new LargeResponseQueue(memory);
+    this.#admittedQueue = new LargeResponseQueue(memory, false);
+    this.#responses = memory.responses;
   }
 
-  encode(response: RangeResponse, call: Call): MaybePromise<Buffer> {
-    const { kvs } = response;
-    if (!isLong(kvs) && !(this.#budget.isFull && isLarge(kvs))) return encodeRangeResponse(response);
-    return this.#queueFor(fitsMedium(kvs)).enqueue(() => partsOfRange(response), call);
+  /**
+   * Encodes a range response, or returns undefined if it has to wait. The caller must then discard the result and
+   * read it again later, because results that wait would not be counted.
+   */
+  tryEncode(response: RangeResponse, call: Call): MaybePromise<Buffer> | undefined {
+    const bytes = bytesOfKvs(response.kvs);
+    if (!isLong(response.kvs)) return this.#tryNow(bytes, response, encodeRangeResponse, call);
+    return fitsMedium(response.kvs) ? this.#tryBuild(bytes, partsOfRange(response), call) : undefined;
   }
 
-  /** Encodes a range response as one message of KV.RangeStream. */
-  encodeChunk(response: RangeResponse, call: Call): MaybePromise<Buffer> {
-    const { kvs } = response;
-    if (!isLong(kvs) && !(this.#budget.isFull && isLarge(kvs)))
-      return encodeRangeStreamResponse({ rangeResponse: response });
-    return this.#queueFor(fitsMedium(kvs)).enqueue(() => partsOfChunk(response), call);
+  /** Like `tryEncode`, for one message of KV.RangeStream. */
+  tryEncodeChunk(response: RangeResponse, call: Call): MaybePromise<Buffer> | undefined {
+    const bytes = bytesOfKvs(response.kvs);
+    return isLong(response.kvs)
+      ? this.#tryBuild(bytes, partsOfChunk(response), call)
+      : this.#tryNow(bytes, { rangeResponse: response }, encodeRangeStreamResponse, call);
   }
 
+  /** Like `tryEncode`, for a transaction. */
+  tryEncodeTxn(response: TxnResponse, call: Call): MaybePromise<Buffer> | undefined {
+    const bytes = bytesOfTxn(response, MEDIUM_BYTES_MAX);
+    if (bytes < BATCH_BYTES) return this.#tryNow(bytes, response, encodeTxnResponse, call);
+    return bytes < MEDIUM_BYTES_MAX ? this.#tryBuild(bytes, partsOfTxn(response), call) : undefined;
+  }
+
+  /** Encodes the result of a delete. It cannot be read again, so it waits in a queue if necessary. */
   encodeDeleteRange(response: DeleteRangeResponse, call: Call): MaybePromise<Buffer> {
     const { prevKvs } = response;
-    if (!isLong(prevKvs) && !(this.#budget.isFull && isLarge(prevKvs)))
-      return encodeDeleteRangeResponse(response);
-    return this.#queueFor(fitsMedium(prevKvs)).enqueue(() => partsOfDeleteRange(response), call);
+    const encoded = isLong(prevKvs)
+      ? undefined
+      : this.#tryNow(bytesOfKvs(prevKvs), response, encodeDeleteRangeResponse, call);
+    return encoded ?? this.#queueFor(fitsMedium(prevKvs)).enqueue(() => partsOfDeleteRange(response), call);
   }
 
+  /** Encodes the result of a transaction that has written. It waits in a queue if necessary. */
   encodeTxn(response: TxnResponse, call: Call): MaybePromise<Buffer> {
-    if (!isLongTxn(response) && !(this.#budget.isFull && isLargeTxn(response)))
-      return encodeTxnResponse(response);
-    return this.#queueFor(fitsMediumTxn(response)).enqueue(() => partsOfTxn(response), call);
+    return (
+      this.tryEncodeTxn(response, call) ??
+      this.#queueFor(fitsMediumTxn(response)).enqueue(() => partsOfTxn(response), call)
+    );
+  }
+
+  #tryNow<T>(bytes: number, response: T, encode: (response: T) => Buffer, call: Call): Buffer | undefined {
+    const responses = this.#responses;
+    return responses.admits(bytes, call.account?.unreadBytes)
+      ? responses.countEncoded(encode(response))
+      : undefined;
+  }
+
+  #tryBuild(bytes: number, parts: ResponseParts, call: Call): Promise<Buffer> | undefined {
+    if (this.#responses.isFull) return undefined;
+    return this.#responses.build(bytes, () => this.#admittedQueue.enqueue(() => parts, call));
   }
 
   /**

@@ -6,11 +6,11 @@
 import { encodeRangeStreamResponse, type RangeRequest, type RangeResponse } from "../../../../codec/index.ts";
 import { assert } from "../../../../lib/assert.ts";
 import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
+import type { Cancellable } from "../../../../lib/async/wait-list.ts";
 import { keyAfter } from "../../../../lib/bytes.ts";
 import { assertValidRangeStream } from "../../../mvcc/index.ts";
 import type { Handlers } from "../../dispatch/rpc-table.ts";
 import { completeHeader } from "../../response-header.ts";
-import { responseBudgetOf } from "../../transport/response-budget.ts";
 import type { ServerStream } from "../../transport/transport.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
 import { createWritableWaiter } from "../shared/wait-writable.ts";
@@ -44,10 +44,11 @@ export function createRangeStream(
   };
 
   return (request, stream) => {
-    serve(request, stream).then(
+    const served = serve(request, stream).then(
       () => stream.end(),
       (error: Error) => stream.end(error),
     );
+    stream.context.holdUntil?.(served);
   };
 }
 
@@ -57,7 +58,7 @@ async function sendChunks(
   context: ServiceContext,
   encoder: RangeEncoder,
 ): Promise<void> {
-  const { node, requestBytesMax, clock } = context;
+  const { node, requestBytesMax, memory } = context;
   const writable = createWritableWaiter(stream);
   const keysMax = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
   let chunkKeys = FIRST_CHUNK_KEYS;
@@ -65,19 +66,22 @@ async function sendChunks(
   let key = request.key;
   let { revision } = request;
   let firstRevision: number | undefined;
+  let mustWait = false;
   for (;;) {
     // Wait for the memory budget before reading the next chunk. Chunks read ahead for thousands of stalled
     // clients would exhaust the memory.
-    if (responseBudgetOf(clock).isFull) await responseBudgetOf(clock).waitForCapacity();
+    if (mustWait || memory.responses.isOverdrawn) await memory.responses.waitForCapacity(stream.context);
     if (stream.context.isCancelled) return;
     const limit = Math.min(chunkKeys, keysMax - sentKeys);
     // Only the last chunk reports a count.
     const isCounted = sentKeys + limit >= keysMax;
     const chunkRequest = { ...request, key, revision, limit };
-    const pendingRead = context.operations.readPart(chunkRequest, stream.context, () =>
-      readChunk(chunkRequest, isCounted, context),
+    let pendingRead: MaybePromise<RangeResponse | undefined> = context.operations.readPart(
+      chunkRequest,
+      stream.context,
+      () => readChunk(chunkRequest, isCounted, stream.context, context),
     );
-    const read = pendingRead instanceof Promise ? await pendingRead : pendingRead;
+    let read: RangeResponse | undefined = pendingRead instanceof Promise ? await pendingRead : pendingRead;
     if (stream.context.isCancelled) return;
     if (read === undefined) {
       chunkKeys = Math.ceil(limit / 2);
@@ -90,15 +94,23 @@ async function sendChunks(
     }
     const readKeys = sentKeys + read.kvs.length;
     const isFinal = !read.more || readKeys >= keysMax;
-    const chunk: RangeResponse = isFinal
-      ? lastChunk(read, sentKeys, firstRevision, node)
-      : { header: undefined, kvs: read.kvs, more: false, count: 0 };
-    const message = await encoder.encodeChunk(chunk, stream.context);
+    const last = read.kvs.at(-1);
+    let encoding = encoder.tryEncodeChunk(
+      isFinal
+        ? lastChunk(read, sentKeys, firstRevision, node)
+        : { header: undefined, kvs: read.kvs, more: false, count: 0 },
+      stream.context,
+    );
+    // A suspended function keeps its variables, so the chunk would stay in memory while the stream waits.
+    read = pendingRead = undefined;
+    mustWait = encoding === undefined;
+    if (encoding === undefined) continue;
+    const message = await encoding;
+    encoding = undefined;
     if (stream.context.isCancelled) return;
     const isWritable = stream.send(message);
     if (isFinal) return;
     sentKeys = readKeys;
-    const last = read.kvs.at(-1);
     assert(last !== undefined, "every RangeStream message except the last must contain keys");
     key = keyAfter(last.key);
     if (message.length < requestBytesMax / 2) chunkKeys *= 2;
@@ -114,10 +126,12 @@ async function sendChunks(
 export function readChunk(
   request: RangeRequest,
   isCounted: boolean,
-  { node, requestBytesMax, clock }: Pick<ServiceContext, "node" | "requestBytesMax" | "clock">,
+  call: Cancellable,
+  { node, requestBytesMax, memory }: Pick<ServiceContext, "node" | "requestBytesMax" | "memory">,
 ): MaybePromise<RangeResponse | undefined> {
   if (node.kv.isInMemory) return node.kv.range(request, isCounted);
-  return readFromDisk(clock, {
+  return readFromDisk(memory, {
+    call,
     keyCount: unseenKeys(request),
     valueBytesMax: requestBytesMax,
     // A single key is read whatever its size.

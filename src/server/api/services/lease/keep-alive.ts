@@ -69,7 +69,9 @@ export class KeepAliveCall {
     };
     this.#pending.push(renewal);
     this.#total.pendingCount++;
-    this.#renew(id).then(
+    const renewed = this.#renew(id);
+    this.#stream.context.holdUntil?.(renewed);
+    renewed.then(
       (ttl) => {
         if (this.#isClosed) this.#total.pendingCount--;
         renewal.response.ttl = ttl;

@@ -23,7 +23,7 @@ import { LeaseListEncoder } from "./lease-list.ts";
  */
 export function createLeaseService(context: ServiceContext): Handlers<"etcdserverpb.Lease"> {
   const { node, operations } = context;
-  const largeResponses = new LargeResponseQueue(context.clock);
+  const largeResponses = new LargeResponseQueue(context.memory);
   const listEncoder = new LeaseListEncoder(context.clock, largeResponses);
   const keepAlives = { pendingCount: 0 };
 

@@ -30,10 +30,7 @@ export const BATCH_BYTES = 1 << 20;
 const COPIED_BYTES = 16 << 20;
 /** Estimated size that each key-value pair adds to a response beyond the bytes of its key and value. */
 const KEY_OVERHEAD_BYTES = 64;
-/**
- * Size from which a response counts as large, in bytes. The server delays large responses while too much
- * memory is held by responses that clients have not read yet.
- */
+/** Size from which a response, or a part of one, is worth its own event-loop iteration, in bytes. */
 export const LARGE_BYTES = 1 << 16;
 
 /**
@@ -136,35 +133,18 @@ export function areLongKeys(keys: readonly ByteString[]): boolean {
   return batchEnd(keys, 0, bytesOfKey) < keys.length;
 }
 
-/**
- * Returns whether the key-value pairs take at least 64 KiB. The server delays responses this large while too
- * much memory is held by responses that clients have not read yet.
- */
-export function isLarge(kvs: readonly KeyValue[]): boolean {
-  return kvs.reduce((bytes, kv) => bytes + bytesOf(kv), 0) >= LARGE_BYTES;
-}
-
-/**
- * Returns whether a transaction's results are too large (about 1 MiB or more) to encode without yielding to
- * the event loop.
- */
-export function isLongTxn(response: TxnResponse): boolean {
-  return bytesOfTxn(response, BATCH_BYTES) >= BATCH_BYTES;
-}
-
-/**
- * Returns whether a transaction's results take at least 64 KiB. The server delays responses this large while
- * too much memory is held by responses that clients have not read yet.
- */
-export function isLargeTxn(response: TxnResponse): boolean {
-  return bytesOfTxn(response, LARGE_BYTES) >= LARGE_BYTES;
+/** Estimates the encoded size of key-value pairs, in bytes. */
+export function bytesOfKvs(kvs: readonly KeyValue[]): number {
+  let bytes = 0;
+  for (const kv of kvs) bytes += bytesOf(kv);
+  return bytes;
 }
 
 /**
  * Estimates the size of the key-value pairs in a transaction's results, in bytes. Counting stops soon after
  * `bytesMax` is reached.
  */
-function bytesOfTxn({ responses }: TxnResponse, bytesMax: number): number {
+export function bytesOfTxn({ responses }: TxnResponse, bytesMax: number): number {
   let bytes = 0;
   for (const operation of responses) {
     if (operation.case === "txn") bytes += bytesOfTxn(operation.response, bytesMax - bytes);

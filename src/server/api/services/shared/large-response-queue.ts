@@ -1,56 +1,99 @@
 /**
- * The queue through which the KV and Lease services limit the CPU time and memory that very large responses
+ * The queue through which the KV, Lease and Watch services limit the CPU time and memory that very large responses
  * take.
  */
 
 import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
+import { type Waiter, WaitList } from "../../../../lib/async/wait-list.ts";
 import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
-import { responseBudgetOf } from "../../transport/response-budget.ts";
+import type { ClientMemory } from "../../memory/client-memory.ts";
 import type { CallContext } from "../../transport/transport.ts";
-import { joinParts, type ResponseParts } from "./chunked-encoder.ts";
+import { joinParts, MEDIUM_BYTES_MAX, type ResponseParts } from "./chunked-encoder.ts";
 
 const NOTHING = Buffer.alloc(0);
 
-export type Call = Pick<CallContext, "isCancelled">;
+export type Call = Pick<CallContext, "isCancelled" | "account">;
+
+const heldBytesOf = ({ call }: { readonly call: Call }): number => call.account?.heldBytes ?? 0;
 
 /**
- * Builds large gRPC responses one at a time and in small steps, so that they do not block the event loop. The
- * queue pauses while too much memory is held by responses that clients have not read yet.
+ * Builds large responses one at a time and in small steps, so that they do not block the event loop. The
+ * queue pauses while the memory for unread responses is full.
  */
 export class LargeResponseQueue {
-  readonly #clock: Clock;
-  /** Resolves when all responses queued so far have been built. */
-  #tail: Promise<void> = Promise.resolve();
+  readonly #memory: ClientMemory;
+  readonly #waitsForMemory: boolean;
+  readonly #waiting = new WaitList<Waiter & { readonly call: Call }>();
+  #isRunning = false;
+  #endTurn: () => void = () => {};
 
-  constructor(clock: Clock) {
-    this.#clock = clock;
+  /** Set `waitsForMemory` to false if the callers have already reserved the memory for their responses. */
+  constructor(memory: ClientMemory, waitsForMemory = true) {
+    this.#memory = memory;
+    this.#waitsForMemory = waitsForMemory;
   }
 
   /**
-   * Builds a large gRPC response after those queued earlier, and resolves with the encoded bytes. The result
+   * Builds a large gRPC response when it is the call's turn, and resolves with the encoded bytes. The result
    * may be an empty buffer if the call is cancelled first.
    */
   enqueue(begin: () => MaybePromise<ResponseParts>, call: Call): Promise<Buffer> {
-    const response = this.#tail.then(() => this.#build(begin, call));
-    // Discard the value, or the response would stay in memory until the next one is queued.
-    this.#tail = response.then(
-      () => {},
-      () => {},
-    );
-    return response;
+    return this.inTurn(call, () => encodeInSteps(begin, call, this.#memory.clock));
   }
 
-  async #build(begin: () => MaybePromise<ResponseParts>, call: Call): Promise<Buffer> {
-    if (call.isCancelled) return NOTHING;
-    const responseBudget = responseBudgetOf(this.#clock);
-    if (responseBudget.isFull) await responseBudget.waitForCapacity();
-    if (call.isCancelled) return NOTHING;
-    const response = joinParts(await begin());
-    for (;;) {
-      const step = response.next();
-      if (step.done === true) return step.value;
-      await yieldToEventLoop(this.#clock);
-      if (call.isCancelled) return NOTHING;
+  /** Runs `build` when it is the call's turn. Resolves with an empty buffer if the call is cancelled first. */
+  async inTurn(call: Call, build: () => Promise<Buffer>): Promise<Buffer> {
+    const turn = new Promise<boolean>((resume) => this.#waiting.add({ call, resume }));
+    if (!this.#isRunning) void this.#run();
+    if (!(await turn)) return NOTHING;
+    try {
+      // The size is not known yet. On a member with little memory, the estimate keeps other queues from building too.
+      return await (this.#waitsForMemory ? this.#memory.responses.build(MEDIUM_BYTES_MAX, build) : build());
+    } finally {
+      this.#endTurn();
     }
+  }
+
+  async #run(): Promise<void> {
+    const { responses } = this.#memory;
+    const waiting = this.#waiting;
+    const anyCall = {
+      get isCancelled() {
+        return waiting.first === undefined;
+      },
+    };
+    let [hasWaited, isLightestNext] = [false, false];
+    this.#isRunning = true;
+    while (!anyCall.isCancelled) {
+      if (this.#waitsForMemory && responses.mustWait) {
+        await responses.waitForCapacity(anyCall);
+        hasWaited = true;
+        if (responses.isFull) continue;
+      }
+      // Once memory has been short, the call whose connection holds the least gets every second turn. Otherwise it would
+      // wait until all the clients ahead of it have been found to be slow readers.
+      isLightestNext = hasWaited && !isLightestNext;
+      const next = isLightestNext ? waiting.takeLowest(heldBytesOf) : waiting.takeFirst();
+      if (next === undefined) break;
+      await new Promise<void>((resolve) => {
+        this.#endTurn = resolve;
+        next.resume(true);
+      });
+    }
+    this.#isRunning = false;
+  }
+}
+
+async function encodeInSteps(
+  begin: () => MaybePromise<ResponseParts>,
+  call: Call,
+  clock: Clock,
+): Promise<Buffer> {
+  const response = joinParts(await begin());
+  for (;;) {
+    if (call.isCancelled) return NOTHING;
+    const step = response.next();
+    if (step.done === true) return step.value;
+    await yieldToEventLoop(clock);
   }
 }

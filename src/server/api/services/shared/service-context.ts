@@ -4,6 +4,7 @@ import type { Clock } from "../../../../lib/clock.ts";
 import type { Logger } from "../../../../lib/logger.ts";
 import type { ServerNode } from "../../../node/index.ts";
 import type { Credentials } from "../../credentials/credentials.ts";
+import type { ClientMemory } from "../../memory/client-memory.ts";
 import type { Operations } from "../../operations.ts";
 import type { RequestGuard } from "../../request-guard.ts";
 import type { SpillFiles } from "./spill-files.ts";
@@ -14,6 +15,7 @@ export interface ServiceContext {
   readonly guard: RequestGuard;
   readonly operations: Operations;
   readonly credentials: Credentials;
+  readonly memory: ClientMemory;
   readonly clock: Clock;
   readonly log: Logger;
   /** Maximum size of a request, in bytes (`--max-request-bytes`). */

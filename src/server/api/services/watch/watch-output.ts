@@ -4,13 +4,15 @@
  */
 
 import { createDeferred, type Deferred } from "../../../../lib/async/deferred.ts";
-import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
+import { yieldToEventLoop } from "../../../../lib/clock.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { WatchDelivery } from "../../../mvcc/index.ts";
-import { type ResponseBudget, responseBudgetOf } from "../../transport/response-budget.ts";
+import type { ClientMemory } from "../../memory/client-memory.ts";
 import type { ServerStream } from "../../transport/transport.ts";
-import { LARGE_BYTES } from "../shared/chunked-encoder.ts";
+import { type Call, LargeResponseQueue } from "../shared/large-response-queue.ts";
 import { sizeOf, type WatchResponseEncoder } from "./watch-response.ts";
+
+const NOTHING = Buffer.alloc(0);
 
 /**
  * Encodes large watch responses one at a time and in small steps, so that they do not block the event loop.
@@ -18,35 +20,41 @@ import { sizeOf, type WatchResponseEncoder } from "./watch-response.ts";
  */
 export class LongWatchResponseQueue {
   readonly #encoder: WatchResponseEncoder;
-  readonly #clock: Clock;
-  readonly budget: ResponseBudget;
-  /** Resolves when all responses queued so far have been sent. */
-  #tail: Promise<void> = Promise.resolve();
+  readonly #queue: LargeResponseQueue;
+  readonly memory: ClientMemory;
 
-  constructor(encoder: WatchResponseEncoder, clock: Clock) {
+  constructor(encoder: WatchResponseEncoder, memory: ClientMemory) {
     this.#encoder = encoder;
-    this.#clock = clock;
-    this.budget = responseBudgetOf(clock);
+    this.#queue = new LargeResponseQueue(memory);
+    this.memory = memory;
   }
 
   /**
    * Queues a large watch response to be encoded and passed to `send`. Resolves when the response has been
    * sent, or earlier if `isWanted` returns false.
    */
-  enqueue(delivery: WatchDelivery, send: (message: Buffer) => void, isWanted: () => boolean): Promise<void> {
-    const sent = this.#tail.then(async () => {
-      await yieldToEventLoop(this.#clock);
-      if (isWanted() && this.budget.isFull) await this.budget.waitForCapacity();
-      if (!isWanted()) return;
-      for (const message of this.#encoder.encodeInBatches(delivery)) {
+  async enqueue(
+    delivery: WatchDelivery,
+    send: (message: Buffer) => void,
+    isWanted: () => boolean,
+    account: Call["account"],
+  ): Promise<void> {
+    const { clock } = this.memory;
+    const call = {
+      account,
+      get isCancelled() {
+        return !isWanted();
+      },
+    };
+    await this.#queue.inTurn(call, async () => {
+      await yieldToEventLoop(clock);
+      for (const message of isWanted() ? this.#encoder.encodeInBatches(delivery) : []) {
         if (message !== undefined) send(message);
-        await yieldToEventLoop(this.#clock);
-        if (!isWanted()) return;
+        await yieldToEventLoop(clock);
+        if (!isWanted()) break;
       }
+      return NOTHING;
     });
-    // An exception must reach only the stream that this response belongs to.
-    this.#tail = sent.catch(() => {});
-    return sent;
   }
 }
 
@@ -90,6 +98,7 @@ export class WatchOutput {
    */
   get isFull(): boolean {
     const { queuedBytes, queuedMessages } = this.#stream;
+    if (this.#longResponses.memory.responses.isOverdrawn && this.#waiting.length > 0) return true;
     return (
       queuedMessages + this.#waiting.length >= limits.watchQueueResponsesMax ||
       queuedBytes + this.#waitingBytes >= limits.watchQueueBytesMax
@@ -124,8 +133,13 @@ export class WatchOutput {
    */
   #encodeNow(delivery: WatchDelivery): readonly Buffer[] | undefined {
     // A response is queued if it has several events and exceeds about 4 MiB. While the server holds too much
-    // data that clients have not read, every response of 64 KiB or more is queued.
-    if (this.#longResponses.budget.isFull && sizeOf(delivery.events) >= LARGE_BYTES) return undefined;
+    // data that clients have not read, all but small responses are queued.
+    const { responses } = this.#longResponses.memory;
+    if (responses.isOverdrawn) {
+      const { queuedBytes, context } = this.#stream;
+      const sizeBytes = sizeOf(delivery.events) + queuedBytes;
+      if (!responses.admits(sizeBytes, context.account?.unreadBytes)) return undefined;
+    }
     return this.#encoder.encode(delivery);
   }
 
@@ -141,7 +155,13 @@ export class WatchOutput {
       const isWanted = (): boolean => this.#waiting[0] === delivery;
       const messages = this.#encodeNow(delivery);
       if (messages !== undefined) this.#sendAll(messages);
-      else await this.#longResponses.enqueue(delivery, (message) => this.#stream.send(message), isWanted);
+      else
+        await this.#longResponses.enqueue(
+          delivery,
+          (message) => this.#stream.send(message),
+          isWanted,
+          this.#stream.context.account,
+        );
       if (!isWanted()) return;
       await this.#waitWritable();
       if (!isWanted()) return;

@@ -22,7 +22,7 @@ const staleCredentialErrors: readonly ErrorName[] = ["userEmpty", "authTokenInva
 /** Creates the handler of the Watch service. */
 export function createWatchService(context: ServiceContext): Handlers<"etcdserverpb.Watch"> {
   const encoder = new WatchResponseEncoder(context.node, context.requestBytesMax + limits.grpcOverheadBytes);
-  const longResponses = new LongWatchResponseQueue(encoder, context.clock);
+  const longResponses = new LongWatchResponseQueue(encoder, context.memory);
   const permissions = new WatchPermissions(context.node.authorizer.users, context.clock, context.log);
   return {
     Watch: (stream, decode) => {
@@ -160,7 +160,7 @@ class WatchCall implements WatchSink, PermittedCall {
     this.#isAuthorizing = true;
     this.#isInputPaused = true;
     this.#stream.pause();
-    Promise.resolve()
+    const authorized = Promise.resolve()
       .then(() =>
         credentials.authorize(
           this.#stream.context,
@@ -176,6 +176,7 @@ class WatchCall implements WatchSink, PermittedCall {
         this.#isAuthorizing = false;
         this.#resumeReading();
       });
+    this.#stream.context.holdUntil?.(authorized);
   }
 
   /**
@@ -198,7 +199,7 @@ class WatchCall implements WatchSink, PermittedCall {
     const { currentRevision: revision } = this.#context.node.kv;
     const response = { watchId: -1, created: true, canceled: true, cancelReason: reasonOf(error) };
     this.#deliver({ ...response, revision, compactRevision: 0, events: [], fragment: false });
-    // Stop reading until the rejection is sent. A full send queue takes far more memory than the stream limit
+    // Stop reading until the rejection is sent. A full send queue takes far more memory than its account
     // assumes, so a client without any permission must not be able to fill it.
     if (this.#caller === undefined) this.#stream.pauseUntilSent?.();
   }

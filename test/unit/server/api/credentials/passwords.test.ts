@@ -2,13 +2,14 @@ import assert from "node:assert/strict";
 import { mock } from "node:test";
 import { Worker } from "node:worker_threads";
 import { Passwords } from "../../../../../src/server/api/credentials/passwords.ts";
+import { createMemory } from "../../../../support/client-memory.ts";
 
 const from = (peer: string) => ({ peer, isCancelled: false });
 
 describe("Password checking", () => {
   let passwords: Passwords;
   beforeEach(() => {
-    passwords = new Passwords(4);
+    passwords = new Passwords(4, createMemory());
   });
   afterEach(() => passwords.close());
 
@@ -26,7 +27,7 @@ describe("Password checking", () => {
   });
 
   it("does not block the event loop while hashing", async () => {
-    const slow = new Passwords(12);
+    const slow = new Passwords(12, createMemory());
     await slow.hash("warm", from("a:1"));
     let longestMs = 0;
     let lastMs = performance.now();

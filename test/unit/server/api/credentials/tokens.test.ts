@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { createHmac, generateKeyPairSync } from "node:crypto";
 import { type ByteString, EMPTY } from "../../../../../src/lib/bytes.ts";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
-import { limits } from "../../../../../src/lib/limits.ts";
 import { type JwtSettings, JwtTokens } from "../../../../../src/server/api/credentials/jwt-tokens.ts";
 import { SimpleTokens } from "../../../../../src/server/api/credentials/simple-tokens.ts";
 import { TokenCache, type Tokens } from "../../../../../src/server/api/credentials/tokens.ts";
+import { createMemory } from "../../../../support/client-memory.ts";
 
 const TTL_MS = 60_000;
 const caller = { user: "älice", checkedAt: 7 };
@@ -43,10 +43,10 @@ const pairOf = (pair: typeof rsa | typeof ec): Pick<JwtSettings, "publicKey" | "
 });
 const secret = { publicKey: undefined, privateKey: Buffer.from("a secret that is long enough for HS256") };
 const jwt = (signMethod: string, keys: Pick<JwtSettings, "publicKey" | "privateKey">, clock: SystemClock) =>
-  new JwtTokens({ signMethod, ...keys, ttlMs: TTL_MS }, clock);
+  new JwtTokens({ signMethod, ...keys, ttlMs: TTL_MS }, createMemory(clock));
 
 const kinds: Readonly<Record<string, (clock: SystemClock) => Tokens>> = {
-  simple: (clock) => new SimpleTokens(usersWith(), clock, TTL_MS, alone),
+  simple: (clock) => new SimpleTokens(usersWith(), createMemory(clock), TTL_MS, alone),
   RS256: (clock) => jwt("RS256", pairOf(rsa), clock),
   PS384: (clock) => jwt("PS384", pairOf(rsa), clock),
   ES256: (clock) => jwt("ES256", pairOf(ec), clock),
@@ -90,7 +90,7 @@ describe("Simple tokens", () => {
   it("stay valid while they are used, and become invalid when the signing key changes", async () => {
     const clock = new SetClock();
     const users = usersWith();
-    const tokens = new SimpleTokens(users, clock, TTL_MS, alone);
+    const tokens = new SimpleTokens(users, createMemory(clock), TTL_MS, alone);
     const token = await tokens.issue(caller);
     await tokens.verify(token);
     for (let use = 0; use < 5; use++) {
@@ -108,9 +108,9 @@ describe("Simple tokens", () => {
     it(`are valid for their lifetime on a member whose clock differs from the issuer's by ${skewMs} ms`, async () => {
       const [issuerClock, clock] = [new SetClock(), new SetClock()];
       clock.lateMs = skewMs;
-      const issuer = new SimpleTokens(usersWith(), issuerClock, TTL_MS, alone);
+      const issuer = new SimpleTokens(usersWith(), createMemory(issuerClock), TTL_MS, alone);
       const asked: bigint[] = [];
-      const tokens = new SimpleTokens(usersWith(), clock, TTL_MS, {
+      const tokens = new SimpleTokens(usersWith(), createMemory(clock), TTL_MS, {
         memberId: 2n,
         // The issuer responds only once.
         wallMsOf: async (member) =>
@@ -127,7 +127,7 @@ describe("Simple tokens", () => {
 
   describe("forged with a stolen signing key", () => {
     const tokensOf = (passwordHash: string) =>
-      new SimpleTokens(usersWith(passwordHash), new SystemClock(), TTL_MS, alone);
+      new SimpleTokens(usersWith(passwordHash), createMemory(new SystemClock()), TTL_MS, alone);
 
     it("are rejected after the user's password has changed", async () => {
       const forged = await tokensOf("old hash").issue(caller);
@@ -221,9 +221,9 @@ describe("JSON Web Tokens", () => {
 });
 
 describe("The cache of authentication tokens", () => {
-  it("evicts the oldest tokens when their total size exceeds credentialCacheBytesMax, and never returns an expired token", () => {
-    const known = new TokenCache();
-    const tokenAt = (at: number) => String(at).padEnd(limits.credentialCacheBytesMax / 32, ".");
+  it("evicts the oldest tokens when their total size exceeds its share of the memory, and never returns an expired token", () => {
+    const known = new TokenCache(createMemory(undefined, { bytesMax: 64 << 20 }));
+    const tokenAt = (at: number) => String(at).padEnd(32_768, ".");
     for (let at = 0; at <= 32; at++) known.add(tokenAt(at), { caller, expiresAtMs: 1 });
     assert.equal(known.get(tokenAt(0), 0), undefined);
     assert.deepEqual(known.get(tokenAt(31), 0)?.caller, caller);

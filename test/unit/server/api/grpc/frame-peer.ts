@@ -24,6 +24,7 @@ import type {
 } from "../../../../../src/server/api/transport/transport.ts";
 import { frame, settings, uint32 } from "../../../../protocol/http2-frames.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
+import { createMemory } from "../../../../support/client-memory.ts";
 import { string } from "./reference-encoder.ts";
 
 export interface Frame {
@@ -70,6 +71,7 @@ export const defaults: TransportOptions = {
   onHttp1: undefined,
   observer: undefined,
   clock: new SimClock(),
+  memory: createMemory(new SimClock()),
   log: silentLogger,
 };
 
@@ -142,7 +144,12 @@ export class FramePeer {
         },
       ],
     ]);
-    this.transport = new GrpcServer(methods, { ...defaults, clock: this.clock, ...options });
+    this.transport = new GrpcServer(methods, {
+      ...defaults,
+      clock: this.clock,
+      memory: createMemory(this.clock, { bytesMax: 1 << 30 }),
+      ...options,
+    });
     this.socket.on("error", () => {});
     this.transport.connect(this.socket, "peer:1");
     this.clock.runDeferred();

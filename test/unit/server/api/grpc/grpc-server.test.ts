@@ -15,7 +15,6 @@ import { SystemClock, type Timer } from "../../../../../src/lib/clock.ts";
 import { PREFACE } from "../../../../../src/server/api/grpc/http2/frames.ts";
 import { createGrpcServer } from "../../../../../src/server/api/grpc/index.ts";
 import { ConnectionLimiter } from "../../../../../src/server/api/transport/connection-limiter.ts";
-import { responseBudgetOf } from "../../../../../src/server/api/transport/response-budget.ts";
 import type { CallContext, MethodTable } from "../../../../../src/server/api/transport/transport.ts";
 import type { CertifiedKey } from "../../../../../src/tls/index.ts";
 import { transportOptions } from "../../../../contract/transport-fixture.ts";
@@ -161,7 +160,7 @@ describe("GrpcServer at the connection limit", () => {
     });
     client.setLocalWindowSize(2 ** 31 - 1);
     let [requested, read] = [0, 0];
-    const responseBudget = responseBudgetOf(transportOptions.clock);
+    const responseBudget = transportOptions.memory.responses;
     const before = responseBudget.bytes;
     // Call until the kernel's buffer is full, so that the last response is complete but partly still in this
     // process.

@@ -2,18 +2,17 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from "node:http2";
 import { setTimeout as delay } from "node:timers/promises";
-import { promisify } from "node:util";
 import { gzipSync } from "node:zlib";
 import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { SystemClock, type Timer } from "../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
+import { tooManyRequests } from "../../../../../src/server/api/grpc/grpc-status.ts";
 import { createGrpcServer } from "../../../../../src/server/api/grpc/index.ts";
-import {
-  type ResponseBudget,
-  responseBudgetOf,
-} from "../../../../../src/server/api/transport/response-budget.ts";
+import { costBytes } from "../../../../../src/server/api/memory/client-account.ts";
+import type { ClientMemory } from "../../../../../src/server/api/memory/client-memory.ts";
 import type { MethodHandler, Transport } from "../../../../../src/server/api/transport/transport.ts";
 import { transportOptions } from "../../../../contract/transport-fixture.ts";
+import { createMemory, fillResponses } from "../../../../support/client-memory.ts";
 import { until } from "../fake-call.ts";
 
 /** Runs periodic timers 50 times as fast, so that slow readers are detected within a fraction of a second. */
@@ -27,7 +26,7 @@ const MEBIBYTE = 1 << 20;
 
 describe("The gRPC server's memory limits across all connections", () => {
   let transport: Transport | undefined;
-  let responseBudget: ResponseBudget;
+  let memory: ClientMemory;
   const sessions: ClientHttp2Session[] = [];
 
   async function start(
@@ -36,10 +35,11 @@ describe("The gRPC server's memory limits across all connections", () => {
     clock = new SystemClock(),
   ): Promise<void> {
     const methods = new Map([["/a.B/Call", handle]]);
-    responseBudget = responseBudgetOf(clock);
+    memory = createMemory(clock, { bytesMax: limits.clientBytesMin, messageBytesMax });
     transport = createGrpcServer(methods, {
       ...transportOptions,
       messageBytesMax,
+      memory,
       clock,
     });
     await transport.listen();
@@ -67,7 +67,7 @@ describe("The gRPC server's memory limits across all connections", () => {
     return stream;
   }
 
-  it("delay compressed requests while the memory for decompressed requests (decompressedRequestBytesMax) is used up", async () => {
+  it("delay compressed requests while the memory for decompressed requests is used up", async () => {
     const responded = createDeferred<Buffer>();
     let received = 0;
     const handle = () => {
@@ -83,94 +83,93 @@ describe("The gRPC server's memory limits across all connections", () => {
         .on("close", () => ended++)
         .resume()
         .end();
-    await until(() => received === limits.decompressedRequestBytesMax / (4 * MEBIBYTE));
+    await until(() => received === 2);
     await delay(100);
-    assert.equal(received, 8);
+    assert.equal(received, 2);
     responded.resolve(Buffer.alloc(0));
     await until(() => ended === 20);
     assert.equal(received, 20);
   });
 
-  it("close the stalled connection with the most unread data when unreadResponseBytesMax is exceeded", async () => {
-    const response = Buffer.alloc(limits.unreadResponseBytesMax / 6);
+  it("keep counting a reset call and its request until the handler has finished", async () => {
+    const responded = createDeferred<Buffer>();
+    let received = 0;
+    await start(
+      { kind: "unary", handle: () => (++received > 0 ? responded.promise : Buffer.alloc(0)) },
+      MEBIBYTE,
+    );
+    const from = await session();
+    call(from, Buffer.alloc(MEBIBYTE)).end();
+    await until(() => received === 1);
+    const { bytes } = memory.connections;
+    from.destroy();
+    await until(() => memory.connections.bytes < bytes);
+    assert.deepEqual([memory.connections.bytes, memory.requests.bytes], [costBytes.stream, MEBIBYTE]);
+    responded.resolve(Buffer.alloc(0));
+    await until(() => memory.connections.bytes === 0 && memory.requests.bytes === 0);
+  });
+
+  it("count a response in full until its last byte has been sent", async () => {
+    await start({ kind: "unary", handle: () => Buffer.alloc(100_000) }, 1_000);
+    const from = await session();
+    const stream = call(from, Buffer.alloc(0)).pause().end();
+    await once(stream, "readable");
+    assert.ok(memory.responses.bytes >= 100_000, `${memory.responses.bytes} bytes`);
+    stream.resume();
+    await until(() => memory.responses.bytes === 0);
+  });
+
+  it("disconnect a client that reads nothing only when another response needs the memory", async () => {
+    const response = Buffer.alloc(16 * MEBIBYTE);
     await start(
       { kind: "unary", handle: (request) => (request.length === 0 ? response : request) },
       1_000,
       new FastClock(),
     );
-    const [small, large, wellBehaved] = [await session(), await session(), await session()];
-    const sendRequest = (from: ClientHttp2Session) => call(from, Buffer.alloc(0)).pause().end();
-    sendRequest(small);
-    for (let i = 0; i < 4; i++) sendRequest(large);
-    await until(() => responseBudget.bytes > 4.9 * response.length);
-    assert.ok(!large.destroyed && !responseBudget.isFull);
-    // The round trips let both connections use up their flow-control windows. The budget is then filled
-    // without further traffic, so that the server finds both connections stalled in the same check.
-    for (let i = 0; i < 10; i++) await once(call(wellBehaved, Buffer.from("hello")).end(), "data");
-    const otherBytes = 1.5 * response.length;
-    responseBudget.add(otherBytes);
-    await until(() => large.destroyed).finally(() => responseBudget.add(-otherBytes));
-    assert.equal(small.destroyed, false);
-    const echo = call(wellBehaved, Buffer.from("hello"));
-    echo.end();
+    const [stalled, wellBehaved] = [await session(), await session()];
+    call(stalled, Buffer.alloc(0)).pause().end();
+    await until(() => memory.responses.isFull);
+    await delay(200);
+    assert.equal(stalled.destroyed, false);
+    await memory.responses.waitForCapacity({ isCancelled: false });
+    await until(() => stalled.destroyed);
+    const echo = call(wellBehaved, Buffer.from("hello")).end();
     assert.equal(String((await once(echo, "data"))[0]).slice(5), "hello");
-    assert.equal(responseBudget.isFull, false);
   });
 
-  it("disconnect a slow client whose unread data exceeds unreadResponseBytesMax only when another response needs the memory", async () => {
-    const response = Buffer.alloc(limits.unreadResponseBytesMax + 32 * MEBIBYTE);
-    await start({ kind: "unary", handle: () => response }, 1_000, new FastClock());
-    const slow = await session();
-    const list = call(slow, Buffer.alloc(0));
-    list.end();
-    let readBytes = 0;
-    list.on("data", (chunk: Buffer) => {
-      readBytes += chunk.length;
-      list.pause();
-      setTimeout(() => list.resume(), 1);
-    });
-    await until(() => readBytes > 2 * MEBIBYTE);
-    assert.ok(responseBudget.isFull && !slow.destroyed);
-    const capacity = responseBudget.waitForCapacity();
-    await until(() => slow.destroyed);
-    await capacity;
-  });
-
-  it("resume a client's delayed request once the total size of unread responses falls below unreadResponseBytesMax", async () => {
+  it("resume a client's delayed request once other clients have read their responses", async () => {
     const list = Buffer.alloc(MEBIBYTE);
     await start({ kind: "unary", handle: (request) => (request.length === 0 ? list : request) }, 1_000);
     const from = await session();
     call(from, Buffer.alloc(0)).pause().end();
-    await until(() => responseBudget.bytes > 0);
-    responseBudget.add(limits.unreadResponseBytesMax);
+    await until(() => memory.responses.bytes > 0);
+    const free = fillResponses(memory);
     const echo = call(from, Buffer.from("hello"));
     const responded = once(echo, "data").then(([response]) => String(response).slice(5));
     echo.end();
     assert.equal(await Promise.race([responded, delay(50, "waits")]), "waits");
-    responseBudget.add(-limits.unreadResponseBytesMax);
-    assert.equal(await Promise.race([responded, delay(5_000, "timed out")]), "hello");
+    free();
+    assert.equal(await responded, "hello");
   });
 
-  it("close the connection with the most bytes of incomplete requests when unfinishedRequestBytesMax is exceeded", async () => {
-    const most = Buffer.alloc(60_000_000);
-    const some = Buffer.alloc((limits.unfinishedRequestBytesMax - most.length) / 3);
-    await start({ kind: "unary", handle: () => Buffer.alloc(0) }, most.length + 1);
-    const heavy = await session();
-    let isClosed = false;
-    const heaviest = call(heavy, most, 0, most.length + 1).resume();
-    heaviest.on("close", () => {
-      isClosed = true;
-    });
-    // Once the data is written and a later PING is acknowledged, the server has received all of it.
-    await until(() => heaviest.writableLength === 0);
-    await promisify(heavy.ping.bind(heavy) as (callback: (error: Error | null) => void) => boolean)();
-    const others: ClientHttp2Stream[] = [];
-    for (let i = 0; i < 4; i++) others.push(call(await session(), some, 0, some.length + 1));
-    await until(() => isClosed);
-    const last = others.at(-1) as ClientHttp2Stream;
-    last.end(Buffer.alloc(1));
-    last.resume();
-    const [trailers] = await once(last, "trailers");
+  it("reject stalled incomplete requests, so that a larger request of a new client succeeds", async () => {
+    await start({ kind: "unary", handle: () => Buffer.alloc(0) }, 2 * MEBIBYTE);
+    const attacker = await session();
+    const statuses: unknown[] = [];
+    for (let i = 0; i < 200; i++)
+      call(attacker, Buffer.alloc(60_000), 0, 60_001).on("response", (head) =>
+        statuses.push(head["grpc-status"]),
+      );
+    await until(() => memory.requests.bytes > 200 * 60_000);
+    await delay(2);
+    const [trailers] = await once(
+      call(await session(), Buffer.alloc(2 * MEBIBYTE))
+        .end()
+        .resume(),
+      "trailers",
+    );
     assert.equal(trailers["grpc-status"], "0");
+    await until(() => statuses.length > 0);
+    assert.deepEqual(new Set(statuses), new Set([String(tooManyRequests.code)]));
   });
 });

@@ -34,10 +34,10 @@ class Sink implements MessageSink {
     this.overBudget++;
   }
 
-  trackPartialBytes(bytes: number): boolean {
-    this.keptBytes += bytes;
+  tryResizeBuffer(bytes: number): boolean {
+    this.keptBytes = bytes;
     this.keptBytesHighest = Math.max(this.keptBytesHighest, this.keptBytes);
-    return bytes <= 0 || this.keptBytes <= this.keptBytesMax;
+    return this.keptBytes <= this.keptBytesMax;
   }
 }
 

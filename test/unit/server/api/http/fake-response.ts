@@ -6,29 +6,24 @@ export class FakeResponse extends EventEmitter {
   readonly written: Buffer[] = [];
   writableLength = 0;
   destroyed = false;
-  readonly #waiting: { readonly bytes: number; readonly onRead: (() => void) | undefined }[] = [];
+  readonly #waiting: ((() => void) | undefined)[] = [];
 
   get asResponse(): ServerResponse {
     return this as unknown as ServerResponse;
   }
 
   write(message: Buffer, onRead?: () => void): boolean {
-    this.#waiting.push({ bytes: message.length, onRead });
+    this.#waiting.push(onRead);
     this.written.push(message);
     this.writableLength += message.length;
     return false;
   }
 
-  /** Lets the client read the oldest unread message. */
-  readOne(): void {
-    const first = this.#waiting.shift();
-    this.writableLength -= first?.bytes ?? 0;
-    first?.onRead?.();
-  }
-
   read(): void {
+    const waiting = this.#waiting.splice(0);
     this.writableLength = 0;
     this.emit("drain");
+    for (const onRead of waiting) onRead?.();
   }
 
   destroy(): void {

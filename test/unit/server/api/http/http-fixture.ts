@@ -14,11 +14,12 @@ import {
   type HttpServerOptions,
 } from "../../../../../src/server/api/http/index.ts";
 import {
+  type ClientMemory,
   createMethodTable,
   Operations,
-  type StreamLimit,
   type TransportObserver,
 } from "../../../../../src/server/api/index.ts";
+import { createMemory } from "../../../../support/client-memory.ts";
 import { tableOptions } from "../fake-call.ts";
 import { FakeNode } from "../fake-node.ts";
 
@@ -57,7 +58,8 @@ export interface FixtureOptions {
   readonly corsOrigins?: readonly string[];
   readonly hostWhitelist?: readonly string[];
   readonly requestBytesMax?: number;
-  readonly streamLimit?: StreamLimit;
+  /** The member's memory for clients, in bytes. */
+  readonly clientBytes?: number;
   readonly timeouts?: HttpServerOptions["timeouts"];
   readonly renderMetrics?: () => Promise<string>;
 }
@@ -76,6 +78,7 @@ export class HttpFixture {
     sent: (path) => this.observed.push(`sent ${basename(path)}`),
     handled: (path, code) => this.observed.push(`handled ${basename(path)} ${code}`),
   };
+  readonly memory: ClientMemory;
   readonly server: HttpServer;
   port = 0;
 
@@ -93,20 +96,24 @@ export class HttpFixture {
     };
     const requestBytesMax = options.requestBytesMax ?? 1_572_864;
     const { clock } = this;
+    const memory = createMemory(clock, { bytesMax: options.clientBytes ?? 1 << 30 });
+    this.memory = memory;
     const operations = new Operations(this.node, {
       electionTimeoutMs: 1_000,
+      memory,
       clock,
       log,
       txnOpsMax: 128,
       authentication: tableOptions.authentication,
     });
-    const table = { txnOpsMax: 128, requestBytesMax, clock, log };
+    const table = { txnOpsMax: 128, requestBytesMax, memory, clock, log };
     const methods = createMethodTable(operations, table);
     const rest = {
       operations,
       methods,
       requestBytesMax,
       observer: this.observer,
+      memory,
       clock,
       log,
       acceptsCertificateUser: false,
@@ -121,6 +128,7 @@ export class HttpFixture {
         render: options.renderMetrics ?? (async () => "up 1\n"),
       },
       health: this.health,
+      clock,
       hasConsole: options.hasConsole ?? true,
       serverVersion: "3.7.0",
       corsOrigins: options.corsOrigins ?? [],
@@ -134,7 +142,7 @@ export class HttpFixture {
               isCertificateUser: () => false,
               acceptsCertificateUser: false,
               observer: this.observer,
-              clock,
+              memory,
               log,
             },
           }
@@ -147,7 +155,7 @@ export class HttpFixture {
       address: { host: "127.0.0.1", port: 0 },
       tls: undefined,
       bodyBytesMax: requestBytesMax,
-      streamLimit: options.streamLimit,
+      memory,
       clock,
       log,
       ...(options.timeouts === undefined ? {} : { timeouts: options.timeouts }),

@@ -10,6 +10,7 @@ import { limits } from "../../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { HttpServer, type HttpServerOptions } from "../../../../../src/server/api/http/index.ts";
 import type { ConnectionLimiter } from "../../../../../src/server/api/transport/connection-limiter.ts";
+import { createMemory } from "../../../../support/client-memory.ts";
 import { HttpFixture } from "./http-fixture.ts";
 
 const quick = { headersMs: 150, requestMs: 300, checkMs: 50, idleMs: 1_000 };
@@ -322,6 +323,7 @@ function bare(): HttpServerOptions {
     address: undefined,
     tls: undefined,
     bodyBytesMax: 1_000,
+    memory: createMemory(),
     clock: new SystemClock(),
     log: silentLogger,
   };

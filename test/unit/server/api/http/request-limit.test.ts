@@ -5,7 +5,7 @@ import { connect } from "node:net";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { HttpServer } from "../../../../../src/server/api/http/http-server.ts";
-import { StreamLimit } from "../../../../../src/server/api/stream-limit.ts";
+import { createMemory } from "../../../../support/client-memory.ts";
 import { until } from "../fake-call.ts";
 
 describe("An HTTP server that allows two requests in flight", () => {
@@ -22,7 +22,7 @@ describe("An HTTP server that allows two requests in flight", () => {
       bodyBytesMax: 0,
       clock,
       log: silentLogger,
-      streamLimit: new StreamLimit(8, clock, silentLogger),
+      memory: createMemory(clock, { bytesMax: 144_000 }),
     });
     port = await endpoint.listen();
   });
@@ -42,18 +42,25 @@ describe("An HTTP server that allows two requests in flight", () => {
     }
   });
 
-  it("responds with 503 to a third request that is pipelined on the same connection", async () => {
-    const socket = send("/wait", "/", "/");
-    await until(() => waiting.length === 1);
-    waiting[0]?.end();
-    const statuses = (await socket.toArray()).join("").match(/(?<=HTTP\/1.1 )\d+/g);
-    assert.deepEqual(statuses, ["200", "200", "503"]);
+  it("closes a connection on which a third request is pipelined", async () => {
+    const socket = send("/wait", "/", "/").resume();
+    await until(() => socket.closed);
+    assert.equal(socket.bytesRead, 0);
   });
 
-  it("disconnects an EventSource instead of responding with 503, which would stop it from retrying", async () => {
-    const socket = send("/wait", "/").resume();
-    await until(() => waiting.length === 1);
-    socket.write("GET / HTTP/1.1\r\nHost: a\r\nAccept: text/event-stream\r\n\r\n");
+  it("responds with 503 to a request whose headers do not fit, but disconnects an EventSource so that it retries", async () => {
+    const responseTo = async (accept: string): Promise<string> => {
+      const socket = send();
+      socket.write(`GET / HTTP/1.1\r\nHost: a\r\nAccept: ${accept}\r\nX: ${"x".repeat(20_000)}\r\n\r\n`);
+      return (await socket.toArray()).join("");
+    };
+    assert.match(await responseTo("*/*"), /^HTTP\/1.1 503/);
+    assert.equal(await responseTo("text/event-stream"), "");
+  });
+
+  it("counts incomplete headers", async () => {
+    const socket = send().resume();
+    socket.write(`GET / HTTP/1.1\r\nX: ${"x".repeat(60_000)}`);
     await until(() => socket.closed);
     assert.equal(socket.bytesRead, 0);
   });

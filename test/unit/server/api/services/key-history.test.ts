@@ -24,7 +24,7 @@ for (const engine of ["in memory", "on disk"]) {
 
     async function read(fields: Partial<HistoryRequest> = {}) {
       const request = { key, before: undefined, limit: 100, keysOnly: false, ...fields };
-      const options = { clock: tableOptions.clock, valueBytesMax: 1_000 };
+      const options = { memory: tableOptions.memory, valueBytesMax: 1_000 };
       const { records, more, compactRevision } = await readHistory(
         operations,
         request,

@@ -25,7 +25,7 @@ import type { Reply, RestRequest } from "../route.ts";
 import { hexId } from "../schemas.ts";
 import { addMember, MEMBER_NUMBER_MAX, removeMember } from "./member-routes.ts";
 
-type AliasRequest = Pick<RestRequest, "operations" | "clock" | "req" | "res" | "call">;
+type AliasRequest = Pick<RestRequest, "operations" | "memory" | "req" | "res" | "call">;
 
 const peerUrlsBytesMax = 4_096;
 /** Syntax of a member number (`--id`). The upper bound is checked separately. */
@@ -36,14 +36,14 @@ const shortNumber = /^[1-9]\d{0,4}$/;
  * have rejected requests from web pages of other origins.
  */
 export async function tryAddMember(request: AliasRequest): Promise<Reply | undefined> {
-  const { req, res, clock } = request;
+  const { req, res, memory } = request;
   const { path = "", query = "" } = parseRequestTarget(req.url ?? "") ?? {};
   const number = Number(path.slice(1));
   if (!shortNumber.test(path.slice(1)) || number > MEMBER_NUMBER_MAX) return undefined;
   const isLearner = /^learner(?:=(?:true|1)?)?$/.test(query);
   if (!isLearner && !/^(?:learner=(?:false|0))?$/.test(query))
     throw invalidRequest("invalid query options for POST", "the only option is ?learner");
-  const body = (await readBody(req, res, peerUrlsBytesMax, clock)).toString("utf8").trim();
+  const body = (await readBody(req, res, peerUrlsBytesMax, memory)).toString("utf8").trim();
   if (body === "") {
     throw invalidRequest(
       "the request body must contain the peer URL of the new member",

@@ -50,7 +50,7 @@ export function keyNotFound(key: ByteString, revision: number, readRevision = re
 
 /** Stores the request body under the request's key. */
 export async function putKey(request: RestRequest<PutOptions>): Promise<Reply> {
-  const { key, query, req, res, clock } = request;
+  const { key, query, req, res, memory } = request;
   requireKey(key);
   // RFC 9110, section 14.5, requires this rejection, so that a resumed upload cannot replace a value with a fragment.
   if (req.headers["content-range"] !== undefined)
@@ -65,7 +65,7 @@ export async function putKey(request: RestRequest<PutOptions>): Promise<Reply> {
   const conditions = conditionsOf(key, req.headers);
   const bytesMax = valueBytesMax(request.requestBytesMax, key, conditions.length);
   if (bytesMax < 0) throw new RequestError("requestTooLarge");
-  const value = fromBytes(await readBody(req, res, bytesMax, clock));
+  const value = fromBytes(await readBody(req, res, bytesMax, memory));
   const put = async (lease: bigint): Promise<Reply> => {
     const fields = { key, value, lease, prevKv: false, ignoreValue: false, ignoreLease: query.keepLease };
     const revision = await write(request, fields, conditions);

@@ -6,7 +6,6 @@
 import { encodeTxnRequest } from "../../../../../codec/index.ts";
 import { assert } from "../../../../../lib/assert.ts";
 import { sendBody } from "../../errors.ts";
-import { logStalled } from "../../gateway/gateway-call.ts";
 import { sendLargeResponse } from "../../gateway/large-response.ts";
 import { LARGE_BYTES } from "../../io/chunked-json.ts";
 import { ProblemError } from "../problem.ts";
@@ -34,7 +33,7 @@ const runTxn = defineRoute({
     429: "If `code` is `response-lost`, the transaction was applied, but its result is too large to return.",
   },
   async handle(rest) {
-    const { res, call, clock, log } = rest;
+    const { res, memory } = rest;
     const request = toTxnRequest(rest.body);
     const message = await callTxn(rest, encodeTxnRequest(request));
     // The handler does not build a large response for a client that has left.
@@ -42,9 +41,8 @@ const runTxn = defineRoute({
     const outcome = readOutcome(message);
     if (!outcome.succeeded && request.failure.length === 0) throw conditionFailed(outcome.revision);
     const json = txnJson(request, outcome);
-    const onStalled = (): void => logStalled(log, call, message.length);
     if (message.length < LARGE_BYTES) sendBody(res, "application/json", [...json].join(""));
-    else await sendLargeResponse(res, { json, message, onStalled, clock });
+    else await sendLargeResponse(res, { json, message, memory });
     return undefined;
   },
 });

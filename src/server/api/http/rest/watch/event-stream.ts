@@ -2,6 +2,7 @@
 
 import type { ServerResponse } from "node:http";
 import { type Clock, yieldToEventLoop } from "../../../../../lib/clock.ts";
+import type { ClientMemory } from "../../../memory/client-memory.ts";
 import { StreamBackpressure } from "../../io/stream-backpressure.ts";
 
 /** Time that an EventSource waits before it reconnects, in milliseconds. */
@@ -26,11 +27,10 @@ export class EventStream {
   readonly #clock: Clock;
   readonly #output: StreamBackpressure;
 
-  /** `onStalled` is called just before the connection is closed because the client is not reading. */
-  constructor(res: ServerResponse, clock: Clock, onStalled: () => void) {
+  constructor(res: ServerResponse, memory: ClientMemory) {
     this.#res = res;
-    this.#clock = clock;
-    this.#output = new StreamBackpressure(res, clock, onStalled);
+    this.#clock = memory.clock;
+    this.#output = new StreamBackpressure(res, memory.accountOf(res.req.socket));
   }
 
   /**
@@ -44,11 +44,11 @@ export class EventStream {
       if (text.length < BATCH_LENGTH) continue;
       const isWritable = this.#write(text);
       text = "";
-      if (!isWritable) await this.#drained();
+      if (!isWritable) await this.#output.drained();
       await yieldToEventLoop(this.#clock);
       if (this.#res.destroyed) return;
     }
-    if (text !== "" && !this.#write(text)) await this.#drained();
+    if (text !== "" && !this.#write(text)) await this.#output.drained();
   }
 
   /** Sends a comment, which keeps proxies from closing an idle connection. Does nothing if data is waiting. */
@@ -58,18 +58,6 @@ export class EventStream {
 
   #write(text: string): boolean {
     return this.#output.write(Buffer.from(begin(this.#res) + text));
-  }
-
-  #drained(): Promise<void> | undefined {
-    const res = this.#res;
-    if (res.destroyed) return undefined;
-    return new Promise((resolve) => {
-      const wake = (): void => {
-        res.off("drain", wake).off("close", wake);
-        resolve();
-      };
-      res.on("drain", wake).on("close", wake);
-    });
   }
 }
 

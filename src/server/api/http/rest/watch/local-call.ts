@@ -8,7 +8,6 @@ import type { Clock } from "../../../../../lib/clock.ts";
 import { type GrpcCode, grpcCode } from "../../../../../lib/errors.ts";
 import { silentLogger } from "../../../../../lib/logger.ts";
 import type { AuditEntry } from "../../../dispatch/audit-entry.ts";
-import { responseBudgetOf } from "../../../transport/response-budget.ts";
 import { toStatus } from "../../../transport/status.ts";
 import type {
   CallContext,
@@ -31,10 +30,12 @@ export class LocalCall implements DuplexStream, CallContext {
   readonly metadata: ReadonlyMap<string, string>;
   readonly peer: string;
   readonly commonName: string | undefined;
+  readonly account: CallContext["account"];
   readonly timeoutMs = undefined;
   audit: AuditEntry | undefined;
   isCancelled = false;
   queuedBytes = 0;
+  readonly #caller: CallContext;
   readonly #path: string;
   readonly #options: LocalCallOptions;
   readonly #startMs: number;
@@ -51,6 +52,8 @@ export class LocalCall implements DuplexStream, CallContext {
   constructor(path: string, request: Buffer, caller: CallContext, options: LocalCallOptions) {
     this.metadata = caller.metadata;
     this.peer = caller.peer;
+    this.account = caller.account;
+    this.#caller = caller;
     this.commonName = caller.commonName;
     this.#path = path;
     this.#options = options;
@@ -110,6 +113,10 @@ export class LocalCall implements DuplexStream, CallContext {
     this.#queue.length = 0;
     this.#count(-this.queuedBytes);
     for (const listener of this.#cancelListeners.splice(0)) listener();
+  }
+
+  holdUntil(work: Promise<unknown>): void {
+    this.#caller.holdUntil?.(work);
   }
 
   get context(): CallContext {
@@ -173,6 +180,6 @@ export class LocalCall implements DuplexStream, CallContext {
 
   #count(bytes: number): void {
     this.queuedBytes += bytes;
-    responseBudgetOf(this.#options.clock).add(bytes);
+    this.account?.addUnread(bytes);
   }
 }

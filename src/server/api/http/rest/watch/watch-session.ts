@@ -15,9 +15,7 @@ import { type ByteString, EMPTY, prefixEnd } from "../../../../../lib/bytes.ts";
 import { RequestError, StatusError } from "../../../../../lib/errors.ts";
 import type { WatchEvent } from "../../../../../lib/rest/types.ts";
 import type { KeyRange } from "../../../../auth/index.ts";
-import { logStalled } from "../../gateway/gateway-call.ts";
 import { onShutdown } from "../../io/in-flight-responses.ts";
-import { responseYieldQueueOf } from "../../io/yield-queue.ts";
 import { ProblemError, toProblem } from "../problem.ts";
 import type { RestRequest } from "../route.ts";
 import { jsonKey, jsonKeyValue } from "../schemas.ts";
@@ -69,10 +67,10 @@ export class WatchSession {
   #count = 0;
 
   constructor(request: RestRequest<WatchQuery>) {
-    const { key, query, res, call, clock, log } = request;
+    const { key, query, res, memory } = request;
     this.#request = request;
     this.#range = { key: key || ("\0" as ByteString), rangeEnd: query.prefix ? prefixEnd(key) : EMPTY };
-    this.#output = new EventStream(res, clock, () => logStalled(log, call, res.writableLength));
+    this.#output = new EventStream(res, memory);
   }
 
   /**
@@ -203,11 +201,11 @@ export class WatchSession {
 
   /** Passes each response of a call to `send`, until the call ends. */
   async #forward(call: LocalCall, send: (message: Buffer) => Promise<void>): Promise<void> {
-    const { clock, res } = this.#request;
+    const { memory, res } = this.#request;
     while ((await call.hasResponse()) && !res.destroyed)
       await call.take(async (message) => {
-        if (message.length >= YIELD_BYTES) await responseYieldQueueOf(clock).next(clock);
-        await send(message);
+        if (message.length >= YIELD_BYTES) await memory.responseTurns.next(call);
+        if (!call.isCancelled) await send(message);
       });
     if (res.destroyed) throw new RequestError("watchCanceled");
   }

@@ -4,6 +4,8 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import fc from "fast-check";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { frameFlag, frameType, PREFACE } from "../../../../../../src/server/api/grpc/http2/frames.ts";
+import { SimClock } from "../../../../../simulation/environment/clock.ts";
+import { createMemory } from "../../../../../support/client-memory.ts";
 import {
   callOf,
   contentOf,
@@ -222,8 +224,10 @@ describe("HTTP/2 Connection", () => {
       assertServes(peer, 3);
     });
 
-    it("rejects only the newest call when incomplete request messages together exceed http2PartialMessageBytesMax", () => {
-      const peer = opened({ messageBytesMax: 8_388_608 });
+    it("rejects only the oldest call when incomplete request messages together exceed the memory for requests", () => {
+      const messageBytesMax = 8_388_608;
+      const memory = createMemory(new SimClock(), { bytesMax: 64 << 20, messageBytesMax });
+      const peer = opened({ messageBytesMax, memory });
       const piece = contentOf(16_384);
       const sent = 7_340_032;
       const begin = (id: number) => {
@@ -235,13 +239,16 @@ describe("HTTP/2 Connection", () => {
           names.push(...peer.send(dataFrame(id, piece)));
         return names.filter((name) => !name.startsWith("WINDOW_UPDATE"));
       };
-      const count = Math.floor(limits.http2PartialMessageBytesMax / 8_388_608);
-      for (let i = 0; i < count; i++) assert.deepEqual(begin(1 + 2 * i), []);
+      const count = Math.floor(memory.requests.bytesMax / messageBytesMax);
+      for (let i = 0; i < count; i++) {
+        assert.deepEqual(begin(1 + 2 * i), []);
+        (memory.clock as SimClock).advance(1);
+      }
       const refused = 1 + 2 * count;
-      assert.deepEqual(begin(refused), [`HEADERS ${refused} END`, `RST_STREAM ${refused} NO_ERROR`]);
+      assert.deepEqual(begin(refused), ["HEADERS 1 END", "RST_STREAM 1 NO_ERROR"]);
       assertServes(peer, refused + 2);
       // Closed streams no longer count.
-      peer.send(resetFrame(1), resetFrame(3));
+      peer.send(resetFrame(3), resetFrame(5));
       assert.deepEqual(begin(refused + 4), []);
       peer.socket.destroy();
     });

@@ -5,7 +5,8 @@ import { HpackDecoder } from "../../../../../../src/server/api/grpc/hpack/hpack-
 import { frameFlag, frameType, setting } from "../../../../../../src/server/api/grpc/http2/frames.ts";
 import { grpcOkFields, Sender, SendState } from "../../../../../../src/server/api/grpc/http2/sender.ts";
 import { WriteBuffer } from "../../../../../../src/server/api/grpc/http2/write-buffer.ts";
-import { ResponseBudget } from "../../../../../../src/server/api/transport/response-budget.ts";
+import { SimClock } from "../../../../../simulation/environment/clock.ts";
+import { createMemory } from "../../../../../support/client-memory.ts";
 import { contentOf, PeerSocket } from "../frame-peer.ts";
 
 class State extends SendState {
@@ -23,7 +24,7 @@ class State extends SendState {
 
 function createSender() {
   const socket = new PeerSocket();
-  const output = new WriteBuffer(socket, new ResponseBudget(Number.POSITIVE_INFINITY));
+  const output = new WriteBuffer(socket, createMemory(new SimClock()).accountOf(socket), () => {});
   const sender = new Sender(output, () => {});
   /** Returns the frames written since the last call. */
   const written = (): { type: number; flags: number; payload: Buffer }[] => {

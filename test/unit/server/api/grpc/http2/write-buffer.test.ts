@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { WriteBuffer } from "../../../../../../src/server/api/grpc/http2/write-buffer.ts";
-import { ResponseBudget } from "../../../../../../src/server/api/transport/response-budget.ts";
+import { SimClock } from "../../../../../simulation/environment/clock.ts";
+import { createMemory } from "../../../../../support/client-memory.ts";
 import { contentOf, PeerSocket } from "../frame-peer.ts";
 
-const responseBudget = new ResponseBudget(Number.POSITIVE_INFINITY);
+const bufferOf = (socket: PeerSocket) =>
+  new WriteBuffer(socket, createMemory(new SimClock()).accountOf(socket), () => {});
 
 function write(output: WriteBuffer, bytes: Buffer): void {
   const at = output.reserve(bytes.length);
@@ -23,7 +25,7 @@ describe("HTTP/2 WriteBuffer", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const socket = new PeerSocket();
-        const output = new WriteBuffer(socket, responseBudget);
+        const output = bufferOf(socket);
         const model: Buffer[] = [];
         const total = (buffers: readonly Buffer[]) => buffers.reduce((sum, { length }) => sum + length, 0);
         let fill = 0;
@@ -49,7 +51,7 @@ describe("HTTP/2 WriteBuffer", () => {
   });
 
   it("reuses its memory for new data once the socket has written the old data", () => {
-    const output = new WriteBuffer(new PeerSocket(), responseBudget);
+    const output = bufferOf(new PeerSocket());
     write(output, contentOf(10));
     const { chunk } = output;
     output.flush();
@@ -60,13 +62,13 @@ describe("HTTP/2 WriteBuffer", () => {
   it("does not reuse memory whose data the socket has yet to write, even for another connection", () => {
     const stuck = new PeerSocket();
     stuck.isStuck = true;
-    const output = new WriteBuffer(stuck, responseBudget);
+    const output = bufferOf(stuck);
     for (let i = 0; i < 5; i++) write(output, Buffer.alloc(10_000, "a"));
     output.flush();
     write(output, Buffer.alloc(100, "b"));
     output.flush();
     const others = Array.from({ length: 20 }, () => {
-      const other = new WriteBuffer(new PeerSocket(), responseBudget);
+      const other = bufferOf(new PeerSocket());
       for (let i = 0; i < 5; i++) write(other, Buffer.alloc(10_000, "x"));
       return other;
     });
@@ -77,7 +79,7 @@ describe("HTTP/2 WriteBuffer", () => {
 
   it("writes nothing if it is empty or was discarded", () => {
     const socket = new PeerSocket();
-    const output = new WriteBuffer(socket, responseBudget);
+    const output = bufferOf(socket);
     output.flush();
     write(output, contentOf(10));
     output.reference(contentOf(10_000));
@@ -89,30 +91,39 @@ describe("HTTP/2 WriteBuffer", () => {
   });
 
   it("counts bytes queued in the socket toward the memory limit for unread responses until the socket drains or closes", async () => {
-    const before = responseBudget.bytes;
     for (const end of [(socket: PeerSocket) => socket.release(), (socket: PeerSocket) => socket.destroy()]) {
       const socket = new PeerSocket();
-      const output = new WriteBuffer(socket, responseBudget);
-      socket.on("drain", () => output.countHeld()).on("close", () => output.countHeld());
+      const output = bufferOf(socket);
       output.reference(contentOf(100_000));
       output.flush();
-      assert.deepEqual([responseBudget.bytes - before, output.drainedBytes], [0, 100_000]);
+      assert.equal(output.account.unreadBytes, 0);
       socket.isStuck = true;
       for (let i = 0; i < 2; i++) {
         output.reference(contentOf(100_000));
         output.flush();
       }
-      assert.deepEqual([responseBudget.bytes - before, output.drainedBytes], [200_000, 100_000]);
+      assert.equal(output.account.unreadBytes, 200_000);
       end(socket);
       await new Promise((resolve) => setImmediate(resolve));
-      assert.equal(responseBudget.bytes, before);
+      assert.equal(output.account.unreadBytes, 0);
     }
+  });
+
+  it("counts the whole chunk that each tiny write keeps in memory while the socket is backed up", () => {
+    const socket = new PeerSocket();
+    socket.isStuck = true;
+    const output = bufferOf(socket);
+    for (let i = 0; i <= 100; i++) {
+      write(output, contentOf(9));
+      output.flush();
+    }
+    assert.equal(output.account.unreadBytes, 100 * 16_384);
   });
 
   it("is congested when it and its socket together hold more than 1 MiB", () => {
     const socket = new PeerSocket();
     socket.isStuck = true;
-    const output = new WriteBuffer(socket, responseBudget);
+    const output = bufferOf(socket);
     output.reference(contentOf(1_048_576));
     assert.equal(output.isCongested, false);
     output.flush();

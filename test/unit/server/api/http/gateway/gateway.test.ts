@@ -6,6 +6,7 @@ import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { SystemClock } from "../../../../../../src/lib/clock.ts";
 import { SimpleTokens } from "../../../../../../src/server/api/credentials/simple-tokens.ts";
 import { authChange } from "../../../../../../src/server/auth/index.ts";
+import { createMemory } from "../../../../../support/client-memory.ts";
 import { until } from "../../fake-call.ts";
 import { hasKey, putRequest } from "../../requests.ts";
 import { HttpFixture } from "../http-fixture.ts";
@@ -99,7 +100,12 @@ describe("The JSON gateway", () => {
       authChange("enable", { tokenKey: fromUtf8("key") }),
     ])
       await fixture.node.propose({ kind: "auth", change });
-    const tokens = new SimpleTokens(fixture.node.authorizer.users, new SystemClock(), 300_000, fixture.node);
+    const tokens = new SimpleTokens(
+      fixture.node.authorizer.users,
+      createMemory(new SystemClock()),
+      300_000,
+      fixture.node,
+    );
     const authorization = await tokens.issue({
       user: "root",
       checkedAt: fixture.node.authorizer.users.revision,

@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
-import { SystemClock } from "../../../../../../src/lib/clock.ts";
 import { DecodeError } from "../../../../../../src/lib/errors.ts";
-import { limits } from "../../../../../../src/lib/limits.ts";
 import { JsonSplitter, parseBody } from "../../../../../../src/server/api/http/gateway/json-splitter.ts";
+import { SimClock } from "../../../../../simulation/environment/clock.ts";
+import { createMemory, openAccount } from "../../../../../support/client-memory.ts";
 
-const clock = new SystemClock();
+const memory = createMemory(new SimClock(), { bytesMax: 1 << 20 });
+const account = openAccount(memory);
 
 const neverEvicted = (): void => assert.fail("no object should be evicted");
 
@@ -19,7 +20,7 @@ describe("JsonSplitter (splits a request body into JSON objects)", () => {
 
   it("finds every object when the body arrives in chunks of any size", () => {
     for (let size = 1; size <= text.length; size++) {
-      const reader = new JsonSplitter(1_000, neverEvicted, clock);
+      const reader = new JsonSplitter(1_000, neverEvicted, account);
       const found: unknown[] = [];
       for (let at = 0; at < text.length; at += size)
         found.push(...read(reader, text.subarray(at, at + size)));
@@ -30,7 +31,7 @@ describe("JsonSplitter (splits a request body into JSON objects)", () => {
   it("preserves all digits of 64-bit integers and leaves strings and fractions unchanged", () => {
     const json =
       '{"ID":7219812006403102505,"ids":[-9223372036854775808, 7],"x":1234567890123456.5,"t":"[1234567890123456789"}';
-    const [found] = read(new JsonSplitter(1_000, neverEvicted, clock), Buffer.from(json));
+    const [found] = read(new JsonSplitter(1_000, neverEvicted, account), Buffer.from(json));
     assert.deepEqual(found, {
       ID: "7219812006403102505",
       ids: ["-9223372036854775808", 7],
@@ -54,30 +55,23 @@ describe("JsonSplitter (splits a request body into JSON objects)", () => {
 
   it("rejects an object that is malformed or exceeds the size limit", () => {
     assert.throws(
-      () => [...read(new JsonSplitter(100, neverEvicted, clock), Buffer.from("{a}"))],
+      () => [...read(new JsonSplitter(100, neverEvicted, account), Buffer.from("{a}"))],
       DecodeError,
     );
-    const reader = new JsonSplitter(100, neverEvicted, clock);
+    const reader = new JsonSplitter(100, neverEvicted, account);
     assert.deepEqual([...read(reader, Buffer.from(`{"a":"${"x".repeat(90)}`))], []);
     assert.throws(() => [...read(reader, Buffer.from("x".repeat(20)))], DecodeError);
     reader.takePartial();
   });
 
-  it("discards the oldest incomplete object when incomplete objects from all requests exceed the memory limit (httpUnfinishedBytesMax)", () => {
-    const half = Buffer.alloc(limits.httpUnfinishedBytesMax / 2, "x");
+  it("discards the oldest incomplete object when incomplete objects from all requests exceed the memory limit", () => {
     const evicted: string[] = [];
-    const readers = ["first", "second"].map((name) => {
-      const reader = new JsonSplitter(2 * half.length, () => evicted.push(name), clock);
-      for (const chunk of [Buffer.from('{"a":"'), half]) assert.deepEqual([...read(reader, chunk)], []);
-      return reader;
-    });
-    assert.deepEqual(evicted, ["first"]);
-    assert.equal(readers[1]?.takePartial().length, half.length + 6);
-    for (const name of ["third", "fourth"]) {
-      const reader = new JsonSplitter(2 * half.length, () => evicted.push(name), clock);
-      for (const chunk of [Buffer.from('{"a":"'), half]) assert.deepEqual([...read(reader, chunk)], []);
-      reader.takePartial();
+    const chunk = Buffer.alloc(memory.requests.bytesMax / 8, "x");
+    for (const name of "abcdefgh") {
+      const reader = new JsonSplitter(2 * chunk.length, () => evicted.push(name), account);
+      for (const part of [Buffer.from('{"a":"'), chunk]) assert.deepEqual([...read(reader, part)], []);
+      (memory.clock as SimClock).advance(1);
     }
-    assert.deepEqual(evicted, ["first"]);
+    assert.deepEqual(evicted, ["a"]);
   });
 });

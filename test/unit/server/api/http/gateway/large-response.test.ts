@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
+import { PassThrough } from "node:stream";
 import { fromJson, jsonChunks } from "../../../../../../src/codec/index.ts";
-import { limits } from "../../../../../../src/lib/limits.ts";
 import { sendLargeResponse } from "../../../../../../src/server/api/http/gateway/large-response.ts";
-import { responseBudgetOf } from "../../../../../../src/server/api/transport/response-budget.ts";
+import { costBytes } from "../../../../../../src/server/api/memory/client-account.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
+import { createMemory } from "../../../../../support/client-memory.ts";
 import { FakeResponse } from "../fake-response.ts";
 
 const type = "etcdserverpb.RangeResponse";
@@ -13,16 +14,17 @@ const message = fromJson(type, { kvs });
 describe("Sending a large response through the JSON gateway", () => {
   function start() {
     const clock = new SimClock();
-    const res = Object.assign(new FakeResponse(), { writeHead() {}, end() {} });
-    const state = { isDone: false, isStalled: false };
-    const onStalled = (): void => {
-      state.isStalled = true;
-    };
+    const res = Object.assign(new FakeResponse(), {
+      req: { socket: new PassThrough() },
+      writeHead() {},
+      end() {},
+    });
+    const memory = createMemory(clock);
+    const state = { isDone: false };
     void sendLargeResponse(res.asResponse, {
       json: jsonChunks(type, message),
       message,
-      onStalled,
-      clock,
+      memory,
     }).then(() => {
       state.isDone = true;
     });
@@ -33,7 +35,7 @@ describe("Sending a large response through the JSON gateway", () => {
         clock.advance(stepMs);
       }
     };
-    return { res, state, advance, budget: responseBudgetOf(clock) };
+    return { res, state, advance, budget: memory.responses };
   }
 
   it("is converted only as fast as the client reads, and counts toward the budget for unread responses", async () => {
@@ -41,7 +43,7 @@ describe("Sending a large response through the JSON gateway", () => {
     await advance(60_000);
     assert.equal(res.written.length, 1);
     assert.ok(res.writableLength < 65_536);
-    assert.equal(budget.bytes, message.length + res.writableLength);
+    assert.equal(budget.bytes, message.length + res.writableLength + costBytes.chunk);
     while (!state.isDone) {
       res.read();
       await advance();
@@ -57,45 +59,4 @@ describe("Sending a large response through the JSON gateway", () => {
     while (!state.isDone) await advance();
     assert.deepEqual([res.written.length, budget.bytes], [1, 0]);
   });
-
-  it("disconnects a stalled client within 2 s if another response had to wait for memory during the stall, however briefly", async () => {
-    const { res, advance, budget } = start();
-    await advance();
-    budget.add(limits.unreadResponseBytesMax);
-    const waiting = budget.waitForCapacity();
-    budget.add(-limits.unreadResponseBytesMax);
-    await waiting;
-    await advance(2_000);
-    assert.equal(res.destroyed, true);
-  });
-
-  it("does not disconnect a stalled client if no other response has waited for memory since the stall began", async () => {
-    const { res, advance, budget } = start();
-    budget.add(limits.unreadResponseBytesMax);
-    const waiting = budget.waitForCapacity();
-    budget.add(-limits.unreadResponseBytesMax);
-    await waiting;
-    for (let i = 0; i < 10; i++) {
-      await advance(200);
-      res.read();
-    }
-    await advance(60_000);
-    assert.equal(res.destroyed, false);
-  });
-
-  for (const [behaviour, intervalMs, isStalled] of [
-    ["disconnects a client that reads a trickle", 4_000, true],
-    ["keeps a client that reads steadily", 200, false],
-  ] as const) {
-    it(`${behaviour} while other responses wait for memory (unreadResponseBytesMax)`, async () => {
-      const { res, state, advance, budget } = start();
-      budget.add(limits.unreadResponseBytesMax);
-      void budget.waitForCapacity();
-      while (!state.isDone) {
-        await advance(intervalMs);
-        res.read();
-      }
-      assert.deepEqual([state.isStalled, res.destroyed], [isStalled, isStalled]);
-    });
-  }
 });

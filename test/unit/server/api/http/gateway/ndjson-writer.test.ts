@@ -1,13 +1,12 @@
 import assert from "node:assert/strict";
 import { encodeLeaseKeepAliveResponse } from "../../../../../../src/codec/index.ts";
-import { SystemClock } from "../../../../../../src/lib/clock.ts";
 import { lineOf, NdjsonWriter } from "../../../../../../src/server/api/http/gateway/ndjson-writer.ts";
-import { responseBudgetOf } from "../../../../../../src/server/api/transport/response-budget.ts";
+import { createMemory, openAccount } from "../../../../../support/client-memory.ts";
 import { until } from "../../fake-call.ts";
 import { FakeResponse } from "../fake-response.ts";
 
-const clock = new SystemClock();
-const responseBudget = responseBudgetOf(clock);
+const memory = createMemory();
+const responseBudget = memory.responses;
 
 const TYPE = "etcdserverpb.LeaseKeepAliveResponse";
 const small = encodeLeaseKeepAliveResponse({ header: undefined, id: 5n, ttl: 7 });
@@ -23,16 +22,21 @@ const large = (bytes: number): Buffer => {
 };
 
 describe("The writer of newline-delimited JSON responses", () => {
+  let account: ReturnType<typeof openAccount>;
+  beforeEach(() => {
+    account = openAccount(memory);
+  });
+  afterEach(() => account.evict());
   const open = () => {
     const res = new FakeResponse();
     const events: string[] = [];
     const lines = new NdjsonWriter({
       res: res.asResponse,
       type: TYPE,
-      clock,
+      memory,
+      account,
       onDrain: () => events.push("drain"),
       onError: () => events.push("error"),
-      onStalled: () => events.push("stalled"),
     });
     return { res, lines, events };
   };

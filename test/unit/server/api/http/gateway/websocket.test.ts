@@ -2,12 +2,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import type { IncomingMessage } from "node:http";
 import { type ClientOptions, WebSocket } from "ws";
-import { SystemClock } from "../../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
-import { silentLogger } from "../../../../../../src/lib/logger.ts";
-import { requestBodyBudgetOf } from "../../../../../../src/server/api/http/io/body-budget.ts";
-import { StreamLimit } from "../../../../../../src/server/api/index.ts";
-import { responseBudgetOf } from "../../../../../../src/server/api/transport/response-budget.ts";
 import { until } from "../../fake-call.ts";
 import { putRequest } from "../../requests.ts";
 import { type FixtureOptions, HttpFixture } from "../http-fixture.ts";
@@ -116,7 +111,7 @@ describe("The JSON gateway over WebSocket", () => {
   });
 
   it("counts toward the limit on open streams, and is closed if another connection needs the capacity", async () => {
-    await start({ streamLimit: new StreamLimit(4, new SystemClock(), silentLogger) });
+    await start({ clientBytes: 100_000 });
     const { closeCode } = await watch();
     assert.equal(await handshakeStatus(), 101);
     assert.equal(await closeCode, 1006);
@@ -126,7 +121,7 @@ describe("The JSON gateway over WebSocket", () => {
   it("buffers a bounded amount for a client that stops reading, and then delivers every event in order", async () => {
     await start();
     const { socket, replies } = await watch();
-    const budget = responseBudgetOf(fixture.clock);
+    const budget = fixture.memory.responses;
     socket.pause();
     const count = 500;
     let peakBytes = 0;
@@ -147,7 +142,7 @@ describe("The JSON gateway over WebSocket", () => {
     await until(() => budget.bytes === 0);
   });
 
-  it("counts an incomplete message toward the budget for request bodies, but not a processed one (httpUnfinishedBytesMax)", async () => {
+  it("counts an incomplete message toward the budget for request bodies, but not a processed one", async () => {
     await start();
     const padding = " ".repeat(500_000);
     const complete = await open();
@@ -157,10 +152,14 @@ describe("The JSON gateway over WebSocket", () => {
     partial.socket.send(padding, { fin: false });
     partial.socket.ping();
     await once(partial.socket, "pong");
-    // The budget evicts bodies of at least average size, so the test fills it with smaller ones.
-    const bytes = 100_000;
-    for (let i = 0; i < limits.httpUnfinishedBytesMax / bytes; i++)
-      requestBodyBudgetOf(fixture.clock).hold(bytes, () => {});
+    const { requests } = fixture.memory;
+    const other = { host: "127.0.0.1", isTrusted: false };
+    assert.ok(
+      requests.tryAdd(
+        requests.open(other, () => {}),
+        requests.bytesMax - padding.length,
+      ),
+    );
     assert.equal(await partial.closeCode, 1006);
     await put("1");
     await until(() => complete.replies.length === 2);

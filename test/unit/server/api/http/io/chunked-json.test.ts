@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { buffer } from "node:stream/consumers";
 import { fromJson, jsonChunks } from "../../../../../../src/codec/index.ts";
-import { SystemClock } from "../../../../../../src/lib/clock.ts";
 import { jsonBatches } from "../../../../../../src/server/api/http/io/chunked-json.ts";
+import { createMemory } from "../../../../../support/client-memory.ts";
 
 describe("Converting a message to JSON in batches", () => {
   it("converts a long message correctly and yields to the event loop meanwhile", async () => {
@@ -11,7 +11,7 @@ describe("Converting a message to JSON in batches", () => {
     let iterations = 0;
     const count = setInterval(() => iterations++, 0);
     const json = await buffer(
-      jsonBatches(jsonChunks("etcdserverpb.RangeResponse", message), new SystemClock()),
+      jsonBatches(jsonChunks("etcdserverpb.RangeResponse", message), createMemory(), { isCancelled: false }),
     );
     clearInterval(count);
     assert.deepEqual(JSON.parse(json.toString()), { kvs });

@@ -10,6 +10,7 @@ import { SystemClock, type Timer } from "../../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../../../src/lib/logger.ts";
 import { HttpServer } from "../../../../../../src/server/api/http/index.ts";
+import { createMemory } from "../../../../../support/client-memory.ts";
 
 const GRACE_MS = 20;
 const LARGE_BYTES = 30_000_000;
@@ -38,6 +39,7 @@ describe("An HTTP server with responses in flight", () => {
       address,
       tls: undefined,
       bodyBytesMax: 1_000,
+      memory: createMemory(clock, { bytesMax: 8 * LARGE_BYTES }),
       clock,
       log: silentLogger,
     });
@@ -84,13 +86,13 @@ describe("An HTTP server with responses in flight", () => {
     assert.equal(open.size, 0);
   });
 
-  it("disconnects the client that has stalled longest when unread responses exceed httpUnreadBytesMax bytes", async () => {
+  it("disconnects the client that has stalled longest when unread responses far exceed their memory", async () => {
     const response = Buffer.alloc(LARGE_BYTES);
     const first = await startRequest((_req, res) => res.end(response));
     await once(first, "readable");
     const port = first.remotePort!;
     const others: Socket[] = [];
-    for (let bytes = LARGE_BYTES; bytes < limits.httpUnreadBytesMax; bytes += LARGE_BYTES) {
+    for (let i = 0; i < 3; i++) {
       const client = connect(port, "127.0.0.1");
       clients.push(client);
       others.push(client);
@@ -106,7 +108,7 @@ describe("An HTTP server with responses in flight", () => {
       return bytes;
     };
     assert.ok((await received(first)) < LARGE_BYTES);
-    for (const client of others) assert.ok((await received(client)) >= LARGE_BYTES);
+    assert.ok((await received(others.at(-1)!)) >= LARGE_BYTES);
   });
 
   it("finishes sending a fully generated response to a slow client during shutdown, even after the grace period", async () => {

@@ -2,13 +2,14 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { Passwords } from "../../../../../../src/server/api/credentials/passwords.ts";
 import { authChange } from "../../../../../../src/server/auth/index.ts";
+import { createMemory } from "../../../../../support/client-memory.ts";
 import { HttpFixture } from "../http-fixture.ts";
 
 describe("The REST API and its aliases with authentication enabled", () => {
   let fixture: HttpFixture;
   before(async () => {
     fixture = await HttpFixture.start();
-    const passwords = new Passwords(4);
+    const passwords = new Passwords(4, createMemory());
     const passwordHash = await passwords.hash("hers", { peer: "", isCancelled: false });
     passwords.close();
     const permission = { permType: 2, key: fromUtf8("a"), rangeEnd: fromUtf8("b") };

@@ -10,6 +10,7 @@ import { grpcCode, StatusError } from "../../../../../../src/lib/errors.ts";
 import { SimpleTokens } from "../../../../../../src/server/api/credentials/simple-tokens.ts";
 import { type AuthChange, authChange, memberItself } from "../../../../../../src/server/auth/index.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
+import { createMemory } from "../../../../../support/client-memory.ts";
 import { FakeApi, FakeContext, tableOptions, until } from "../../fake-call.ts";
 import { FakeNode } from "../../fake-node.ts";
 import { hasKey, putRequest } from "../../requests.ts";
@@ -198,7 +199,12 @@ describe("Lock service", () => {
       await change(authChange("userGrantRole", { name: "alice", role: "db" }));
       await change(authChange("enable", { tokenKey: fromUtf8("key") }));
       const { users } = node.authorizer;
-      const tokens = new SimpleTokens(users, clock, tableOptions.authentication.tokenTtlMs, node);
+      const tokens = new SimpleTokens(
+        users,
+        createMemory(clock),
+        tableOptions.authentication.tokenTtlMs,
+        node,
+      );
       const token = await tokens.issue({ user: "alice", checkedAt: users.revision });
       const waiting = lock(0xb2n, new FakeContext({ token }));
       await until(() => node.watchHub.metrics().streams === 1);

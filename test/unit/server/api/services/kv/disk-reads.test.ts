@@ -11,6 +11,7 @@ import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { DiskEngine } from "../../../../../../src/server/storage/index.ts";
 import { SimDiskDatabase } from "../../../../../simulation/environment/disk-database.ts";
+import { createMemory } from "../../../../../support/client-memory.ts";
 import { FakeApi } from "../../fake-call.ts";
 import { FakeNode } from "../../fake-node.ts";
 import { putRequest, rangeRequest, txnRequest } from "../../requests.ts";
@@ -90,11 +91,11 @@ describe("Reads from the disk engine", () => {
     }
   });
 
-  it("all complete, but only as many run concurrently as fit in the memory limit (loadedResponseBytesMax)", async () => {
+  it("all complete, but only as many run concurrently as fit in the memory limit", async () => {
     const count = 300;
     const results = await Promise.all(Array.from({ length: count }, () => read(rangeRequest("small"))));
     assert.ok(results.every(({ kvs }) => kvs.length === 1));
-    assert.equal(peak.reads, Math.floor(limits.loadedResponseBytesMax / limits.requestSizeBytesMax));
+    assert.equal(peak.reads, Math.floor(createMemory().diskReads.keys.bytesMax / limits.requestSizeBytesMax));
   });
 
   it("serve a read of a single key ahead of most of the range reads that are already queued", async () => {

@@ -12,10 +12,9 @@ import {
   type TxnResponse,
 } from "../../../../../../src/codec/index.ts";
 import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
-import { limits } from "../../../../../../src/lib/limits.ts";
 import { RangeEncoder } from "../../../../../../src/server/api/services/kv/range-encoder.ts";
-import { responseBudgetOf } from "../../../../../../src/server/api/transport/response-budget.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
+import { createMemory, fillResponses } from "../../../../../support/client-memory.ts";
 
 const header = { clusterId: 7n, memberId: 8n, revision: 9, raftTerm: 3 };
 const activeCall = { isCancelled: false };
@@ -51,9 +50,9 @@ async function iterationsUntil(clock: SimClock, promise: Promise<unknown>): Prom
 
 describe("RangeEncoder (encodes large responses in batches)", () => {
   it("encodes a response synchronously if it has a single key or is smaller than a mebibyte, and no unread responses are queued", () => {
-    const encoder = new RangeEncoder(new SimClock());
+    const encoder = new RangeEncoder(createMemory(new SimClock()));
     for (const response of [responseOf(0, 0, false), responseOf(1, 5_000_000), responseOf(1_000, 900)]) {
-      assert.deepEqual(encoder.encode(response, activeCall), encodeRangeResponse(response));
+      assert.deepEqual(encoder.tryEncode(response, activeCall), encodeRangeResponse(response));
     }
   });
 
@@ -66,7 +65,7 @@ describe("RangeEncoder (encodes large responses in batches)", () => {
         async (keys, valueBytes, more) => {
           const clock = new SimClock();
           const response = responseOf(keys, valueBytes, more);
-          const encoded = Promise.resolve(new RangeEncoder(clock).encode(response, activeCall));
+          const encoded = new RangeEncoder(createMemory(clock)).readAndEncode(() => response, activeCall);
           await iterationsUntil(clock, encoded);
           assert.ok((await encoded).equals(encodeRangeResponse(response)));
         },
@@ -77,9 +76,9 @@ describe("RangeEncoder (encodes large responses in batches)", () => {
 
   it("yields to the event loop about once per mebibyte, and finishes responses in request order", async () => {
     const clock = new SimClock();
-    const encoder = new RangeEncoder(clock);
-    const first = encoder.encode(responseOf(40_000, 200), activeCall) as Promise<Buffer>;
-    const second = encoder.encode(responseOf(40_000, 200), activeCall) as Promise<Buffer>;
+    const encoder = new RangeEncoder(createMemory(clock));
+    const first = encoder.readAndEncode(() => responseOf(40_000, 200), activeCall);
+    const second = encoder.readAndEncode(() => responseOf(40_000, 200), activeCall);
     const order: string[] = [];
     void first.then(() => order.push("first"));
     void second.then(() => order.push("second"));
@@ -98,7 +97,7 @@ describe("RangeEncoder (encodes large responses in batches)", () => {
 
   it("produces the same bytes for Txn and DeleteRange responses as encoding them in one step", async () => {
     const clock = new SimClock();
-    const encoder = new RangeEncoder(clock);
+    const encoder = new RangeEncoder(createMemory(clock));
     const long = responseOf(10_000, 200);
     const deletion = { header, deleted: 10_000, prevKvs: long.kvs };
     const put = { header, prevKv: long.kvs[0] };
@@ -124,9 +123,10 @@ describe("RangeEncoder (encodes large responses in batches)", () => {
     assert.ok((await deleted).equals(encodeDeleteRangeResponse(deletion)));
   });
 
-  it("reads large ranges one at a time, and pauses while responses that clients have not read exceed unreadResponseBytesMax", async () => {
+  it("reads large ranges one at a time, and pauses while responses that clients have not read fill their memory", async () => {
     const clock = new SimClock();
-    const encoder = new RangeEncoder(clock);
+    const memory = createMemory(clock);
+    const encoder = new RangeEncoder(memory);
     let reads = 0;
     const read = (): RangeResponse => {
       reads++;
@@ -136,42 +136,44 @@ describe("RangeEncoder (encodes large responses in batches)", () => {
     const second = encoder.readAndEncode(read, activeCall);
     await new Promise((resolve) => setImmediate(resolve));
     assert.equal(reads, 1);
-    responseBudgetOf(clock).add(limits.unreadResponseBytesMax);
+    const free = fillResponses(memory);
     await iterationsUntil(clock, first);
     await new Promise((resolve) => setImmediate(resolve));
     assert.equal(reads, 1);
-    responseBudgetOf(clock).add(-limits.unreadResponseBytesMax);
+    free();
     await iterationsUntil(clock, second);
     assert.equal(reads, 2);
     assert.ok((await second).equals(await first));
   });
 
-  it("delays a response with one large value while unread responses exceed unreadResponseBytesMax", async () => {
-    const clock = new SimClock();
-    const encoder = new RangeEncoder(clock);
-    const [small, large] = [responseOf(1, 200), responseOf(1, 100_000)];
-    assert.ok(Buffer.isBuffer(encoder.encode(large, activeCall)));
-    responseBudgetOf(clock).add(limits.unreadResponseBytesMax);
-    assert.ok(Buffer.isBuffer(encoder.encode(small, activeCall)));
-    const waiting = encoder.encode(large, activeCall) as Promise<Buffer>;
-    let isDone = false;
-    void waiting.then(() => {
-      isDone = true;
-    });
-    await new Promise((resolve) => setImmediate(resolve));
-    assert.equal(isDone, false);
-    responseBudgetOf(clock).add(-limits.unreadResponseBytesMax);
-    await iterationsUntil(clock, waiting);
-    assert.ok((await waiting).equals(encodeRangeResponse(large)));
+  it("declines all but small results while unread responses overdraw their memory", () => {
+    const memory = createMemory(new SimClock());
+    const encoder = new RangeEncoder(memory);
+    fillResponses(memory);
+    assert.ok(Buffer.isBuffer(encoder.tryEncode(responseOf(1, 200), activeCall)));
+    for (const response of [responseOf(1, 100_000), responseOf(20, 100_000)])
+      assert.equal(encoder.tryEncode(response, activeCall), undefined);
+  });
+
+  it("declines results that arrive together once they would overdraw the memory, before any is sent", () => {
+    const memory = createMemory(new SimClock(), { bytesMax: 64 << 20 });
+    for (const response of [responseOf(1, 500_000), responseOf(20, 100_000)]) {
+      const encoder = new RangeEncoder(createMemory(new SimClock(), { bytesMax: 64 << 20 }));
+      const admitted = Array.from({ length: 100 }, () => encoder.tryEncode(response, activeCall)).filter(
+        Boolean,
+      );
+      const bytes = admitted.length * encodeRangeResponse(response).length;
+      assert.ok(bytes > 0 && bytes < 1.5 * memory.responses.bytesMax, `${bytes} bytes`);
+    }
   });
 
   it("does not retain a response after returning it", async () => {
     setFlagsFromString("--expose-gc");
     const collect = runInNewContext("gc") as () => void;
     const clock = new SimClock();
-    const encoder = new RangeEncoder(clock);
+    const encoder = new RangeEncoder(createMemory(clock));
     const give = async (): Promise<WeakRef<Buffer>> => {
-      const encoded = encoder.encode(responseOf(20_000, 200), activeCall) as Promise<Buffer>;
+      const encoded = encoder.readAndEncode(() => responseOf(20_000, 200), activeCall);
       await iterationsUntil(clock, encoded);
       return new WeakRef(await encoded);
     };
@@ -179,16 +181,16 @@ describe("RangeEncoder (encodes large responses in batches)", () => {
     await new Promise((resolve) => setImmediate(resolve));
     collect();
     assert.equal(given.deref(), undefined);
-    assert.ok(encoder.encode(responseOf(1, 1), activeCall) instanceof Buffer);
+    assert.ok(encoder.tryEncode(responseOf(1, 1), activeCall) instanceof Buffer);
   });
 
   it("stops encoding for a cancelled call and continues with the next", async () => {
     const clock = new SimClock();
-    const encoder = new RangeEncoder(clock);
+    const encoder = new RangeEncoder(createMemory(clock));
     const call = { isCancelled: false };
-    const cancelled = encoder.encode(responseOf(40_000, 200), call) as Promise<Buffer>;
+    const cancelled = encoder.readAndEncode(() => responseOf(40_000, 200), call);
     const response = responseOf(20_000, 200);
-    const next = encoder.encode(response, activeCall) as Promise<Buffer>;
+    const next = encoder.readAndEncode(() => response, activeCall);
     call.isCancelled = true;
     assert.ok((await iterationsUntil(clock, cancelled)) <= 1);
     assert.equal((await cancelled).length, 0);

@@ -9,16 +9,13 @@ import {
   type RequestOp,
 } from "../../../../../../src/codec/index.ts";
 import { EMPTY, fromUtf8, OPEN_END } from "../../../../../../src/lib/bytes.ts";
-import { SystemClock } from "../../../../../../src/lib/clock.ts";
-import { limits } from "../../../../../../src/lib/limits.ts";
-import { responseBudgetOf } from "../../../../../../src/server/api/transport/response-budget.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
+import { createMemory, fillResponses } from "../../../../../support/client-memory.ts";
 import { FakeApi, until } from "../../fake-call.ts";
 import { FakeNode } from "../../fake-node.ts";
 import { putRequest, rangeRequest, txnRequest, watchCreate } from "../../requests.ts";
 
-const systemClock = new SystemClock();
-const responseBudget = responseBudgetOf(systemClock);
+const memory = createMemory();
 
 const KV = "/etcdserverpb.KV";
 const LEASE = "/etcdserverpb.Lease";
@@ -42,19 +39,19 @@ describe("Large responses", () => {
    * budget and waits until `responded` returns `count`.
    */
   async function assertDeferred(begin: () => void, responded: () => number, count: number): Promise<void> {
-    responseBudget.add(limits.unreadResponseBytesMax);
+    const free = fillResponses(memory);
     try {
       begin();
       for (let i = 0; i < 20; i++) await nextIteration();
       assert.equal(responded(), 0);
     } finally {
-      responseBudget.add(-limits.unreadResponseBytesMax);
+      free();
     }
     await until(() => responded() === count);
   }
 
-  it("to unary calls are delayed while clients have more than unreadResponseBytesMax bytes left to read", async () => {
-    const api = new FakeApi(node, { clock: systemClock });
+  it("to unary calls are delayed while the memory for unread responses is used up", async () => {
+    const api = new FakeApi(node, { memory });
     for (let i = 1; i <= 5_000; i++) await node.leaseGrant(BigInt(i), 100);
     node.kv.put(putRequest("large", "v".repeat(100_000)));
     for (let i = 0; i < 5; i++) node.kv.put(putRequest("k".repeat(300_000) + i, "v", { lease: 1n }));
@@ -75,8 +72,8 @@ describe("Large responses", () => {
     await assertDeferred(beginDelete, () => responded, 1);
   });
 
-  it("to Watch and RangeStream calls are delayed while clients have more than unreadResponseBytesMax bytes left to read", async () => {
-    const api = new FakeApi(node, { clock: systemClock });
+  it("to Watch and RangeStream calls are delayed while the memory for unread responses is used up", async () => {
+    const api = new FakeApi(node, { memory });
     node.kv.put(putRequest("large", "v".repeat(100_000)));
     const watch = api.open("/etcdserverpb.Watch/Watch");
     watch.receive(encodeWatchRequest({ case: "create", request: watchCreate("large") }));

@@ -58,7 +58,7 @@ describe("Reading keys over REST", () => {
   it("limits the number of values that concurrent requests load from disk", async () => {
     const { kv } = fixture.node;
     store("a");
-    const count = Math.ceil(limits.loadedResponseBytesMax / 1_572_864) + 5;
+    const count = Math.ceil(fixture.memory.diskReads.keys.bytesMax / 1_572_864) + 5;
     const [barrier, disk] = [createDeferred<void>(), createDeferred<void>()];
     let [waitingCount, loadingCount] = [0, 0];
     fixture.node.readBarrier = () => {

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
+import { setTimeout as delay } from "node:timers/promises";
 import { limits } from "../../../../../../../src/lib/limits.ts";
-import { responseBudgetOf } from "../../../../../../../src/server/api/transport/response-budget.ts";
+import { fillResponses } from "../../../../../../support/client-memory.ts";
 import { until } from "../../../fake-call.ts";
 import { putRequest } from "../../../requests.ts";
 import { HttpFixture } from "../../http-fixture.ts";
@@ -48,13 +49,13 @@ describe("POST /v1/txn", () => {
 
   it("waits for the memory budget of unread responses before it builds a large result, then streams it", async () => {
     for (let i = 0; i < 300; i++) fixture.node.kv.put(putRequest(`k${i}`, "v".repeat(1_000)));
-    const budget = responseBudgetOf(fixture.clock);
-    budget.add(limits.unreadResponseBytesMax);
+    const budget = fixture.memory.responses;
+    const free = fillResponses(fixture.memory);
     const pending = post('{"then":[{"get":{"key":"k","prefix":true}}]}');
-    await until(() => budget.hasWaiters);
-    budget.add(-limits.unreadResponseBytesMax);
+    assert.equal(await Promise.race([pending, delay(50, "waits")]), "waits");
+    free();
     const { headers, json } = await pending;
     assert.deepEqual([headers["transfer-encoding"], json.results[0].get.kvs.length], ["chunked", 300]);
-    assert.equal(budget.bytes, 0);
+    await until(() => budget.bytes === 0);
   });
 });

@@ -3,9 +3,9 @@ import { type ByteString, EMPTY, fromUtf8 } from "../../../../../../../src/lib/b
 import { RequestError } from "../../../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../../../src/lib/limits.ts";
 import { SimpleTokens } from "../../../../../../../src/server/api/credentials/simple-tokens.ts";
-import { responseBudgetOf } from "../../../../../../../src/server/api/transport/response-budget.ts";
 import { authChange } from "../../../../../../../src/server/auth/index.ts";
 import { watchCatchUpLimits } from "../../../../../../../src/server/watch/index.ts";
+import { createMemory } from "../../../../../../support/client-memory.ts";
 import { until } from "../../../fake-call.ts";
 import { putRequest } from "../../../requests.ts";
 import { HttpFixture } from "../../http-fixture.ts";
@@ -153,7 +153,7 @@ describe("GET /v1/watch", () => {
 
     it("makes the server buffer little more than watchQueueBytesMax, and later receives every event", async () => {
       const client = await stalled();
-      const { bytes } = responseBudgetOf(fixture.clock);
+      const { bytes } = fixture.memory.responses;
       assert.ok(
         bytes > value.length && bytes < limits.watchQueueBytesMax + 3 * value.length,
         `${bytes} bytes`,
@@ -172,7 +172,7 @@ describe("GET /v1/watch", () => {
     it("releases its memory and its watcher when it disconnects", async () => {
       (await stalled()).close();
       await until(() => fixture.node.watchHub.metrics().streams === 0);
-      await until(() => responseBudgetOf(fixture.clock).bytes === 0);
+      await until(() => fixture.memory.responses.bytes === 0);
       assert.deepEqual(
         fixture.observed.filter((line) => /^(started|handled)/.test(line)),
         ["started Watch", "handled Watch 1"],
@@ -232,7 +232,7 @@ describe("GET /v1/watch", () => {
     it("ends the stream at the first heartbeat after its token has expired, and rejects the reconnect with 401", async () => {
       const { clock, node } = fixture;
       const { users } = node.authorizer;
-      const token = await new SimpleTokens(users, clock, 1, fixture.node).issue({
+      const token = await new SimpleTokens(users, createMemory(clock), 1, fixture.node).issue({
         user: "root",
         checkedAt: users.revision,
       });

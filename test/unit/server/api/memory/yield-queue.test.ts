@@ -1,18 +1,12 @@
 import assert from "node:assert/strict";
-import { SystemClock } from "../../../../../../src/lib/clock.ts";
-import {
-  requestYieldQueueOf,
-  responseYieldQueueOf,
-} from "../../../../../../src/server/api/http/io/yield-queue.ts";
+import { createMemory } from "../../../../support/client-memory.ts";
 
 describe("YieldQueue (spreads HTTP work over event-loop iterations)", () => {
   it("runs tasks in order, each in its own event-loop iteration", async () => {
-    const clock = new SystemClock();
+    const memory = createMemory();
     const seen: string[] = [];
     const tasks = ["a", "b", "c"].map((name) =>
-      requestYieldQueueOf(clock)
-        .next(clock)
-        .then(() => seen.push(name)),
+      memory.requestTurns.next({ isCancelled: false }).then(() => seen.push(name)),
     );
     const others = async () => {
       while (seen.length < 5) {
@@ -25,14 +19,12 @@ describe("YieldQueue (spreads HTTP work over event-loop iterations)", () => {
   });
 
   it("keeps processing responses promptly while a thousand incoming requests are queued", async () => {
-    const clock = new SystemClock();
+    const memory = createMemory();
     let read = 0;
     const requests = Array.from({ length: 1_000 }, () =>
-      requestYieldQueueOf(clock)
-        .next(clock)
-        .then(() => read++),
+      memory.requestTurns.next({ isCancelled: false }).then(() => read++),
     );
-    for (let i = 0; i < 10; i++) await responseYieldQueueOf(clock).next(clock);
+    for (let i = 0; i < 10; i++) await memory.responseTurns.next({ isCancelled: false });
     assert.ok(read < 20, `${read} requests were processed first`);
     await Promise.all(requests);
   });

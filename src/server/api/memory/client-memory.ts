@@ -1,0 +1,158 @@
+/** The account of all memory that the clients of one member can hold. See DESIGN.md. */
+
+import type { Socket } from "node:net";
+import type { Duplex } from "node:stream";
+import { ByteSemaphore } from "../../../lib/async/byte-semaphore.ts";
+import type { Clock, Timer } from "../../../lib/clock.ts";
+import { BoundedCache } from "../../../lib/collections/bounded-cache.ts";
+import { IntMap } from "../../../lib/collections/int-map.ts";
+import type { Logger } from "../../../lib/logger.ts";
+import { ClientAccount, costBytes, type Pools } from "./client-account.ts";
+import { MemoryPool } from "./memory-pool.ts";
+import { ResponsePool } from "./response-pool.ts";
+import { YieldQueue } from "./yield-queue.ts";
+
+/** The fraction of the member's client memory that each use gets. */
+const shares = {
+  connections: 3 / 8,
+  requests: 3 / 16,
+  /** Unread responses can reach twice this share before clients are disconnected immediately. */
+  responses: 5 / 32,
+  decompression: 1 / 16,
+  /** Each of the two caches. */
+  cache: 1 / 64,
+  /** Each of the two kinds of disk read. They reserve for values of the maximum size, and so use far less. */
+  diskReads: 1 / 4,
+} as const;
+/** Number of requests of the maximum size that always fit, however large `--max-request-bytes` is. */
+const LARGEST_REQUESTS_MIN = 4;
+/** A connection with more than this fraction of the memory for connections is the first to lose. */
+const OUTSIZED_SHARE = 1 / 8;
+const CHECK_INTERVAL_MS = 1_000;
+
+export interface ClientMemoryOptions {
+  /** The member's memory for clients (`MemoryBudget.clientBytes`). */
+  readonly bytesMax: number;
+  /** Maximum size of one request message, in bytes. */
+  readonly messageBytesMax: number;
+  readonly isAuthEnabled: () => boolean;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/** The state of one use of client memory, for the metrics. */
+export interface MemoryUse {
+  readonly name: string;
+  readonly bytes: number;
+  readonly bytesMax: number;
+  /** Number of requests and connections that have been dropped to free memory. */
+  readonly dropCount: number;
+}
+
+export class ClientMemory implements Pools {
+  readonly clock: Clock;
+  /** Connections, their buffered input, and their streams, including cancelled ones whose handlers still run. */
+  readonly connections: MemoryPool;
+  /** Requests that are arriving, waiting or being handled. */
+  readonly requests: MemoryPool;
+  readonly responses: ResponsePool;
+  readonly decompression: ByteSemaphore;
+  /** Reads from disk. Single keys have their own semaphore, so that they do not wait behind lists. */
+  readonly diskReads: { readonly keys: ByteSemaphore; readonly lists: ByteSemaphore };
+  /** Queues for converting JSON. Responses have their own, so that a flood of requests does not delay them. */
+  readonly requestTurns: YieldQueue;
+  readonly responseTurns: YieldQueue;
+  readonly #bytesMax: number;
+  readonly #caches: BoundedCache<unknown>[] = [];
+  readonly #accountsBySocket = new WeakMap<Duplex, ClientAccount>();
+  readonly #accounts = new IntMap<ClientAccount>();
+  #lastNumber = 0;
+  #checkTimer: Timer | undefined;
+
+  constructor({ bytesMax, messageBytesMax, isAuthEnabled, clock, log }: ClientMemoryOptions) {
+    const poolOf = (name: "connections" | "requests" | "responses", bytesMin = 0) => ({
+      name,
+      bytesMax: Math.max(bytesMin, Math.floor(bytesMax * shares[name])),
+      clock,
+      log,
+    });
+    this.clock = clock;
+    this.#bytesMax = bytesMax;
+    this.connections = new MemoryPool({ ...poolOf("connections"), outsizedShare: OUTSIZED_SHARE });
+    this.requests = new MemoryPool(poolOf("requests", LARGEST_REQUESTS_MIN * messageBytesMax));
+    this.responses = new ResponsePool(poolOf("responses"), isAuthEnabled);
+    this.decompression = new ByteSemaphore(Math.max(2 * messageBytesMax, bytesMax * shares.decompression));
+    const diskBytes = bytesMax * shares.diskReads;
+    this.diskReads = { keys: new ByteSemaphore(diskBytes), lists: new ByteSemaphore(diskBytes) };
+    this.requestTurns = new YieldQueue(clock);
+    this.responseTurns = new YieldQueue(clock);
+  }
+
+  /**
+   * Returns the account of a connection, and opens it if this is the first use. A TLS socket has the account of the
+   * socket that it is layered on.
+   */
+  accountOf(socket: Duplex, host?: string): ClientAccount {
+    const accepted = (socket as { readonly _parent?: Duplex | null })._parent ?? socket;
+    return this.#accountsBySocket.get(accepted) ?? this.#open(accepted, host);
+  }
+
+  /** Makes an in-memory stream, which carries one request of a connection, use that connection's account. */
+  share(stream: Duplex, account: ClientAccount): void {
+    this.#accountsBySocket.set(stream, account);
+  }
+
+  /** Creates a cache whose keys are chosen by clients. */
+  createCache<V>(): BoundedCache<V> {
+    const cache = new BoundedCache<V>(this.#bytesMax * shares.cache);
+    this.#caches.push(cache);
+    return cache;
+  }
+
+  get uses(): readonly MemoryUse[] {
+    const use = (name: string, parts: readonly Pick<MemoryUse, "bytes" | "bytesMax">[]): MemoryUse => ({
+      name,
+      bytes: parts.reduce((sum, { bytes }) => sum + bytes, 0),
+      bytesMax: parts.reduce((sum, { bytesMax }) => sum + bytesMax, 0),
+      dropCount: 0,
+    });
+    const reserved = ({ acquiredBytes, bytesMax }: ByteSemaphore) => ({ bytes: acquiredBytes, bytesMax });
+    return [
+      this.connections,
+      this.requests,
+      this.responses,
+      use("decompression", [reserved(this.decompression)]),
+      use("disk_reads", Object.values(this.diskReads).map(reserved)),
+      use("caches", this.#caches),
+    ];
+  }
+
+  #open(socket: Duplex, host = (socket as Socket).remoteAddress ?? "unknown"): ClientAccount {
+    const account = new ClientAccount(socket, host, this);
+    if (socket.destroyed) {
+      account.close();
+      return account;
+    }
+    this.#accountsBySocket.set(socket, account);
+    const number = ++this.#lastNumber;
+    this.#accounts.set(number, account);
+    this.#checkTimer ??= this.clock.every(CHECK_INTERVAL_MS, () => this.#check());
+    socket.once("close", () => {
+      account.close();
+      // V8 frees a closed socket late, and the entry would keep the whole connection in memory until then.
+      this.#accountsBySocket.delete(socket);
+      this.#accounts.delete(number);
+      if (this.#accounts.size > 0) return;
+      this.#checkTimer?.cancel();
+      this.#checkTimer = undefined;
+    });
+    account.addFixed(costBytes.socket);
+    return account;
+  }
+
+  #check(): void {
+    // A paused socket fills its buffer without an event.
+    for (const account of this.#accounts.values()) account.measureInput();
+    this.responses.checkReaders();
+  }
+}
