@@ -1,8 +1,9 @@
-import type { Cancellable } from "../../../../lib/async/wait-list.ts";
-import type { ClientMemory } from "../../memory/client-memory.ts";
 /**
  * Lets the JSON gateway and the REST API convert large responses to JSON without blocking the event loop.
  */
+
+import type { Cancellable } from "../../../../lib/async/wait-list.ts";
+import type { ClientMemory } from "../../memory/client-memory.ts";
 
 /**
  * Response messages of at least this many bytes are converted to JSON incrementally, because the conversion
