@@ -6,7 +6,7 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { link, lstat, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { isIP } from "node:net";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { UsageError } from "../../lib/errors.ts";
 import { createDirectoryDurably } from "../../lib/fs/file-operations.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
@@ -121,6 +121,7 @@ export async function makeCertificates(
   await createDirectory(folder);
   for (const ca of [clientCa, peerCa]) if (ca?.files.isNew) await writePair(ca.files, ca.pair, false);
   for (const { files, pair } of issued) await writePair(files, pair, isOverwriting);
+  await new NodeFs().syncDirectory(folder);
   return { ca: clientCa.files, peerCa: peerCa?.files, certificates: issued.map(({ files }) => files) };
 }
 
@@ -268,7 +269,6 @@ async function writePair(
   } finally {
     await rm(formerKey, { force: true });
   }
-  await new NodeFs().syncDirectory(dirname(certPath));
 }
 
 /**
