@@ -191,6 +191,11 @@ export const limits = {
    */
   protocolSniffMsMax: 10_000,
   /**
+   * Maximum number of bytes that a client may send before its TLS handshake completes. OpenSSL checks every
+   * signature of a chain, even of an untrusted one. A post-quantum key share and eight RSA 4096 certificates fit.
+   */
+  tlsHandshakeBytesMax: 16_384,
+  /**
    * Maximum time that a client connection is kept waiting while the member starts, in milliseconds. Without
    * this limit, a write could be applied long after its client has given up.
    */

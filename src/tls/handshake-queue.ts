@@ -1,38 +1,170 @@
 /**
- * Throttles incoming TLS handshakes, so that a burst of new connections does not block a server's event loop.
+ * Limits the bytes and the CPU time of incoming TLS handshakes, so that clients that have not authenticated
+ * cannot block a server's event loop.
  */
 
 import type { Socket } from "node:net";
 import type { Server } from "node:tls";
 import { afterIdleTimeout, type Clock } from "../lib/clock.ts";
+import { boundaryOf } from "../lib/exceptions/connection-boundary.ts";
+import { limits } from "../lib/limits.ts";
+import { HandshakeInput } from "./handshake-input.ts";
+
+/** Time that one step of a handshake may take without a pause after it. An RSA 4096 signature takes half of it. */
+const STEP_MS_FREE = 20;
+/** Ratio of the pause after a longer step to the excess time. */
+const PAUSE_FACTOR = 4;
+const PAUSE_MS_MAX = 1_000;
+const CLOSE_LISTENERS_MAX = 20;
+/**
+ * Handshakes are queued by their size in units of this many bytes. The cost of a certificate chain grows with its
+ * size, so costly handshakes wait for each other and ordinary ones overtake them.
+ */
+const SIZE_CLASS_BYTES = 2_048;
 
 /**
- * Makes a TLS server start only one handshake per event-loop iteration, in the order in which the clients'
- * first bytes arrived. Call this before the server listens.
+ * Runs one handshake step per event-loop iteration. A step processes what one client has sent so far.
  *
- * A handshake takes a millisecond or more, so a thousand clients that reconnect together would otherwise
- * delay Raft heartbeats for longer than an election timeout. A connection whose first bytes do not arrive
- * within `idleTimeoutMs` is closed. Node's `handshakeTimeout` starts only after the first bytes have arrived.
+ * A step takes a millisecond or more, so a thousand clients that reconnect together would otherwise delay Raft
+ * heartbeats for longer than an election timeout.
  */
-export function queueHandshakes<S extends Server>(server: S, clock: Clock, idleTimeoutMs: number): S {
-  const begin = server.listeners("connection");
-  server.removeAllListeners("connection");
-  const waiting: Socket[] = [];
+class StepQueue {
+  readonly #clock: Clock;
+  /** The waiting steps by port, client address and size. The lanes take turns. */
+  readonly #lanes = new Map<string, Set<() => void>>();
+  #isScheduled = false;
 
-  const beginNext = (): void => {
-    let socket = waiting.shift();
-    while (socket?.destroyed === true) socket = waiting.shift();
-    if (waiting.length > 0) clock.defer(beginNext);
-    if (socket !== undefined) for (const listener of begin) listener.call(server, socket);
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Queues `step`. Returns a function that removes it. */
+  add(key: string, step: () => void): () => void {
+    const lane = this.#lanes.get(key) ?? new Set();
+    this.#lanes.set(key, lane.add(step));
+    if (!this.#isScheduled) this.#clock.defer(this.#runNext);
+    this.#isScheduled = true;
+    return () => {
+      if (lane.delete(step) && lane.size === 0) this.#lanes.delete(key);
+    };
+  }
+
+  readonly #runNext = (): void => {
+    const startMs = this.#clock.nowMs();
+    try {
+      this.#takeNext()?.();
+    } finally {
+      const pauseMs = Math.min(PAUSE_FACTOR * (this.#clock.nowMs() - startMs - STEP_MS_FREE), PAUSE_MS_MAX);
+      if (pauseMs > 0) this.#clock.after(pauseMs, this.#runNext);
+      else if (this.#lanes.size > 0) this.#clock.defer(this.#runNext);
+      else this.#isScheduled = false;
+    }
   };
 
+  #takeNext(): (() => void) | undefined {
+    const [first] = this.#lanes;
+    if (first === undefined) return undefined;
+    const [key, lane] = first;
+    const [step] = lane;
+    lane.delete(step!);
+    this.#lanes.delete(key);
+    if (lane.size > 0) this.#lanes.set(key, lane);
+    return step;
+  }
+}
+
+/** All listeners of a member have the same clock. They share one queue, because they share the event loop. */
+const queues = new WeakMap<Clock, StepQueue>();
+
+/** The handshake of one connection, from the client's first bytes until it completes or the connection closes. */
+class Handshake {
+  readonly #socket: Socket;
+  readonly #queue: StepQueue;
+  readonly #begin: () => void;
+  #input: HandshakeInput | undefined;
+  /** Input that OpenSSL has not seen yet. */
+  #waiting: Buffer[] = [];
+  #fedBytes = 0;
+  #isComplete = false;
+  #dequeue: (() => void) | undefined;
+
+  constructor(socket: Socket, queue: StepQueue, begin: () => void) {
+    this.#socket = socket;
+    this.#queue = queue;
+    this.#begin = begin;
+    socket.once("close", () => this.#dequeue?.());
+    this.#enqueue(socket.readableLength);
+  }
+
+  #enqueue(waitingBytes: number): void {
+    const socket = this.#socket;
+    const sizeBytes = Math.min(this.#fedBytes + waitingBytes, limits.tlsHandshakeBytesMax);
+    const key = `${socket.localPort} ${socket.remoteAddress} ${Math.floor(sizeBytes / SIZE_CLASS_BYTES)}`;
+    const boundary = boundaryOf(socket);
+    this.#dequeue ??= this.#queue.add(
+      key,
+      boundary === undefined ? this.#step : () => boundary.run(this.#step),
+    );
+  }
+
+  readonly #step = (): void => {
+    this.#dequeue = undefined;
+    if (this.#socket.destroyed) return;
+    this.#input ??= this.#start();
+    const input = this.#input;
+    const bytes = Buffer.concat(this.#waiting.splice(0));
+    const allowed = bytes.subarray(0, limits.tlsHandshakeBytesMax - this.#fedBytes);
+    this.#fedBytes += allowed.length;
+    input.feed(allowed);
+    // A TLS 1.3 client may send requests right behind its last handshake message.
+    if (this.#isComplete) input.feed(bytes.subarray(allowed.length));
+    else if (this.#fedBytes < limits.tlsHandshakeBytesMax) input.resume();
+    else
+      input.tlsSocket.destroy(
+        new Error(
+          `tls: the handshake exceeds ${limits.tlsHandshakeBytesMax} bytes; send fewer or smaller certificates`,
+        ),
+      );
+  };
+
+  #start(): HandshakeInput {
+    const first: Buffer | null = this.#socket.read();
+    if (first !== null) this.#waiting.push(first);
+    const input = new HandshakeInput(this.#socket, this.#begin, (chunk) => {
+      this.#waiting.push(chunk);
+      this.#enqueue(chunk.length);
+    });
+    input.tlsSocket.prependOnceListener("secure", () => {
+      this.#isComplete = true;
+      input.release();
+    });
+    return input;
+  }
+}
+
+/**
+ * Makes a TLS server process its handshakes in steps that share the event loop with other work, and close a
+ * connection whose handshake exceeds `limits.tlsHandshakeBytesMax`. Call this before the server listens.
+ *
+ * A connection whose first bytes do not arrive within `idleTimeoutMs` is closed. Node's `handshakeTimeout`
+ * starts only with the first step.
+ */
+export function queueHandshakes<S extends Server>(server: S, clock: Clock, idleTimeoutMs: number): S {
+  const listeners = server.listeners("connection");
+  server.removeAllListeners("connection");
+  const queue = queues.get(clock) ?? new StepQueue(clock);
+  queues.set(clock, queue);
   server.on("connection", (socket: Socket) => {
+    // Each layer from the listener to OpenSSL waits for "close", which exceeds the count at which Node warns of a leak.
+    socket.setMaxListeners(CLOSE_LISTENERS_MAX);
     const idleTimer = afterIdleTimeout(clock, idleTimeoutMs, () => socket.destroy());
     socket.on("error", () => {}); // A "close" event follows.
     socket.once("close", () => idleTimer.cancel());
     socket.once("readable", () => {
       idleTimer.cancel();
-      if (waiting.push(socket) === 1) clock.defer(beginNext);
+      new Handshake(socket, queue, () => {
+        for (const listener of listeners) listener.call(server, socket);
+      });
     });
   });
   return server;

@@ -64,7 +64,7 @@ export interface SecureOptions {
  * Prepares a TLS server. Call this before the server listens. The server then:
  *
  * - uses the latest certificates for each new connection;
- * - starts only one handshake per event-loop iteration;
+ * - limits the bytes and the CPU time of unfinished handshakes;
  * - logs and closes rejected connections, without emitting "secureConnection" for them.
  */
 export function secureServer<S extends Server>(server: S, options: SecureOptions): S {

@@ -1,11 +1,16 @@
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { type AddressInfo, connect, type Socket } from "node:net";
+import { buffer } from "node:stream/consumers";
 import { setTimeout as delay } from "node:timers/promises";
-import { connect as connectTls, createServer, type Server } from "node:tls";
-import { SystemClock } from "../../../src/lib/clock.ts";
+import { type ConnectionOptions, connect as connectTls, createServer, type Server } from "node:tls";
+import { SystemClock, type Timer } from "../../../src/lib/clock.ts";
+import { limits } from "../../../src/lib/limits.ts";
 import { queueHandshakes } from "../../../src/tls/handshake-queue.ts";
+import { costlyChain } from "../../support/harness/costly-chain.ts";
+import { certificate } from "./tls-fixture.ts";
 
 const tlsFile = (name: string): Buffer =>
   readFileSync(new URL(`../../support/fixtures/tls/${name}`, import.meta.url));
@@ -13,6 +18,18 @@ const tlsFile = (name: string): Buffer =>
 /** A clock that runs deferred callbacks only when the test ends the event-loop iteration. */
 class ManualDeferClock extends SystemClock {
   #deferred: (() => void)[] = [];
+  /** The time, which only the test advances. */
+  timeMs = 0;
+  readonly delaysMs: number[] = [];
+
+  override nowMs(): number {
+    return this.timeMs;
+  }
+
+  override after(delayMs: number, fn: () => void): Timer {
+    this.delaysMs.push(delayMs);
+    return super.after(delayMs, fn);
+  }
 
   override defer(fn: () => void): void {
     this.#deferred.push(fn);
@@ -36,7 +53,10 @@ describe("queueHandshakes", () => {
     clock = new ManualDeferClock();
     const cert = tlsFile("localhost.cert.pem");
     server = queueHandshakes(
-      createServer({ cert, key: tlsFile("localhost.key.pem") }, (socket) => socket.on("error", () => {})),
+      createServer(
+        { cert, key: tlsFile("localhost.key.pem"), requestCert: true, rejectUnauthorized: false },
+        (socket) => socket.on("error", () => {}),
+      ),
       clock,
       idleTimeoutMs,
     );
@@ -49,30 +69,102 @@ describe("queueHandshakes", () => {
   });
 
   /** Opens a connection and returns both of its ends. */
-  async function openConnection(isTls: boolean): Promise<{ client: Socket; accepted: Socket }> {
+  async function openConnection(
+    isTls: boolean,
+    options: ConnectionOptions = {},
+  ): Promise<{ client: Socket; accepted: Socket }> {
     const accepted = once(server, "connection") as Promise<[Socket]>;
     const address = { port: (server.address() as AddressInfo).port, host: "127.0.0.1" };
-    const client = isTls ? connectTls({ ...address, rejectUnauthorized: false }) : connect(address);
+    const client = isTls
+      ? connectTls({ ...address, ...options, rejectUnauthorized: false })
+      : connect(address);
     client.on("error", () => {});
     clients.push(client);
     return { client, accepted: (await accepted)[0] };
   }
 
+  /** Ends event-loop iterations until `event` has happened. */
+  async function runUntil<T>(event: Promise<T>): Promise<T> {
+    const timer = setInterval(() => clock.endIteration(), 1);
+    return await event.finally(() => clearInterval(timer));
+  }
+
   it("starts one handshake per event-loop iteration, in the order in which the first bytes arrived", async () => {
     await listen(60_000);
     await openConnection(false); // This client sends nothing and must not delay the others.
-    const served: Promise<unknown>[] = [];
+    const queued: Socket[] = [];
     for (let count = 0; count < 4; count++) {
-      const { client, accepted } = await openConnection(true);
-      served.push(once(client, "secureConnect"));
+      const { accepted } = await openConnection(true);
+      queued.push(accepted);
       await once(accepted, "readable");
     }
-    for (const [index, isServed] of served.entries()) {
-      assert(clock.hasDeferred, `the handshake of client ${index} started too early`);
+    for (const started of [1, 2, 3, 4]) {
       clock.endIteration();
-      await isServed;
+      assert.deepEqual(
+        queued.map(({ readableLength }) => readableLength === 0),
+        queued.map((_, index) => index < started),
+      );
     }
-    assert(!clock.hasDeferred);
+  });
+
+  it("does not check the client's certificates before their turn, and pauses after a slow check", async () => {
+    await listen(60_000);
+    let completed = 0;
+    server.on("secureConnection", () => {
+      completed++;
+      clock.timeMs += 120;
+    });
+    for (let count = 0; count < 2; count++) await once((await openConnection(true)).accepted, "readable");
+    clock.endIteration();
+    clock.endIteration();
+    await Promise.all(clients.map((client) => once(client, "secureConnect")));
+    while (!clock.hasDeferred) await delay(1);
+    assert.equal(completed, 0);
+    clock.endIteration();
+    assert.deepEqual([completed, clock.delaysMs.at(-1)], [1, 400]);
+    clock.endIteration();
+    assert.equal(completed, 1);
+    await runUntil(once(server, "secureConnection"));
+  });
+
+  for (const maxVersion of ["TLSv1.2", "TLSv1.3"] as const) {
+    it(`closes a ${maxVersion} connection whose certificate chain exceeds tlsHandshakeBytesMax`, async () => {
+      await listen(60_000);
+      server.on("secureConnection", () => assert.fail("the handshake completed"));
+      const failed = once(server, "tlsClientError");
+      await openConnection(true, { ...costlyChain(14), maxVersion });
+      const [error] = await runUntil(failed);
+      assert.match(error.message, new RegExp(`handshake exceeds ${limits.tlsHandshakeBytesMax} bytes`));
+    });
+
+    it(`accepts a ${maxVersion} certificate of 12 KB, and delivers a large request that follows it immediately`, async () => {
+      await listen(60_000);
+      server.on("secureConnection", (socket) => socket.pipe(socket));
+      const hosts = Array.from({ length: 200 }, (_, index) => `${"h".repeat(46)}${index}.example`);
+      const { client } = await openConnection(true, {
+        ...(await certificate("large", { hosts })),
+        maxVersion,
+      });
+      const request = randomBytes(1_000_000);
+      client.end(request);
+      assert.ok(request.equals(await runUntil(buffer(client))));
+    });
+  }
+
+  it("lets an ordinary handshake overtake waiting handshakes with long chains", async () => {
+    await listen(60_000);
+    for (let count = 0; count < 6; count++)
+      await once((await openConnection(true, costlyChain(4))).accepted, "readable");
+    for (const _ of clients) clock.endIteration();
+    await Promise.all(clients.map((client) => once(client, "secureConnect")));
+    const { client } = await openConnection(true);
+    const order: (number | undefined)[] = [];
+    server.on("secureConnection", ({ remotePort }) => order.push(remotePort));
+    while (order.length < clients.length) {
+      await delay(10);
+      clock.endIteration();
+    }
+    assert.notEqual(order.at(-1), client.localPort);
   });
 
   it("skips connections that closed while they were queued", async () => {
@@ -81,7 +173,7 @@ describe("queueHandshakes", () => {
     await once(gone.accepted, "readable");
     const { client, accepted } = await openConnection(true);
     await once(accepted, "readable");
-    gone.accepted.destroy();
+    await once(gone.accepted.destroy(), "close");
     clock.endIteration();
     await once(client, "secureConnect");
   });

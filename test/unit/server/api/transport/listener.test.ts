@@ -46,7 +46,8 @@ describe("The listener of a TLS port", () => {
     socket.on("data", () => {});
     socket.on("close", () => seen.push("close"));
     client.destroy();
-    await once(socket, "close");
+    // The connection is reset if the client has not read its session tickets yet.
+    await new Promise((resolve) => socket.once("close", resolve));
     await turnEnd();
     listeners.stopAccepting();
     assert.deepEqual(seen, ["close"]);
