@@ -50,13 +50,8 @@ export interface HttpServerOptions {
   readonly memory: ClientMemory;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Overrides the default timeouts in tests. Values are in milliseconds. */
-  readonly timeouts?: {
-    readonly headersMs: number;
-    readonly requestMs: number;
-    readonly checkMs: number;
-    readonly idleMs: number;
-  };
+  /** Factor by which tests shorten all timeouts. Default: 1. */
+  readonly timeoutScale?: number;
 }
 
 /**
@@ -80,14 +75,14 @@ export class HttpServer {
   readonly #log: Logger;
 
   constructor(serverOptions: HttpServerOptions) {
-    const { listener, address, tls, bodyBytesMax, connectionLimiter, memory, clock, log, timeouts } =
-      serverOptions;
+    const { listener, address, tls, bodyBytesMax, connectionLimiter, memory, clock, log } = serverOptions;
+    const scaled = (timeoutMs: number): number => Math.ceil(timeoutMs * (serverOptions.timeoutScale ?? 1));
     const options = {
       maxHeaderSize: limits.headerBytesMax,
-      headersTimeout: timeouts?.headersMs ?? limits.httpHeadersTimeoutMs,
-      requestTimeout: timeouts?.requestMs ?? limits.httpRequestTimeoutMs,
-      connectionsCheckingInterval: timeouts?.checkMs ?? 1_000,
-      keepAliveTimeout: limits.httpKeepAliveTimeoutMs,
+      headersTimeout: scaled(limits.httpHeadersTimeoutMs),
+      requestTimeout: scaled(limits.httpRequestTimeoutMs),
+      connectionsCheckingInterval: scaled(1_000),
+      keepAliveTimeout: scaled(limits.httpKeepAliveTimeoutMs),
       requireHostHeader: true,
       IncomingMessage: serverOptions.hasWebSockets ? SelectiveUpgradeRequest : IncomingMessage,
     };
@@ -115,7 +110,7 @@ export class HttpServer {
     });
     if (tls !== undefined)
       this.#server.on("connection", (socket: Duplex) => memory.accountOf(socket).addFixed(costBytes.tls));
-    this.#server.timeout = timeouts?.idleMs ?? limits.httpSocketIdleTimeoutMs;
+    this.#server.timeout = scaled(limits.httpSocketIdleTimeoutMs);
     this.#server.on("checkContinue", (req, res) => {
       if (declaredLength(req) <= bodyBytesMax) res.writeContinue();
       ordered(req, res);

@@ -11,7 +11,6 @@ import {
   type HealthObserver,
   type HttpAppOptions,
   HttpServer,
-  type HttpServerOptions,
 } from "../../../../../src/server/api/http/index.ts";
 import {
   type ClientMemory,
@@ -60,7 +59,7 @@ export interface FixtureOptions {
   readonly requestBytesMax?: number;
   /** The member's memory for clients, in bytes. */
   readonly clientBytes?: number;
-  readonly timeouts?: HttpServerOptions["timeouts"];
+  readonly timeoutScale?: number;
   readonly renderMetrics?: () => Promise<string>;
 }
 
@@ -158,7 +157,7 @@ export class HttpFixture {
       memory,
       clock,
       log,
-      ...(options.timeouts === undefined ? {} : { timeouts: options.timeouts }),
+      timeoutScale: options.timeoutScale ?? 1,
     });
   }
 

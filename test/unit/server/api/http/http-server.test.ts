@@ -13,32 +13,69 @@ import type { ConnectionLimiter } from "../../../../../src/server/api/transport/
 import { createMemory } from "../../../../support/client-memory.ts";
 import { HttpFixture } from "./http-fixture.ts";
 
-const quick = { headersMs: 150, requestMs: 300, checkMs: 50, idleMs: 1_000 };
+const timeoutScale = 0.015;
+const quick = {
+  requestMs: limits.httpRequestTimeoutMs * timeoutScale,
+  idleMs: limits.httpSocketIdleTimeoutMs * timeoutScale,
+};
 
 describe("HttpServer", () => {
   let fixture: HttpFixture;
   beforeEach(async () => {
-    fixture = await HttpFixture.start({ timeouts: quick, requestBytesMax: 1_100 });
+    fixture = await HttpFixture.start({ timeoutScale, requestBytesMax: 1_100 });
   });
   afterEach(() => fixture.stop());
 
-  it("responds with 408 if the headers arrive too slowly (etcd PR 22143)", async () => {
+  /** Sends `start`, and then `piece` again and again. Resolves with the response once the server closes the connection. */
+  function trickle(start: string, piece: string): Promise<string> {
     const socket = connect(fixture.port, "127.0.0.1");
-    const trickle = setInterval(() => socket.write("X-Slow: 1\r\n"), 20);
-    socket.write("GET /health HTTP/1.1\r\nHost: a\r\n");
-    const response = await collect(socket);
-    clearInterval(trickle);
-    assert.match(response, /^HTTP\/1\.1 408 /);
+    socket.write(start);
+    const timer = setInterval(() => socket.write(piece), 50);
+    return collect(socket).finally(() => clearInterval(timer));
+  }
+
+  it("responds with 408 if the headers arrive too slowly (etcd PR 22143), and gives a body more time", async () => {
+    const body = trickle("PUT /k HTTP/1.1\r\nHost: a\r\nContent-Length: 900\r\n\r\n", "x");
+    // Without a timeout of their own, the later headers would be given up on after the earlier body.
+    await delay(100);
+    const headers = trickle("GET /health HTTP/1.1\r\nHost: a\r\n", "X-Slow: 1\r\n");
+    assert.match(
+      await Promise.race([headers, body.then(() => "the body timed out first")]),
+      /^HTTP\/1\.1 408 /,
+    );
+    assert.match(await body, /^$|^HTTP\/1\.1 408 /);
+    assert.equal(fixture.node.commands.length, 0);
   });
 
-  it("closes the connection if the body arrives too slowly", async () => {
-    const socket = connect(fixture.port, "127.0.0.1");
-    socket.write("PUT /k HTTP/1.1\r\nHost: a\r\nContent-Length: 900\r\n\r\n");
-    const trickle = setInterval(() => socket.write("x"), 20);
-    const response = await collect(socket);
-    clearInterval(trickle);
-    assert.ok(response === "" || /^HTTP\/1\.1 408 /.test(response), response);
-    assert.equal(fixture.node.commands.length, 0);
+  it("tells the client for how long it may reuse an idle connection", async () => {
+    const server = new HttpServer({
+      ...bare(),
+      listener: (_req, res) => res.end(),
+      address: { host: "127.0.0.1", port: 0 },
+    });
+    const socket = connect(await server.listen(), "127.0.0.1");
+    socket.write("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
+    const [response] = await once(socket, "data");
+    await server.close(0);
+    // Load balancers commonly reuse a connection for a minute.
+    assert.ok(Number(/^Keep-Alive: timeout=(\d+)/m.exec(response)?.[1]) > 60, String(response));
+  });
+
+  it("closes a connection that is idle between two requests, or in the middle of a response", async () => {
+    const server = new HttpServer({
+      ...bare(),
+      listener: (req, res) => (req.url === "/complete" ? res.end() : res.flushHeaders()),
+      address: { host: "127.0.0.1", port: 0 },
+      timeoutScale: 0.005,
+    });
+    const port = await server.listen();
+    const responses = ["/complete", "/stalled"].map((path) => {
+      const socket = connect(port, "127.0.0.1");
+      socket.write(`GET ${path} HTTP/1.1\r\nHost: a\r\n\r\n`);
+      return collect(socket);
+    });
+    for (const response of await Promise.all(responses)) assert.match(response, /^HTTP\/1\.1 200 /);
+    await server.close(0);
   });
 
   it("responds with 431 if the headers exceed headerBytesMax", async () => {
@@ -114,11 +151,6 @@ describe("HttpServer", () => {
     assert.ok(!fixture.lines.some(({ level }) => level === "error"));
   });
 
-  it("has positive default timeouts for headers, requests and idle connections", () => {
-    assert.ok(limits.httpHeadersTimeoutMs > 0 && limits.httpHeadersTimeoutMs <= limits.httpRequestTimeoutMs);
-    assert.ok(limits.httpKeepAliveTimeoutMs > 0 && limits.httpSocketIdleTimeoutMs > 0);
-  });
-
   it("fails to listen if the port is in use", async () => {
     const second = new HttpServer({ ...bare(), address: { host: "127.0.0.1", port: fixture.port } });
     await assert.rejects(second.listen(), { code: "EADDRINUSE" });
@@ -128,7 +160,7 @@ describe("HttpServer", () => {
 describe("HttpServer with the JSON gateway", () => {
   let fixture: HttpFixture;
   beforeEach(async () => {
-    fixture = await HttpFixture.start({ timeouts: quick, surface: "client" });
+    fixture = await HttpFixture.start({ timeoutScale, surface: "client" });
   });
   afterEach(() => fixture.stop());
 
@@ -138,7 +170,7 @@ describe("HttpServer with the JSON gateway", () => {
     call.write('{"create_request":{"key":"YQ=="}}');
     const [response] = (await once(call, "response")) as [IncomingMessage];
     response.resume();
-    await delay(quick.requestMs + 3 * quick.checkMs);
+    await delay(quick.requestMs + 150);
     call.write('{"create_request":{"key":"Yg=="}}');
     const [second] = (await once(response, "data")) as [Buffer];
     assert.match(second.toString(), /"watch_id":"1","created":true/);
@@ -162,7 +194,7 @@ describe("HttpServer with the JSON gateway", () => {
 
 describe("HttpServer with a minimal request handler", () => {
   it("serves sockets that another listener hands to it, and applies its header timeout to them", async () => {
-    const server = new HttpServer({ ...bare(), timeouts: quick });
+    const server = new HttpServer({ ...bare(), timeoutScale });
     const acceptor = createServer((socket) => server.serve(socket));
     acceptor.listen(0, "127.0.0.1");
     await once(acceptor, "listening");
