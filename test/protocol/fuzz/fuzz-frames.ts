@@ -158,7 +158,8 @@ class FrameSource {
     const draw = this.#draw;
     if (draw.oneIn(10))
       return draw.pick(["/", "", "*", "/no.Such/Thing", `${SYNTHETIC}/Nothing`, draw.text(40)]);
-    return `${SYNTHETIC}/${draw.pick(this.#methods)}`;
+    const method = draw.pick(this.#methods);
+    return method.startsWith("/") ? method : `${SYNTHETIC}/${method}`;
   }
 
   #block(): Buffer {

@@ -50,8 +50,10 @@ export interface FrameCase {
 const MB = 1_048_576;
 /** Growth of a Node heap under ordinary load. */
 export const USUAL_RISE = 96 * MB;
-export const ECHO = `${SYNTHETIC}/Echo`;
-export const QUIET = `${SYNTHETIC}/Quiet`;
+/** `test:attack` aims these attacks at a real member, which has no synthetic methods. */
+const isRealMember = process.env["METASTORE_HOSTILE_MEMBER"] !== undefined;
+export const ECHO = isRealMember ? "/etcdserverpb.KV/Range" : `${SYNTHETIC}/Echo`;
+export const QUIET = isRealMember ? "/etcdserverpb.Watch/Watch" : `${SYNTHETIC}/Quiet`;
 export const MAX_WINDOW = 0x7fff_ffff;
 export const DEFAULT_WINDOW = 65_535;
 /** Number of small frames that are sent in one write. */

@@ -237,6 +237,7 @@ export const extendedSuites = (seed: string): readonly Suite[] => [
     requires: ["schemathesis"],
     isOneTest: true,
   },
+  { name: "Attack on a cluster", command: script("test:attack", `--minutes 10 --seed ${seed}`) },
   { name: "Hostile clients", command: script("test:hostile") },
   { name: "HTTP/2 conformance (h2spec)", command: script("test:h2spec") },
   {
