@@ -8,7 +8,7 @@ import { fork } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { type ClientHttp2Session, connect } from "node:http2";
-import { constants, setPriority, tmpdir } from "node:os";
+import { getPriority, setPriority, tmpdir } from "node:os";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -39,6 +39,7 @@ const WRITE_PAUSE_MS = 20;
 /** The legitimate client opens a new connection after this many writes, because connecting must work too. */
 const WRITES_PER_CONNECTION = 25;
 const PROBLEMS_SHOWN_MAX = 30;
+const NICENESS_MAX = 19;
 const MIB = 1_048_576;
 
 const seed = Number(flags.seed);
@@ -130,7 +131,7 @@ async function attack(attacker: string, orders: Orders): Promise<void> {
     const steps = orders.steps.slice(first, first + STEPS_PER_PROCESS);
     const env = { ...process.env, METASTORE_HOSTILE_MEMBER: "1" };
     const child = fork(fileURLToPath(new URL("attacker.ts", import.meta.url)), { env });
-    setPriority(child.pid!, constants.priority.PRIORITY_LOW);
+    setPriority(child.pid!, Math.min(getPriority() + NICENESS_MAX, NICENESS_MAX));
     let done = 0;
     const announce = (): unknown =>
       running.set(
@@ -188,6 +189,8 @@ checkBuild();
 console.log(`seed ${seed}, ${flags.minutes} minutes, ${allAttacks.length} attacks available`);
 const folder = mkdtempSync(join(tmpdir(), "metastore-attack-"));
 const cluster = new AttackedCluster(folder);
+for (const signal of ["SIGINT", "SIGTERM"])
+  process.once(signal, () => cluster.close().finally(() => process.exit(1)));
 await attackCluster(cluster).finally(() => cluster.close());
 const { writes, slowestMs, residentBytes } = totals;
 console.log(
