@@ -23,6 +23,9 @@ const idleFamilies = new Set([
   "etcd_debugging_snap_save_total_duration_seconds",
   "etcd_disk_defrag_inflight",
   "metastore_grpc_unknown_methods_total",
+  "metastore_client_memory_drops_total",
+  "metastore_disk_stall_seconds",
+  "metastore_connection_exceptions_total",
   // Automatic compaction is off by default.
   "metastore_auto_compaction_enabled",
   // The memory engine does not read or write a database.
