@@ -39,12 +39,12 @@ export async function openMemberTls(config: Config, fs: Fs, clock: Clock, log: L
       hosts: [...new Set([...listeners.map(({ host }) => host), ...advertised.map(hostOf)])],
       years: config.selfSignedYears,
     };
-    const load = (pair: PairFiles, unwritten?: SelfSignedPair["generated"]): Promise<TlsReloader> =>
-      TlsReloader.open({ files: { ...tls.files, pair }, rules: tls.rules, fs, clock, log }, unwritten);
+    const load = (pair: PairFiles, contents?: SelfSignedPair["contents"]): Promise<TlsReloader> =>
+      TlsReloader.open({ files: { ...tls.files, pair }, rules: tls.rules, fs, clock, log }, contents);
     if (tls.files.pair !== undefined) return await load(tls.files.pair);
     const own = await selfSignedPair({ ...selfSigned, fs, clock, log });
     selfSignedPairs.push(own);
-    return await load(own.pair, own.generated);
+    return await load(own.pair, own.contents);
   };
   const { clientListeners, clientHttpListeners, keyApiListener, advertiseClientUrls, peers } = config;
   const clientSide = [

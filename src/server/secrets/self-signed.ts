@@ -36,8 +36,8 @@ export interface SelfSignedOptions {
 /** A self-signed certificate and its key. */
 export interface SelfSignedPair {
   readonly pair: PairFiles;
-  /** The contents of the two files by path, if they are new and not yet written. */
-  readonly generated: ReadonlyMap<string, Buffer>;
+  /** The contents of the two files by path. New files are not yet written. */
+  readonly contents: ReadonlyMap<string, Buffer>;
   /** Writes the files if they are new. Throws StorageFailure. */
   save(): Promise<void>;
 }
@@ -53,11 +53,23 @@ export async function selfSignedPair(options: SelfSignedOptions): Promise<SelfSi
     key: { flag, path: join(folder, "key.pem") },
   };
   const startWallMs = clock.wallMs();
-  if (await isValidAt(startWallMs + VALIDITY_LEFT_MS_MIN, fs, pair))
-    return { pair, generated: new Map(), save: async () => {} };
+  const stored = await readPair(fs, pair).catch((error: Error) => {
+    throw new StorageFailure(
+      `${flag}: cannot read the generated certificate in ${folder}: ${error.message}`,
+      "Check that this user can read the directory, and that the disk is healthy. To generate a new certificate, remove the directory.",
+      { cause: error },
+    );
+  });
+  if (stored !== undefined && isValidAt(startWallMs + VALIDITY_LEFT_MS_MIN, stored)) {
+    const contents = new Map([
+      [pair.key.path, stored.key],
+      [pair.cert.path, stored.cert],
+    ]);
+    return { pair, contents, save: async () => {} };
+  }
   const endWallMs = startWallMs + years * YEAR_MS;
   const { key, cert } = await generateCertificate({ name: "MetaStore", hosts, startWallMs, endWallMs });
-  const generated = new Map([
+  const contents = new Map([
     [pair.key.path, Buffer.from(key)],
     [pair.cert.path, Buffer.from(cert)],
   ]);
@@ -65,7 +77,7 @@ export async function selfSignedPair(options: SelfSignedOptions): Promise<SelfSi
     try {
       await createDirectoryDurably(fs, folder);
       // A crash between the two files leaves a pair that does not match, which the next start replaces.
-      for (const [path, content] of generated) await writeAtomically(fs, path, content);
+      for (const [path, content] of contents) await writeAtomically(fs, path, content);
     } catch (error) {
       throw new StorageFailure(
         `${flag}: cannot save the generated certificate in ${folder}: ${(error as Error).message}`,
@@ -82,17 +94,21 @@ export async function selfSignedPair(options: SelfSignedOptions): Promise<SelfSi
       },
     );
   };
-  return { pair, generated, save };
+  return { pair, contents, save };
 }
 
-async function isValidAt(wallMs: number, fs: Fs, { cert, key }: PairFiles): Promise<boolean> {
-  if ((await fs.stat(cert.path)) === undefined || (await fs.stat(key.path)) === undefined) return false;
-  const [certBytes, keyBytes] = [await readWhole(fs, cert.path), await readWhole(fs, key.path)];
+async function readPair(
+  fs: Fs,
+  { cert, key }: PairFiles,
+): Promise<{ cert: Buffer; key: Buffer } | undefined> {
+  if ((await fs.stat(cert.path)) === undefined || (await fs.stat(key.path)) === undefined) return undefined;
+  return { cert: await readWhole(fs, cert.path), key: await readWhole(fs, key.path) };
+}
+
+function isValidAt(wallMs: number, { cert, key }: { cert: Buffer; key: Buffer }): boolean {
   try {
-    const certificate = new X509Certificate(certBytes);
-    return (
-      certificate.checkPrivateKey(createPrivateKey(keyBytes)) && Date.parse(certificate.validTo) > wallMs
-    );
+    const certificate = new X509Certificate(cert);
+    return certificate.checkPrivateKey(createPrivateKey(key)) && Date.parse(certificate.validTo) > wallMs;
   } catch {
     return false;
   }

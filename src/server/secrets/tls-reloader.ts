@@ -55,10 +55,10 @@ export class TlsReloader implements TlsSource {
    * Loads the TLS files for the first time. If a file is unusable, throws a UsageError that names the flag
    * that specified it.
    *
-   * @param unwritten - The contents, by path, of files that will be written before `watch` is called.
+   * @param known - The contents, by path, of files that are already read, or will be written before `watch` is called.
    */
-  static async open(options: TlsReloaderOptions, unwritten: TlsContents = new Map()): Promise<TlsReloader> {
-    const contents = new Map([...(await loadTlsFiles(options.fs, options.files)), ...unwritten]);
+  static async open(options: TlsReloaderOptions, known: TlsContents = new Map()): Promise<TlsReloader> {
+    const contents = new Map([...(await loadTlsFiles(options.fs, options.files)), ...known]);
     return new TlsReloader(options, contents, await tlsMaterialOf(options.files, contents));
   }
 

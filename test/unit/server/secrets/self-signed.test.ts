@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { createPrivateKey, X509Certificate } from "node:crypto";
-import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { SystemClock } from "../../../../src/lib/clock.ts";
+import { StorageFailure } from "../../../../src/lib/errors.ts";
 import { NodeFs } from "../../../../src/lib/fs/fs.ts";
 import { selfSignedPair } from "../../../../src/server/secrets/self-signed.ts";
 import { RecordingLog } from "../peer/peer-fixture.ts";
@@ -55,5 +56,15 @@ describe("Generation of a self-signed TLS certificate", () => {
       override wallMs = (): number => Date.now() + 701 * 86_400_000;
     })();
     assert.notEqual((await make(later)).serialNumber, serialNumber);
+  });
+
+  it("reports a storage failure that names the directory if a stored file cannot be read", async () => {
+    await make();
+    rmSync(join(folder, "key.pem"));
+    mkdirSync(join(folder, "key.pem"));
+    await assert.rejects(
+      make(),
+      (error) => error instanceof StorageFailure && error.message.includes(folder),
+    );
   });
 });
