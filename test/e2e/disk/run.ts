@@ -122,6 +122,9 @@ async function runGroup(group: Group, recordings: Recordings): Promise<void> {
 async function main(): Promise<void> {
   checkBuild();
   const fs = await FaultFs.mount();
+  // Exiting kills the members (program.ts).
+  for (const signal of ["SIGINT", "SIGTERM"])
+    process.once(signal, () => fs.close().then(() => process.exit(1)));
   console.log(`seed ${seed}`);
   try {
     const recordings = new Recordings(fs);

@@ -9,7 +9,7 @@ import type { Disk } from "./fault-fs.ts";
 import { type Member, PATIENCE_MS, type Program } from "./program.ts";
 import { type Setup, SNAPSHOT_COUNT, startRestore, startSave, startSingle } from "./setup.ts";
 import type { Trio } from "./trio.ts";
-import { persist, type Workload } from "./workload.ts";
+import { outlastStalls, persist, type Workload } from "./workload.ts";
 
 /** Tells a scenario's caller when the disk may fail, and tells the scenario whether it has. */
 export interface FaultWindow {
@@ -79,8 +79,8 @@ async function serve(
   await workload.fillSegment(entry.client, { isCompacting });
   await untilLogged(member, "saved snapshot", snapshotCount, window);
   await workload.compact(entry.client);
-  await member.client.maintenance.defragment();
-  await member.client.maintenance.hashKv(0);
+  await outlastStalls(() => member.client.maintenance.defragment());
+  await outlastStalls(() => member.client.maintenance.hashKv(0));
 }
 
 const servingSites = ({ engine }: Setup): RegExp[] => [

@@ -8,6 +8,7 @@
 import assert from "node:assert/strict";
 import { between, compare, type MetaStoreClient, op } from "../../../src/client/index.ts";
 import { retryFor } from "../cluster/harness/polling.ts";
+import { PATIENCE_MS } from "./program.ts";
 
 const writers = {
   bulk: { keyCount: 1, valueBytes: 512 * 1024 },
@@ -49,7 +50,11 @@ export class Workload {
   }
 
   /** Performs the writer's next step, or repeats one whose outcome is unknown. */
-  async step(client: MetaStoreClient, writer: Writer): Promise<void> {
+  step(client: MetaStoreClient, writer: Writer): Promise<void> {
+    return outlastStalls(() => this.#step(client, writer));
+  }
+
+  async #step(client: MetaStoreClient, writer: Writer): Promise<void> {
     const step = this.acknowledged[writer] + 1;
     if (writer === "leased" && step === 1 && (await client.leases.timeToLive(LEASE_ID)) === undefined) {
       await client.leases.grant(LEASE_TTL_SECONDS, { id: LEASE_ID });
@@ -92,7 +97,7 @@ export class Workload {
     const compactRevision = revisionOf(this.acknowledged);
     if (compactRevision <= this.sent.compactRevision) return;
     this.sent = { ...this.sent, compactRevision };
-    await client.kv.compact(compactRevision);
+    await outlastStalls(() => client.kv.compact(compactRevision).catch(ignoreCompacted));
     this.#acknowledge({ compactRevision });
   }
 
@@ -101,7 +106,11 @@ export class Workload {
    *
    * @throws AssertionError if an acknowledged write is missing or any data is wrong. Other errors are failed requests.
    */
-  async verify(client: MetaStoreClient): Promise<void> {
+  verify(client: MetaStoreClient): Promise<void> {
+    return outlastStalls(() => this.#verify(client));
+  }
+
+  async #verify(client: MetaStoreClient): Promise<void> {
     const found = await readProgress(client, 0);
     for (const writer of writerNames) {
       const [step, least, most] = [found[writer], this.acknowledged[writer], this.sent[writer]];
@@ -113,10 +122,12 @@ export class Workload {
     for (let revision = oldest; revision < newest; revision += stride) await readProgress(client, revision);
     const { compactRevision } = this.acknowledged;
     if (compactRevision > 1) {
-      await client.kv.get("any", { revision: compactRevision - 1 }).then(
-        () => assert.fail(`lost the acknowledged compaction at revision ${compactRevision}`),
-        (error: Error) => (/compacted/.test(error.message) ? undefined : Promise.reject(error)),
-      );
+      await client.kv
+        .get("any", { revision: compactRevision - 1 })
+        .then(
+          () => assert.fail(`lost the acknowledged compaction at revision ${compactRevision}`),
+          ignoreCompacted,
+        );
     }
     if (found.leased > 0) assert.ok(await client.leases.timeToLive(LEASE_ID), "lost the lease");
     // A read is a promise too. What it has returned must not disappear.
@@ -160,6 +171,23 @@ async function readProgress(client: MetaStoreClient, revision: number): Promise<
     assert.equal(lease, key.startsWith("leased/") ? LEASE_ID : 0n, `wrong lease of ${key} ${at}`);
   }
   return progress;
+}
+
+function ignoreCompacted(error: Error): void {
+  if (!/compacted/.test(error.message)) throw error;
+}
+
+/** Repeats requests that fail only because a busy host has stalled the member for some seconds. */
+export async function outlastStalls(requests: () => Promise<unknown>): Promise<void> {
+  for (const deadlineMs = performance.now() + PATIENCE_MS; ; ) {
+    try {
+      await requests();
+      return;
+    } catch (error) {
+      if (!/stopped responding|request timed out/.test(String(error)) || performance.now() > deadlineMs)
+        throw error;
+    }
+  }
 }
 
 /** Waits for all tasks, so that none is in flight afterwards, and then throws the first error. */

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { checkBuild } from "../../support/harness/build.ts";
-import { until } from "../cluster/harness/polling.ts";
+import { retryFor, until } from "../cluster/harness/polling.ts";
 import { PATIENCE_MS } from "../disk/program.ts";
 import { persist, Workload } from "../disk/workload.ts";
 import { Deployment } from "./deployment.ts";
@@ -47,7 +47,7 @@ async function exercise(row: Row, deployment: Deployment): Promise<void> {
   const check = async (): Promise<void> => {
     for (const { client } of deployment.members) await persist(PATIENCE_MS, () => workload.verify(client));
     await write();
-    const { members } = await deployment.client.cluster.memberList();
+    const { members } = await retryFor(PATIENCE_MS, () => deployment.client.cluster.memberList());
     assert.equal(members.filter(({ isLearner }) => !isLearner).length, row.size);
     const read = deployment.asAnonymous(({ kv }) => kv.get("any"));
     await (row.auth === "none" ? read : assert.rejects(read, /user name is empty|permission denied/));
