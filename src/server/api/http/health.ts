@@ -201,7 +201,7 @@ async function failureOf(run: () => Promise<void>): Promise<string | undefined> 
 
 /** Throws if the disk has stalled. A read would not show that, because it either needs no disk or hangs too. */
 function assertDiskProgress({ diskStall }: ServerNode): void {
-  if (diskStall !== undefined) throw new Error(diskStallText(diskStall));
+  if (diskStall !== undefined) throw new StatusError(grpcCode.unavailable, diskStallText(diskStall));
 }
 
 async function readLocal(node: ServerNode): Promise<void> {

@@ -52,6 +52,17 @@ describe("GET /health", () => {
     assert.equal(fixture.node.barriers, 0);
   });
 
+  it("fails together with /readyz and names the operation if the disk has stalled, while liveness passes", async () => {
+    fixture.node.diskStall = { operation: "read of db", durationMs: 3_200 };
+    for (const path of ["/health", "/readyz", "/readyz/linearizable_read"]) {
+      const { status, text } = await fixture.call("GET", path);
+      assert.equal(status, 503, path);
+      assert.match(text, /disk stalled: the read of db has not completed for 3 s/);
+    }
+    for (const path of ["/livez", "/health?serializable=true"])
+      assert.equal((await fixture.call("GET", path)).status, 200, path);
+  });
+
   it("reports the error of a failed read", async () => {
     fixture.node.barrierError = new RequestError("leaderChanged");
     const response = await fixture.call("GET", "/health");
