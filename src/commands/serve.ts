@@ -4,7 +4,12 @@ import { readFileSync } from "node:fs";
 import { Flags, type Interfaces } from "@oclif/core";
 import { BaseCommand, notifySystemdReady, stopRequested } from "../cli/index.ts";
 import { containUncaughtExceptions } from "../lib/exceptions/uncaught-exceptions.ts";
-import { disableMarkingTasks, limitHeapGrowth, restoreGcDefaults } from "../lib/gc-tuning.ts";
+import {
+  collectNearLimit,
+  disableMarkingTasks,
+  limitHeapGrowth,
+  restoreGcDefaults,
+} from "../lib/gc-tuning.ts";
 import {
   ETCD_API_VERSION,
   loadConfig,
@@ -90,6 +95,7 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
     // Limit heap growth only after start-up. The data loaded until then stays live, so earlier collections
     // would free nothing.
     limitHeapGrowth(process.execArgv);
+    collectNearLimit(config.memory.totalBytes);
     // If the user selected JSON logging, stderr must contain only JSON. The addresses are in the log too.
     if (!(config.log.isFormatSet && config.log.format === "json")) printAddresses(server);
     const notified = notifySystemdReady((text, level) => server.log[level](text));

@@ -1,6 +1,7 @@
 /** Tunes V8's garbage collector for a server process. Flags given on Node's command line take precedence. */
 
-import { setFlagsFromString } from "node:v8";
+import { getHeapStatistics, setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
 
 const GROWTH_FLAG = "--heap-growing-percent";
 const TASK_FLAG = "--incremental-marking-task";
@@ -27,6 +28,37 @@ export function disableMarkingTasks(execArgv: readonly string[]): void {
  */
 export function limitHeapGrowth(execArgv: readonly string[]): void {
   if (!isGiven(GROWTH_FLAG, execArgv)) setFlagsFromString(`${GROWTH_FLAG}=${heapGrowthPercentMax}`);
+}
+
+/** Memory limit up to which V8's own thresholds for garbage are too high. Such a heap is collected in milliseconds. */
+const SMALL_PROCESS_BYTES_MAX = 512 * 1_048_576;
+const PRESSURE_CHECK_MS = 50;
+
+/**
+ * In a process with little memory, collects garbage whenever the process is near its limit and has allocated a tenth of
+ * that limit. V8 alone lets 64 MiB of dead buffers accumulate, whatever the limit is. Call this only in a dedicated server
+ * process.
+ */
+export function collectNearLimit(totalBytes: number): void {
+  if (totalBytes > SMALL_PROCESS_BYTES_MAX) return;
+  const usedBytes = (): number => {
+    const { used_heap_size: heapBytes, external_memory: externalBytes } = getHeapStatistics();
+    return heapBytes + externalBytes;
+  };
+  let lowestBytes = usedBytes();
+  let collect: (() => void) | undefined;
+  setInterval(() => {
+    const bytes = usedBytes();
+    lowestBytes = Math.min(lowestBytes, bytes);
+    if (bytes - lowestBytes < totalBytes / 10 || process.memoryUsage.rss() < totalBytes * 0.7) return;
+    if (collect === undefined) {
+      setFlagsFromString("--expose-gc");
+      collect = runInNewContext("gc") as () => void;
+      setFlagsFromString("--no-expose-gc");
+    }
+    collect();
+    lowestBytes = usedBytes();
+  }, PRESSURE_CHECK_MS).unref();
 }
 
 /**

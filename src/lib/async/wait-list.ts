@@ -57,10 +57,4 @@ export class WaitList<T extends Waiter = Waiter> {
     }
     return this.#waiters.splice(lowest.index, 1)[0];
   }
-
-  /** Removes and returns the newest waiter that is not cancelled. */
-  takeLast(): T | undefined {
-    while (this.#waiters.at(-1)?.call.isCancelled) this.#waiters.pop()?.resume(false);
-    return this.#waiters.pop();
-  }
 }

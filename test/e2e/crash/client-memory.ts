@@ -6,6 +6,8 @@
  * memory must return to nearly zero. An `open` attacker may read all keys, because authentication is disabled.
  */
 import assert from "node:assert/strict";
+import { fork } from "node:child_process";
+import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { type ClientHttp2Session, connect } from "node:http2";
 import { tmpdir } from "node:os";
@@ -15,7 +17,7 @@ import { parseArgs } from "node:util";
 import { grpcMessage } from "../../protocol/http2-frames.ts";
 import { checkBuild, Message, putMessage, ServerProcess } from "../../support/harness/index.ts";
 import { MemoryCgroup } from "../memory/cgroup.ts";
-import { ATTACKED_PREFIX, type MemoryAttack, memoryAttacks, runMemoryAttack } from "./memory-attacks.ts";
+import { ATTACKED_PREFIX, type MemoryAttack, memoryAttacks } from "./memory-attacks.ts";
 
 const { values: flags } = parseArgs({
   options: {
@@ -125,14 +127,15 @@ async function runAttack(
   attack: MemoryAttack,
   [rootToken, token]: (string | undefined)[],
 ): Promise<string> {
-  const [attacking, behaving] = [new AbortController(), AbortSignal.timeout(1_000 * Number(flags.seconds))];
+  const behaving = AbortSignal.timeout(1_000 * Number(flags.seconds));
   let peakBytes = 0;
   const sampler = setInterval(() => {
     if (server.isRunning) peakBytes = Math.max(peakBytes, server.usage().residentBytes);
   }, 50);
-  const attacked = runMemoryAttack(attack, { endpoint: server.endpoint, token }, attacking.signal);
+  attackerProcess.send({ name: attack.name, target: { endpoint: server.endpoint, token } });
+  const attacked = once(attackerProcess, "message");
   const slowestMs = await behaveWell(server, rootToken, behaving).finally(async () => {
-    attacking.abort();
+    attackerProcess.send({});
     await attacked;
     clearInterval(sampler);
   });
@@ -140,7 +143,7 @@ async function runAttack(
     assert.ok(waitedMs < CALL_LIMIT_MS, `${await heldBytes(server)} bytes are still counted`);
     await sleep(250);
   }
-  return `${await attacked} connections, peak ${Math.round(peakBytes / MIB)} MiB, slowest round ${Math.round(slowestMs)} ms`;
+  return `${(await attacked)[0]} connections, peak ${Math.round(peakBytes / MIB)} MiB, slowest round ${Math.round(slowestMs)} ms`;
 }
 
 /** Reads a list, a watch and a backup that each exceed the memory for responses, slowly and concurrently. */
@@ -218,6 +221,12 @@ async function attackAs(attacker: string): Promise<void> {
 }
 
 checkBuild();
-for (const attacker of flags.attackers.split(",")) await attackAs(attacker);
+const attackerProcess = fork(join(import.meta.dirname, "memory-attacker.ts"));
+await once(attackerProcess, "message");
+try {
+  for (const attacker of flags.attackers.split(",")) await attackAs(attacker);
+} finally {
+  attackerProcess.kill();
+}
 console.log(`${counts.passed} passed, ${counts.failed} failed, 0 skipped`);
 process.exitCode = counts.failed === 0 ? 0 : 1;

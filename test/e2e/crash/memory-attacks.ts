@@ -329,7 +329,11 @@ export async function runMemoryAttack(
     }
   };
   signal.addEventListener("abort", () => {
-    for (const socket of sockets) socket.destroy();
+    // After an ordinary close, the server would still work through the requests that it has received.
+    for (const socket of sockets) {
+      if (socket.connecting || socket.destroyed) socket.destroy();
+      else socket.resetAndDestroy();
+    }
   });
   await Promise.all(Array.from({ length: attack.connections }, (_, index) => keepConnected(index)));
   return openedCount;

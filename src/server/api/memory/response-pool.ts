@@ -3,7 +3,7 @@
  * it is full, and contains the only rule for slow readers.
  */
 
-import { type Cancellable, WaitList } from "../../../lib/async/wait-list.ts";
+import { type Cancellable, type Waiter, WaitList } from "../../../lib/async/wait-list.ts";
 import { limits } from "../../../lib/limits.ts";
 import { type Hold, type Holder, MemoryPool, type MemoryPoolOptions } from "./memory-pool.ts";
 
@@ -27,17 +27,26 @@ export interface Reader extends Holder {
   readonly reading: { sentBytes: number; stalledChecks: number };
 }
 
+export interface WaitingCall extends Cancellable {
+  readonly account?: { readonly heldBytes: number } | undefined;
+}
+
+/** Ranks waiters. A queue that waits on behalf of many calls has no account, and so ranks first. */
+export const heldBytesOf = ({ call }: { readonly call: WaitingCall }): number => call.account?.heldBytes ?? 0;
+
 export class ResponsePool extends MemoryPool<Reader> {
   readonly #isAuthEnabled: () => boolean;
-  readonly #waiting = new WaitList();
+  readonly #waiting = new WaitList<Waiter & { readonly call: WaitingCall }>();
   /** Size of the responses that were encoded in this event-loop iteration. They may not have reached a hold yet. */
   #recentBytes = 0;
   /** Estimated size of the long responses that are being encoded. */
   #buildingBytes = 0;
   /** Bytes by which long responses have exceeded the limit. Shorter responses do not wait because of them. */
   #overshootBytes = 0;
-  #isNewestNext = false;
+  #isLightestNext = false;
   #isUpdateScheduled = false;
+  /** True from the release of memory until a waiting response has had the chance to take it. */
+  #isPromised = false;
 
   constructor(options: MemoryPoolOptions, isAuthEnabled: () => boolean) {
     super(options);
@@ -56,7 +65,11 @@ export class ResponsePool extends MemoryPool<Reader> {
 
   /** Whether all but small responses must wait. */
   get isOverdrawn(): boolean {
-    return this.bytes + this.#recentBytes - this.#overshootBytes >= this.bytesMax * OVERDRAWN_FACTOR;
+    // Waiting responses continue only below the limit, so others must not keep the pool above it.
+    const factor = this.#waiting.first === undefined ? OVERDRAWN_FACTOR : 1;
+    return (
+      this.#isPromised || this.bytes + this.#recentBytes - this.#overshootBytes >= this.bytesMax * factor
+    );
   }
 
   /** Returns whether a response of this size may be encoded now, for a client that has `unreadBytes` waiting. */
@@ -91,9 +104,10 @@ export class ResponsePool extends MemoryPool<Reader> {
 
   /**
    * Resolves when the pool is not full or `call` is cancelled. Nothing is reserved, so only one waiter continues per
-   * event-loop iteration. The oldest and the newest take turns, so that a backlog cannot starve a new client.
+   * event-loop iteration. The oldest waiter takes turns with the one whose connection holds the least, so that a
+   * backlog cannot starve a new client.
    */
-  async waitForCapacity(call: Cancellable): Promise<void> {
+  async waitForCapacity(call: WaitingCall): Promise<void> {
     if (!this.mustWait) return;
     this.#scheduleUpdate();
     await new Promise<boolean>((resume) => this.#waiting.add({ call, resume }));
@@ -101,7 +115,9 @@ export class ResponsePool extends MemoryPool<Reader> {
 
   override add(hold: Hold<Reader>, bytes: number): void {
     if (hold.bytes === 0 && bytes > 0) this.#recordProgress(hold);
+    const wasFull = this.isFull;
     super.add(hold, bytes);
+    if (wasFull && !this.isFull && this.#waiting.first !== undefined) this.#isPromised = true;
     if (this.bytes >= this.bytesMax || this.#overshootBytes > 0 || this.#waiting.first !== undefined)
       this.#scheduleUpdate();
   }
@@ -137,6 +153,7 @@ export class ResponsePool extends MemoryPool<Reader> {
       this.#recentBytes = 0;
       if (this.bytes >= this.bytesMax) this.#dropSlowReaders();
       this.#overshootBytes = Math.min(this.#overshootBytes, Math.max(0, this.bytes - this.bytesMax));
+      this.#isPromised = false;
       if (!this.isFull) this.#resumeOne();
     });
   }
@@ -161,9 +178,9 @@ export class ResponsePool extends MemoryPool<Reader> {
   }
 
   #resumeOne(): void {
-    const waiter = this.#isNewestNext ? this.#waiting.takeLast() : this.#waiting.takeFirst();
+    const waiter = this.#isLightestNext ? this.#waiting.takeLowest(heldBytesOf) : this.#waiting.takeFirst();
     if (waiter === undefined) return;
-    this.#isNewestNext = !this.#isNewestNext;
+    this.#isLightestNext = !this.#isLightestNext;
     waiter.resume(true);
     this.#scheduleUpdate();
   }

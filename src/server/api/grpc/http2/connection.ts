@@ -506,6 +506,7 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
     this.#isBudgetAwaited = true;
     const { blocked } = this.#streams;
     const call = {
+      account: this.account,
       get isCancelled() {
         return blocked.size === 0;
       },

@@ -66,26 +66,22 @@ async function sendChunks(
   let key = request.key;
   let { revision } = request;
   let firstRevision: number | undefined;
-  let mustWait = false;
-  for (;;) {
-    // Wait for the memory budget before reading the next chunk. Chunks read ahead for thousands of stalled
-    // clients would exhaust the memory.
-    if (mustWait || memory.responses.isOverdrawn) await memory.responses.waitForCapacity(stream.context);
-    if (stream.context.isCancelled) return;
+  let drained: Promise<void> | undefined;
+
+  /** Has its own scope, so that a chunk does not stay in memory while the stream waits. */
+  const sendChunk = async (): Promise<"done" | "more" | "noMemory"> => {
     const limit = Math.min(chunkKeys, keysMax - sentKeys);
     // Only the last chunk reports a count.
     const isCounted = sentKeys + limit >= keysMax;
     const chunkRequest = { ...request, key, revision, limit };
-    let pendingRead: MaybePromise<RangeResponse | undefined> = context.operations.readPart(
-      chunkRequest,
-      stream.context,
-      () => readChunk(chunkRequest, isCounted, stream.context, context),
+    const pendingRead = context.operations.readPart(chunkRequest, stream.context, () =>
+      readChunk(chunkRequest, isCounted, stream.context, context),
     );
-    let read: RangeResponse | undefined = pendingRead instanceof Promise ? await pendingRead : pendingRead;
-    if (stream.context.isCancelled) return;
+    const read = pendingRead instanceof Promise ? await pendingRead : pendingRead;
+    if (stream.context.isCancelled) return "done";
     if (read === undefined) {
       chunkKeys = Math.ceil(limit / 2);
-      continue;
+      return "more";
     }
     if (firstRevision === undefined) {
       completeHeader(read, node);
@@ -94,28 +90,31 @@ async function sendChunks(
     }
     const readKeys = sentKeys + read.kvs.length;
     const isFinal = !read.more || readKeys >= keysMax;
-    const last = read.kvs.at(-1);
-    let encoding = encoder.tryEncodeChunk(
-      isFinal
-        ? lastChunk(read, sentKeys, firstRevision, node)
-        : { header: undefined, kvs: read.kvs, more: false, count: 0 },
-      stream.context,
-    );
-    // A suspended function keeps its variables, so the chunk would stay in memory while the stream waits.
-    read = pendingRead = undefined;
-    mustWait = encoding === undefined;
-    if (encoding === undefined) continue;
-    const message = await encoding;
-    encoding = undefined;
-    if (stream.context.isCancelled) return;
+    const chunk: RangeResponse = isFinal
+      ? lastChunk(read, sentKeys, firstRevision, node)
+      : { header: undefined, kvs: read.kvs, more: false, count: 0 };
+    const message = await encoder.tryEncodeChunk(chunk, stream.context);
+    if (stream.context.isCancelled) return "done";
+    if (message === undefined) return "noMemory";
     const isWritable = stream.send(message);
-    if (isFinal) return;
+    if (isFinal) return "done";
     sentKeys = readKeys;
+    const last = read.kvs.at(-1);
     assert(last !== undefined, "every RangeStream message except the last must contain keys");
     key = keyAfter(last.key);
     if (message.length < requestBytesMax / 2) chunkKeys *= 2;
     else if (message.length > requestBytesMax * 2) chunkKeys = Math.max(1, Math.floor(chunkKeys / 2));
-    if (!isWritable) await writable.untilWritable();
+    // The wait starts here, because the stream may drain before the caller continues.
+    if (!isWritable) drained = writable.untilWritable();
+    return "more";
+  };
+
+  for (let outcome = "more"; outcome !== "done"; outcome = await sendChunk()) {
+    await drained;
+    // Chunks that were read ahead for thousands of stalled clients would exhaust the memory.
+    if (outcome === "noMemory" || memory.responses.isOverdrawn)
+      await memory.responses.waitForCapacity(stream.context);
+    if (stream.context.isCancelled) return;
   }
 }
 

@@ -7,14 +7,13 @@ import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
 import { type Waiter, WaitList } from "../../../../lib/async/wait-list.ts";
 import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
+import { heldBytesOf } from "../../memory/response-pool.ts";
 import type { CallContext } from "../../transport/transport.ts";
 import { joinParts, MEDIUM_BYTES_MAX, type ResponseParts } from "./chunked-encoder.ts";
 
 const NOTHING = Buffer.alloc(0);
 
 export type Call = Pick<CallContext, "isCancelled" | "account">;
-
-const heldBytesOf = ({ call }: { readonly call: Call }): number => call.account?.heldBytes ?? 0;
 
 /**
  * Builds large responses one at a time and in small steps, so that they do not block the event loop. The

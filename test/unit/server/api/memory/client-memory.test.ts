@@ -184,6 +184,17 @@ describe("The rule for slow readers", () => {
     assert.deepEqual(resumed, [0, 3, 1, 2]);
   });
 
+  it("keeps freed memory for a waiting response, so that shorter ones cannot starve it", () => {
+    const { account } = reader(1.1, false);
+    assert.equal(memory.responses.admits(100_000), true);
+    needMemory();
+    assert.equal(memory.responses.admits(100_000), false);
+    account.addUnread(-account.unreadBytes);
+    assert.equal(memory.responses.admits(100_000), false);
+    clock.advance(1);
+    assert.equal(memory.responses.admits(100_000), true);
+  });
+
   it("sees the progress of a TLS client within a single write", async () => {
     const read = (name: string) =>
       readFileSync(new URL(`../../../../support/fixtures/tls/${name}`, import.meta.url));

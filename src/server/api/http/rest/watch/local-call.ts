@@ -99,7 +99,9 @@ export class LocalCall implements DuplexStream, CallContext {
   async take(consume: (message: Buffer) => Promise<void>): Promise<void> {
     const [message] = this.#queue;
     if (message === undefined) return;
-    await consume(message);
+    // The consumer holds a decoded copy of the message.
+    this.account?.addUnread(message.length);
+    await consume(message).finally(() => this.account?.addUnread(-message.length));
     if (this.isCancelled) return;
     this.#queue.shift();
     this.#count(-message.length);
