@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { existsSync, readFileSync, renameSync, statSync, writeFileSync } from "node:fs";
+import { connect } from "node:http2";
 import { join } from "node:path";
 import { skipIf } from "../../../support/harness/skip.ts";
 import { ServerFixture } from "../server-fixture.ts";
@@ -53,6 +55,39 @@ describe("--audit-log", () => {
         ["root", { key: "k1" }, 204],
       ],
     );
+  });
+
+  it("records a call that is rejected from its headers once, with the client's address and without a request", async () => {
+    const path = join(fixture.folder, "audit.log");
+    const server = await fixture.start({ "audit-log": path, "bcrypt-cost": 4 });
+    const origin = `http://${server.addresses.client[0]}`;
+    const post = (route: string, body: object) =>
+      fetch(`${origin}/v3/${route}`, { method: "POST", body: JSON.stringify(body) });
+    await post("auth/user/add", { name: "root", password: "right" });
+    await post("auth/user/grant", { user: "root", role: "root" });
+    await post("auth/enable", {});
+    await post("kv/put", { key: "aw==" });
+    const session = connect(origin);
+    for (const head of [
+      { ":path": "/etcdserverpb.KV/Range", ":method": "POST", "content-type": "application/grpc" },
+      { ":path": "/v1/keys/k" },
+    ])
+      await once(session.request(head).end(), "response");
+    session.destroy();
+    const lines = readFileSync(path, "utf8")
+      .trim()
+      .split("\n")
+      .slice(3)
+      .map((line) => JSON.parse(line));
+    assert.deepEqual(
+      lines.map(({ msg, request }) => [msg, request]),
+      [
+        ["/etcdserverpb.KV/Put", undefined],
+        ["/etcdserverpb.KV/Range", undefined],
+        ["GET /v1/keys/k", undefined],
+      ],
+    );
+    for (const { from } of lines) assert.match(from, /^127\.0\.0\.1:[1-9]\d*$/);
   });
 
   it("fails the start if the file cannot be opened", async () => {
