@@ -16,9 +16,11 @@ const OUTPUT_LINES_SHOWN = 8;
 const NOISE = /"data-dir":|"msg":"request stats"/;
 
 const running = new Set<ChildProcess>();
-process.on("exit", () => {
+process.on("exit", killAllPrograms);
+
+export function killAllPrograms(): void {
   for (const child of running) child.kill("SIGKILL");
-});
+}
 
 export class Program {
   /** Everything that the process has written to stdout and stderr. */

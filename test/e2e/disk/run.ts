@@ -6,6 +6,7 @@ import type { Case } from "./case.ts";
 import { damageCases } from "./damage.ts";
 import { FaultFs, FuseUnavailable } from "./fault-fs.ts";
 import { controlCase, powerFailureCases } from "./power-failures.ts";
+import { killAllPrograms } from "./program.ts";
 import { Recordings } from "./recordings.ts";
 import { leading, scenariosOf } from "./scenarios.ts";
 import { setups } from "./setup.ts";
@@ -122,9 +123,11 @@ async function runGroup(group: Group, recordings: Recordings): Promise<void> {
 async function main(): Promise<void> {
   checkBuild();
   const fs = await FaultFs.mount();
-  // Exiting kills the members (program.ts).
-  for (const signal of ["SIGINT", "SIGTERM"])
-    process.once(signal, () => fs.close().then(() => process.exit(1)));
+  const abort = (): void => {
+    killAllPrograms();
+    void fs.close().finally(() => process.exit(1));
+  };
+  process.once("SIGINT", abort).once("SIGTERM", abort);
   console.log(`seed ${seed}`);
   try {
     const recordings = new Recordings(fs);
