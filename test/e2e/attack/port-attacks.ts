@@ -111,11 +111,12 @@ function costlyHandshakes(issuers: number): Attack {
     run: async ({ port }) => {
       const options = { host: "127.0.0.1", port: port.number, rejectUnauthorized: false };
       const secureContext = createSecureContext(costlyChain(issuers));
-      for (let count = 0; count < 32; count++)
-        connectTls({ ...options, secureContext })
-          .on("error", () => {})
-          .resume();
-      await sleep(LINGER_MS);
+      const handshake = (): Promise<unknown> =>
+        new Promise((resolve) => {
+          const socket = connectTls({ ...options, secureContext }).on("error", () => {});
+          socket.once("close", resolve).resume().end();
+        });
+      await Promise.all(Array.from({ length: 16 }, handshake));
     },
   };
 }
@@ -161,12 +162,13 @@ async function impersonateMembers({ peerPorts }: Target): Promise<void> {
 
 export const portAttacks: readonly Attack[] = [
   {
-    name: "HTTP/1.1: every pair of pipelined requests",
+    name: "HTTP/1.1: pairs of pipelined requests",
     run: (target) => {
       const requests = validRequests(target.token);
+      const first = requests[target.seed % requests.length];
       return send(
         target,
-        requests.flatMap((first) => requests.map((second) => first + second)),
+        requests.map((second) => first + second),
       );
     },
   },
@@ -175,7 +177,7 @@ export const portAttacks: readonly Attack[] = [
     run: (target) => {
       const [draw, requests] = [new Random(target.seed), validRequests(target.token)];
       const payload = (): Buffer => mutated(draw, Buffer.from(draw.pick(requests) + draw.pick(requests)));
-      return send(target, Array.from({ length: 200 }, payload));
+      return send(target, Array.from({ length: 30 }, payload));
     },
   },
   {

@@ -118,9 +118,11 @@ function planFor(members: readonly AttackedMember[], draw: Random): Pick<Orders,
   const steps = attacks.slice(0, Math.ceil(totalMs / stepMs)).map(({ name }, index) => ({
     attack: name,
     // These attacks are light, and what they find depends on the port, so they get all ports.
-    ports: /^(TLS|HTTP\/1\.1|fuzz):/.test(name)
-      ? [...members.map(({ client }) => client), ...others]
-      : [draw.pick(members).client, others[(offset + index) % others.length]!],
+    ports: name.startsWith("TLS:")
+      ? others.filter(({ tls }) => tls !== undefined)
+      : /^(HTTP\/1\.1|fuzz):/.test(name)
+        ? [...members.map(({ client }) => client), ...others]
+        : [draw.pick(members).client, others[(offset + index) % others.length]!],
   }));
   return { steps, stepMs };
 }
@@ -168,7 +170,9 @@ async function attackCluster(cluster: AttackedCluster): Promise<void> {
   const tokens = await cluster.enableAuth();
   const finished = new AbortController();
   for (const { name, process: server } of members) {
-    void server.exited.then(() => finished.signal.aborted || report(`${name} exited:\n${server.logTail()}`));
+    void server.exited.then(
+      () => finished.signal.aborted || report(`${name} exited; its log is in ${server.folder}`),
+    );
     // This signal must neither end the member nor open a debugger.
     process.kill(server.pid, "SIGUSR1");
   }
