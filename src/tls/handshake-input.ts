@@ -4,8 +4,6 @@
  * holds all the Node internals that are needed to work around that. DESIGN.md lists the alternatives.
  */
 
-// @ts-expect-error Node declares no types for this module.
-import httpCommon from "node:_http_common";
 import type { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
 
@@ -25,8 +23,9 @@ interface Parser {
   close(): void;
 }
 
-const HTTPParser: { new (): Parser; readonly REQUEST: number; readonly kOnExecute: number } =
-  httpCommon.HTTPParser;
+const { HTTPParser } = process.getBuiltinModule("node:_http_common") as {
+  readonly HTTPParser: { new (): Parser; readonly REQUEST: number; readonly kOnExecute: number };
+};
 
 type WithHandle<H> = { readonly _handle?: H | null };
 

@@ -54,6 +54,7 @@ const bans: readonly Ban[] = [
       "src/lib/fs/file-lock.ts",
       "src/playground/member-ports.ts",
       "src/server/failpoints/failpoint-server.ts",
+      "src/server/runtime/preflight.ts",
       "src/testing/proxy.ts",
     ],
     matches: ["createServer(options)", "createTlsServer({"],
