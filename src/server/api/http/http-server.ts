@@ -11,7 +11,7 @@ import {
   type ServerOptions,
 } from "node:http";
 import { createServer as createTlsServer } from "node:https";
-import { type AddressInfo, Server as NetServer } from "node:net";
+import { type AddressInfo, Server as NetServer, Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import type { Clock } from "../../../lib/clock.ts";
 import { guardServer } from "../../../lib/exceptions/guard-server.ts";
@@ -19,12 +19,14 @@ import { freeSocketPath } from "../../../lib/fs/socket-path.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../../tls/index.ts";
+import { FairScheduler } from "../grpc/index.ts";
 import { costBytes } from "../memory/client-account.ts";
 import type { ClientMemory } from "../memory/client-memory.ts";
 import type { ConnectionLimiter } from "../transport/connection-limiter.ts";
 import type { WaitForPendingWrites } from "../transport/transport.ts";
 import { declaredLength } from "./io/body.ts";
 import { hasResponse, hasSentBytes, InFlightResponses } from "./io/in-flight-responses.ts";
+import { scheduleInput, sliceBufferedInput } from "./io/input-slicing.ts";
 import { inRequestOrder } from "./io/pipelining.ts";
 import { handshakeResponse, SelectiveUpgradeRequest } from "./io/upgrade.ts";
 import { exposeWriteProgress } from "./io/write-progress.ts";
@@ -103,10 +105,13 @@ export class HttpServer {
     // Some clients (`nc -N`, some proxies) half-close the connection after the request and still expect the
     // response.
     Object.assign(this.#server, { httpAllowHalfOpen: true });
+    const scheduler = new FairScheduler(clock, () => {});
     this.#server.on(tls === undefined ? "connection" : "secureConnection", (socket: Duplex) => {
       exposeWriteProgress(socket);
       this.#responses.addConnection(socket);
       requestLimit.addConnection(socket);
+      // An in-memory stream carries a request of an HTTP/2 connection, whose input is already scheduled.
+      if (socket instanceof Socket) scheduleInput(socket, scheduler, memory.accountOf(socket));
     });
     if (tls !== undefined)
       this.#server.on("connection", (socket: Duplex) => memory.accountOf(socket).addFixed(costBytes.tls));
@@ -153,6 +158,7 @@ export class HttpServer {
 
   /** Serves a connection that another listener accepted. This is how HTTP/1.1 is served on the gRPC port. */
   serve(socket: Duplex): void {
+    sliceBufferedInput(socket);
     this.#server.emit("connection", socket);
   }
 

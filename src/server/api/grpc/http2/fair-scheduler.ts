@@ -128,15 +128,15 @@ export class ConnectionShare {
     this.#frames += 1 + (frameBytes >>> 10);
     if (this.#frames < FRAMES_BETWEEN_CHECKS) return false;
     this.#frames = 0;
-    this.measure();
-    return this.#spentMs >= limits.http2TimeSliceMsMax || this.scheduler.isSpent;
+    return this.measure();
   }
 
   /**
    * Adds the time since this connection's previous measurement in this event-loop iteration to the time that it has
-   * spent. Call it before and after a single piece of work that may be long.
+   * spent. Call it before and after a single piece of work that may be long. Returns true if the connection must
+   * pause.
    */
-  measure(): void {
+  measure(): boolean {
     const { scheduler } = this;
     const nowMs = scheduler.nowMs();
     if (this.#iteration === scheduler.iteration) {
@@ -148,5 +148,6 @@ export class ConnectionShare {
       this.#spentMs = 0;
     }
     this.#checkedAtMs = nowMs;
+    return this.#spentMs >= limits.http2TimeSliceMsMax || scheduler.isSpent;
   }
 }

@@ -14,7 +14,7 @@ describe("Errors of the REST API", () => {
       [new RequestError("timeoutLeaderFailed"), 503, "timeout", "unknown"],
       [new RequestError("leaderChanged"), 503, "leader-changed", "unknown"],
       [new StorageFailure("sync failed", "replace the disk"), 503, "unavailable", "unknown"],
-      [new Error("secret"), 500, "internal", "unknown"],
+      [Object.assign(new Error("secret"), { code: "EMFILE" }), 500, "internal", "unknown"],
       [new RequestError("tooManyRequests"), 503, "too-many-requests", undefined],
       [new RequestError("noSpace"), 429, "no-space", undefined],
       [new RequestError("requestTooLarge"), 413, "request-too-large", undefined],
