@@ -54,6 +54,17 @@ describe("A start that fails", function () {
     edit(path, (bytes) => {
       bytes[at < 0 ? bytes.length + at : at]! ^= 1;
     });
+  /** Appends a record of a type on which RocksDB would loop forever to RocksDB's own log. */
+  const corruptRocksLog = (): void => {
+    // RocksDB loops only after a valid record. The records of a MANIFEST have the same format.
+    const manifest = fs.readFileSync(fileIn(database, /^MANIFEST/));
+    const validRecord = manifest.subarray(0, 7 + manifest.readUInt16LE(4));
+    const header = Buffer.from([0x11, 0x22, 0x33, 0x44, 8, 0, 5]);
+    fs.appendFileSync(
+      fileIn(database, /^\d+\.log$/),
+      Buffer.concat([validRecord, header, Buffer.alloc(21, "x")]),
+    );
+  };
 
   const failures: Record<string, Failure> = {
     "the client port is in use": {
@@ -171,6 +182,12 @@ describe("A start that fails", function () {
       damage: () => fs.rmSync(fileIn(database, /\.sst$/)),
       message: /cannot open the database.*\.sst/,
     },
+    "a port is in use and RocksDB's own log is corrupt": {
+      engine: "rocksdb",
+      damage: corruptRocksLog,
+      flags: () => ({ "listen-client-urls": url(ports.taken) }),
+      message: /EADDRINUSE/,
+    },
     "a table is corrupt": {
       engine: "rocksdb",
       damage: () => flipBit(fileIn(database, /\.sst$/), 20),
@@ -286,6 +303,21 @@ describe("A start that fails", function () {
         it(`changes no file and names the cause if ${condition}`, async () => {
           failure.damage?.();
           await assertRejectedUnchanged(engine, failure.flags?.(), failure.message);
+        });
+      }
+
+      if (engine === "rocksdb") {
+        it("succeeds with all data if RocksDB's own log is corrupt", async () => {
+          corruptRocksLog();
+          const server = await start(engine);
+          assert.equal(server.node.kv.currentRevision, REVISION);
+          await server.close();
+        });
+
+        it("names a missing table if RocksDB's own log is corrupt too", async () => {
+          corruptRocksLog();
+          fs.rmSync(fileIn(database, /\.sst$/));
+          await assert.rejects(async () => await (await start(engine)).close(), { message: /\.sst/ });
         });
       }
 

@@ -21,7 +21,7 @@ import {
   readFailure,
   reasonOf,
 } from "./rocks-binding.ts";
-import { corruptionHint } from "./rocks-files.ts";
+import { corruptionHint, hasCorruptLog } from "./rocks-files.ts";
 import { RocksIterator } from "./rocks-iterator.ts";
 import { lowerCompactionPriority } from "./rocks-threads.ts";
 
@@ -66,6 +66,9 @@ export async function openRocksDatabase(
     const rocks = new RocksDB(path, {
       readOnly: isReadOnly,
       walFilterPrefixes: isReadOnly ? [UNUSED_KEY_PREFIX] : [],
+      // This is the binding's only way to leave RocksDB's write-ahead log unread. It also overlooks missing
+      // tables, so it is used only if necessary, and never for writing.
+      bestEffortsRecovery: isReadOnly && (await hasCorruptLog(fs, path)),
       writeBufferSize: options.writeBufferSizeBytes,
       maxBackgroundJobs: BACKGROUND_JOBS_MAX,
       maxOpenFiles: OPEN_FILES_MAX,

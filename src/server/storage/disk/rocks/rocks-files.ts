@@ -7,8 +7,8 @@ import type { Fs } from "../../../../lib/fs/fs.ts";
 import { recoveryHint } from "../../recovery-hint.ts";
 import { readFailure } from "./rocks-binding.ts";
 
-// A MANIFEST has the format of LevelDB's log. It consists of blocks of records, and each record starts with a
-// checksum (4 bytes), the length of its data (2 bytes) and its type (1 byte).
+// A MANIFEST and RocksDB's write-ahead log have the format of LevelDB's log. It consists of blocks of records, and
+// each record starts with a checksum (4 bytes), the length of its data (2 bytes) and its type (1 byte).
 const BLOCK_BYTES = 32_768;
 const HEADER_BYTES = 7;
 const RECORD_TYPE_MAX = 4;
@@ -45,12 +45,25 @@ export async function holdsRocksDatabase(fs: Fs, path: string): Promise<boolean>
   );
 }
 
-/** Returns the offset of the first record of a MANIFEST whose type is invalid, if there is one. */
-function invalidRecordIn(manifest: Buffer): number | undefined {
-  for (let block = 0; block < manifest.length; block += BLOCK_BYTES) {
-    const end = Math.min(block + BLOCK_BYTES, manifest.length);
-    for (let at = block; at + HEADER_BYTES <= end; at += HEADER_BYTES + manifest.readUInt16LE(at + 4)) {
-      const type = manifest[at + 6]!;
+/**
+ * Returns whether one of RocksDB's own write-ahead logs in `path` is unreadable, or has a record of an invalid
+ * type. RocksDB reads some such files in an endless loop.
+ */
+export async function hasCorruptLog(fs: Fs, path: string): Promise<boolean> {
+  for (const name of await fs.readDirectory(path)) {
+    if (!/^\d+\.log$/.test(name)) continue;
+    const log = await readWhole(fs, join(path, name)).catch(() => undefined);
+    if (log === undefined || invalidRecordIn(log) !== undefined) return true;
+  }
+  return false;
+}
+
+/** Returns the offset of the first record whose type is invalid, if there is one. */
+function invalidRecordIn(file: Buffer): number | undefined {
+  for (let block = 0; block < file.length; block += BLOCK_BYTES) {
+    const end = Math.min(block + BLOCK_BYTES, file.length);
+    for (let at = block; at + HEADER_BYTES <= end; at += HEADER_BYTES + file.readUInt16LE(at + 4)) {
+      const type = file[at + 6]!;
       // Zeros are the part of the last write that did not reach the disk.
       if (type === 0) break;
       if (type > RECORD_TYPE_MAX) return at;
