@@ -21,13 +21,19 @@ const LEADERLESS_TIMEOUTS_MAX = 5;
 
 export interface DiskFailoverOptions {
   readonly memberId: bigint;
-  readonly raw: Pick<RawNode, "isLeader" | "leader" | "confState" | "isCampaignBlocked">;
+  readonly raw: Pick<
+    RawNode,
+    "isLeader" | "leader" | "confState" | "committed" | "status" | "isCampaignBlocked"
+  >;
   readonly progress: Pick<DiskProgress, "isBlocked" | "waitMs" | "latencyMs" | "writeLatencyMs">;
   readonly log: Logger;
   readonly heartbeatMs: number;
   readonly electionMs: number;
-  /** Calls `answer` on another member. Rejects if that member does not respond in time. */
-  readonly ask: (member: bigint, question: DiskQuestion, timeoutMs: number) => Promise<boolean>;
+  /**
+   * Calls `answer` on another member. Returns undefined if that member's build lacks the call. Rejects if that member
+   * does not respond in time.
+   */
+  readonly ask: (member: bigint, question: DiskQuestion, timeoutMs: number) => Promise<boolean | undefined>;
   readonly transferTo: (member: bigint) => Promise<void>;
 }
 
@@ -63,22 +69,27 @@ export class DiskFailover {
    * As a successor, it must also apply quickly, and reach enough such voters to win an election.
    */
   async answer({ role, latencyMsMax }: DiskQuestion): Promise<boolean> {
-    const { progress, electionMs } = this.#options;
+    const { progress, electionMs, ask } = this.#options;
     if (role === "voter") return progress.writeLatencyMs <= latencyMsMax;
     if (progress.isBlocked || progress.latencyMs > latencyMsMax) return false;
     const votesNeeded = Math.floor((this.#otherVoters().length + 1) / 2);
-    const voters = await this.#askVoters({ role: "voter", latencyMsMax }, votesNeeded, electionMs / 2);
+    const canVote = async (member: bigint): Promise<boolean> =>
+      (await ask(member, { role: "voter", latencyMsMax }, electionMs / 2)) ?? true;
+    const voters = await firstToAgree(this.#otherVoters(), votesNeeded, canVote);
     return voters.length >= votesNeeded;
   }
 
   /** Looks for a successor and transfers leadership to it. Never rejects. */
   async #transfer(): Promise<void> {
-    const { raw, progress, log, electionMs, transferTo } = this.#options;
+    const { raw, progress, log, electionMs, ask, transferTo } = this.#options;
     const { waitMs } = progress;
     this.#isTransferring = true;
     try {
       const question = { role: "successor", latencyMsMax: waitMs / FASTER_FACTOR } as const;
-      const [successor] = await this.#askVoters(question, 1, electionMs);
+      // The disk of an older build may be just as slow, which is worth the risk only if this member is blocked.
+      const canLead = async (member: bigint): Promise<boolean> =>
+        (await ask(member, question, electionMs)) ?? progress.isBlocked;
+      const [successor] = await firstToAgree(this.#upToDateVoters(), 1, canLead);
       if (successor === undefined || !raw.isLeader) return;
       log.warn("the disk is slow or has stalled: transferring leadership to another member", {
         to: successor.toString(16),
@@ -92,23 +103,36 @@ export class DiskFailover {
     }
   }
 
-  /**
-   * Asks all other voters concurrently, and returns those that agree. Resolves as soon as `countMin` have agreed, so
-   * that an unreachable member causes no delay.
-   */
-  async #askVoters(question: DiskQuestion, countMin: number, timeoutMs: number): Promise<bigint[]> {
-    const agreed: bigint[] = [];
-    await new Promise<unknown>((resolve) => {
-      const asked = this.#otherVoters().map(async (member) => {
-        if (await this.#options.ask(member, question, timeoutMs)) agreed.push(member);
-        if (agreed.length >= countMin) resolve(undefined);
-      });
-      void Promise.allSettled(asked).then(resolve);
-    });
-    return agreed;
+  /** Returns the other voters that have all committed entries. The rest would not catch up in time for a transfer. */
+  #upToDateVoters(): bigint[] {
+    const { raw } = this.#options;
+    const { peers } = raw.status();
+    return this.#otherVoters().filter((voter) =>
+      peers.some(({ id, match }) => id === voter && match >= raw.committed),
+    );
   }
 
   #otherVoters(): bigint[] {
     return this.#options.raw.confState.voters.filter((id) => id !== this.#options.memberId);
   }
+}
+
+/**
+ * Asks all members concurrently, and returns those that agree. Resolves as soon as `countMin` have agreed, so that an
+ * unreachable member causes no delay.
+ */
+async function firstToAgree(
+  members: readonly bigint[],
+  countMin: number,
+  agrees: (member: bigint) => Promise<boolean>,
+): Promise<bigint[]> {
+  const agreed: bigint[] = [];
+  await new Promise<unknown>((resolve) => {
+    const asked = members.map(async (member) => {
+      if (await agrees(member)) agreed.push(member);
+      if (agreed.length >= countMin) resolve(undefined);
+    });
+    void Promise.allSettled(asked).then(resolve);
+  });
+  return agreed;
 }

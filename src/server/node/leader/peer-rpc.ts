@@ -22,7 +22,7 @@ import {
   type LeaseTimeToLiveResponse,
   type Member,
 } from "../../../codec/index.ts";
-import { DecodeError } from "../../../lib/errors.ts";
+import { DecodeError, RequestError } from "../../../lib/errors.ts";
 import type { ContentHash } from "../../mvcc/index.ts";
 import { type ConfChange, decodeConfChange, encodeConfChange } from "../../raft/index.ts";
 import type { PeerNetwork } from "../peer-network.ts";
@@ -149,15 +149,25 @@ export function statusReportOf(network: PeerNetwork, member: bigint, timeoutMs: 
   return network.callPeer(member, methods.statusReport, new Uint8Array(0), timeoutMs);
 }
 
-/** Asks another member whether its disk is fast enough. Rejects with an error of `PeerNetwork.callPeer`. */
+/**
+ * Asks another member whether its disk is fast enough. Returns undefined if that member runs a build without this
+ * call. Rejects with an error of `PeerNetwork.callPeer`.
+ */
 export async function isDiskFastOn(
   network: PeerNetwork,
   member: bigint,
   { role, latencyMsMax }: DiskQuestion,
   timeoutMs: number,
-): Promise<boolean> {
+): Promise<boolean | undefined> {
   const request = Buffer.from(String(latencyMsMax), "latin1");
-  return (await network.callPeer(member, methods[role], request, timeoutMs))[0] === 1;
+  try {
+    return (await network.callPeer(member, methods[role], request, timeoutMs))[0] === 1;
+  } catch (error) {
+    // A peer rejects an unknown method with the error that a missing connection also causes.
+    const isNotExecuted = error instanceof RequestError && error.code === "timeoutConnectionLost";
+    if (isNotExecuted && network.connectedSinceMs(member) !== undefined) return undefined;
+    throw error;
+  }
 }
 
 /**
