@@ -165,7 +165,6 @@ async function start(
   const onAbort = (): void => void node?.stop();
   try {
     const recovered = await recoverLog(context, member.storage, fatal.promise, steps);
-    await tls.saveGenerated();
     tls.watch();
     parts.network = await openNetwork(context, member.storage, () => node);
     context.embedding?.onPeerPorts(identity.memberId, parts.network.ports);

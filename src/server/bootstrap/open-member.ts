@@ -144,8 +144,8 @@ export async function openMember(
 }
 
 /**
- * Returns the Raft log with which the member starts. With --force-new-cluster, this first appends log entries that
- * remove all other members.
+ * Saves the generated certificates, and returns the Raft log with which the member starts. With --force-new-cluster,
+ * this appends log entries that remove all other members. That cannot be undone, so it comes last.
  *
  * @param failure - A promise that resolves with an error if the disk fails. A disk failure while those
  *   entries are being appended makes this function throw.
@@ -157,8 +157,9 @@ export async function recoverLog(
   failure: Promise<Error>,
   steps: StartSteps,
 ): Promise<RecoveredLog> {
-  const { config, clock, fs, log } = context;
+  const { config, clock, fs, log, tls } = context;
   if (storage.isPristine) await assertOwnMember(context, storage, steps);
+  await tls.saveGenerated();
   if (!config.forceNewCluster) return storage.opened;
   await removeDurably(fs, storage.paths.dataLossMarker);
   return await forceNewCluster({ storage, clock, log: log.forModule("storage"), failure });

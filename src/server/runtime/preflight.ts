@@ -4,6 +4,7 @@
  */
 
 import { createServer, type ListenOptions, type Server } from "node:net";
+import { dirname, join, resolve, sep } from "node:path";
 import { freeSocketPath } from "../../lib/fs/socket-path.ts";
 import { addressOf, assertJwtKeys, bind } from "../api/index.ts";
 import type { StartContext } from "../bootstrap/index.ts";
@@ -23,13 +24,28 @@ export async function assertCanServe(context: StartContext, earlyPorts: EarlyPor
   for (const output of config.auditOutputs) {
     // A named pipe is not tried, because closing it would make its reader exit.
     const isPipe = (await fs.stat(output).catch(() => undefined))?.kind === "other";
-    if (!isPipe) new AuditLog([output], clock, log, false).close();
+    if (!isPipe && !(await isCreatedLater(context, output)))
+      new AuditLog([output], clock, log, false).close();
   }
   await assertBindable(context, earlyPorts);
 }
 
+/**
+ * Returns whether `path` is missing, and is in or above one of the member's own directories. Such a path cannot be
+ * tried without creating or changing that directory.
+ */
+async function isCreatedLater({ config, fs }: StartContext, path: string): Promise<boolean> {
+  const contains = (outer: string, inner: string): boolean =>
+    join(resolve(inner), sep).startsWith(join(resolve(outer), sep));
+  const isOwn = [config.dataDir, config.walDir].some(
+    (own) => own !== undefined && (contains(own, path) || contains(path, own)),
+  );
+  return isOwn && (await fs.stat(path).catch(() => undefined)) === undefined;
+}
+
 /** Binds all addresses together, so that one that is configured twice fails too, and releases them again. */
-async function assertBindable({ config }: StartContext, earlyPorts: EarlyPorts): Promise<void> {
+async function assertBindable(context: StartContext, earlyPorts: EarlyPorts): Promise<void> {
+  const { config } = context;
   const servers: Server[] = [];
   const tryBind = async (at: {
     host?: string | undefined;
@@ -37,20 +53,22 @@ async function assertBindable({ config }: StartContext, earlyPorts: EarlyPorts):
     path?: string | undefined;
   }): Promise<void> => {
     const { host, port, path } = at;
-    if (path !== undefined) await freeSocketPath(path);
+    if (path !== undefined) {
+      if (await isCreatedLater(context, dirname(path))) return;
+      await freeSocketPath(path);
+    }
     const server = createServer((socket) => socket.destroy());
     const address: ListenOptions = path === undefined ? { host, port } : { path };
     await bind(server, address, () => {});
     servers.push(server);
   };
   try {
-    for (const [i, at] of config.clientListeners.entries()) {
-      if (at.path !== undefined) await tryBind(at);
-      else if (earlyPorts[i] === undefined) await tryBind({ port: at.port, ...(await addressOf(at.host)) });
-    }
-    for (const at of config.peers.listeners) await tryBind(at);
+    const clientListeners = config.clientListeners.filter((_, i) => earlyPorts[i] === undefined);
+    // These listeners prefer the IPv4 address of a host name, whereas the HTTP listeners leave the choice to Node.
+    for (const at of [...clientListeners, ...config.peers.listeners])
+      await tryBind(at.path === undefined ? { port: at.port, ...(await addressOf(at.host)) } : at);
     for (const { at } of separateHttpListeners(config)) await tryBind(at);
   } finally {
-    await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
+    await Promise.all(servers.map((server) => new Promise((done) => server.close(done))));
   }
 }

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
+import dns from "node:dns";
 import * as fs from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
@@ -73,6 +74,14 @@ describe("A start that fails", function () {
     },
     "the peer port is in use": {
       flags: () => ({ "listen-peer-urls": url(ports.taken) }),
+      message: /EADDRINUSE/,
+    },
+    "the peer port is in use, with a new audit log in the data directory": {
+      engine: "memory",
+      flags: () => ({
+        "listen-peer-urls": url(ports.taken),
+        "audit-log": join(live, "data", "logs", "audit"),
+      }),
       message: /EADDRINUSE/,
     },
     "the metrics port is in use": {
@@ -285,9 +294,35 @@ describe("A start that fails", function () {
     fs.rmSync(root, { recursive: true });
   });
 
-  it("creates nothing for a new member if a port is in use", async () => {
+  beforeEach(() => {
+    fs.rmSync(live, { recursive: true, force: true });
     fs.mkdirSync(live);
+  });
+
+  it("creates nothing for a new member if a port is in use", async () => {
     await assertRejectedUnchanged("memory", { "listen-peer-urls": url(ports.taken) }, /EADDRINUSE/);
+  });
+
+  it("creates nothing if the peer port is in use on the IPv4 address of a name that Node resolves to IPv6", async () => {
+    const { lookup } = dns;
+    // Only Node's own listeners and connections read this property.
+    dns.lookup = ((host: string, ...rest: [never]) =>
+      lookup(host === "localhost" ? "::1" : host, ...rest)) as typeof lookup;
+    try {
+      const flags = { "listen-peer-urls": `http://localhost:${ports.taken}` };
+      await assertRejectedUnchanged("memory", flags, /EADDRINUSE.*127\.0\.0\.1/);
+    } finally {
+      dns.lookup = lookup;
+    }
+  });
+
+  it("rejects a Unix socket in a missing directory, unless the start creates that directory", async () => {
+    const socketIn = (folder: string): Flags => ({
+      "listen-client-urls": `unix://${join(live, folder, "c.sock")}`,
+      "advertise-client-urls": url(1),
+    });
+    await assertRejectedUnchanged("memory", socketIn("data2"), /cannot listen.*c\.sock/);
+    await (await start("memory", socketIn("data"))).close();
   });
 
   for (const engine of ["memory", "rocksdb"] as const) {
@@ -320,6 +355,22 @@ describe("A start that fails", function () {
           await assert.rejects(async () => await (await start(engine)).close(), { message: /\.sst/ });
         });
       }
+
+      it("removes no member with --force-new-cluster if a generated certificate cannot be saved", async () => {
+        fs.symlinkSync(join(root, "missing", "fixtures"), join(live, "data", "fixtures"));
+        const flags = {
+          "force-new-cluster": true,
+          "auto-tls": true,
+          "listen-client-urls": "https://127.0.0.1:0",
+        };
+        await assert.rejects(async () => await (await start(engine, flags)).close(), {
+          message: /--auto-tls/,
+        });
+        const server = await start(engine);
+        const memberCount = server.node.members().length;
+        await server.close();
+        assert.equal(memberCount, 2);
+      });
 
       it("succeeds with --force-new-cluster after the member has lost its data, and then without the flag", async () => {
         fs.writeFileSync(join(member, "past-forgotten"), "");
