@@ -67,6 +67,9 @@ export function mapResult<T, U>(
   return result instanceof Promise ? result.then(convert) : result.map(convert);
 }
 
+/** Fraction of the storage quota from which a user without a role may no longer grant leases. */
+const ROLELESS_QUOTA_SHARE = 1 / 10;
+
 export interface OperationsOptions extends GuardOptions {
   readonly authentication: AuthenticationSettings;
   readonly memory: ClientMemory;
@@ -228,7 +231,7 @@ export class Operations {
    * grant to Raft.
    */
   async leaseGrant({ id, ttl }: LeaseGrantRequest, call: CallContext): Promise<LeaseGrantResponse> {
-    const check = (caller: Caller | undefined): void => this.node.authorizer.assertKnown(caller);
+    const check = (caller: Caller | undefined): void => this.#assertMayGrant(caller);
     await this.guard.rejectIfOverQuota(leaseCostBytes, () =>
       this.credentials.authorize(call, check, () => undefined),
     );
@@ -238,6 +241,14 @@ export class Operations {
     );
     if (call.audit !== undefined) call.audit.result = { id: String(lease.id) };
     return lease;
+  }
+
+  /** As in etcd, any user may grant leases. One without a role must not be able to fill the store with them. */
+  #assertMayGrant(caller: Caller | undefined): void {
+    const { authorizer, quotaUsedRatio } = this.node;
+    authorizer.assertKnown(caller);
+    if (caller === undefined || quotaUsedRatio < ROLELESS_QUOTA_SHARE) return;
+    if (authorizer.users.user(caller.user)?.roles.length === 0) throw new RequestError("permissionDenied");
   }
 
   leaseRevoke(request: LeaseRevokeRequest, call: CallContext): ProposalResult<LeaseRevokeResponse> {

@@ -86,9 +86,9 @@ export const peerLimits = {
   processSilenceMs: 2_000,
   /**
    * Maximum number of connections across all peer listeners. The limit is lowered to an eighth of the
-   * process's file descriptor limit if that is less.
+   * process's file descriptor limit if that is less. An unfinished TLS handshake takes about 90 KiB.
    */
-  connectionsMax: 1_024,
+  connectionsMax: 256,
   headerBytesMax: 16_384,
   headersTimeoutMs: 10_000,
   keepAliveTimeoutMs: 60_000,

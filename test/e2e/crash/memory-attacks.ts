@@ -165,6 +165,17 @@ export const memoryAttacks: readonly MemoryAttack[] = [
         reset(id, http2Error.cancel),
       ]),
   },
+  ...["identity", "gzip"].map((encoding) => ({
+    name: `padded logins that stay queued (${encoding})`,
+    connections: 4,
+    isReading: true,
+    traffic: () =>
+      http2(240, (id) => {
+        const padded = Buffer.concat([login(id), new Message().bytes(15, Buffer.alloc(16_000)).encode()]);
+        const message = encoding === "gzip" ? grpcMessage(gzipSync(padded), 1) : grpcMessage(padded);
+        return [open(id, LOGIN, undefined, ["grpc-encoding", encoding]), data(id, message, true)];
+      }),
+  })),
   {
     name: "reset compressed calls",
     connections: 8,

@@ -400,7 +400,8 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
     this.#updatePause();
     const { messageBytesMax } = this;
     // The decompressed size is not known in advance, so reserve the maximum.
-    const { decompression } = this.options.memory;
+    const { isSuspect } = this.account;
+    const decompression = this.options.memory[isSuspect ? "suspectDecompression" : "decompression"];
     if (!(await decompression.acquire(messageBytesMax, this))) return this.endWork();
     let unusedBytes = messageBytesMax;
     try {
@@ -410,8 +411,10 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
       while (scheduler.isSpent && !this.isFinished)
         await new Promise<void>((resolve) => scheduler.pause(resolve));
       if (this.isFinished) return;
-      unusedBytes -= decompressed.length;
-      this.#decompressedBytes = decompressed.length;
+      // A suspect's request moves to the pool of requests, from which it can be dropped while it waits for bcrypt.
+      if (isSuspect && !this.tryHoldRequest(decompressed.length)) return this.rejectOverBudget();
+      this.#decompressedBytes = isSuspect ? 0 : decompressed.length;
+      unusedBytes -= this.#decompressedBytes;
       this.#deliverMessage(decompressed);
     } catch (error) {
       this.endByTransport(

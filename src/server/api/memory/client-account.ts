@@ -31,6 +31,7 @@ export interface Pools {
   readonly connections: MemoryPool;
   readonly requests: MemoryPool;
   readonly responses: ResponsePool;
+  readonly isAuthEnabled: () => boolean;
 }
 
 /** What the protocol on a connection tells the account about its buffers. */
@@ -74,6 +75,10 @@ export class ClientAccount implements Reader {
     const evict = (): void => this.evict();
     this.#open = pools.connections.open(this, evict);
     this.#unread = pools.responses.open(this, evict);
+  }
+
+  get isSuspect(): boolean {
+    return !this.isTrusted && this.pools.isAuthEnabled();
   }
 
   get isProven(): boolean {
@@ -127,11 +132,12 @@ export class ClientAccount implements Reader {
 
   /**
    * Creates the hold for a complete request that a handler is about to use. Dropping it closes the connection, because
-   * the request may already have taken effect. It is not dropped before an ordinary request would have finished.
+   * the request may already have taken effect. It is not dropped before an ordinary request would have finished, unless
+   * the client is a suspect, whose queued logins could otherwise occupy the whole pool.
    */
   openRunningRequest(): Hold {
     const hold = this.pools.requests.open(this, () => this.evict());
-    hold.progressAtMs += limits.runningRequestProtectedMs;
+    if (!this.isSuspect) hold.progressAtMs += limits.runningRequestProtectedMs;
     return hold;
   }
 

@@ -57,6 +57,9 @@ export class ClientMemory implements Pools {
   readonly requests: MemoryPool;
   readonly responses: ResponsePool;
   readonly decompression: ByteSemaphore;
+  /** Suspects decompress separately, so that other clients never wait behind them. */
+  readonly suspectDecompression: ByteSemaphore;
+  readonly isAuthEnabled: () => boolean;
   /** Reads from disk. Single keys have their own semaphore, so that they do not wait behind lists. */
   readonly diskReads: { readonly keys: ByteSemaphore; readonly lists: ByteSemaphore };
   /** Queues for converting JSON. Responses have their own, so that a flood of requests does not delay them. */
@@ -79,9 +82,14 @@ export class ClientMemory implements Pools {
     this.clock = clock;
     this.#bytesMax = bytesMax;
     this.connections = new MemoryPool({ ...poolOf("connections"), outsizedShare: OUTSIZED_SHARE });
-    this.requests = new MemoryPool(poolOf("requests", LARGEST_REQUESTS_MIN * messageBytesMax));
+    this.requests = new MemoryPool({
+      ...poolOf("requests", LARGEST_REQUESTS_MIN * messageBytesMax),
+      spareBytes: () => Math.max(0, this.connections.bytesMax - this.connections.bytes),
+    });
+    this.isAuthEnabled = isAuthEnabled;
     this.responses = new ResponsePool(poolOf("responses"), isAuthEnabled);
     this.decompression = new ByteSemaphore(Math.max(2 * messageBytesMax, bytesMax * shares.decompression));
+    this.suspectDecompression = new ByteSemaphore(messageBytesMax);
     const diskBytes = bytesMax * shares.diskReads;
     this.diskReads = { keys: new ByteSemaphore(diskBytes), lists: new ByteSemaphore(diskBytes) };
     this.requestTurns = new YieldQueue(clock);
@@ -121,7 +129,7 @@ export class ClientMemory implements Pools {
       this.connections,
       this.requests,
       this.responses,
-      use("decompression", [reserved(this.decompression)]),
+      use("decompression", [this.decompression, this.suspectDecompression].map(reserved)),
       use("disk_reads", Object.values(this.diskReads).map(reserved)),
       use("caches", this.#caches),
     ];
@@ -153,6 +161,7 @@ export class ClientMemory implements Pools {
   #check(): void {
     // A paused socket fills its buffer without an event.
     for (const account of this.#accounts.values()) account.measureInput();
+    this.requests.enforceLimit();
     this.responses.checkReaders();
   }
 }

@@ -21,6 +21,8 @@ export interface Holder {
   readonly host: string;
   /** True if the client has authenticated as a user that has a role. */
   readonly isTrusted: boolean;
+  /** True if authentication is enabled and the client is not trusted. */
+  readonly isSuspect?: boolean;
   /** True if the connection has completed a request, and none of its requests has been dropped. */
   readonly isProven?: boolean;
   onDropped?(): void;
@@ -52,6 +54,11 @@ export interface MemoryPoolOptions {
   readonly bytesMax: number;
   /** A hold above this fraction of the pool loses first, whatever its progress. By default there is no such size. */
   readonly outsizedShare?: number;
+  /**
+   * Returns the unused memory of another pool. All holders except suspects may use it in addition to `bytesMax`. In a
+   * pool that borrows, a suspect therefore takes memory only from other suspects.
+   */
+  readonly spareBytes?: () => number;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -67,16 +74,18 @@ export class MemoryPool<H extends Holder = Holder> {
   protected readonly holds: Hold<H>[] = [];
   protected readonly clock: Clock;
   readonly #outsizedBytes: number;
+  readonly #spareBytes: (() => number) | undefined;
   readonly #log: Logger;
   #droppedBytes = 0;
   /** A hold that was not allowed to grow. It is rejected without a search until another hold grows. */
   #rejected: Hold<H> | undefined;
   #warnedAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor({ name, bytesMax, outsizedShare, clock, log }: MemoryPoolOptions) {
+  constructor({ name, bytesMax, outsizedShare, spareBytes, clock, log }: MemoryPoolOptions) {
     this.name = name;
     this.bytesMax = bytesMax;
     this.#outsizedBytes = bytesMax * (outsizedShare ?? Number.POSITIVE_INFINITY);
+    this.#spareBytes = spareBytes;
     this.clock = clock;
     this.#log = log;
   }
@@ -129,7 +138,8 @@ export class MemoryPool<H extends Holder = Holder> {
 
   /** Drops holds, if the pool is over its limit because of memory that could not be declined. */
   enforceLimit(): void {
-    if (this.#liveBytes > this.bytesMax) this.dropUntil(this.bytesMax * (1 - FREED_SHARE), () => true);
+    const bytesMax = this.bytesMax + (this.#spareBytes?.() ?? 0);
+    if (this.#liveBytes > bytesMax) this.dropUntil(bytesMax * (1 - FREED_SHARE), () => true);
   }
 
   /**
@@ -165,12 +175,16 @@ export class MemoryPool<H extends Holder = Holder> {
     // Dropped holds are released when their handlers finish. Until then the pool may exceed its limit, mostly in favour
     // of trusted clients and newcomers.
     const isFavoured = hold.holder.isTrusted || hold.bytes < this.bytesMax * SMALL_SHARE;
-    if (this.#liveBytes + bytes > this.bytesMax && hold !== this.#rejected) {
+    const isConfined = this.#spareBytes !== undefined && hold.holder.isSuspect === true;
+    const spareBytes = isConfined ? 0 : (this.#spareBytes?.() ?? 0);
+    const bytesMax = this.bytesMax + spareBytes;
+    if (this.#liveBytes + bytes > bytesMax && hold !== this.#rejected) {
       hold.progressAtMs = Math.max(hold.progressAtMs, this.clock.nowMs());
-      this.dropUntil(this.bytesMax * (1 - FREED_SHARE) - bytes, () => true, hold);
+      const mayDrop = ({ holder }: Hold): boolean => !isConfined || holder.isSuspect === true;
+      this.dropUntil(bytesMax - this.bytesMax * FREED_SHARE - bytes, mayDrop, hold);
     }
-    const ceilingBytes = this.bytesMax * (isFavoured ? 2 : 1.25);
-    return !hold.isDropped && this.#liveBytes + bytes <= this.bytesMax && this.bytes + bytes <= ceilingBytes;
+    const ceilingBytes = spareBytes + this.bytesMax * (isFavoured ? 2 : 1.25);
+    return !hold.isDropped && this.#liveBytes + bytes <= bytesMax && this.bytes + bytes <= ceilingBytes;
   }
 
   /** Returns the holds that lose their memory next, in order. */

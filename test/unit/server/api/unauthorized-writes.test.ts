@@ -4,7 +4,7 @@ import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
 import { SimpleTokens } from "../../../../src/server/api/credentials/simple-tokens.ts";
-import { authChange } from "../../../../src/server/auth/index.ts";
+import { authChange, memberItself } from "../../../../src/server/auth/index.ts";
 import { createMemory } from "../../../support/client-memory.ts";
 import { FakeApi } from "./fake-call.ts";
 import { FakeNode } from "./fake-node.ts";
@@ -61,5 +61,14 @@ describe("A client without write permission", () => {
       throw new RequestError("txnKeysTooMany");
     };
     await assert.rejects(call("KV/Txn", "alice"), /permission denied/);
+  });
+
+  it("cannot fill the quota with leases if it has no role", async () => {
+    node.quotaBytes = 100_000;
+    await call("Lease/LeaseGrant", "alice");
+    await node.propose({ kind: "put", request: putRequest("large", "x".repeat(10_000)) }, memberItself);
+    await assert.rejects(call("Lease/LeaseGrant", "alice"), /permission denied/);
+    await call("KV/Put", "root");
+    assert.deepEqual(node.alarms(), []);
   });
 });

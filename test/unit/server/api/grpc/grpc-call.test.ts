@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
 import { frameFlag } from "../../../../../src/server/api/grpc/http2/frames.ts";
+import { SimClock } from "../../../../simulation/environment/clock.ts";
+import { createMemory } from "../../../../support/client-memory.ts";
 import { until } from "../fake-call.ts";
 import { callOf, dataFrame, headersFrame, messageOf, requestFields, resetFrame } from "./frame-peer.ts";
 import { echoed, nothing, opened } from "./http2/connection-fixture.ts";
@@ -62,5 +64,19 @@ describe("Large gRPC requests that are slow to handle", () => {
       assert.equal(peer.clock.nowMs() - startMs, 100 * (handled + 1));
       peer.read();
     }
+  });
+});
+
+describe("A compressed gRPC request of an anonymous client, with authentication enabled", () => {
+  it("holds no memory for decompression while its handler waits", async () => {
+    const memory = createMemory(new SimClock(), { isAuthEnabled: () => true });
+    const peer = opened({ memory });
+    const message = messageOf(gzipSync(Buffer.alloc(3_000)));
+    message[0] = 1;
+    const head = headersFrame(1, requestFields("/t.T/Late", "grpc-encoding", "gzip"));
+    peer.send(head, dataFrame(1, message, frameFlag.endStream));
+    await until(() => peer.late.length === 1);
+    const heldBytes = (use: string) => memory.uses.find(({ name }) => name === use)?.bytes;
+    assert.deepEqual([heldBytes("decompression"), heldBytes("requests")], [0, 3_000]);
   });
 });

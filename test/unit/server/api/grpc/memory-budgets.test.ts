@@ -156,11 +156,12 @@ describe("The gRPC server's memory limits across all connections", () => {
     await start({ kind: "unary", handle: () => Buffer.alloc(0) }, 2 * MEBIBYTE);
     const attacker = await session();
     const statuses: unknown[] = [];
-    for (let i = 0; i < 200; i++)
+    // These nearly fill the memory for requests, including what it can borrow from that for connections.
+    for (let i = 0; i < 570; i++)
       call(attacker, Buffer.alloc(60_000), 0, 60_001).on("response", (head) =>
         statuses.push(head["grpc-status"]),
       );
-    await until(() => memory.requests.bytes > 200 * 60_000);
+    await until(() => memory.requests.bytes > 570 * 60_000);
     await delay(2);
     const [trailers] = await once(
       call(await session(), Buffer.alloc(2 * MEBIBYTE))

@@ -13,7 +13,7 @@ import type { ClientMemory } from "../../../../../src/server/api/memory/client-m
 import { MemoryPool } from "../../../../../src/server/api/memory/memory-pool.ts";
 import { startServer } from "../../../../../src/server/server.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
-import { createMemory, fillResponses } from "../../../../support/client-memory.ts";
+import { createMemory, fillResponses, openAccount } from "../../../../support/client-memory.ts";
 import { ServerFixture } from "../../server-fixture.ts";
 
 describe("A pool of client memory at its limit", () => {
@@ -242,5 +242,37 @@ describe("A member whose memory for connections is used up", () => {
       await server.close();
       await fixture.end();
     }
+  });
+});
+
+describe("The memory for requests, with authentication enabled", () => {
+  let memory: ClientMemory;
+  beforeEach(() => {
+    memory = createMemory(new SimClock(), { bytesMax: 64 << 20, isAuthEnabled: () => true });
+  });
+
+  /** Opens a connection that has one request in a handler. The account is returned if the request was accepted. */
+  function run(isTrusted: boolean, bytes: number) {
+    const account = Object.assign(openAccount(memory), { isTrusted });
+    return memory.requests.tryAdd(account.openRunningRequest(), bytes) ? account : undefined;
+  }
+
+  it("is taken from the queued logins of anonymous clients if a user with a role needs it", () => {
+    const logins = Array.from({ length: 12 }, () => run(false, memory.requests.bytesMax / 12));
+    openAccount(memory).addFixed(memory.connections.bytesMax - memory.connections.bytes - 100_000);
+    assert.ok(run(true, 1_000_000));
+    assert.ok(logins.some((account) => account?.isClosed));
+  });
+
+  it("is never taken from a user with a role for an anonymous client, however long the user's request has waited", () => {
+    const waiting = run(true, memory.requests.bytesMax);
+    (memory.clock as SimClock).moveBy(2 * limits.runningRequestProtectedMs);
+    assert.equal(run(false, 16_000), undefined);
+    assert.equal(waiting?.isClosed, false);
+  });
+
+  it("includes the memory that connections leave unused, but only for users with a role", () => {
+    assert.equal(run(false, 2 * memory.requests.bytesMax), undefined);
+    assert.ok(run(true, 2 * memory.requests.bytesMax));
   });
 });
