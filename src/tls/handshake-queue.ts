@@ -9,6 +9,7 @@ import { afterIdleTimeout, type Clock } from "../lib/clock.ts";
 import { boundaryOf } from "../lib/exceptions/connection-boundary.ts";
 import { limits } from "../lib/limits.ts";
 import { HandshakeInput } from "./handshake-input.ts";
+import { joinSmallRecords } from "./small-records.ts";
 
 /** Time that one step of a handshake may take without a pause after it. An RSA 4096 signature takes half of it. */
 const STEP_MS_FREE = 20;
@@ -29,20 +30,20 @@ const SIZE_CLASS_BYTES = 2_048;
  * heartbeats for longer than an election timeout.
  */
 class StepQueue {
-  readonly #clock: Clock;
+  readonly clock: Clock;
   /** The waiting steps by port, client address and size. The lanes take turns. */
   readonly #lanes = new Map<string, Set<() => void>>();
   #isScheduled = false;
 
   constructor(clock: Clock) {
-    this.#clock = clock;
+    this.clock = clock;
   }
 
   /** Queues `step`. Returns a function that removes it. */
   add(key: string, step: () => void): () => void {
     const lane = this.#lanes.get(key) ?? new Set();
     this.#lanes.set(key, lane.add(step));
-    if (!this.#isScheduled) this.#clock.defer(this.#runNext);
+    if (!this.#isScheduled) this.clock.defer(this.#runNext);
     this.#isScheduled = true;
     return () => {
       if (lane.delete(step) && lane.size === 0) this.#lanes.delete(key);
@@ -50,13 +51,13 @@ class StepQueue {
   }
 
   readonly #runNext = (): void => {
-    const startMs = this.#clock.nowMs();
+    const startMs = this.clock.nowMs();
     try {
       this.#takeNext()?.();
     } finally {
-      const pauseMs = Math.min(PAUSE_FACTOR * (this.#clock.nowMs() - startMs - STEP_MS_FREE), PAUSE_MS_MAX);
-      if (pauseMs > 0) this.#clock.after(pauseMs, this.#runNext);
-      else if (this.#lanes.size > 0) this.#clock.defer(this.#runNext);
+      const pauseMs = Math.min(PAUSE_FACTOR * (this.clock.nowMs() - startMs - STEP_MS_FREE), PAUSE_MS_MAX);
+      if (pauseMs > 0) this.clock.after(pauseMs, this.#runNext);
+      else if (this.#lanes.size > 0) this.clock.defer(this.#runNext);
       else this.#isScheduled = false;
     }
   };
@@ -136,6 +137,7 @@ class Handshake {
     });
     input.tlsSocket.prependOnceListener("secure", () => {
       this.#isComplete = true;
+      joinSmallRecords(input.tlsSocket, this.#queue.clock);
       input.release();
     });
     return input;
