@@ -28,3 +28,8 @@ export function fillResponses(memory: ClientMemory): () => void {
   account.addUnread(1.5 * memory.responses.bytesMax);
   return () => account.evict();
 }
+
+/** Returns the memory that requests may use now, including what they can borrow from the memory for connections. */
+export function requestCapacityOf({ requests, connections }: ClientMemory): number {
+  return requests.bytesMax + connections.bytesMax - connections.bytes;
+}

@@ -31,7 +31,8 @@ export const mochaHooks = {
     assert.equal(first, undefined, `unhandled promise rejection: ${describe(first)}`);
     const [exception] = takeConnectionExceptions();
     // Unlike a throw, this fails the test and lets the others run.
-    if (exception !== undefined) (this.test as Mocha.Hook).error(new Error(`an exception closed a connection: ${exception}`));
+    if (exception !== undefined)
+      (this.test as Mocha.Hook).error(new Error(`an exception closed a connection: ${exception}`));
   },
 };
 

@@ -1,6 +1,5 @@
 /** Opens and monitors the gRPC proxy's HTTP/2 connections to the members. */
 
-import { currentBoundary } from "../../lib/exceptions/connection-boundary.ts";
 import {
   type ClientHttp2Session,
   type ClientHttp2Stream,
@@ -12,6 +11,7 @@ import { TLSSocket } from "node:tls";
 import type { Endpoint, TlsOptions } from "../../client/index.ts";
 import { createDeferred } from "../../lib/async/deferred.ts";
 import { SystemClock } from "../../lib/clock.ts";
+import { currentBoundary } from "../../lib/exceptions/connection-boundary.ts";
 import { trustAnchorOptions } from "../../lib/trust-anchors.ts";
 import { admitConnection, closeRejectedConnections, type Trust } from "../../tls/index.ts";
 

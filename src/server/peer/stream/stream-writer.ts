@@ -1,7 +1,7 @@
 /** Queues and writes the outgoing messages on the long-lived connection to another member. */
 
-import { boundaryOf } from "../../../lib/exceptions/connection-boundary.ts";
 import type { Duplex } from "node:stream";
+import { boundaryOf } from "../../../lib/exceptions/connection-boundary.ts";
 import type { Message } from "../../raft/index.ts";
 import type { PeerLimits } from "../limits.ts";
 import { encodeFrame, FRAME_HEADER_BYTES } from "./frame.ts";

@@ -393,7 +393,7 @@ describe("Lessor: many leases", () => {
     const lessor = new Lessor();
     promote(lessor, 0);
     const count = 100_000;
-    const startMs = performance.now();
+    const start = process.cpuUsage();
     for (let i = 1; i <= count; i++) lessor.grant(BigInt(i), 60 + (i % 97), 0);
     lessor.float(Array.from({ length: count }, (_, i) => BigInt(i + 1)));
     for (let i = 1; i <= count; i++) lessor.renew(BigInt(i), 1_000);
@@ -403,6 +403,6 @@ describe("Lessor: many leases", () => {
       expired += due.length;
     }
     assert.equal(expired, count);
-    assert(performance.now() - startMs < 5_000);
+    assert(process.cpuUsage(start).user < 5_000_000);
   });
 });

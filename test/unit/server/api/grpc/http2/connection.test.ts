@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { frameFlag, frameType, PREFACE } from "../../../../../../src/server/api/grpc/http2/frames.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
-import { createMemory } from "../../../../../support/client-memory.ts";
+import { createMemory, requestCapacityOf } from "../../../../../support/client-memory.ts";
 import {
   callOf,
   contentOf,
@@ -239,7 +239,7 @@ describe("HTTP/2 Connection", () => {
           names.push(...peer.send(dataFrame(id, piece)));
         return names.filter((name) => !name.startsWith("WINDOW_UPDATE"));
       };
-      const count = Math.floor(memory.requests.bytesMax / messageBytesMax);
+      const count = Math.floor(requestCapacityOf(memory) / messageBytesMax);
       for (let i = 0; i < count; i++) {
         assert.deepEqual(begin(1 + 2 * i), []);
         (memory.clock as SimClock).advance(1);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { DecodeError } from "../../../../../../src/lib/errors.ts";
 import { JsonSplitter, parseBody } from "../../../../../../src/server/api/http/gateway/json-splitter.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
-import { createMemory, openAccount } from "../../../../../support/client-memory.ts";
+import { createMemory, openAccount, requestCapacityOf } from "../../../../../support/client-memory.ts";
 
 const memory = createMemory(new SimClock(), { bytesMax: 1 << 20 });
 const account = openAccount(memory);
@@ -66,7 +66,7 @@ describe("JsonSplitter (splits a request body into JSON objects)", () => {
 
   it("discards the oldest incomplete object when incomplete objects from all requests exceed the memory limit", () => {
     const evicted: string[] = [];
-    const chunk = Buffer.alloc(memory.requests.bytesMax / 8, "x");
+    const chunk = Buffer.alloc(requestCapacityOf(memory) / 8, "x");
     for (const name of "abcdefgh") {
       const reader = new JsonSplitter(2 * chunk.length, () => evicted.push(name), account);
       for (const part of [Buffer.from('{"a":"'), chunk]) assert.deepEqual([...read(reader, part)], []);

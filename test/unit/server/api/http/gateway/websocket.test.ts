@@ -3,6 +3,7 @@ import { once } from "node:events";
 import type { IncomingMessage } from "node:http";
 import { type ClientOptions, WebSocket } from "ws";
 import { limits } from "../../../../../../src/lib/limits.ts";
+import { requestCapacityOf } from "../../../../../support/client-memory.ts";
 import { until } from "../../fake-call.ts";
 import { putRequest } from "../../requests.ts";
 import { type FixtureOptions, HttpFixture } from "../http-fixture.ts";
@@ -157,7 +158,7 @@ describe("The JSON gateway over WebSocket", () => {
     assert.ok(
       requests.tryAdd(
         requests.open(other, () => {}),
-        requests.bytesMax - padding.length,
+        requestCapacityOf(fixture.memory) - padding.length,
       ),
     );
     assert.equal(await partial.closeCode, 1006);

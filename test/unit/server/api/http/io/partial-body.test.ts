@@ -3,13 +3,14 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import { limits } from "../../../../../../src/lib/limits.ts";
+import { requestCapacityOf } from "../../../../../support/client-memory.ts";
 import { HttpFixture } from "../http-fixture.ts";
 
 describe("The memory for HTTP request bodies", () => {
   it("aborts stalled uploads when together they exceed the limit, so that a fast upload still succeeds", async () => {
     const fixture = await HttpFixture.start({ clientBytes: limits.clientBytesMin });
     const part = Buffer.alloc(1_500_000, "x");
-    const count = Math.ceil((1.3 * fixture.memory.requests.bytesMax) / part.length);
+    const count = Math.ceil((1.3 * requestCapacityOf(fixture.memory)) / part.length);
     const sockets: Socket[] = [];
     const responses: string[] = [];
     for (let i = 0; i < count; i++) {
