@@ -353,7 +353,7 @@ describe("startServer", () => {
       const metrics = async () => (await fetch(`http://${server.addresses.client[0]}/metrics`)).text();
       // The first requests load modules, which can take longer than the delay below.
       await Promise.all([client.kv.put("a", "0"), metrics()]);
-      await fetch(`http://127.0.0.1:${port}/raftAfterSave`, { method: "PUT", body: '1*sleep("1800ms")' });
+      await fetch(`http://127.0.0.1:${port}/raftAfterSave`, { method: "PUT", body: '1*sleep("1400ms")' });
       let isSettled = false;
       const put = client.kv.put("a", "1").finally(() => {
         isSettled = true;

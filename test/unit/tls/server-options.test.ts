@@ -45,7 +45,8 @@ describe("A TLS server (secureServer)", () => {
     });
     const warn = (message: string, fields: LogFields = {}): void => {
       assert.equal(message, "rejected connection on peer endpoint");
-      rejections.push(fields);
+      // A connection of an earlier test may still fail after its server has been closed.
+      if (open.includes(server)) rejections.push(fields);
     };
     const log = { ...silentLogger, warn };
     secureServer(server, { source, endpoint: "peer", handshakeMsMax: 1_000, clock: new SystemClock(), log });

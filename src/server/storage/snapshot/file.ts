@@ -85,19 +85,30 @@ export async function assertFreeSpace(fs: Fs, directory: string, bytes = 0): Pro
 
 /**
  * Opens a snapshot file and validates its header. Throws StorageFailure if the header is corrupt or has an
- * unsupported format. File system errors propagate.
+ * unsupported format. File system errors pass through `toFailure`, also those that occur while the chunks are read.
  */
-export async function openSnapshotFile(fs: Fs, path: string): Promise<SnapshotContent> {
-  return await readSnapshot(readBlocks(fs, path), path);
+export async function openSnapshotFile(
+  fs: Fs,
+  path: string,
+  toFailure: (error: unknown) => unknown,
+): Promise<SnapshotContent> {
+  return await readSnapshot(readBlocks(fs, path, toFailure), path);
 }
 
 /** Reads a file in blocks, each in a newly allocated buffer. */
-async function* readBlocks(fs: Fs, path: string): AsyncGenerator<Uint8Array, void> {
-  const file = await fs.open(path, { access: "read" });
+async function* readBlocks(
+  fs: Fs,
+  path: string,
+  toFailure: (error: unknown) => unknown,
+): AsyncGenerator<Uint8Array, void> {
+  let file: FsFile | undefined;
   try {
+    file = await fs.open(path, { access: "read" });
     yield* blocksOf(file, await file.size());
+  } catch (error) {
+    throw toFailure(error);
   } finally {
-    await file.close();
+    await file?.close();
   }
 }
 

@@ -78,12 +78,9 @@ export class FileSnapshotStore {
    */
   async open(metadata: SnapshotMetadata): Promise<SnapshotContent> {
     const path = this.#path(metadata);
-    let content: SnapshotContent;
-    try {
-      content = await openSnapshotFile(this.#options.fs, path);
-    } catch (error) {
-      throw asFailure(error, `cannot read the snapshot ${path}, which the log refers to`);
-    }
+    const content = await openSnapshotFile(this.#options.fs, path, (error) =>
+      asFailure(error, `cannot read the snapshot ${path}, which the log refers to`),
+    );
     const { header } = content;
     const { clusterId, memberId } = this.#options;
     if (header.clusterId !== clusterId || header.memberId !== memberId) {

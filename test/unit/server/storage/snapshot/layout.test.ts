@@ -36,7 +36,7 @@ async function readWithFooter(change: (footer: Buffer) => void): Promise<void> {
   digest.update(Buffer.concat([header, chunk, footer]));
   const fs = new SimFs({ seed: 1 });
   fs.place("/snapshot", Buffer.concat([content, digest.finish()]));
-  for await (const _ of (await openSnapshotFile(fs, "/snapshot")).chunks);
+  for await (const _ of (await openSnapshotFile(fs, "/snapshot", (error) => error)).chunks);
 }
 
 describe("The file format of Raft snapshots", () => {

@@ -31,6 +31,20 @@ async function read(store: FileSnapshotStore, index: number): Promise<Buffer[]> 
 }
 
 describe("FileSnapshotStore", () => {
+  it("reports a read error behind the header as a storage failure that names the file", async () => {
+    const { fs, store } = await newStore();
+    await store.write(metadata(9), Array(8).fill(Buffer.alloc(1_000_000)));
+    const open = fs.open.bind(fs);
+    fs.open = async (...args) => {
+      const file = await open(...args);
+      const readAt = file.read.bind(file);
+      const failure = Object.assign(new Error("EIO: i/o error, read"), { code: "EIO" });
+      file.read = (buffer, at) => (at === 0 ? readAt(buffer, at) : Promise.reject(failure));
+      return file;
+    };
+    await assert.rejects(read(store, 9), { name: "StorageFailure", message: /snapshot .*\.snap.*EIO/ });
+  });
+
   it("round-trips a snapshot's metadata and chunks", async () => {
     await fc.assert(
       fc.asyncProperty(
