@@ -4,7 +4,7 @@
  */
 
 import type { ContentHash } from "../mvcc/index.ts";
-import { type DiskQuestion, handlePeerCall } from "./leader/peer-rpc.ts";
+import { type DiskCheck, handlePeerCall } from "./leader/peer-rpc.ts";
 import { stopError } from "./membership/fatal-errors.ts";
 import type { NodeOptions } from "./node-options.ts";
 import type { NodeHost, NodeParts } from "./node-parts.ts";
@@ -29,7 +29,7 @@ export function createPeerHandler(
     hashKv,
     wallMs: () => clock.wallMs(),
     statusReport: host.statusReport,
-    isDiskFast: (question: DiskQuestion) => parts.diskFailover.answer(question),
+    isDiskFast: (question: DiskCheck) => parts.diskFailover.isDiskFast(question),
   };
   return {
     receive: (messages) => raftLoop.receive(forwarded.filterMessages(messages)),

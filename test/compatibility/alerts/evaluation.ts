@@ -37,7 +37,7 @@ export async function scrape(members: readonly Member[]): Promise<Scrape> {
 export const nameOf = (series: string): string => series.slice(0, series.indexOf("{"));
 
 /**
- * Returns the alerts that fire after half an hour. Counters go on rising as they did between the scrapes, and gauges
+ * Returns the alerts that fire after half an hour. Counters keep rising as they did between the scrapes, and gauges
  * keep their last value.
  *
  * @param isTrend - If true, the gauges instead take the half hour to move from their first to their last value.

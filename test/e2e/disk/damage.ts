@@ -9,7 +9,7 @@ import { until } from "../cluster/harness/polling.ts";
 import { type Case, pick, randomFor } from "./case.ts";
 import type { Disk } from "./fault-fs.ts";
 import { assertRecovers } from "./power-failures.ts";
-import { PATIENCE_MS, type Program, STORAGE_FAILURE_EXIT_CODE } from "./program.ts";
+import { type Program, STORAGE_FAILURE_EXIT_CODE, WAIT_LIMIT_MS } from "./program.ts";
 import type { Recordings } from "./recordings.ts";
 import { serving } from "./scenarios.ts";
 import { type Setup, startRestore, startSingle } from "./setup.ts";
@@ -101,7 +101,7 @@ async function checkBackup(recordings: Recordings, setup: Setup, random: Prng): 
     await writeFile(path, await readFile((await recordings.backup(setup)).path));
     await flipBit(path, random);
     const program = startRestore(setup, disk, path);
-    await until("the restore exits", PATIENCE_MS, () => !program.isRunning);
+    await until("the restore exits", WAIT_LIMIT_MS, () => !program.isRunning);
     assertRejected(program);
     assert.deepEqual(await readdir(disk.path), ["backup"], "a rejected restore has left files");
     return "rejected the backup";

@@ -8,7 +8,7 @@ import { repositoryRoot } from "../../support/harness/programs.ts";
 import { until } from "../cluster/harness/polling.ts";
 
 /** Limit on every wait for something that must happen. It is long, so that a busy host fails no test. */
-export const PATIENCE_MS = 120_000;
+export const WAIT_LIMIT_MS = 120_000;
 /** Exit code of a process whose storage has failed. */
 export const STORAGE_FAILURE_EXIT_CODE = 74;
 const OUTPUT_LINES_SHOWN = 8;
@@ -63,7 +63,7 @@ export class Program {
 
   /** Waits for the process to exit, and throws unless its exit code is 0. */
   async succeed(): Promise<void> {
-    await until("the process exits", PATIENCE_MS, () => !this.isRunning);
+    await until("the process exits", WAIT_LIMIT_MS, () => !this.isRunning);
     if (this.status !== 0) throw new Error(this.describe());
   }
 
@@ -99,8 +99,8 @@ export class Member extends Program {
     this.#client ??= connect({
       endpoints: this.endpoint,
       retryRoundsMax: 1,
-      timeoutMs: PATIENCE_MS,
-      connectTimeoutMs: PATIENCE_MS,
+      timeoutMs: WAIT_LIMIT_MS,
+      connectTimeoutMs: WAIT_LIMIT_MS,
       ...this.#options,
     });
     return this.#client;
@@ -109,7 +109,7 @@ export class Member extends Program {
   /** Waits until the member serves clients or exits, and returns whether it serves them. */
   async hasStarted(): Promise<boolean> {
     const isDecided = (): boolean => !this.isRunning || this.#address() !== undefined;
-    await until("the member starts or exits", PATIENCE_MS, isDecided).catch((error: Error) =>
+    await until("the member starts or exits", WAIT_LIMIT_MS, isDecided).catch((error: Error) =>
       assert.fail(`${error.message}; ${this.describe()}`),
     );
     return this.#address() !== undefined;

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Disk, DiskOptions, FaultFs } from "./fault-fs.ts";
-import { PATIENCE_MS, type Program } from "./program.ts";
+import { type Program, WAIT_LIMIT_MS } from "./program.ts";
 import {
   type FaultWindow,
   installing,
@@ -170,8 +170,8 @@ export class Recordings {
     const recorder = new Recorder(disk);
     try {
       recorder.acknowledge(noProgress);
-      await persist(PATIENCE_MS, () => workload.write(healthy[0].client, 3));
-      await persist(PATIENCE_MS, () => workload.verify(trio.subject.client));
+      await persist(WAIT_LIMIT_MS, () => workload.write(healthy[0].client, 3));
+      await persist(WAIT_LIMIT_MS, () => workload.verify(trio.subject.client));
       // A member that stops cleanly has written everything that it has applied.
       await trio.subject.stop();
       recorder.acknowledge(workload.acknowledged);
@@ -183,7 +183,7 @@ export class Recordings {
         // Without the third member, every acknowledged write must be on the recorded disk.
         await healthy[1].kill();
         workload.onAcknowledged = () => recorder.acknowledge(workload.acknowledged);
-        await persist(PATIENCE_MS, () => workload.write(healthy[0].client, 5));
+        await persist(WAIT_LIMIT_MS, () => workload.write(healthy[0].client, 5));
       }
       return await recorder.finish(scenario, setup, workload.acknowledged, await disk.position());
     } finally {

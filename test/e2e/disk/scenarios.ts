@@ -6,12 +6,12 @@
 import { join } from "node:path";
 import { until } from "../cluster/harness/polling.ts";
 import type { Disk } from "./fault-fs.ts";
-import { type Member, PATIENCE_MS, type Program } from "./program.ts";
+import { type Member, type Program, WAIT_LIMIT_MS } from "./program.ts";
 import { type Setup, SNAPSHOT_COUNT, startRestore, startSave, startSingle } from "./setup.ts";
 import type { Trio } from "./trio.ts";
 import { outlastStalls, persist, type Workload } from "./workload.ts";
 
-/** Tells a scenario's caller when the disk may fail, and tells the scenario whether it has. */
+/** The part of a scenario in which the disk may fail. It also records whether a fault has occurred. */
 export interface FaultWindow {
   open(): Promise<void>;
   close(): Promise<void>;
@@ -65,7 +65,7 @@ async function untilLogged(
   window: FaultWindow,
 ): Promise<void> {
   const isOver = (): boolean => member.countLogged(message) > count || window.hasFired || !member.isRunning;
-  await until(`the member logs "${message}"`, PATIENCE_MS, isOver);
+  await until(`the member logs "${message}"`, WAIT_LIMIT_MS, isOver);
 }
 
 /** Makes `member` switch segments, take a snapshot, compact, rewrite its database and read its history. The writes go through `entry`. */
@@ -194,8 +194,8 @@ export const installing: TrioScenario = {
     const { workload, healthy } = trio;
     await trio.elect(healthy[0]);
     await trio.subject.stop();
-    await persist(PATIENCE_MS, () => workload.step(healthy[0].client, "bulk"));
-    await persist(PATIENCE_MS, () => workload.write(healthy[0].client, SNAPSHOT_COUNT));
+    await persist(WAIT_LIMIT_MS, () => workload.step(healthy[0].client, "bulk"));
+    await persist(WAIT_LIMIT_MS, () => workload.write(healthy[0].client, SNAPSHOT_COUNT));
     await window.open();
     const member = await trio.restartSubject().ready();
     await untilLogged(member, "applied snapshot", 0, window);

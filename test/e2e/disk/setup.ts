@@ -2,7 +2,7 @@
 
 import { join } from "node:path";
 import type { Disk } from "./fault-fs.ts";
-import { Member, PATIENCE_MS, Program } from "./program.ts";
+import { Member, Program, WAIT_LIMIT_MS } from "./program.ts";
 
 export interface Setup {
   readonly name: string;
@@ -62,7 +62,7 @@ export function startSave(member: Member, path: string): Program {
     "save",
     path,
     `--endpoints=${member.endpoint}`,
-    `--timeout=${PATIENCE_MS}ms`,
+    `--timeout=${WAIT_LIMIT_MS}ms`,
   ]);
 }
 

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Case, randomFor } from "./case.ts";
 import type { Disk, Fault } from "./fault-fs.ts";
 import { assertBackup, assertRecovers } from "./power-failures.ts";
-import { Member, PATIENCE_MS, type Program, STORAGE_FAILURE_EXIT_CODE } from "./program.ts";
+import { Member, type Program, STORAGE_FAILURE_EXIT_CODE, WAIT_LIMIT_MS } from "./program.ts";
 import { type PreparedRun, type Recordings, SETTLE_MS } from "./recordings.ts";
 import {
   backingUp,
@@ -177,7 +177,7 @@ async function checkSingle(
 async function hasLastProcessFailed({ programs, workload }: PreparedRun, fault: Fault): Promise<boolean> {
   const program = programs.at(-1)!;
   if (program instanceof Member) {
-    await persist(PATIENCE_MS, async () => program.isRunning && (await workload.write(program.client, 1)));
+    await persist(WAIT_LIMIT_MS, async () => program.isRunning && (await workload.write(program.client, 1)));
   }
   if (program.isRunning || program.status === 0) return false;
   assertFailedProperly(program, fault);
@@ -203,16 +203,16 @@ async function checkTrio(
       if (!injection.hasFired) await sleep(SETTLE_MS);
     });
     const { workload, subject, healthy } = trio;
-    await persist(PATIENCE_MS, () => workload.write(healthy[0].client, 1));
-    await persist(PATIENCE_MS, async () => subject.isRunning && (await workload.verify(subject.client)));
+    await persist(WAIT_LIMIT_MS, () => workload.write(healthy[0].client, 1));
+    await persist(WAIT_LIMIT_MS, async () => subject.isRunning && (await workload.verify(subject.client)));
     const hasExited = !subject.isRunning;
     if (hasExited) {
       assertFailedProperly(subject, fault);
       await trio.restartSubject().ready();
     }
     for (const member of [trio.subject, ...healthy])
-      await persist(PATIENCE_MS, () => workload.verify(member.client));
-    await persist(PATIENCE_MS, () => workload.compact(healthy[0].client));
+      await persist(WAIT_LIMIT_MS, () => workload.verify(member.client));
+    await persist(WAIT_LIMIT_MS, () => workload.compact(healthy[0].client));
     // After a lack of space, a member postpones its snapshots, which the next case may need.
     if (!hasExited && injection.hasFired && fault.kind !== "hang") {
       await subject.kill();

@@ -3,7 +3,7 @@
 import { freePorts } from "../../support/harness/ports.ts";
 import { retryFor } from "../cluster/harness/polling.ts";
 import type { Disk, DiskOptions, FaultFs } from "./fault-fs.ts";
-import { Member, PATIENCE_MS } from "./program.ts";
+import { Member, WAIT_LIMIT_MS } from "./program.ts";
 import { type Setup, setups, storageFlags } from "./setup.ts";
 import { Workload } from "./workload.ts";
 
@@ -50,7 +50,7 @@ export class Trio {
 
   /** Transfers the leadership until `target` has it. */
   async elect(target: Member): Promise<void> {
-    await retryFor(PATIENCE_MS, async () => {
+    await retryFor(WAIT_LIMIT_MS, async () => {
       const { header, leader } = await target.client.maintenance.status();
       if (header === undefined || leader === header.memberId) return;
       // Only the leader accepts the request.

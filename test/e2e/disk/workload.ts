@@ -8,7 +8,7 @@
 import assert from "node:assert/strict";
 import { between, compare, type MetaStoreClient, op } from "../../../src/client/index.ts";
 import { retryFor } from "../cluster/harness/polling.ts";
-import { PATIENCE_MS } from "./program.ts";
+import { WAIT_LIMIT_MS } from "./program.ts";
 
 const writers = {
   bulk: { keyCount: 1, valueBytes: 512 * 1024 },
@@ -179,7 +179,7 @@ function ignoreCompacted(error: Error): void {
 
 /** Repeats requests that fail only because a busy host has stalled the member for some seconds. */
 export async function outlastStalls(requests: () => Promise<unknown>): Promise<void> {
-  for (const deadlineMs = performance.now() + PATIENCE_MS; ; ) {
+  for (const deadlineMs = performance.now() + WAIT_LIMIT_MS; ; ) {
     try {
       await requests();
       return;

@@ -12,7 +12,7 @@ import {
 import { freePorts } from "../../support/harness/ports.ts";
 import { certificate, createCa } from "../../unit/tls/tls-fixture.ts";
 import { retryFor } from "../cluster/harness/polling.ts";
-import { Member, PATIENCE_MS, Program } from "../disk/program.ts";
+import { Member, Program, WAIT_LIMIT_MS } from "../disk/program.ts";
 import { directoryFlags, storageFlags } from "../disk/setup.ts";
 import type { Row } from "./rows.ts";
 
@@ -71,7 +71,7 @@ export class Deployment {
   /** Calls `use` with a client that has no password. Its certificate, if any, names no user. */
   async asAnonymous<T>(use: (client: MetaStoreClient) => Promise<T>): Promise<T> {
     const { user: _, ...options } = this.#options;
-    const client = connect({ ...options, endpoints: this.members[0]!.endpoint, timeoutMs: PATIENCE_MS });
+    const client = connect({ ...options, endpoints: this.members[0]!.endpoint, timeoutMs: WAIT_LIMIT_MS });
     return await use(client).finally(() => client.destroy());
   }
 
@@ -80,7 +80,7 @@ export class Deployment {
     const [old, added] = [this.#seats[0]!, await this.#allocateSeat()];
     // A change is rejected until the members have been connected for a while, and may succeed without a response.
     const change = (seat: Seat, via: Member, apply: (listed: ListedMember | undefined) => unknown) =>
-      retryFor(PATIENCE_MS, async () => {
+      retryFor(WAIT_LIMIT_MS, async () => {
         const { members } = await via.client.cluster.memberList();
         await apply(members.find(({ peerUrls }) => peerUrls.includes(seat.peerUrl)));
       });
@@ -97,7 +97,7 @@ export class Deployment {
   }
 
   async saveBackup(): Promise<void> {
-    const flags = [`--endpoints=${this.members[0]!.endpoint}`, `--timeout=${PATIENCE_MS}ms`];
+    const flags = [`--endpoints=${this.members[0]!.endpoint}`, `--timeout=${WAIT_LIMIT_MS}ms`];
     if (this.#row.hasTls) {
       flags.push(
         `--cacert=${this.#path("ca.pem")}`,

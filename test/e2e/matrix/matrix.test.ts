@@ -4,13 +4,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { checkBuild } from "../../support/harness/build.ts";
 import { retryFor, until } from "../cluster/harness/polling.ts";
-import { PATIENCE_MS } from "../disk/program.ts";
+import { WAIT_LIMIT_MS } from "../disk/program.ts";
 import { persist, Workload } from "../disk/workload.ts";
 import { Deployment } from "./deployment.ts";
 import { describeRow, dimensions, type Row, rows } from "./rows.ts";
 
 describe("Configuration matrix", function () {
-  this.timeout(5 * PATIENCE_MS);
+  this.timeout(5 * WAIT_LIMIT_MS);
   before(checkBuild);
 
   it("has a row for every pair of values of two dimensions", () => {
@@ -42,12 +42,12 @@ describe("Configuration matrix", function () {
 
 async function exercise(row: Row, deployment: Deployment): Promise<void> {
   const workload = new Workload();
-  const write = (): Promise<void> => persist(PATIENCE_MS, () => workload.write(deployment.client, 3));
+  const write = (): Promise<void> => persist(WAIT_LIMIT_MS, () => workload.write(deployment.client, 3));
   /** Checks that the cluster accepts writes, that every member has all data, and that authentication is as configured. */
   const check = async (): Promise<void> => {
-    for (const { client } of deployment.members) await persist(PATIENCE_MS, () => workload.verify(client));
+    for (const { client } of deployment.members) await persist(WAIT_LIMIT_MS, () => workload.verify(client));
     await write();
-    const { members } = await retryFor(PATIENCE_MS, () => deployment.client.cluster.memberList());
+    const { members } = await retryFor(WAIT_LIMIT_MS, () => deployment.client.cluster.memberList());
     assert.equal(members.filter(({ isLearner }) => !isLearner).length, row.size);
     const read = deployment.asAnonymous(({ kv }) => kv.get("any"));
     await (row.auth === "none" ? read : assert.rejects(read, /user name is empty|permission denied/));
@@ -55,11 +55,11 @@ async function exercise(row: Row, deployment: Deployment): Promise<void> {
 
   await deployment.create();
   await write();
-  await persist(PATIENCE_MS, () => workload.fillSegment(deployment.client));
+  await persist(WAIT_LIMIT_MS, () => workload.fillSegment(deployment.client));
   for (const member of deployment.members) {
     await until(
       "each member has saved a snapshot",
-      PATIENCE_MS,
+      WAIT_LIMIT_MS,
       () => member.countLogged("saved snapshot") > 0,
     );
   }
@@ -74,7 +74,7 @@ async function exercise(row: Row, deployment: Deployment): Promise<void> {
     .write(deployment.client, Number.POSITIVE_INFINITY)
     .catch((error: Error) => error);
   const { plain } = workload.acknowledged;
-  await until("writes are in flight", PATIENCE_MS, () => workload.acknowledged.plain > plain);
+  await until("writes are in flight", WAIT_LIMIT_MS, () => workload.acknowledged.plain > plain);
   await deployment.killAll();
   assert.ok(!((await interrupted) instanceof assert.AssertionError), String(await interrupted));
   await deployment.start();
@@ -84,7 +84,7 @@ async function exercise(row: Row, deployment: Deployment): Promise<void> {
   assert.ok(added.countLogged("applied snapshot") > 0, "the new member has not received a snapshot");
   await check();
 
-  await persist(PATIENCE_MS, () => workload.verify(deployment.client));
+  await persist(WAIT_LIMIT_MS, () => workload.verify(deployment.client));
   await deployment.saveBackup();
   await deployment.killAll();
   await deployment.restoreBackup();

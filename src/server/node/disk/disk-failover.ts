@@ -5,7 +5,7 @@
 
 import type { Logger } from "../../../lib/logger.ts";
 import type { RawNode } from "../../raft/index.ts";
-import type { DiskQuestion } from "../leader/peer-rpc.ts";
+import type { DiskCheck } from "../leader/peer-rpc.ts";
 import type { DiskProgress } from "./disk-progress.ts";
 
 /**
@@ -30,10 +30,10 @@ export interface DiskFailoverOptions {
   readonly heartbeatMs: number;
   readonly electionMs: number;
   /**
-   * Calls `answer` on another member. Returns undefined if that member's build lacks the call. Rejects if that member
+   * Calls `isDiskFast` on another member. Returns undefined if that member's build lacks the call. Rejects if that member
    * does not respond in time.
    */
-  readonly ask: (member: bigint, question: DiskQuestion, timeoutMs: number) => Promise<boolean | undefined>;
+  readonly ask: (member: bigint, question: DiskCheck, timeoutMs: number) => Promise<boolean | undefined>;
   readonly transferTo: (member: bigint) => Promise<void>;
 }
 
@@ -68,7 +68,7 @@ export class DiskFailover {
    * Responds to another member's question about this member's disk. As a voter, this member needs only a fast log.
    * As a successor, it must also apply quickly, and reach enough such voters to win an election.
    */
-  async answer({ role, latencyMsMax }: DiskQuestion): Promise<boolean> {
+  async isDiskFast({ role, latencyMsMax }: DiskCheck): Promise<boolean> {
     const { progress, electionMs, ask } = this.#options;
     if (role === "voter") return progress.writeLatencyMs <= latencyMsMax;
     if (progress.isBlocked || progress.latencyMs > latencyMsMax) return false;

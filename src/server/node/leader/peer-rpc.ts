@@ -42,7 +42,7 @@ export interface LeaderRpcHandlers {
 }
 
 /** Asks whether a member's disk is fast enough for it to replace the leader, or to vote for the replacement. */
-export interface DiskQuestion {
+export interface DiskCheck {
   readonly role: "successor" | "voter";
   /** The longest acceptable wait for the disk. */
   readonly latencyMsMax: number;
@@ -59,8 +59,8 @@ export interface PeerRpcHandlers extends LeaderRpcHandlers {
   wallMs(): number;
   /** Returns this member's encoded status report (see `ServerNode.statusReportOf`). */
   statusReport(): Promise<Uint8Array>;
-  /** Returns whether this member's disk is fast enough (see `DiskFailover.answer`). */
-  isDiskFast(question: DiskQuestion): Promise<boolean>;
+  /** Returns whether this member's disk is fast enough (see `DiskFailover.isDiskFast`). */
+  isDiskFast(question: DiskCheck): Promise<boolean>;
 }
 
 const methods = {
@@ -156,7 +156,7 @@ export function statusReportOf(network: PeerNetwork, member: bigint, timeoutMs: 
 export async function isDiskFastOn(
   network: PeerNetwork,
   member: bigint,
-  { role, latencyMsMax }: DiskQuestion,
+  { role, latencyMsMax }: DiskCheck,
   timeoutMs: number,
 ): Promise<boolean | undefined> {
   const request = Buffer.from(String(latencyMsMax), "latin1");

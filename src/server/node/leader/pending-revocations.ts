@@ -1,5 +1,5 @@
 /**
- * Tells the leader which leases have a revocation in its log that it has not applied yet.
+ * Tracks the leases that have an unapplied revocation in the leader's log.
  *
  * The leader decides about a lease from its applied state, but the resulting command takes effect at the end of
  * its log. The entries in between may revoke the lease and grant a new one with the same id. An id can pass to

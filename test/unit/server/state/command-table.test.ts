@@ -74,7 +74,7 @@ describe("The table of commands", () => {
     }
   });
 
-  it("tells every kind from all others without decoding the entry", () => {
+  it("distinguishes every kind from all others without decoding the entry", () => {
     for (const command of samples) {
       const entry = encodeProposed({ id, command });
       assert.deepEqual(

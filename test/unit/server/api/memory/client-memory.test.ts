@@ -127,7 +127,7 @@ describe("The rule for slow readers", () => {
   }
   const needMemory = () => void memory.responses.waitForCapacity({ isCancelled: false });
 
-  it("disconnects nobody while no response waits", () => {
+  it("disconnects no client while no response waits", () => {
     const { account } = reader(1.5);
     clock.advance(60_000);
     assert.equal(account.isClosed, false);
