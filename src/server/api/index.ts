@@ -22,7 +22,7 @@ export {
   clientConnectionsMax,
   metricsConnectionsMax,
 } from "./transport/connection-limiter.ts";
-export { headerDebugText, isHeaderDebugOn } from "./transport/header-debug.ts";
+export { headerDebugText } from "./transport/header-debug.ts";
 export { StartupListener } from "./transport/startup-listener.ts";
 export * from "./transport/transport.ts";
 export { ETCD_API_VERSION, PRODUCT_VERSION } from "./version.ts";

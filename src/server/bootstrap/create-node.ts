@@ -84,8 +84,8 @@ export function createNode(
 ): MemberNode {
   const { opened, identity, state, durable } = storage;
   const { store } = state;
-  const { quotaBytes, memory, peers } = config;
-  const { isStrictReconfig, learnersMax, isPreVote, isElectionTickAdvanced, snapshotCatchUpEntries } = peers;
+  const { quotaBytes, memory } = config;
+  const { isStrictReconfig, learnersMax, isPreVote, isElectionTickAdvanced, snapshotCatchUpEntries } = config;
   const watchHub = new WatchHub({
     source: store.watchSource,
     clock,

@@ -5,7 +5,6 @@
 
 import { UsageError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
-import { isHeaderDebugOn } from "../api/index.ts";
 import type { EngineKind } from "../storage/index.ts";
 import {
   availableMemory,
@@ -44,6 +43,17 @@ export interface Config extends Topology {
   readonly cacheSizeBytes: number;
   /** Whether to remove all other members at startup (--force-new-cluster). */
   readonly forceNewCluster: boolean;
+  /** Whether to reject membership changes that would cause a loss of quorum (--strict-reconfig-check). */
+  readonly isStrictReconfig: boolean;
+  readonly learnersMax: number;
+  readonly isPreVote: boolean;
+  /** Whether a starting member skips most of its first election timeout (--initial-election-tick-advance). */
+  readonly isElectionTickAdvanced: boolean;
+  /**
+   * Number of applied log entries to keep, so that slightly lagging followers can catch up from the log.
+   * Fewer are kept if they are large. A single-member cluster does not use this setting.
+   */
+  readonly snapshotCatchUpEntries: number;
   readonly snapshotCount: number;
   readonly heartbeatIntervalMs: number;
   readonly electionTimeoutMs: number;
@@ -151,6 +161,11 @@ export function loadConfig(input: ConfigInput): Config {
     ...storageOf(settings, memoryBudgetOf(input.memory ?? availableMemory()), warnings),
     forceNewCluster: settings.boolean("force-new-cluster"),
     snapshotCount: settings.clamped("snapshot-count", { zero: 10_000 }),
+    isStrictReconfig: settings.boolean("strict-reconfig-check"),
+    learnersMax: settings.clamped("max-learners", { max: 1_000 }),
+    isPreVote: settings.boolean("pre-vote"),
+    isElectionTickAdvanced: settings.boolean("initial-election-tick-advance"),
+    snapshotCatchUpEntries: settings.clamped("snapshot-catchup-entries", { zero: 5_000 }),
     heartbeatIntervalMs,
     electionTimeoutMs: electionTimeoutOf(settings, heartbeatIntervalMs),
     slowApplyMs: settings.durationMs("warning-apply-duration"),
@@ -178,7 +193,7 @@ export function loadConfig(input: ConfigInput): Config {
     selfSignedYears: settings.clamped("self-signed-cert-validity", { min: 1, max: 100 }),
     ...webAccessOf(settings, topology),
     isMetricsExtensive: isMetricsExtensive(settings),
-    isHeaderDebugged: isHeaderDebugOn(input.env["GODEBUG"]),
+    isHeaderDebugged: (input.env["GODEBUG"] ?? "").split(",").includes("http2debug=2"),
     failpoints: failpointsOf(input.env),
     tracing: tracingOf(settings),
     auditOutputs: settings.list("audit-log"),
@@ -187,6 +202,18 @@ export function loadConfig(input: ConfigInput): Config {
     // Flags that apply to both client and peer connections are read twice.
     warnings: [...new Set(warnings)],
   };
+}
+
+let defaults: Config | undefined;
+
+/**
+ * Returns the configuration of a member that has no flags and ample memory, with `overrides` applied. The result does
+ * not depend on the process or the host, so tests and the simulator build their settings from it.
+ */
+export function defaultConfig(overrides: Partial<Config> = {}): Config {
+  const memory = { totalBytes: 2 ** 37, heapBytes: 2 ** 36 };
+  defaults ??= loadConfig({ flags: {}, env: {}, readFile: () => "", memory });
+  return { ...defaults, ...overrides };
 }
 
 function keyApiHostsOf(settings: Settings, topology: Topology): string[] {

@@ -2,7 +2,7 @@
  * Server configuration: reads and validates flags, environment variables and the config file. See DESIGN.md.
  */
 
-export { type Config, dataDirOf, loadConfig, storageOf } from "./config.ts";
+export { type Config, dataDirOf, defaultConfig, loadConfig, storageOf } from "./config.ts";
 export type { FlagSpec } from "./flags/flag-spec.ts";
 export { serveFlags } from "./flags/flags.ts";
 export { defaultClusterToken } from "./flags/member.ts";

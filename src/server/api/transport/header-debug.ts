@@ -8,11 +8,6 @@ export interface ShownHead {
   readonly authority: string;
 }
 
-/** Returns whether the value of GODEBUG contains `http2debug=2`, which enables this output in Go programs. */
-export function isHeaderDebugOn(goDebug: string | undefined): boolean {
-  return (goDebug ?? "").split(",").includes("http2debug=2");
-}
-
 /**
  * Formats a request's HTTP/2 pseudo-headers exactly like Go's HTTP/2 debug log, because operators and etcd's
  * tests search for those lines.

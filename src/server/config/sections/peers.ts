@@ -22,17 +22,6 @@ export interface PeerConfig extends InitialMembers {
    * certificate.
    */
   readonly tls: TlsConfig | undefined;
-  /** Whether to reject membership changes that would cause a loss of quorum (--strict-reconfig-check). */
-  readonly isStrictReconfig: boolean;
-  readonly learnersMax: number;
-  readonly isPreVote: boolean;
-  /** Whether a starting member skips most of its first election timeout (--initial-election-tick-advance). */
-  readonly isElectionTickAdvanced: boolean;
-  /**
-   * Number of applied log entries to keep, so that slightly lagging followers can catch up from the log.
-   * Fewer are kept if they are large. A single-member cluster does not use this setting.
-   */
-  readonly snapshotCatchUpEntries: number;
 }
 
 /** Reads the peer settings. Throws UsageError for conflicting flags. */
@@ -43,11 +32,6 @@ export function peerConfigOf(settings: Settings, warnings: string[]): PeerConfig
     ...initial,
     listeners,
     tls: tlsOf(settings, initial, listeners, warnings),
-    isStrictReconfig: settings.boolean("strict-reconfig-check"),
-    learnersMax: settings.clamped("max-learners", { max: 1_000 }),
-    isPreVote: settings.boolean("pre-vote"),
-    isElectionTickAdvanced: settings.boolean("initial-election-tick-advance"),
-    snapshotCatchUpEntries: settings.clamped("snapshot-catchup-entries", { zero: 5_000 }),
   };
 }
 

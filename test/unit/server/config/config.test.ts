@@ -134,6 +134,16 @@ describe("loadConfig", () => {
     );
   });
 
+  it("enables HTTP/2 debug output only if GODEBUG contains http2debug=2", () => {
+    assert.deepEqual(
+      ["http2debug=2", "gctrace=1,http2debug=2", "http2debug=1"].map(
+        (GODEBUG) => load({ env: { GODEBUG } }).isHeaderDebugged,
+      ),
+      [true, true, false],
+    );
+    assert.equal(load().isHeaderDebugged, false);
+  });
+
   it("warns that --unsafe-no-fsync has no effect", () => {
     assert.match(load({ flags: { "unsafe-no-fsync": true } }).warnings.join(), /always syncs writes/);
   });
@@ -236,7 +246,7 @@ describe("loadConfig", () => {
       ["0", "010", "0x10", "0b11", "1_000"].map((text) => of("snapshot-count", text).snapshotCount),
       [10_000, 8, 16, 3, 1_000],
     );
-    assert.equal(of("snapshot-catchup-entries", "0").peers.snapshotCatchUpEntries, 5_000);
+    assert.equal(of("snapshot-catchup-entries", "0").snapshotCatchUpEntries, 5_000);
     assert.equal(of("max-concurrent-streams", "0").concurrentStreamsMax, 2 ** 32 - 1);
     assert.equal(of("warning-unary-request-duration", "0").slowRequestMs, 300);
     assert.equal(of("grpc-keepalive-min-time", "0").keepalive.minTimeMs, 300_000);

@@ -1,12 +1,8 @@
 import assert from "node:assert/strict";
-import { headerDebugText, isHeaderDebugOn } from "../../../../../src/server/api/transport/header-debug.ts";
+import { headerDebugText } from "../../../../../src/server/api/transport/header-debug.ts";
 
 describe("HTTP/2 debug logging (GODEBUG=http2debug=2)", () => {
   it("prints a request's :path and :authority headers on separate lines, as Go's HTTP/2 server does", () => {
-    assert.deepEqual(
-      ["http2debug=2", "gctrace=1,http2debug=2", "http2debug=1", undefined].map(isHeaderDebugOn),
-      [true, true, false, false],
-    );
     const text = headerDebugText({
       method: "POST",
       path: "/a.B/C",

@@ -99,7 +99,7 @@ peer-transport-security:
       "name: a\nname: b\npre-vote: no\nMax-Txn-Ops: 010\ninitial-cluster-token: 2024-01-01\ndata-dir: 12:30\n---\nname: c",
     );
     assert.deepEqual(
-      [config.name, config.peers.isPreVote, config.txnOpsMax, config.peers.token, config.dataDir],
+      [config.name, config.isPreVote, config.txnOpsMax, config.peers.token, config.dataDir],
       ["b", false, 8, "2024-01-01", "12:30"],
     );
   });

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import type { Config } from "../../../../../src/server/config/index.ts";
 import { load, usageError } from "../config-fixture.ts";
 
 describe("A member's peer configuration", () => {
@@ -11,17 +12,12 @@ describe("A member's peer configuration", () => {
       token: "etcd-cluster",
       listeners: [{ host: "localhost", port: 2380, isTls: false, url: "http://localhost:2380" }],
       tls: undefined,
-      isStrictReconfig: true,
-      learnersMax: 1,
-      isPreVote: true,
-      isElectionTickAdvanced: true,
-      snapshotCatchUpEntries: 5_000,
     });
     assert.deepEqual(warnings, []);
   });
 
   it("takes its election and membership settings from flags such as --pre-vote and --max-learners", () => {
-    const { peers, warnings } = load({
+    const config = load({
       flags: {
         "strict-reconfig-check": false,
         "max-learners": "2",
@@ -30,17 +26,16 @@ describe("A member's peer configuration", () => {
         "snapshot-catchup-entries": "7",
       },
     });
-    assert.deepEqual(
-      [
-        peers.isStrictReconfig,
-        peers.learnersMax,
-        peers.isPreVote,
-        peers.isElectionTickAdvanced,
-        peers.snapshotCatchUpEntries,
-      ],
-      [false, 2, false, false, 7],
-    );
-    assert.deepEqual(warnings, []);
+    const read = (from: Config) => [
+      from.isStrictReconfig,
+      from.learnersMax,
+      from.isPreVote,
+      from.isElectionTickAdvanced,
+      from.snapshotCatchUpEntries,
+    ];
+    assert.deepEqual(read(load()), [true, 1, true, true, 5_000]);
+    assert.deepEqual(read(config), [false, 2, false, false, 7]);
+    assert.deepEqual(config.warnings, []);
     assert.throws(() => load({ flags: { "max-learners": "-1" } }), usageError(/is negative/));
     assert.throws(() => load({ flags: { "snapshot-catchup-entries": "-1" } }), usageError(/is negative/));
   });
