@@ -1,4 +1,4 @@
-// Generates docs/reference/cli.md from the built commands: `npm run docs:cli`.
+// Generates docs/reference/cli.md from the built commands: `npm run docs -- cli`.
 import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 
 const intro = `# Command-line reference
 
-This page is generated from the \`--help\` text of the commands. Do not edit it; run \`npm run docs:cli\`.`;
+This page is generated from the \`--help\` text of the commands. Do not edit it; run \`npm run docs -- cli\`.`;
 
 /** Returns the content of docs/reference/cli.md for the package built in `root`. */
 export function cliReference(root) {

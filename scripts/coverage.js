@@ -1,4 +1,4 @@
-// Measures the branch coverage of mvcc, storage, lease and raft (`npm run coverage`). Exits with 1 unless
+// Measures the branch coverage of mvcc, storage, lease and raft (`npm test -- coverage`). Exits with 1 unless
 // each folder is above 95 %, and raft above 97 %.
 //
 // The code is compiled with tsc first, because the tsx loader adds helper functions to every file, and those

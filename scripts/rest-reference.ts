@@ -1,4 +1,4 @@
-/** Generates docs/reference/rest-api.md from the OpenAPI document of the REST API. Run it with `npm run docs:rest`. */
+/** Generates docs/reference/rest-api.md from the OpenAPI document of the REST API. Run it with `npm run docs -- rest`. */
 
 import { writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
@@ -11,7 +11,7 @@ type Operation = ReturnType<typeof openApiDocument>["paths"][string][string];
 
 const introduction = `# REST API reference
 
-<!-- Generated from the route table by \`npm run docs:rest\`. Do not edit. -->
+<!-- Generated from the route table by \`npm run docs -- rest\`. Do not edit. -->
 
 Every member serves these routes on its client URLs and on \`--port\`. For examples, see the [guide](../guides/rest-api.md).
 

@@ -9,7 +9,7 @@
  * - Administration: {@link AuthClient}, {@link ClusterClient}, {@link MaintenanceClient}
  * - Errors: {@link MetaStoreError}, {@link CompactedError}, {@link UsageError}
  *
- * `npm run docs:api` generates this reference from the doc comments in `src/client`.
+ * `npm run docs -- api` generates this reference from the doc comments in `src/client`.
  *
  * @packageDocumentation
  */

@@ -27,7 +27,7 @@ jobs:
           go-version-file: test/compatibility/etcd-suites/go.mod
           cache-dependency-path: test/**/go.sum
       - run: npm ci --ignore-scripts
-      - run: npm run test:extended
+      - run: npm test -- extended
 
   platforms:
     runs-on: ${{ matrix.os }}

@@ -1,5 +1,5 @@
 /**
- * Entry point of `npm run bench`. Runs the same workloads against MetaStore and the reference etcd,
+ * The default benchmark of `npm run bench`. Runs the same workloads against MetaStore and the reference etcd,
  * alternating between them, and prints the results as Markdown tables. With `--compare REV` it compares the
  * working tree with a Git revision instead.
  *

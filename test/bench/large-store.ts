@@ -3,7 +3,7 @@
  * server, and then reads under a concurrent write load. Prints memory use, startup time, latencies and
  * event-loop lag. Requires Go.
  *
- * Usage: `npm run bench:large -- [--keys 10000000] [--storage rocksdb] [--server etcd] [--seconds 60]
+ * Usage: `npm run bench -- large [--keys 10000000] [--storage rocksdb] [--server etcd] [--seconds 60]
  * [--writes 2000] [--folder DIR]`
  *
  * `--folder` keeps the data after the run. If the folder already contains data, the load phase is skipped.

@@ -2,7 +2,7 @@
  * Soak test. Measures the server's maximum put throughput, then sustains a fraction of it (`--share`) in
  * one-minute runs. Requires Go.
  *
- * Usage: `npm run bench:soak -- [--minutes 60] [--share 0.7] [--clients 100] [--keys 100000] [--storage
+ * Usage: `npm run bench -- soak [--minutes 60] [--share 0.7] [--clients 100] [--keys 100000] [--storage
  * memory] [--server etcd]`
  *
  * Prints resident memory per ten-minute window and its drift after the first window, and the maximum latency

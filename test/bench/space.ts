@@ -3,7 +3,7 @@
  * under a constant write load, it compacts to the latest revision, defragments repeatedly and takes a backup.
  * Finally it restores the backup and checks that corrupted copies are rejected.
  *
- * Usage: `npm run bench:space -- [--keys 1000000] [--versions 5] [--storage rocksdb|memory] [--writes 500]
+ * Usage: `npm run bench -- space [--keys 1000000] [--versions 5] [--storage rocksdb|memory] [--writes 500]
  * [--seconds 30] [--folder DIR]`
  */
 import { execFile } from "node:child_process";

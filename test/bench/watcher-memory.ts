@@ -2,7 +2,7 @@
  * Measures the server's resident memory per idle watcher, first with one watcher per stream and then with
  * 100. Each connection carries 200 streams.
  *
- * Usage: `npm run bench:watchers -- [--watchers 10000] [--server etcd]`
+ * Usage: `npm run bench -- watchers [--watchers 10000] [--server etcd]`
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

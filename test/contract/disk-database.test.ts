@@ -9,7 +9,7 @@ import { SimDiskDatabase } from "../simulation/environment/disk-database.ts";
 import { type DiskDatabaseSource, diskDatabaseSuite, writeNumbered } from "./disk-database-suite.ts";
 import { rocksSkipReason } from "./rocks-module.ts";
 
-/** The writer has the same extension as this file, because `npm run coverage` runs compiled tests. */
+/** The writer has the same extension as this file, because `npm test -- coverage` runs compiled tests. */
 const writer = fileURLToPath(new URL(`disk-database-writer${extname(import.meta.url)}`, import.meta.url));
 
 const rocks: DiskDatabaseSource = {

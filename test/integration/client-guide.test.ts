@@ -127,6 +127,6 @@ describe("The client's documentation", function () {
     await run(process.execPath, [join(tools, "typedoc/bin/typedoc"), "--out", out], { cwd: repositoryRoot });
     const isCurrent =
       readFileSync(join(out, "README.md"), "utf8") === read("docs/reference/client-api/README.md");
-    assert.ok(isCurrent, "docs/reference/client-api is out of date; run `npm run docs:api`");
+    assert.ok(isCurrent, "docs/reference/client-api is out of date; run `npm run docs -- api`");
   });
 });

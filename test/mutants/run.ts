@@ -2,7 +2,7 @@
  * Entry point of the mutation tests. Applies one mutant at a time to a copy of the repository and reports
  * which test kills it.
  *
- * Usage: `npm run test:mutants -- [--only 7,101] [--area raft,node] [--public DIR] [--write]`. See README.md
+ * Usage: `npm test -- mutants [--only 7,101] [--area raft,node] [--public DIR] [--write]`. See README.md
  * in this folder.
  *
  * Exits with 1 if a mutant survives unexpectedly or is invalid, with 2 if the tests fail without a mutant,

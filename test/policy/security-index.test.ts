@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { defaultSuites } from "../support/runner/suites.ts";
+import { defaultSteps } from "../support/runner/plans.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const run = (program: string, args: string[]) => promisify(execFile)(program, args, { cwd: root });
@@ -42,7 +42,7 @@ describe("The index of security tests", () => {
   });
 
   it("lists only test files that npm test runs", () => {
-    const files = new Set(defaultSuites.flatMap(({ command }) => command));
+    const files = new Set(defaultSteps.flatMap(({ command }) => command));
     assert.deepEqual(
       rows.filter(({ file }) => !files.has(file)),
       [],

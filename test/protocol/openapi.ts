@@ -2,7 +2,7 @@
  * Runs Schemathesis against the OpenAPI document of a temporary member. The run fails if a response has a 5xx
  * status or does not conform to the document, or if the member exits.
  *
- * Usage: `npm run test:openapi -- [--minutes N] [--seed N]`. `schemathesis` must be on the PATH.
+ * Usage: `npm test -- openapi [--minutes N] [--seed N]`. `schemathesis` must be on the PATH.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";

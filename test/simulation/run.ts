@@ -12,7 +12,7 @@ import { type FaultKind, faultKinds } from "./settings.ts";
 import { runSimulation } from "./simulation.ts";
 
 /**
- * The simulator's command line, `npm run test:simulation`. See README.md in this directory.
+ * The simulator's command line, `npm test -- simulation`. See README.md in this directory.
  *
  * - `--seed N`: the first seed (default 1).
  * - `--seeds N`: number of consecutive seeds (default 1).
@@ -33,7 +33,7 @@ import { runSimulation } from "./simulation.ts";
  * Exits with 1 if a seed fails or a bug is not detected.
  */
 const USAGE =
-  "npm run test:simulation -- [--seed N] [--seeds N] [--time T] [--members N] [--faults F,F] [--storage memory|rocksdb|mixed] [--leaseholders N] [--jobs N] [--harsh] [--trace] [--mutant N,N] [--injected-bugs] [--regressions [--sample]]";
+  "npm test -- simulation [--seed N] [--seeds N] [--time T] [--members N] [--faults F,F] [--storage memory|rocksdb|mixed] [--leaseholders N] [--jobs N] [--harsh] [--trace] [--mutant N,N] [--injected-bugs] [--regressions [--sample]]";
 const INJECTED_BUG_SEEDS_MAX = 200;
 const REGRESSION_SEEDS_MAX = 1_000;
 const SEEDS_PER_JOB_MIN = 10;
@@ -144,7 +144,7 @@ function simulationArgs({ safetyMs, members, faults, storage, leaseholders, isHa
 /** Returns the command that reproduces the run of one seed. */
 function replayCommand(seed: number, options: Options): string {
   const rest = simulationArgs(options).map((arg) => (arg.includes(" ") ? JSON.stringify(arg) : arg));
-  return `npm run test:simulation -- --seed ${seed} ${rest.join(" ")}`;
+  return `npm test -- simulation --seed ${seed} ${rest.join(" ")}`;
 }
 
 let currentSeed = 0;

@@ -3,7 +3,7 @@
  * measured period, and writes a flame graph and a .cpuprofile file. In a cluster it does so for the leader
  * and then for each follower.
  *
- * Usage: `npm run profile -- put [--clients 100] [--seconds 5] [--storage memory|rocksdb] [--tls] [--members
+ * Usage: `npm run bench -- profile put [--clients 100] [--seconds 5] [--storage memory|rocksdb] [--tls] [--members
  * 1] [--keys 10000] [--rate N] [--out FILE.html]`
  *
  * `--rate` sends N evenly spaced requests per second.
@@ -46,7 +46,7 @@ function workloadOf(name: string | undefined): WorkloadName {
   const workload = workloadNames.find((known) => known === name && known !== "put-paced");
   if (workload !== undefined) return workload;
   const known = workloadNames.filter((each) => each !== "put-paced");
-  throw new Error(`specify a workload to profile: npm run profile -- ${known.join(" | ")}`);
+  throw new Error(`specify a workload to profile: npm run bench -- profile ${known.join(" | ")}`);
 }
 
 /** Runs the workload. The paths of the CPU profiles are in the result's `runtimeStats`. */

@@ -2,7 +2,7 @@
  * Runs h2spec, an HTTP/2 conformance tester, against the client port with and without TLS. Prints h2spec's
  * report of the failed cases, followed by "N passed, N failed, N skipped".
  *
- * Usage: `npm run test:h2spec`. README.md in this folder lists the options.
+ * Usage: `npm test -- h2spec`. README.md in this folder lists the options.
  *
  * Uses the h2spec on the PATH if there is one. Otherwise it builds and caches the version pinned in
  * h2spec/go.mod.

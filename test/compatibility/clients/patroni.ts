@@ -3,7 +3,7 @@
  * servers use a three-member cluster. Killing MetaStore's leader must not cause a failover. Killing the
  * PostgreSQL primary must promote the replica within the key's TTL plus two Patroni loops.
  *
- * Usage: `npm run test:patroni`. Requires Debian's patroni and postgresql packages, and a user named
+ * Usage: `npm test -- patroni`. Requires Debian's patroni and postgresql packages, and a user named
  * postgres.
  */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";

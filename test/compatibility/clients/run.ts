@@ -2,7 +2,7 @@
  * Runs the conformance tests, which use real etcd clients against MetaStore. If etcd is installed, the Go
  * tests and the etcdctl commands also run against it, as a reference.
  *
- * Usage: `npm run test:conformance`. README.md in this folder lists the options. The output ends with "N
+ * Usage: `npm test -- conformance`. README.md in this folder lists the options. The output ends with "N
  * passed, N failed, N skipped". A part that needs a missing tool is reported as skipped.
  */
 import { spawn } from "node:child_process";

@@ -2,7 +2,7 @@
  * Runs etcd's own black-box tests against MetaStore. Prints one line for each test, followed by "N passed, N
  * failed, N skipped". The tests in exceptions.ts are allowed to fail, and are reported if they pass.
  *
- * Usage: `npm run test:etcd-suites`. README.md in this folder lists the options.
+ * Usage: `npm test -- etcd-suites`. README.md in this folder lists the options.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";

@@ -1,4 +1,4 @@
-/** Runs etcd's robustness suite against MetaStore: npm run test:robustness. README.md describes the options and the output. */
+/** Runs etcd's robustness suite against MetaStore: npm test -- robustness. README.md describes the options and the output. */
 import { randomInt } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

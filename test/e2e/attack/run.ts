@@ -1,5 +1,5 @@
 /**
- * Entry point of `npm run test:attack [-- --minutes 10 --seed 1 --only <part of a name>]`. Anonymous clients and a
+ * Entry point of `npm test -- attack [--minutes 10 --seed 1 --only <part of a name>]`. Anonymous clients and a
  * user without roles attack every port of three members. No member may exit or catch an exception, the term may not
  * change, and every write of a legitimate client must succeed without a retry. README.md has the details.
  */

@@ -1,5 +1,5 @@
 /**
- * Entry point of `npm run test:chaos`, which runs rounds of randomly mixed faults, each on a new cluster of
+ * Entry point of `npm test -- chaos`, which runs rounds of randomly mixed faults, each on a new cluster of
  * real processes (`scenarios/chaos-round.ts`). Round n of a run with seed s uses seed s + n.
  *
  * Options: `[--minutes 5] [--seed 1] [--server etcd] [--storage mixed] [--rounds 1] [--seconds 50] [--size 3]
@@ -81,7 +81,7 @@ async function main(): Promise<number> {
     else {
       isKept = true;
       console.log(
-        `to reproduce: npm run test:chaos -- ${[...originalArgs, "--rounds", "1", "--seed", String(seed)].join(" ")}`,
+        `to reproduce: npm test -- chaos ${[...originalArgs, "--rounds", "1", "--seed", String(seed)].join(" ")}`,
       );
     }
   }

@@ -1,5 +1,5 @@
 /**
- * Entry point of `npm run test:operator [-- --storage memory|rocksdb] [--keep]`, which runs the incident
+ * Entry point of `npm test -- operator [--storage memory|rocksdb] [--keep]`, which runs the incident
  * drill (`operator/incident-drill.ts`). Without `--storage`, it runs once for each engine. Requires `npm run
  * build`. The last line of the output is "N passed, N failed, N skipped".
  */

@@ -1,5 +1,5 @@
 /**
- * Entry point of `npm run test:cluster`, which runs the scenarios in `scenarios/` on clusters of real
+ * Entry point of `npm test -- cluster`, which runs the scenarios in `scenarios/` on clusters of real
  * processes. Requires `npm run build`. The last line of the output is "N passed, N failed, N skipped".
  *
  * Options: `[--only kill-leader,catch-up] [--short] [--seed 1] [--server etcd] [--storage

@@ -1,6 +1,6 @@
 /**
  * Upgrades a cluster member by member while clients use it:
- * npm run test:upgrade [-- --from REV | --program PATH] [--minutes 2] [--storage memory|rocksdb|mixed] [--seed 1] [--keep]
+ * npm test -- upgrade [--from REV | --program PATH] [--minutes 2] [--storage memory|rocksdb|mixed] [--seed 1] [--keep]
  *
  * By default the cluster starts with the working tree's build and moves to a copy that has one more cluster version. With --from
  * (a revision, which is built) or --program (a bin/run.js) it moves from that build, which must support only older cluster

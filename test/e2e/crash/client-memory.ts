@@ -1,5 +1,5 @@
 /**
- * Entry point of `npm run test:client-memory`, which runs the attacks of `memory-attacks.ts` against a member in a
+ * Entry point of `npm test -- client-memory`, which runs the attacks of `memory-attacks.ts` against a member in a
  * cgroup of 256 MiB. Options: `--only <pattern>`, `--attackers open,anonymous,roleless`, `--storage`, `--seconds`.
  *
  * The member must stay alive, every request of a well-behaved client must succeed, and the member's account of client

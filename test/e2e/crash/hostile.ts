@@ -1,5 +1,5 @@
 /**
- * Entry point of `npm run test:hostile [-- --only <part of a name>]`, which runs the attacks of
+ * Entry point of `npm test -- hostile [--only <part of a name>]`, which runs the attacks of
  * `hostile-cases.ts` against a real server.
  *
  * Each attack must result in a clear error or a bounded queue. The server must serve other clients during and

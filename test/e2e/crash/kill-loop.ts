@@ -1,5 +1,5 @@
 /**
- * Entry point of `npm run test:kill -- --kills 200 --writers 32 --keys 100000 [--seed N]`.
+ * Entry point of `npm test -- kill --kills 200 --writers 32 --keys 100000 [--seed N]`.
  *
  * Repeatedly kills a real server with SIGKILL under concurrent writes. After each restart, compares the
  * server's keys and history with a ledger of the writes that it acknowledged.

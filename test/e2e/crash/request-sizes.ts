@@ -1,5 +1,5 @@
 /**
- * Entry point of `npm run test:request-sizes [-- --storage memory|rocksdb] [--rounds 40] [--seed 1]`.
+ * Entry point of `npm test -- request-sizes [--storage memory|rocksdb] [--rounds 40] [--seed 1]`.
  *
  * Sends every RPC to a real server, over gRPC and as JSON, with boundary numbers, large and deeply nested
  * values, and invalid requests. The server must keep running within its heap limit, must not stall other

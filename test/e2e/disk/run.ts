@@ -1,4 +1,4 @@
-/** `npm run test:disk`: runs members on a file system that fails. README.md describes the options. */
+/** `npm test -- disk`: runs members on a file system that fails. README.md describes the options. */
 
 import { parseArgs } from "node:util";
 import { checkBuild } from "../../support/harness/build.ts";
@@ -144,5 +144,5 @@ async function main(): Promise<void> {
 
 await main().catch((error) => {
   if (!(error instanceof FuseUnavailable)) throw error;
-  console.log(`skipped: test:disk: ${error.message}\n0 passed, 0 failed, 1 skipped`);
+  console.log(`skipped: disk: ${error.message}\n0 passed, 0 failed, 1 skipped`);
 });

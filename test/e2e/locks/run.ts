@@ -1,5 +1,5 @@
 /**
- * Entry point of `npm run test:locks`. Five processes compete for a lock and an election on a cluster of three
+ * Entry point of `npm test -- locks`. Five processes compete for a lock and an election on a cluster of three
  * members under faults. README.md describes the checks and the control.
  *
  * Options: `[--minutes 5] [--seed 1] [--control]`.

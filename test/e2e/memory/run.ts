@@ -1,7 +1,7 @@
 /**
  * Fills members that run under an enforced memory limit until they report NOSPACE, and checks that they recover.
  *
- *   npm run test:memory -- [--limit 256,2048] [--size 32,1000,100000,1000000] [--engine memory,rocksdb]
+ *   npm test -- memory [--limit 256,2048] [--size 32,1000,100000,1000000] [--engine memory,rocksdb]
  *                          [--scenario restart,snapshot] [--quota MIB]
  *
  * Limits are in MiB and value sizes in bytes. `restart` uses one member, and `snapshot` (not run by default) uses three.

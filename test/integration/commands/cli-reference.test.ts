@@ -6,7 +6,7 @@ import { buildCli } from "../support/cli-build.ts";
 const fromRoot = (path: string): string => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
 
 describe("docs/reference/cli.md", () => {
-  it("matches the commands' help (regenerate with: npm run docs:cli)", async function () {
+  it("matches the commands' help (regenerate with: npm run docs -- cli)", async function () {
     this.timeout(60_000);
     const script = pathToFileURL(fromRoot("scripts/cli-reference.js")).href;
     const { cliReference } = (await import(script)) as { cliReference(root: string): string };

@@ -1,5 +1,5 @@
 /**
- * `npm run test:differential` makes the same random calls on two transports and compares everything that the
+ * `npm test -- differential` makes the same random calls on two transports and compares everything that the
  * client and the handler observe.
  *
  * - `--transport NAME`: the transport under test (default `wire`). `grpc-js` compares the reference with
@@ -81,7 +81,7 @@ function show({ number, plan, differences, left, right }: UnequalCall): void {
   console.log(`  ${flags.reference}: ${short(JSON.stringify(left))}`);
   console.log(`  ${flags.transport}: ${short(JSON.stringify(right))}`);
   console.log(
-    `  repeat: npm run test:differential -- --transport ${flags.transport} --seed ${seed} --calls ${number + 1}`,
+    `  repeat: npm test -- differential --transport ${flags.transport} --seed ${seed} --calls ${number + 1}`,
   );
 }
 

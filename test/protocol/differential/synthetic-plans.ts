@@ -433,7 +433,7 @@ const recipes: readonly Recipe[] = [
     },
   },
   {
-    // A wrong length causes a race between the response and the reset, so only test:fuzz-frames sends wrong
+    // A wrong length causes a race between the response and the reset, so only the frame fuzzer sends wrong
     // lengths.
     weight: 2,
     name: "content-length",

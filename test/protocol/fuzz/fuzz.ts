@@ -1,5 +1,5 @@
 /**
- * `npm run test:fuzz-frames` sends structure-aware random frames to a transport in this process.
+ * `npm test -- fuzz-frames` sends structure-aware random frames to a transport in this process.
  *
  * The transport must not throw, every call must end when its connection has closed, and a valid call must
  * succeed after every 48 connections.
@@ -65,7 +65,7 @@ function fail(what: string, among: Iterable<RunningScript> = running): void {
   console.log(`not ok  ${what}`);
   for (const { number, script } of among) {
     console.log(
-      `  repeat: npm run test:fuzz-frames -- --transport ${flags.transport} --seed ${seed} --first ${number} --frames 1`,
+      `  repeat: npm test -- fuzz-frames --transport ${flags.transport} --seed ${seed} --first ${number} --frames 1`,
     );
     console.log(`    ${describeFrames(script.frames.slice(-FRAMES_SHOWN))}`);
   }

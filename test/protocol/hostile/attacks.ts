@@ -50,7 +50,7 @@ export interface FrameCase {
 const MB = 1_048_576;
 /** Growth of a Node heap under ordinary load. */
 export const USUAL_RISE = 96 * MB;
-/** `test:attack` aims these attacks at a real member, which has no synthetic methods. */
+/** `npm test -- attack` aims these attacks at a real member, which has no synthetic methods. */
 const isRealMember = process.env["METASTORE_HOSTILE_MEMBER"] !== undefined;
 export const ECHO = isRealMember ? "/etcdserverpb.KV/Range" : `${SYNTHETIC}/Echo`;
 export const QUIET = isRealMember ? "/etcdserverpb.Watch/Watch" : `${SYNTHETIC}/Quiet`;

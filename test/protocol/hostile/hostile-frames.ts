@@ -1,5 +1,5 @@
 /**
- * `npm run test:hostile-frames` attacks a transport in a separate process with malicious frames over raw
+ * `npm test -- hostile-frames` attacks a transport in a separate process with malicious frames over raw
  * sockets, while a well-behaved baseline client keeps making calls.
  *
  * An attack passes if the server survives, every baseline call succeeds, memory stays within the printed

@@ -1,5 +1,5 @@
 /**
- * Deliberate bugs that validate the simulator: `npm run test:simulation -- --injected-bugs` must detect each
+ * Deliberate bugs that validate the simulator: `npm test -- simulation --injected-bugs` must detect each
  * of them.
  */
 

@@ -1,5 +1,5 @@
 /**
- * Fixed bugs that the simulator must be able to find again. `npm run test:simulation -- --regressions`
+ * Fixed bugs that the simulator must be able to find again. `npm test -- simulation --regressions`
  * reintroduces each bug and runs seeds until the expected failure occurs.
  */
 

@@ -1,7 +1,7 @@
 /**
  * The model checker's command line (see test/simulation/model-check/README.md).
  *
- * Usage: `npm run test:model-check -- [--states N] [--scene TEXT] [--injected-bugs]`
+ * Usage: `npm test -- model-check [--states N] [--scene TEXT] [--injected-bugs]`
  *
  * `--injected-bugs` checks that selected mutants from test/mutants are detected. Exits with 1 if an invariant
  * is violated or an injected bug is missed, and with 64 on a usage error.

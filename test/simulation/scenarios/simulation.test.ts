@@ -7,7 +7,7 @@ const SAFETY_MS = 8_000;
 
 async function run(seed: number, rest: Partial<SimulationOptions> = {}) {
   return await runSimulation({ seed, safetyMs: SAFETY_MS, ...rest }).catch((error: Error) => {
-    error.message = `npm run test:simulation -- --seed ${seed} --time ${SAFETY_MS / 1000}s: ${error.message}`;
+    error.message = `npm test -- simulation --seed ${seed} --time ${SAFETY_MS / 1000}s: ${error.message}`;
     throw error;
   });
 }

@@ -1,16 +1,26 @@
 /**
- * Runs the suites of `npm test`, `npm run test:fast` or `npm run test:extended` one after the other.
+ * Entry point of `npm test`.
  *
- * Usage: test/support/runner/run.ts default|fast|extended [--only REGEX]. `--only` selects suites by name. The output ends with the duration of each suite,
- * the reasons for skips, the failures, and the line "N passed, N failed, N skipped".
+ * `npm test -- SUITE [ARGUMENT...]` runs one suite of `suites.ts` with these arguments, and `npm test -- --list` lists the suites.
+ * `npm test -- [fast|extended] [--only REGEX]` runs a plan of `plans.ts`, or those of its steps whose names match. The output of a
+ * plan ends with the duration of each step, the reasons for skips, the failures, and the line "N passed, N failed, N skipped".
  */
 import { spawn } from "node:child_process";
+import { constants } from "node:os";
 import { delimiter } from "node:path";
 import { parseArgs } from "node:util";
 import { buildEtcd } from "../../compatibility/etcd-suites/programs.ts";
 import { findProgram, repositoryRoot } from "../harness/programs.ts";
 import { type Counts, countTests, failureExcerpt, skipReasons } from "./output.ts";
-import { defaultSuites, extendedSuites, fastSuites, type Suite } from "./suites.ts";
+import { defaultSteps, extendedSteps, fastSteps, type Step } from "./plans.ts";
+import { type Command, type Suite, suites } from "./suites.ts";
+
+const EXIT_USAGE = 2;
+
+const plans = {
+  fast: "Unit tests of the core (under 1 min)",
+  extended: "The slower suites with a new seed, and npm test on Node 22, 24 and 26 (2 h)",
+};
 
 interface Result {
   readonly name: string;
@@ -19,7 +29,7 @@ interface Result {
   readonly seconds: number;
 }
 
-function runCommand([program, ...args]: Suite["command"]): Promise<{ code: number | null; output: string }> {
+function runCommand([program, ...args]: Command): Promise<{ code: number | null; output: string }> {
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, { cwd: repositoryRoot, stdio: ["ignore", "pipe", "pipe"] });
     let output = "";
@@ -33,7 +43,7 @@ function runCommand([program, ...args]: Suite["command"]): Promise<{ code: numbe
   });
 }
 
-async function runSuite({ name, command, requires = [], isOneTest = false }: Suite): Promise<Result> {
+async function runStep({ name, command, requires = [], isOneTest = false }: Step): Promise<Result> {
   console.log(`\n=== ${name}`);
   const missing = requires.filter((program) => findProgram(program) === undefined);
   if (missing.length > 0) {
@@ -73,24 +83,67 @@ function printSummary(results: readonly Result[]): Counts {
   return total;
 }
 
-function suitesOf(tier: string | undefined): readonly Suite[] {
-  if (tier === "fast") return fastSuites;
-  if (tier === "default") return defaultSuites;
-  if (tier !== "extended") throw new Error(`expected default, fast or extended, but got ${tier}`);
-  // The other tiers use a fixed seed so that they are repeatable. This one looks for new failures.
+function stepsOf(plan: string | undefined): readonly Step[] {
+  if (plan === undefined) return defaultSteps;
+  if (plan === "fast") return fastSteps;
+  // The other plans use a fixed seed so that they are repeatable. This one looks for new failures.
   process.env["METASTORE_SEED"] ??= String(Date.now() % 1_000_000);
   console.log(`To repeat this run, set METASTORE_SEED=${process.env["METASTORE_SEED"]}`);
-  return extendedSuites(process.env["METASTORE_SEED"]);
+  return extendedSteps(process.env["METASTORE_SEED"]);
 }
 
-const { values, positionals } = parseArgs({
-  options: { only: { type: "string", default: "" } },
-  allowPositionals: true,
-});
-const [tier] = positionals;
-const suites = suitesOf(tier).filter(({ name }) => new RegExp(values.only, "i").test(name));
-if (tier !== "fast") addReferenceEtcd();
-const results: Result[] = [];
-for (const suite of suites) results.push(await runSuite(suite));
-const total = printSummary(results);
-process.exitCode = total.failed === 0 && total.passed > 0 ? 0 : 1;
+/** Runs a plan, or the default one if `plan` is undefined, and returns the exit code. */
+async function runPlan(plan: string | undefined, args: string[]): Promise<number> {
+  let only: RegExp;
+  try {
+    const { values } = parseArgs({ args, options: { only: { type: "string", default: "" } } });
+    only = new RegExp(values.only, "i");
+  } catch (error) {
+    console.error(
+      `${(error as Error).message}\nUsage: npm test -- [fast|extended] [--only REGEX], or npm test -- SUITE [ARGUMENT...]`,
+    );
+    return EXIT_USAGE;
+  }
+  const steps = stepsOf(plan).filter(({ name }) => only.test(name));
+  if (plan !== "fast") addReferenceEtcd();
+  const results: Result[] = [];
+  for (const step of steps) results.push(await runStep(step));
+  const total = printSummary(results);
+  return total.failed === 0 && total.passed > 0 ? 0 : 1;
+}
+
+/** Runs a suite on this process's terminal, and returns its exit code. */
+function runSuite({ command: [program, ...ownArgs] }: Suite, args: readonly string[]): Promise<number> {
+  const child = spawn(program, [...ownArgs, ...args], { cwd: repositoryRoot, stdio: "inherit" });
+  // This process outlives the suite, which may have servers to stop and file systems to unmount.
+  for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => child.kill(signal));
+  return new Promise((resolve, reject) => {
+    child
+      .once("error", reject)
+      .once("exit", (code, signal) => resolve(code ?? 128 + constants.signals[signal!]));
+  });
+}
+
+function printList(): void {
+  for (const [name, summary] of Object.entries(plans)) console.log(`${name.padEnd(16)}${summary}`);
+  for (const [name, { summary, time, needs }] of Object.entries<Suite>(suites))
+    console.log(`${name.padEnd(16)}${summary} (${time}${needs === undefined ? "" : `; needs ${needs}`})`);
+}
+
+async function main(args: string[]): Promise<number> {
+  const [name, ...rest] = args;
+  if (name === "--list" || name === "--help") {
+    printList();
+    return 0;
+  }
+  if (name === undefined || name.startsWith("-")) return runPlan(undefined, args);
+  if (Object.hasOwn(plans, name)) return runPlan(name, rest);
+  if (Object.hasOwn(suites, name)) return runSuite(suites[name as keyof typeof suites], rest);
+  const names = [...Object.keys(plans), ...Object.keys(suites)].sort();
+  console.error(
+    `unknown suite "${name}"\nChoose one of ${names.join(", ")}. npm test -- --list describes them.`,
+  );
+  return EXIT_USAGE;
+}
+
+process.exitCode = await main(process.argv.slice(2));

@@ -1,15 +1,17 @@
-/** The suites that each test command runs. `npm test` must finish within 15 minutes on two idle cores, including Go's first build. */
+/** The table of the suites that `npm test -- NAME` runs, and the groups of test files that Mocha runs. */
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { repositoryRoot } from "../harness/programs.ts";
 
+export type Command = readonly [program: string, ...args: string[]];
+
 export interface Suite {
-  readonly name: string;
-  readonly command: readonly [program: string, ...args: string[]];
-  /** Programs that must be on the PATH. The suite is reported as skipped if one is missing. */
-  readonly requires?: readonly string[];
-  /** Counts the suite as one test, judged by its exit code. Fuzzers use this, because their iterations are not separate tests. */
-  readonly isOneTest?: boolean;
+  readonly summary: string;
+  /** Approximate duration on two idle cores. */
+  readonly time: string;
+  /** What the suite needs besides Node. */
+  readonly needs?: string;
+  readonly command: Command;
 }
 
 const allTestFiles = readdirSync(join(repositoryRoot, "test"), { recursive: true, encoding: "utf8" })
@@ -17,22 +19,22 @@ const allTestFiles = readdirSync(join(repositoryRoot, "test"), { recursive: true
   .map((path) => `test/${path}`)
   .sort();
 
-const matching = (pattern: RegExp): string[] => allTestFiles.filter((file) => pattern.test(file));
+export const matching = (pattern: RegExp): string[] => allTestFiles.filter((file) => pattern.test(file));
 
-const fastFiles = matching(
+export const fastFiles = matching(
   /^test\/unit\/(cli|codec|server\/(auth|config|lease|mvcc|node|raft|state|watch))\//,
 );
 const commandFiles = matching(/^test\/integration\//);
 const toolFiles = matching(
   /^test\/(simulation\/model-check|tooling\/(bench|checkers|cluster|crash|etcd-suites|simulation|protocol))\//,
 );
-const runbookFiles = matching(/^test\/e2e\/docs\/troubleshooting\.test/);
+export const runbookFiles = matching(/^test\/e2e\/docs\/troubleshooting\.test/);
 const guideFiles = matching(/^test\/e2e\/docs\//).filter((file) => !runbookFiles.includes(file));
-const operatorFiles = matching(/^test\/e2e\/cluster\/operator\//);
-const prometheusFiles = matching(/^test\/e2e\/cluster\/prometheus\.test/);
-const matrixFiles = matching(/^test\/e2e\/matrix\//);
-const eventSourceFiles = matching(/^test\/e2e\/browser\/event-source\.test/);
-const clusterFiles = matching(/^test\/e2e\/cluster\//).filter(
+export const operatorFiles = matching(/^test\/e2e\/cluster\/operator\//);
+export const prometheusFiles = matching(/^test\/e2e\/cluster\/prometheus\.test/);
+export const matrixFiles = matching(/^test\/e2e\/matrix\//);
+export const eventSourceFiles = matching(/^test\/e2e\/browser\/event-source\.test/);
+export const clusterFiles = matching(/^test\/e2e\/cluster\//).filter(
   (file) => ![...operatorFiles, ...prometheusFiles].includes(file),
 );
 
@@ -41,208 +43,221 @@ const unitFiles = matching(/^test\/(?!e2e\/(cluster|deploy|docs|matrix)|compatib
   (file) => ![...commandFiles, ...toolFiles, ...eventSourceFiles].includes(file),
 );
 
-const mocha = (...args: string[]) =>
-  [process.execPath, "node_modules/mocha/bin/mocha.js", "--exit", ...args] as const;
-const inParallel = (jobs: number, files: readonly string[]) =>
+export const tsx = (...args: string[]): Command => [process.execPath, "--import", "tsx", ...args];
+export const mocha = (...args: string[]): Command => [
+  process.execPath,
+  "node_modules/mocha/bin/mocha.js",
+  "--exit",
+  ...args,
+];
+export const inParallel = (jobs: number, files: readonly string[]): Command =>
   mocha("--parallel", `--jobs=${jobs}`, ...files);
-const script = (name: string, args = "") =>
-  ["npm", "run", "--silent", name, "--", ...args.split(" ").filter(Boolean)] as const;
-const onNode = (major: string, command: readonly string[]) =>
-  [process.execPath, "--import", "tsx", "test/support/runner/on-node.ts", major, ...command] as const;
+/** Makes the sampling tests of a command exhaustive. */
+export const atFullSize = (command: Command): Command => ["env", "METASTORE_FULL=1", ...command];
 
-export const fastSuites: readonly Suite[] = [
-  {
-    name: "Unit tests of the core",
-    command: mocha("--parallel", "--jobs=2", "--reporter=dot", ...fastFiles),
+export const suites = {
+  unit: {
+    summary: "Unit, property, contract and policy tests",
+    time: "5 min",
+    command: inParallel(3, unitFiles),
   },
-];
-
-export const defaultSuites: readonly Suite[] = [
-  { name: "Formatting, lint, layers and types", command: script("check"), isOneTest: true },
-  { name: "Unit and property tests", command: inParallel(3, unitFiles) },
-  { name: "Commands and the installed package", command: inParallel(2, commandFiles) },
-  {
-    name: "Commands in the README and the guides",
+  commands: {
+    summary: "The built CLI, server and package, run as processes",
+    time: "5 min",
+    command: inParallel(2, commandFiles),
+  },
+  guides: {
+    summary: "The commands in the README and the guides",
+    time: "2 min",
+    needs: "bash, curl",
     command: mocha(...guideFiles),
-    requires: ["bash", "curl"],
   },
-  {
-    name: "Simulator, mixed engines",
-    command: script("test:simulation", "--seeds 10 --time 30s --storage mixed --jobs 2"),
-    isOneTest: true,
+  tools: {
+    summary: "Tests of the test tools",
+    time: "a few minutes",
+    command: inParallel(2, toolFiles),
   },
-  {
-    name: "Kill -9 under load",
-    command: script("test:kill", "--kills 5 --keys 20000 --seed 1 --ready-limit-ms none"),
-    isOneTest: true,
+  simulation: {
+    summary: "Simulated clusters under faults",
+    time: "15 min with --seeds 1000",
+    command: tsx("test/simulation/run.ts"),
   },
-  { name: "Disk faults, a fixed sample", command: script("test:disk", "--sample") },
-  { name: "Configuration matrix, one row", command: mocha(...matrixFiles) },
-  {
-    name: "Conformance with the npm etcd3 client",
-    command: script("test:conformance", "--only etcd3"),
+  "model-check": {
+    summary: "All orders of events for three members, within bounds",
+    time: "1 h",
+    command: tsx("test/simulation/model-check/run.ts"),
   },
-  {
-    name: "etcd's robustness suite, a fixed sample",
-    command: script("test:robustness", "--sample --jobs 2"),
+  "raft-traces": {
+    summary: "The Raft core against the traces in a given directory",
+    time: "seconds",
+    command: tsx("test/raft-traces/run.ts"),
   },
-];
-
-/** Returns the suites that `npm test` leaves out. Those that draw random inputs start from `seed`. */
-export const extendedSuites = (seed: string): readonly Suite[] => [
-  { name: "Unit and property tests with a new seed", command: inParallel(3, unitFiles) },
-  {
-    name: "follow, mirror and atomic at full size",
-    command: [
-      "env",
-      "METASTORE_FULL=1",
-      ...mocha(...matching(/^test\/contract\/client\/(follow-restore|atomic)\.test/)),
-    ],
+  cluster: {
+    summary: "Real clusters under leader kills, partitions, pauses and resizing",
+    time: "5 min with --short; up to 1 h",
+    command: tsx("test/e2e/cluster/run.ts"),
   },
-  {
-    name: "Bulk commands with a million keys",
-    command: ["env", "METASTORE_FULL=1", ...mocha("test/integration/bulk/scale.test.ts")],
+  chaos: {
+    summary: "Real clusters under random faults",
+    time: "set by --minutes",
+    command: tsx("test/e2e/cluster/chaos.ts"),
   },
-  {
-    name: "Request costs with a million keys",
-    command: ["env", "METASTORE_FULL=1", ...mocha("test/contract/complexity.test.ts")],
+  locks: {
+    summary: "The client's locks and elections under faults, next to Go clients",
+    time: "set by --minutes",
+    needs: "Go",
+    command: tsx("test/e2e/locks/run.ts"),
   },
-  {
-    name: "REST and gRPC on 16,000 random operations",
-    command: [
-      "env",
-      "METASTORE_FULL=1",
-      `METASTORE_SEED=${seed}`,
-      ...mocha("test/integration/rest/equivalence.test.ts"),
-    ],
+  operator: {
+    summary: "The incidents of the troubleshooting guide, under load",
+    time: "5 min",
+    command: tsx("test/e2e/cluster/operator.ts"),
   },
-  {
-    name: "history, diff and rollback on 200 random histories",
-    command: [
-      "env",
-      "METASTORE_FULL=1",
-      `METASTORE_SEED=${seed}`,
-      ...mocha("test/integration/history/model.test.ts"),
-    ],
+  upgrade: {
+    summary: "A rolling upgrade and a rollback, under load",
+    time: "10 min",
+    command: tsx("test/e2e/cluster/upgrade.ts"),
   },
-  {
-    name: "mirror from etcd with 100,000 keys",
-    command: ["env", "METASTORE_FULL=1", ...mocha("test/integration/mirror/from-etcd.test.ts")],
-    requires: ["etcd"],
+  client: {
+    summary: "The client's watches and leases across failures",
+    time: "1 min",
+    needs: "etcd, for the comparison",
+    command: mocha("test/e2e/cluster/client-library.test.ts"),
   },
-  { name: "Release check", command: script("release:check"), isOneTest: true },
-  ...["22", "24", "26"].flatMap((major) => [
-    {
-      name: `Release check on Node ${major}`,
-      command: onNode(major, script("release:check")),
-      isOneTest: true,
-    },
-    { name: `npm test on Node ${major}`, command: onNode(major, script("test")), isOneTest: true },
-  ]),
-  { name: "Tests of the test tools", command: inParallel(2, toolFiles) },
-  { name: "Conformance with real clients", command: script("test:conformance") },
-  {
-    name: "Conformance, compared with etcd 3.6",
-    command: [
-      "sh",
-      "-c",
-      'etcd36=$(npm run -s build:etcd 3.6) && PATH="$etcd36:$PATH" npm run -s test:conformance -- --only go-etcd,etcdctl',
-    ],
-    requires: ["go", "sh"],
+  kill: {
+    summary: "kill -9 of one member under load",
+    time: "15 min with --kills 200",
+    command: tsx("test/e2e/crash/kill-loop.ts"),
   },
-  { name: "Vitess's topology tests", command: script("test:vitess"), requires: ["go"] },
-  { name: "etcd's standard alert rules", command: script("test:etcd-alerts"), requires: ["promtool"] },
-  {
-    name: "Configurations that start etcd also start MetaStore",
-    command: ["env", `METASTORE_SEED=${seed}`, ...mocha("test/compatibility/flags/start.test.ts")],
-    requires: ["go"],
+  disk: {
+    summary: "I/O errors and hangs at every file operation, power failures, and damaged files",
+    time: "up to 90 min",
+    needs: "root on Linux, FUSE, Go",
+    command: tsx("test/e2e/disk/run.ts"),
   },
-  {
-    name: "etcd's black-box tests, a sample",
-    command: script("test:etcd-suites", `--minutes 3 --seed ${seed}`),
-    requires: ["go"],
+  matrix: {
+    summary: "A cluster's life in every pair of engine, --wal-dir, TLS, token type and size",
+    time: "2 min",
+    command: atFullSize(mocha(...matrixFiles)),
   },
-  {
-    name: "Kill -9 under load",
-    command: script("test:kill", `--kills 20 --keys 20000 --seed ${seed} --ready-limit-ms none`),
-    isOneTest: true,
+  attack: {
+    summary: "All attacks on every port of a cluster",
+    time: "11 to 16 min",
+    needs: "Linux cgroups",
+    command: tsx("test/e2e/attack/run.ts"),
   },
-  { name: "Disk faults", command: script("test:disk", `--seed ${seed}`) },
-  { name: "Configuration matrix", command: script("test:matrix") },
-  ...["memory", "mixed"].map((storage) => ({
-    name: `Simulator, ${storage}`,
-    command: script("test:simulation", `--seeds 20 --seed ${seed} --time 30s --harsh --storage ${storage}`),
-    isOneTest: true,
-  })),
-  {
-    name: "Simulator detects reintroduced bugs",
-    command: script("test:simulation", "--regressions --sample"),
+  hostile: {
+    summary: "Malicious clients",
+    time: "2 min",
+    command: tsx("test/e2e/crash/hostile.ts"),
   },
-  {
-    name: "Clusters under faults, and the runbook",
-    command: mocha(...clusterFiles, ...runbookFiles),
-    requires: ["bash", "curl"],
+  "client-memory": {
+    summary: "Attacks on the memory of a member with 256 MiB",
+    time: "10 min",
+    needs: "Linux cgroups, usually root",
+    command: tsx("test/e2e/crash/client-memory.ts"),
   },
-  {
-    name: "Locks and elections under faults",
-    command: script("test:locks", `--minutes 5 --seed ${seed}`),
-    requires: ["go"],
-    isOneTest: true,
+  "request-sizes": {
+    summary: "Every RPC with extreme values, on both engines",
+    time: "2 min",
+    command: tsx("test/e2e/crash/request-sizes.ts"),
   },
-  {
-    name: "Lock holders overlap without the safety margin",
-    command: script("test:locks", `--minutes 15 --seed ${seed} --control`),
-    requires: ["go"],
-    isOneTest: true,
+  memory: {
+    summary: "Members that fill up under a memory limit",
+    time: "up to 25 min per case",
+    needs: "Linux cgroups, usually root",
+    command: tsx("test/e2e/memory/run.ts"),
   },
-  {
-    name: "Dashboard, alerts and operations guides with a real Prometheus",
-    command: [
-      "env",
-      "METASTORE_FULL=1",
-      ...mocha(...prometheusFiles, ...matching(/^test\/e2e\/docs\/(alert-rules|operations)\.test/)),
-    ],
-    requires: ["bash", "curl", "prometheus", "promtool"],
+  conformance: {
+    summary: "Go's clientv3, etcdctl and npm's etcd3",
+    time: "5 min",
+    needs: "Go, etcd",
+    command: tsx("test/compatibility/clients/run.ts"),
   },
-  {
-    name: "Event streams across dropped connections and restarts",
-    command: [
-      "env",
-      "METASTORE_FULL=1",
-      `METASTORE_SEED=${seed}`,
-      ...mocha(...eventSourceFiles, ...matching(/\/rest\/watch\/watch-session\.test/)),
-    ],
+  "etcd-suites": {
+    summary: "etcd's end-to-end tests",
+    time: "1 h",
+    needs: "Go",
+    command: tsx("test/compatibility/etcd-suites/run.ts"),
   },
-  { name: "Operator scenarios", command: mocha(...operatorFiles) },
-  { name: "Operator scenarios on one cluster under load", command: script("test:operator") },
-  {
-    name: "Rolling upgrade",
-    command: script("test:upgrade", `--minutes 0.3 --storage mixed --seed ${seed}`),
+  robustness: {
+    summary: "etcd's robustness suite",
+    time: "10 s per run",
+    needs: "Linux, Go",
+    command: tsx("test/compatibility/robustness/run.ts"),
   },
-  { name: "Every request at every size", command: script("test:request-sizes", `--rounds 5 --seed ${seed}`) },
-  {
-    name: "etcd's robustness suite",
-    command: script("test:robustness", `--runs 60 --jobs 2 --seed ${seed}`),
+  kubernetes: {
+    summary: "kube-apiserver on a cluster whose members are killed",
+    time: "10 min",
+    needs: "Go",
+    command: tsx("test/compatibility/clients/kubernetes/run.ts"),
   },
-  { name: "etcd's robustness suite detects injected bugs", command: script("test:robustness", "--controls") },
-  { name: "Memory limits, memory engine", command: script("test:memory", "--engine memory") },
-  {
-    name: "Memory limits, RocksDB",
-    command: script("test:memory", "--engine rocksdb --quota 300 --size 1000,100000,1000000"),
+  deploy: {
+    summary: "The container image, the Compose file, and the Helm chart's operations under writes",
+    time: "15 min",
+    needs:
+      "root on Linux, buildah, runc, debootstrap, iproute2, helm, kubectl, kube-apiserver, docker-compose",
+    command: mocha(...matching(/^test\/e2e\/deploy\//)),
   },
-  { name: "Container image and Helm chart", command: script("test:deploy") },
-  {
-    name: "REST responses conform to the OpenAPI document",
-    command: script("test:openapi", `--minutes 2 --seed ${seed}`),
-    requires: ["schemathesis"],
-    isOneTest: true,
+  vitess: {
+    summary: "Vitess's etcd2topo tests, on both engines",
+    time: "1 min",
+    needs: "Go",
+    command: tsx("test/compatibility/clients/vitess/run.ts"),
   },
-  { name: "Attack on a cluster", command: script("test:attack", `--minutes 10 --seed ${seed}`) },
-  { name: "Hostile clients", command: script("test:hostile") },
-  { name: "HTTP/2 conformance (h2spec)", command: script("test:h2spec") },
-  {
-    name: "HTTP/2 compared with grpc-js",
-    command: script("test:differential", `--calls 3000 --seed ${seed}`),
+  "etcd-alerts": {
+    summary: "etcd's standard alert rules, on etcd and both engines",
+    time: "5 min",
+    needs: "etcd, promtool, strace",
+    command: mocha("test/compatibility/alerts/alerts.test.ts"),
   },
-  { name: "HTTP/2 frame fuzzer", command: script("test:fuzz-frames", `--frames 200000 --seed ${seed}`) },
-];
+  patroni: {
+    summary: "PostgreSQL failover under Patroni",
+    time: "2 min",
+    needs: "Patroni, PostgreSQL",
+    command: tsx("test/compatibility/clients/patroni.ts"),
+  },
+  "grpc-clients": {
+    summary: "gRPC clients in Go, Java, JavaScript, Python and Rust",
+    time: "5 min",
+    needs: "their toolchains",
+    command: tsx("test/compatibility/clients/stacks/run.ts"),
+  },
+  h2spec: {
+    summary: "HTTP/2 conformance",
+    time: "1 min",
+    needs: "h2spec or Go",
+    command: tsx("test/compatibility/clients/h2spec.ts"),
+  },
+  differential: {
+    summary: "Our gRPC transport against grpc-js",
+    time: "1 min",
+    command: tsx("test/protocol/differential/differential.ts"),
+  },
+  openapi: {
+    summary: "Generated REST requests: no 5xx status, and no response outside the OpenAPI document",
+    time: "set by --minutes",
+    needs: "schemathesis 4.32",
+    command: tsx("test/protocol/openapi.ts"),
+  },
+  "hostile-frames": {
+    summary: "HTTP/2 attacks",
+    time: "5 min",
+    command: tsx("test/protocol/hostile/hostile-frames.ts"),
+  },
+  "fuzz-frames": {
+    summary: "Random HTTP/2 frames",
+    time: "1 min",
+    command: tsx("test/protocol/fuzz/fuzz.ts"),
+  },
+  mutants: {
+    summary: "Whether the tests detect broken rules",
+    time: "10 min",
+    command: tsx("test/mutants/run.ts"),
+  },
+  coverage: {
+    summary: "Branch coverage: above 95 % for MVCC, storage and leases, and 97 % for Raft",
+    time: "1 min",
+    command: [process.execPath, "scripts/coverage.js"],
+  },
+} satisfies Record<string, Suite>;

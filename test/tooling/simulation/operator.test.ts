@@ -10,7 +10,7 @@ const FIRST_SEED = 4;
 const SEEDS_MAX = 12;
 const SAFETY_MS = 30_000;
 /**
- * Injected bugs that are detected quickly. The others need many seeds (`npm run test:simulation --
+ * Injected bugs that are detected quickly. The others need many seeds (`npm test -- simulation
  * --injected-bugs`).
  */
 const canaries = [

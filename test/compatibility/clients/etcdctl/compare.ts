@@ -2,7 +2,7 @@
  * Differential test of etcdctl. Runs the same commands against a new MetaStore and a new etcd, and compares
  * stdout, the last line of stderr and the exit code.
  *
- * Usage: `npm run test:conformance -- --only etcdctl`
+ * Usage: `npm test -- conformance --only etcdctl`
  *
  * - METASTORE_TEST_SELF=1 replaces MetaStore with a second etcd, to validate the commands and the
  *   normalization rules.

@@ -2,7 +2,7 @@
  * Tests MetaStore as the storage of Kubernetes. kube-apiserver stores its objects in a three-member cluster
  * with TLS and authentication, while the members are killed and restarted.
  *
- * Usage: `npm run test:kubernetes [-- --objects N]`. The first run builds kube-apiserver with Go, which takes
+ * Usage: `npm test -- kubernetes [--objects N]`. The first run builds kube-apiserver with Go, which takes
  * half an hour on two cores.
  */
 import { spawnSync } from "node:child_process";

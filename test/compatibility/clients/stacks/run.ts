@@ -1,7 +1,7 @@
 /**
  * Tests MetaStore's gRPC server with clients built on five gRPC libraries, with and without TLS.
  *
- * Usage: `npm run test:grpc-clients`. README.md in this folder lists the options. The output ends with "N
+ * Usage: `npm test -- grpc-clients`. README.md in this folder lists the options. The output ends with "N
  * passed, N failed, N skipped". A library whose toolchain is missing is reported as skipped.
  */
 import { spawn } from "node:child_process";

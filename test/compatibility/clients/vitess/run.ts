@@ -2,7 +2,7 @@
  * Runs the unmodified tests of Vitess's topology server for etcd, `etcd2topo`, once for each storage engine. The
  * tests start the `etcd` on the PATH, so that name is linked to MetaStore.
  *
- * Usage: `npm run test:vitess`. README.md in the parent folder lists the options.
+ * Usage: `npm test -- vitess`. README.md in the parent folder lists the options.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";

@@ -1,4 +1,4 @@
-/** The list of scenarios that `npm run test:cluster` and `scenarios.test.ts` run. */
+/** The list of scenarios that `npm test -- cluster` and `scenarios.test.ts` run. */
 
 import { catchUp } from "./catch-up.ts";
 import { gracefulStop } from "./graceful-stop.ts";

@@ -48,7 +48,7 @@ describe("The OpenAPI document", () => {
       assert.ok(defined.includes(reference), reference);
   });
 
-  it("matches docs/reference/rest-api.md (regenerate it with npm run docs:rest)", () => {
+  it("matches docs/reference/rest-api.md (regenerate it with npm run docs -- rest)", () => {
     const path = new URL("../../../../../../docs/reference/rest-api.md", import.meta.url);
     assert.equal(readFileSync(path, "utf8"), restReference());
   });
