@@ -213,11 +213,11 @@ export class Proposer {
 
 /** Returns the bytes to propose again if a Raft proposal is lost, or undefined if it must not be retried. */
 function retryDataOf(
-  { command, ...proposed }: ProposedCommand,
+  proposed: ProposedCommand,
   data: Uint8Array,
   isForLeaderOnly: boolean,
 ): Uint8Array | undefined {
   if (!isForLeaderOnly) return data;
-  const retried = specOf(command).forNextLeader(command);
+  const retried = specOf(proposed.command).forNextLeader(proposed.command);
   return retried && encodeProposed({ ...proposed, command: retried });
 }
