@@ -110,7 +110,7 @@ function guarded(
         handle: (bytes, call) => {
           const admitted = admit(call);
           return admitted instanceof Promise
-            ? admitted.then(async () => await await handle(requestOf(bytes, call), call))
+            ? admitted.then(async () => await handle(requestOf(bytes, call), call))
             : handle(requestOf(bytes, call), call);
         },
       };

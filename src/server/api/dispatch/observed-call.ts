@@ -45,7 +45,7 @@ export function observedCall(handler: MethodHandler, onStart: CallObserver): Met
  */
 async function reported(pending: ReturnType<UnaryHandler>, end: (code: GrpcCode) => void): Promise<Buffer> {
   try {
-    const response = await await pending;
+    const response = await pending;
     end(grpcCode.ok);
     return response;
   } catch (error) {
