@@ -47,7 +47,7 @@ const problems: string[] = [];
 const terms = new Set<number>();
 /** The attack that each attacker is running, for the context of a problem. */
 const running = new Map<string, string>();
-const totals = { writes: 0, slowestMs: 0, residentBytes: 0 };
+const totals = { writes: 0, slowestMs: 0, slowestDuring: "", residentBytes: 0 };
 
 function report(problem: string): void {
   if (problems.push(problem) <= PROBLEMS_SHOWN_MAX)
@@ -89,7 +89,11 @@ async function keepWriting(
         if (terms.size > 0 && !terms.has(term)) report(`the term changed to ${term}`);
         terms.add(term);
         totals.writes++;
-        totals.slowestMs = Math.max(totals.slowestMs, performance.now() - startMs);
+        const tookMs = performance.now() - startMs;
+        if (tookMs > totals.slowestMs) {
+          totals.slowestMs = tookMs;
+          totals.slowestDuring = `${name}, during ${[...running.values()].join(" and ")}`;
+        }
         totals.residentBytes = Math.max(totals.residentBytes, server.usage().residentBytes);
         await sleep(WRITE_PAUSE_MS);
       }
@@ -196,7 +200,8 @@ const cluster = new AttackedCluster(folder);
 for (const signal of ["SIGINT", "SIGTERM"])
   process.once(signal, () => cluster.close().finally(() => process.exit(1)));
 await attackCluster(cluster).finally(() => cluster.close());
-const { writes, slowestMs, residentBytes } = totals;
+const { writes, slowestMs, slowestDuring, residentBytes } = totals;
+console.log(`the slowest write went to ${slowestDuring}`);
 console.log(
   `${writes} writes, the slowest took ${slowestMs.toFixed(0)} ms; terms ${[...terms]}; at most ${(residentBytes / MIB).toFixed(0)} MiB resident; ${problems.length} problems`,
 );

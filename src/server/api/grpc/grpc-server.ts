@@ -59,7 +59,7 @@ export class GrpcServer implements Transport, ConnectionHooks {
   constructor(methods: MethodTable, options: TransportOptions) {
     this.#methods = methods;
     this.#options = options;
-    this.scheduler = new FairScheduler(options.clock, () => this.#flush());
+    this.scheduler = new FairScheduler(options.clock, options.memory, () => this.#flush());
     this.#services = new Set([...methods.keys()].map((path) => path.slice(1, path.lastIndexOf("/"))));
     this.#listeners = new Listeners(
       options,

@@ -105,7 +105,7 @@ export class HttpServer {
     // Some clients (`nc -N`, some proxies) half-close the connection after the request and still expect the
     // response.
     Object.assign(this.#server, { httpAllowHalfOpen: true });
-    const scheduler = new FairScheduler(clock, () => {});
+    const scheduler = new FairScheduler(clock, memory, () => {});
     this.#server.on(tls === undefined ? "connection" : "secureConnection", (socket: Duplex) => {
       exposeWriteProgress(socket);
       this.#responses.addConnection(socket);

@@ -69,7 +69,8 @@ export class ClientMemory implements Pools {
   readonly #caches: BoundedCache<unknown>[] = [];
   readonly #accountsBySocket = new WeakMap<Duplex, ClientAccount>();
   readonly #accounts = new IntMap<ClientAccount>();
-  #lastNumber = 0;
+  /** Number of connections that have been opened so far. */
+  openedTotal = 0;
   #checkTimer: Timer | undefined;
 
   constructor({ bytesMax, messageBytesMax, isAuthEnabled, clock, log }: ClientMemoryOptions) {
@@ -142,7 +143,7 @@ export class ClientMemory implements Pools {
       return account;
     }
     this.#accountsBySocket.set(socket, account);
-    const number = ++this.#lastNumber;
+    const number = ++this.openedTotal;
     this.#accounts.set(number, account);
     this.#checkTimer ??= this.clock.every(CHECK_INTERVAL_MS, () => this.#check());
     socket.once("close", () => {

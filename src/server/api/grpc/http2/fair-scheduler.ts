@@ -18,10 +18,16 @@ const FRAMES_BETWEEN_CHECKS = 16;
  *
  * One iteration can deliver megabytes from each of hundreds of sockets, in frames of ten bytes. Without a
  * limit, other clients and Raft heartbeats would wait for all of them.
+ *
+ * Node accepts only one connection per port in each iteration. While connections arrive, the limit therefore shrinks to
+ * the time slice of one connection. Otherwise a new client would wait for seconds behind a full accept queue.
  */
 export class FairScheduler {
   readonly #clock: Clock;
+  readonly #connections: { readonly openedTotal: number };
   readonly #onEnd: () => void;
+  #openedTotal: number;
+  #spentMsMax: number = limits.http2TimeSliceTotalMsMax;
   #paused: (() => void)[] = [];
   #spentMs = 0;
   #isEndScheduled = false;
@@ -31,12 +37,11 @@ export class FairScheduler {
    */
   iteration = 0;
 
-  /**
-   * Creates the scheduler that shares processing time among connections. `onEnd` runs at the end of an
-   * event-loop iteration, before paused connections resume, so that pending responses can be sent first.
-   */
-  constructor(clock: Clock, onEnd: () => void) {
+  /** `onEnd` runs at the end of an iteration, before paused connections resume, so that responses are sent first. */
+  constructor(clock: Clock, connections: { readonly openedTotal: number }, onEnd: () => void) {
     this.#clock = clock;
+    this.#connections = connections;
+    this.#openedTotal = connections.openedTotal;
     this.#onEnd = onEnd;
   }
 
@@ -45,7 +50,7 @@ export class FairScheduler {
    * event-loop iteration.
    */
   get isSpent(): boolean {
-    return this.#spentMs >= limits.http2TimeSliceTotalMsMax;
+    return this.#spentMs >= this.#spentMsMax;
   }
 
   nowMs(): number {
@@ -75,6 +80,9 @@ export class FairScheduler {
   readonly #end = (): void => {
     this.#isEndScheduled = false;
     this.#spentMs = 0;
+    const isAccepting = this.#openedTotal !== this.#connections.openedTotal;
+    this.#openedTotal = this.#connections.openedTotal;
+    this.#spentMsMax = isAccepting ? limits.http2TimeSliceMsMax : limits.http2TimeSliceTotalMsMax;
     this.iteration++;
     this.#onEnd();
     const waiting = this.#paused;

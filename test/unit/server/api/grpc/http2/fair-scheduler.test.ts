@@ -9,7 +9,7 @@ import { SimClock } from "../../../../../simulation/environment/clock.ts";
 const FRAMES_MAX = 10_000;
 
 function createScheduler(clock: SimClock): FairScheduler {
-  return new FairScheduler(clock, () => {});
+  return new FairScheduler(clock, { openedTotal: 0 }, () => {});
 }
 
 /** Returns how many frames use up the share if each takes `frameMs`. */
@@ -77,10 +77,27 @@ describe("The time budget of one HTTP/2 connection in each event-loop iteration"
 });
 
 describe("FairScheduler", () => {
+  it("resumes one connection per iteration while new connections arrive, so that the accept queue drains", () => {
+    const clock = new SimClock();
+    const connections = { openedTotal: 0 };
+    const scheduler = new FairScheduler(clock, connections, () => {});
+    const resumedByIteration: number[] = [];
+    for (let i = 0; i < 20; i++)
+      scheduler.pause(() => {
+        const { iteration } = scheduler;
+        resumedByIteration[iteration - 1] = (resumedByIteration[iteration - 1] ?? 0) + 1;
+        scheduler.spend(limits.http2TimeSliceMsMax);
+        if (iteration < 3) connections.openedTotal++;
+      });
+    connections.openedTotal++;
+    for (let i = 0; i < 5; i++) clock.runDeferred();
+    assert.deepEqual(resumedByIteration, [1, 1, 1, 16, 1]);
+  });
+
   it("resumes paused HTTP/2 connections in order until the event-loop iteration's time budget (http2TimeSliceTotalMsMax) is spent", () => {
     const clock = new SimClock();
     const seen: (number | string)[] = [];
-    const scheduler = new FairScheduler(clock, () => seen.push("flush"));
+    const scheduler = new FairScheduler(clock, { openedTotal: 0 }, () => seen.push("flush"));
     const resume = (number: number) => (): void => {
       seen.push(number);
       scheduler.spend(limits.http2TimeSliceTotalMsMax / 2);

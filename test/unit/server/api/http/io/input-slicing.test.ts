@@ -21,7 +21,7 @@ describe("The input of HTTP/1.1 connections", () => {
   beforeEach(() => {
     clock = new SimClock();
     slicesByIteration.clear();
-    scheduler = new FairScheduler(clock, () => {});
+    scheduler = new FairScheduler(clock, { openedTotal: 0 }, () => {});
   });
 
   /** Opens a connection whose parser takes a millisecond for each piece of input. */
