@@ -20,8 +20,8 @@ import { encodePutRequest, encodePutResponse, encodeRangeRequest } from "../../.
 import { createMethodTable, Operations } from "../../../src/server/api/index.ts";
 import { transportOptions } from "../../contract/transport-fixture.ts";
 import { createGrpcTransport } from "../../protocol/grpc-js/index.ts";
+import { startTestNode } from "../../support/test-node.ts";
 import { tableOptions } from "../../unit/server/api/fake-call.ts";
-import { FakeNode } from "../../unit/server/api/fake-node.ts";
 import { putRequest, rangeRequest } from "../../unit/server/api/requests.ts";
 
 const CLIENTS = 100;
@@ -58,7 +58,7 @@ const modes: readonly Mode[] = [
 ];
 
 async function serve(): Promise<void> {
-  const node = new FakeNode();
+  const node = await startTestNode();
   node.kv.put(putRequest("bench-00", "v".repeat(256)));
   const options = { ...transportOptions, messageBytesMax: 2_097_152 };
   const bare = new Map([[putPath, { kind: "unary" as const, handle: () => canned }]]);

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { alarmType } from "../../../src/codec/index.ts";
 import { RequestError } from "../../../src/lib/errors.ts";
+import { raiseAlarm, stub } from "../../support/test-node.ts";
 import { cleanUp, freePort, metastore, startTestServer } from "../support/cli-process.ts";
 import { type FakeMember, startFakeMember, stopFakeMembers } from "../support/fake-cluster.ts";
 
@@ -27,7 +28,7 @@ describe("The CLI commands for membership and leadership", function () {
   after(cleanUp);
 
   it("list members in etcdctl's format, as a table and as JSON", async () => {
-    fake.node.memberList[0] = { ...fake.node.memberList[0]!, name: "", clientUrls: [], isLearner: true };
+    fake.members.list[0] = { ...fake.members.list[0]!, name: "", clientUrls: [], isLearner: true };
     const { endpoint } = fake;
     assert.deepEqual((await run(endpoint, "member", "list")).out.split("\n").slice(0, 2), [
       "2, started, m2, http://127.0.0.2:2380, http://127.0.0.1:2379, false",
@@ -50,7 +51,7 @@ describe("The CLI commands for membership and leadership", function () {
   it("add a member and print how to start it", async () => {
     const added = await run(fake.endpoint, "member", "add", "n4", "--peer-urls", "http://h:4", "--learner");
     assert.equal(added.exitCode, 0, added.err);
-    assert.deepEqual(fake.node.changes, [["add", ["http://h:4"], true]]);
+    assert.deepEqual(fake.members.changes, [["add", ["http://h:4"], true]]);
     const all = `m2=http://127.0.0.2:2380,m9=http://127.0.0.9:2380,n4=http://h:4,m${BigInt(`0x${own}`)}=http://`;
     assert.ok(
       added.out.startsWith(
@@ -72,7 +73,7 @@ describe("The CLI commands for membership and leadership", function () {
   });
 
   it("remove, promote and update a member by id or name", async () => {
-    const { endpoint, node } = fake;
+    const { endpoint } = fake;
     const update = await run(endpoint, "member", "update", "0x2", "--peer-urls", "http://h:2,http://h:1");
     assert.deepEqual([update.exitCode, update.out], [0, "Member 2 updated in cluster 123456789abcdef\n"]);
     const promote = await run(endpoint, "member", "promote", "m9");
@@ -80,7 +81,7 @@ describe("The CLI commands for membership and leadership", function () {
     const remove = await run(endpoint, "member", "remove", "m2", "-o", "json");
     const { member, members } = JSON.parse(remove.out);
     assert.deepEqual([member.id, members.length], ["2", 2]);
-    assert.deepEqual(node.changes, [
+    assert.deepEqual(fake.members.changes, [
       ["update", 2n, ["http://h:1", "http://h:2"]],
       ["promote", 9n],
       ["remove", 2n],
@@ -89,9 +90,9 @@ describe("The CLI commands for membership and leadership", function () {
 
   /** Reduces the cluster to two running members: the fake member and m9. */
   async function startWithMemberNine(): Promise<void> {
-    const { node, endpoint } = fake;
+    const { node, members, endpoint } = fake;
     const old = await startFakeMember(9n);
-    node.memberList = node.memberList.flatMap((member) => {
+    members.list = members.list.flatMap((member) => {
       const at = new Map([[node.memberId, endpoint] as const, [9n, old.endpoint] as const]).get(member.id);
       return at === undefined ? [] : [{ ...member, clientUrls: [`http://${at}`] }];
     });
@@ -102,10 +103,10 @@ describe("The CLI commands for membership and leadership", function () {
 
   it("replace a member even if the response to the promotion is lost", async () => {
     await startWithMemberNine();
-    const { node } = fake;
+    const { node, members } = fake;
     const promote = node.memberPromote.bind(node);
     node.memberPromote = async (id) => {
-      const isLearner = node.memberList.find((member) => member.id === id)?.isLearner === true;
+      const isLearner = members.list.find((member) => member.id === id)?.isLearner === true;
       if (!isLearner) throw new RequestError("memberNotLearner");
       await promote(id);
       throw new RequestError("timeoutLeaderFailed");
@@ -116,13 +117,13 @@ describe("The CLI commands for membership and leadership", function () {
   });
 
   it("replace a member even if the advertised client URLs are unreachable, by using the --endpoints addresses", async () => {
-    const { node, endpoint } = fake;
+    const { node, members, endpoint } = fake;
     const old = await startFakeMember(9n);
-    node.memberList = node.memberList
+    members.list = members.list
       .filter(({ id }) => id === node.memberId || id === 9n)
       .map((member) => ({ ...member, clientUrls: ["http://127.0.0.1:1"] }));
     // The command may query either member.
-    old.node.memberList = node.memberList;
+    old.members.list = members.list;
     const given = ["--name", "n4", "--peer-urls", "http://h:4"];
     const replaced = await run(`${endpoint},${old.endpoint}`, "member", "replace", "m9", ...given);
     assert.equal(replaced.exitCode, 0, replaced.err);
@@ -130,16 +131,16 @@ describe("The CLI commands for membership and leadership", function () {
 
   it("resume an interrupted replacement when run again", async () => {
     await startWithMemberNine();
-    const { node } = fake;
+    const { members } = fake;
     const added = { id: 0x4dn, name: "", peerUrls: ["http://h:4"], clientUrls: [], isLearner: true };
-    node.memberList = [...node.memberList.filter(({ id }) => id !== 9n), added];
+    members.list = [...members.list.filter(({ id }) => id !== 9n), added];
     const again = await replaceNine();
     assert.equal(again.exitCode, 0, again.err);
     assert.match(
       again.out,
       /\nStart it with:\nmetastore serve --name n4 .*\n\nMember 4d promoted in cluster/s,
     );
-    assert.deepEqual(node.changes, [["promote", 0x4dn]]);
+    assert.deepEqual(members.changes, [["promote", 0x4dn]]);
   });
 
   it("replace a voting member with a learner, without promoting it, if --no-wait is given", async () => {
@@ -148,16 +149,16 @@ describe("The CLI commands for membership and leadership", function () {
     const replaced = await run(fake.endpoint, "member", "replace", "m9", ...given);
     assert.equal(replaced.exitCode, 0, replaced.err);
     assert.match(replaced.out, /^Member 4d added as learner in place of 9\n/);
-    assert.equal(fake.node.memberList.find(({ id }) => id === 0x4dn)?.isLearner, true);
+    assert.equal(fake.members.list.find(({ id }) => id === 0x4dn)?.isLearner, true);
   });
 
   it("replace a learner with a learner, without promoting it", async () => {
     await startWithMemberNine();
-    const { node } = fake;
-    node.memberList = node.memberList.map((member) => ({ ...member, isLearner: member.id === 9n }));
+    const { members } = fake;
+    members.list = members.list.map((member) => ({ ...member, isLearner: member.id === 9n }));
     const replaced = await replaceNine();
     assert.equal(replaced.exitCode, 0, replaced.err);
-    assert.equal(node.memberList.find(({ id }) => id === 0x4dn)?.isLearner, true);
+    assert.equal(members.list.find(({ id }) => id === 0x4dn)?.isLearner, true);
   });
 
   it("exit with 3 for an unknown member and with 2 for invalid URLs, without changing anything", async () => {
@@ -166,18 +167,18 @@ describe("The CLI commands for membership and leadership", function () {
     assert.match(unknown.err, /^Error: no member has the id or name "m3"\nTry: +metastore member list/);
     assert.equal((await run(fake.endpoint, "member", "add", "n", "--peer-urls", "h:1")).exitCode, 2);
     assert.equal((await run(fake.endpoint, "member", "add", "n")).exitCode, 2);
-    assert.deepEqual(fake.node.changes, []);
+    assert.deepEqual(fake.members.changes, []);
   });
 
   it("print a hint if the cluster rejects a change", async () => {
-    fake.node.changeError = new RequestError("memberNotEnoughStarted");
+    fake.members.error = new RequestError("memberNotEnoughStarted");
     const rejected = await run(fake.endpoint, "member", "remove", "m2");
     assert.equal(rejected.exitCode, 1);
     assert.match(
       rejected.err,
       /^Error: the change would leave too few started members .*\nTry: +start or remove the members/,
     );
-    fake.node.changeError = new RequestError("unhealthy");
+    fake.members.error = new RequestError("unhealthy");
     const unhealthy = await run(
       fake.endpoint,
       "member",
@@ -195,11 +196,11 @@ describe("The CLI commands for membership and leadership", function () {
 
   it("show the leader, and exit with 4 if there is none", async () => {
     const { endpoint, node } = fake;
-    node.leaderId = 9n;
+    stub(node, { leaderId: 9n });
     assert.equal((await run(endpoint, "leader", "show")).out, "m9 (9)\n");
     const { leader, term } = JSON.parse((await run(endpoint, "leader", "show", "-o", "json")).out);
-    assert.deepEqual([leader.id, leader.name, term], ["9", "m9", 3]);
-    node.leaderId = 0n;
+    assert.deepEqual([leader.id, leader.name, term], ["9", "m9", node.term]);
+    stub(node, { leaderId: 0n });
     const none = await run(endpoint, "leader", "show");
     assert.equal(none.exitCode, 4);
     assert.match(none.err, /^Error: the cluster has no leader\n/);
@@ -207,23 +208,23 @@ describe("The CLI commands for membership and leadership", function () {
 
   it("send a leadership transfer request to the endpoint that is the current leader", async () => {
     const other = await startFakeMember(2n);
-    fake.node.leaderId = 2n;
+    stub(fake.node, { leaderId: 2n });
     const moved = await run(`${fake.endpoint},${other.endpoint}`, "leader", "move", "m9");
     assert.deepEqual([moved.exitCode, moved.out], [0, "Leadership transferred from 2 to 9\n"], moved.err);
-    assert.deepEqual([fake.node.changes, other.node.changes], [[], [["moveLeader", 9n]]]);
+    assert.deepEqual([fake.members.changes, other.members.changes], [[], [["moveLeader", 9n]]]);
   });
 
   it("send a leadership transfer request to the leader's advertised URL if --endpoints omits the leader", async () => {
-    const { node } = fake;
+    const { node, members } = fake;
     const leader = await startFakeMember();
-    node.leaderId = 9n;
-    node.memberList = node.memberList.map((member) =>
+    stub(node, { leaderId: 9n });
+    members.list = members.list.map((member) =>
       member.id === 9n ? { ...member, clientUrls: [`http://${leader.endpoint}`] } : member,
     );
     const moved = await run(fake.endpoint, "move-leader", "2", "-o", "json");
     assert.equal(moved.exitCode, 0, moved.err);
     assert.deepEqual([JSON.parse(moved.out).from.id, JSON.parse(moved.out).to.id], ["9", "2"]);
-    assert.deepEqual([node.changes, leader.node.changes], [[], [["moveLeader", 2n]]]);
+    assert.deepEqual([members.changes, leader.members.changes], [[], [["moveLeader", 2n]]]);
     const already = await run(fake.endpoint, "leader", "move", "m9");
     assert.deepEqual([already.exitCode, already.out], [0, "m9 (9) is already the leader\n"]);
   });
@@ -254,16 +255,16 @@ describe("The CLI commands for membership and leadership", function () {
     const none = await run(down, "cluster", "health", "-o", "table");
     assert.equal(none.exitCode, 4);
     assert.match(none.out, /^ENDPOINT +HEALTH +TOOK +ERROR\n\S+ +unhealthy /);
-    fake.node.activeAlarms.push({ memberId: 9n, alarm: alarmType.noSpace });
+    await raiseAlarm(fake.node, 9n, alarmType.noSpace);
     const alarm = await run(fake.endpoint, "cluster", "health");
     assert.equal(alarm.exitCode, 9);
     assert.match(alarm.out, / is unhealthy: active alarms: NOSPACE\n$/);
   });
 
   it("check the health of every member that has a client URL if --cluster is set", async () => {
-    const { node, endpoint } = fake;
+    const { members, endpoint } = fake;
     const other = await startFakeMember();
-    node.memberList = node.memberList.map((member, i) => ({
+    members.list = members.list.map((member, i) => ({
       ...member,
       clientUrls: i === 0 ? [] : [`http://${i === 1 ? endpoint : other.endpoint}`],
     }));

@@ -1,4 +1,4 @@
-/** Fake members for testing the membership commands. */
+/** Members with a scripted membership, for testing the membership commands. */
 
 import {
   createGrpcServer,
@@ -7,30 +7,32 @@ import {
   type Transport,
 } from "../../../src/server/api/index.ts";
 import { transportOptions } from "../../contract/transport-fixture.ts";
+import { ScriptedMembers } from "../../support/scripted-members.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
 import { tableOptions } from "../../unit/server/api/fake-call.ts";
-import { FakeNode } from "../../unit/server/api/fake-node.ts";
 
-/** A fake node without a Raft log, served through the real gRPC API. */
+/** A node that is served through the real gRPC API. */
 export interface FakeMember {
-  readonly node: FakeNode;
+  readonly node: TestNode;
+  readonly members: ScriptedMembers;
   readonly endpoint: string;
 }
 
-const running: { node: FakeNode; transport: Transport }[] = [];
+const running: { node: TestNode; transport: Transport }[] = [];
 
 /**
- * Starts a fake member. Its cluster has the member ids 2, 9 and FakeNode's default id, named m2, m9 and so
+ * Starts a fake member. Its cluster has the member ids 2, 9 and a test node's default id, named m2, m9 and so
  * on.
  */
 export async function startFakeMember(memberId?: bigint): Promise<FakeMember> {
-  const node = new FakeNode(memberId);
+  const node = await startTestNode({ memberId });
   const transport = createGrpcServer(createMethodTable(new Operations(node, tableOptions), tableOptions), {
     ...transportOptions,
     messageBytesMax: 2_097_152,
   });
   running.push({ node, transport });
   const port = await transport.listen();
-  return { node, endpoint: `127.0.0.1:${port}` };
+  return { node, members: new ScriptedMembers(node), endpoint: `127.0.0.1:${port}` };
 }
 
 export async function stopFakeMembers(): Promise<void> {

@@ -5,8 +5,8 @@ import {
   type TransportFactory,
 } from "../../../src/server/api/index.ts";
 import { transportOptions } from "../../contract/transport-fixture.ts";
+import { startTestNode, type TestNode } from "../../support/test-node.ts";
 import { tableOptions } from "../../unit/server/api/fake-call.ts";
-import { FakeNode } from "../../unit/server/api/fake-node.ts";
 import { syntheticMethods } from "../synthetic-methods.ts";
 import type { CallPlan } from "./call-plan.ts";
 import { CallRecords } from "./call-records.ts";
@@ -15,26 +15,18 @@ import { Http2Caller } from "./http2-caller.ts";
 import type { Outcome } from "./outcome.ts";
 import { sizeLimits } from "./plan-parts.ts";
 
-/** A node whose responses do not depend on time: a live lease always reports its full TTL. */
-class TimelessNode extends FakeNode {
-  override async leaseTimeToLive(id: bigint, keys: boolean) {
-    const response = await super.leaseTimeToLive(id, keys);
-    return { ...response, ttl: response.ttl > 0 ? response.grantedTtl : response.ttl };
-  }
-}
-
 /**
  * One side of the differential test: a transport that serves a fresh store and the synthetic methods, and
  * clients for it.
  */
 export class TransportFixture {
   readonly records: CallRecords;
-  readonly #node: FakeNode;
+  readonly #node: TestNode;
   readonly #transport: Transport;
   readonly #http2: Http2Caller;
   readonly #grpc: GrpcCaller;
 
-  private constructor(node: FakeNode, transport: Transport, port: number, records: CallRecords) {
+  private constructor(node: TestNode, transport: Transport, port: number, records: CallRecords) {
     this.records = records;
     this.#node = node;
     this.#transport = transport;
@@ -43,7 +35,7 @@ export class TransportFixture {
   }
 
   static async start(factory: TransportFactory): Promise<TransportFixture> {
-    const node = new TimelessNode();
+    const node = await startTestNode();
     const records = new CallRecords();
     const methods = records.recorded(
       new Map([...createMethodTable(new Operations(node, tableOptions), tableOptions), ...syntheticMethods]),

@@ -7,13 +7,13 @@ import { SystemClock } from "../../../../src/lib/clock.ts";
 import { createGrpcServer } from "../../../../src/server/api/grpc/index.ts";
 import type { ClientCall } from "../../../../src/server/node/index.ts";
 import { transportOptions } from "../../../contract/transport-fixture.ts";
+import { startTestNode, type TestNode } from "../../../support/test-node.ts";
 import { FakeApi, until } from "./fake-call.ts";
-import { FakeNode } from "./fake-node.ts";
 import { HttpFixture } from "./http/http-fixture.ts";
 import { putRequest } from "./requests.ts";
 
 /** Makes writes wait forever, as they would without a leader. Returns the list that collects their calls. */
-function holdWrites(node: FakeNode): ClientCall[] {
+function holdWrites(node: TestNode): ClientCall[] {
   const calls: ClientCall[] = [];
   node.submitCommand = (_command, _caller, call) => {
     calls.push(call!);
@@ -34,7 +34,7 @@ class JumpingClock extends SystemClock {
 describe("A write that waits for a leader", () => {
   for (const ending of ["cancellation", "deadline"] as const) {
     it(`is abandoned by the server when the client's gRPC call ends by ${ending}`, async () => {
-      const node = new FakeNode();
+      const node = await startTestNode();
       const calls = holdWrites(node);
       const clock = new JumpingClock();
       const transport = createGrpcServer(new FakeApi(node).methods, { ...transportOptions, clock });

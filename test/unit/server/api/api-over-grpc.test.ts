@@ -23,19 +23,19 @@ import {
   type Transport,
 } from "../../../../src/server/api/index.ts";
 import { transportOptions } from "../../../contract/transport-fixture.ts";
+import { startTestNode, stub, type TestNode } from "../../../support/test-node.ts";
 import { tableOptions, until } from "./fake-call.ts";
-import { FakeNode } from "./fake-node.ts";
 import { putRequest, rangeRequest, watchCreate } from "./requests.ts";
 
 const same = (message: Buffer): Buffer => message;
 
 describe("The API over gRPC", () => {
-  let node: FakeNode;
+  let node: TestNode;
   let transport: Transport;
   let client: Client;
 
   beforeEach(async () => {
-    node = new FakeNode();
+    node = await startTestNode();
     transport = createGrpcServer(createMethodTable(new Operations(node, tableOptions), tableOptions), {
       ...transportOptions,
       messageBytesMax: 2_097_152,
@@ -114,7 +114,7 @@ describe("The API over gRPC", () => {
       status.INVALID_ARGUMENT,
       "etcdserver: wrong downgrade target version format",
     );
-    node.leaderId = 0n;
+    stub(node, { leaderId: 0n });
     const requiresLeader = new Metadata();
     requiresLeader.set("hasleader", "true");
     await fails(

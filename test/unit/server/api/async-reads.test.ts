@@ -16,19 +16,19 @@ import { RequestError } from "../../../../src/lib/errors.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createHealthChecks } from "../../../../src/server/api/http/health.ts";
 import { Operations } from "../../../../src/server/api/index.ts";
+import { startTestNode, type TestNode } from "../../../support/test-node.ts";
 import { createLoadingEngine } from "../mvcc/loading-engine.ts";
 import { FakeApi, FakeContext, type FakeStream, tableOptions, until } from "./fake-call.ts";
-import { FakeNode } from "./fake-node.ts";
 import { putRequest, rangeRequest, txnRequest } from "./requests.ts";
 
 const KV = "/etcdserverpb.KV";
 
 describe("The client API, when the store reads from disk asynchronously", () => {
-  let node: FakeNode;
+  let node: TestNode;
   let api: FakeApi;
 
-  beforeEach(() => {
-    node = new FakeNode(undefined, createLoadingEngine().engine);
+  beforeEach(async () => {
+    node = await startTestNode({ engine: createLoadingEngine().engine });
     api = new FakeApi(node, { requestBytesMax: 1_000 });
   });
 
@@ -55,7 +55,7 @@ describe("The client API, when the store reads from disk asynchronously", () => 
     assert.deepEqual([valueIn(early), early.header?.revision], ["1", 2]);
     for (const serializable of [false, true]) {
       const now = await range("a", { serializable });
-      assert.deepEqual([now.count, now.header?.revision, now.header?.raftTerm], [0, 4, 3]);
+      assert.deepEqual([now.count, now.header?.revision, now.header?.raftTerm], [0, 4, node.term]);
       assert.equal(valueIn(await range("a", { serializable, revision: 3 })), "2");
     }
   });

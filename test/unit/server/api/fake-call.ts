@@ -15,7 +15,7 @@ import {
   type ServerStream,
   sendQueueLimits,
 } from "../../../../src/server/api/index.ts";
-import type { ServerNode } from "../../../../src/server/node/index.ts";
+import type { MemberNode } from "../../../../src/server/node/index.ts";
 import { createMemory } from "../../../support/client-memory.ts";
 
 export const tableOptions: MethodTableOptions & OperationsOptions = {
@@ -175,7 +175,7 @@ export class FakeApi {
   readonly methods: MethodTable;
   readonly #operations: Operations;
 
-  constructor(node: ServerNode, options: Partial<MethodTableOptions> = {}) {
+  constructor(node: MemberNode, options: Partial<MethodTableOptions> = {}) {
     const all = { ...tableOptions, memory: createMemory(options.clock), ...options };
     this.#operations = new Operations(node, all);
     this.methods = createMethodTable(this.#operations, all);

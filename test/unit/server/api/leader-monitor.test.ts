@@ -3,8 +3,8 @@ import { type Clock, SystemClock } from "../../../../src/lib/clock.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
 import { Operations } from "../../../../src/server/api/index.ts";
 import { LeaderMonitor } from "../../../../src/server/api/leader-monitor.ts";
+import { startTestNode, stub } from "../../../support/test-node.ts";
 import { FakeStream, tableOptions } from "./fake-call.ts";
-import { FakeNode } from "./fake-node.ts";
 
 describe("The monitor that cancels gRPC streams that require a leader", () => {
   const node = { leaderId: 1n };
@@ -58,14 +58,14 @@ describe("The monitor that cancels gRPC streams that require a leader", () => {
     assert.equal(timers.length, 0);
   });
 
-  it('runs a stream\'s cleanup callback before ending the stream with the "no leader" error', () => {
-    const fake = new FakeNode();
-    const guard = new Operations(fake, { ...tableOptions, clock }).guard;
+  it('runs a stream\'s cleanup callback before ending the stream with the "no leader" error', async () => {
+    const member = await startTestNode();
+    const guard = new Operations(member, { ...tableOptions, clock }).guard;
     const stream = new FakeStream({ hasleader: "true" });
     const steps: string[] = [];
     guard.monitorLeader(stream, () => steps.push(`ended: ${stream.ended !== undefined}`));
     guard.monitorLeader(new FakeStream(), () => assert.fail("a stream without hasleader was cancelled"));
-    fake.leaderId = 0n;
+    stub(member, { leaderId: 0n });
     for (let i = 0; i < 3; i++) check();
     assert.deepEqual(steps, ["ended: false"]);
     assert.ok(stream.ended instanceof RequestError && stream.ended.code === "noLeader");

@@ -3,16 +3,16 @@ import { encodeRangeRequest } from "../../../../src/codec/index.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
 import { Operations, rpcTable } from "../../../../src/server/api/index.ts";
 import type { RequestGuard } from "../../../../src/server/api/request-guard.ts";
+import { startTestNode, stub, type TestNode } from "../../../support/test-node.ts";
 import { FakeApi, FakeContext, FakeStream, tableOptions } from "./fake-call.ts";
-import { FakeNode } from "./fake-node.ts";
 import { rangeRequest } from "./requests.ts";
 
 describe("RequestGuard", () => {
-  let node: FakeNode;
+  let node: TestNode;
   let guard: RequestGuard;
 
-  beforeEach(() => {
-    node = new FakeNode();
+  beforeEach(async () => {
+    node = await startTestNode();
     guard = new Operations(node, tableOptions).guard;
   });
 
@@ -44,14 +44,14 @@ describe("RequestGuard", () => {
   });
 
   it('rejects a request while there is no leader only if its gRPC metadata requires a leader ("hasleader")', () => {
-    node.leaderId = 0n;
+    stub(node, { leaderId: 0n });
     assert.equal(check({ hasleader: "true" }), "noLeader");
     assert.equal(check({ hasleader: "false" }), "accepted");
     assert.equal(check({}), "accepted");
   });
 
   it("lets a learner serve Status and serializable ranges, but not linearizable ranges", async () => {
-    node.isLearner = true;
+    stub(node, { isLearner: true });
     assert.equal(check({}), "learner");
     assert.equal(check({}, true), "accepted");
     const api = new FakeApi(node);
@@ -62,7 +62,7 @@ describe("RequestGuard", () => {
   });
 
   it("rejects an empty request to any RPC on a learner, except health checks, Status and Snapshot", async () => {
-    node.isLearner = true;
+    stub(node, { isLearner: true });
     const api = new FakeApi(node);
     const others = rpcTable.filter(
       ({ path }) =>
@@ -92,15 +92,15 @@ describe("RequestGuard", () => {
   });
 
   it("reports errors in etcd's order of precedence: the member is a learner, then an invalid client API version, then no leader", () => {
-    node.leaderId = 0n;
+    stub(node, { leaderId: 0n });
     const all = { hasleader: "true", "client-api-version": "\xff" };
     assert.equal(check(all), "invalidClientApiVersion");
-    node.isLearner = true;
+    stub(node, { isLearner: true });
     assert.equal(check(all), "learner");
   });
 
   it("skips the storage quota check for a request that adds no data", () => {
-    node.quotaBytes = 0;
+    stub(node, { quotaBytes: 0 });
     assert.equal(
       guard.rejectIfOverQuota(0, () => assert.fail("the permission check must not run")),
       undefined,
@@ -108,7 +108,7 @@ describe("RequestGuard", () => {
   });
 
   it('rejects a new stream immediately if its gRPC metadata requires a leader ("hasleader") and there is none', () => {
-    node.leaderId = 0n;
+    stub(node, { leaderId: 0n });
     const { ended } = new FakeApi(node).open("/etcdserverpb.Watch/Watch", { hasleader: "true" });
     assert.deepEqual(ended, new RequestError("noLeader"));
   });

@@ -8,7 +8,7 @@ import {
   type WatchCreateRequest,
 } from "../../../../src/codec/index.ts";
 import { EMPTY, fromUtf8 } from "../../../../src/lib/bytes.ts";
-import type { FakeNode } from "./fake-node.ts";
+import type { TestNode } from "../../../support/test-node.ts";
 
 export function rangeRequest(key: string, fields: Partial<RangeRequest> = {}): RangeRequest {
   return createRangeRequest({ key: fromUtf8(key), ...fields });
@@ -44,7 +44,7 @@ export function watchCreate(key: string, fields: Partial<WatchCreateRequest> = {
   };
 }
 
-export function hasKey(node: FakeNode, key: string): boolean {
+export function hasKey(node: TestNode, key: string): boolean {
   const response = node.kv.range(rangeRequest(key, { countOnly: true }));
   return !(response instanceof Promise) && response.count > 0;
 }

@@ -1,12 +1,13 @@
 import assert from "node:assert/strict";
 import type { ResponseHeader } from "../../../../src/codec/index.ts";
 import { completeHeader, headerAt } from "../../../../src/server/api/response-header.ts";
-import { FakeNode } from "./fake-node.ts";
+import { startTestNode } from "../../../support/test-node.ts";
 import { putRequest } from "./requests.ts";
 
+const node = await startTestNode();
+
 describe("etcd's ResponseHeader", () => {
-  const node = new FakeNode();
-  const member = { clusterId: node.clusterId, memberId: node.memberId, raftTerm: 3 };
+  const member = { clusterId: node.clusterId, memberId: node.memberId, raftTerm: node.term };
 
   it("is filled in with the cluster id, member id and Raft term, and keeps its revision", () => {
     const header: ResponseHeader = { clusterId: 0n, memberId: 0n, revision: 42, raftTerm: 0 };

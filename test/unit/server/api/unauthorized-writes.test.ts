@@ -6,8 +6,8 @@ import { RequestError } from "../../../../src/lib/errors.ts";
 import { SimpleTokens } from "../../../../src/server/api/credentials/simple-tokens.ts";
 import { authChange, memberItself } from "../../../../src/server/auth/index.ts";
 import { createMemory } from "../../../support/client-memory.ts";
+import { startTestNode, stub, type TestNode } from "../../../support/test-node.ts";
 import { FakeApi } from "./fake-call.ts";
-import { FakeNode } from "./fake-node.ts";
 import { putRequest } from "./requests.ts";
 
 const request = putRequest("x", "1");
@@ -18,11 +18,11 @@ const requests = {
 };
 
 describe("A client without write permission", () => {
-  let node: FakeNode;
+  let node: TestNode;
   let api: FakeApi;
 
   beforeEach(async () => {
-    node = new FakeNode();
+    node = await startTestNode();
     api = new FakeApi(node);
     for (const change of [
       authChange("userAdd", { name: "root", passwordHash: "$" }),
@@ -47,7 +47,7 @@ describe("A client without write permission", () => {
   }
 
   it("gets an auth error and does not trigger the NOSPACE alarm when its write would exceed the storage quota", async () => {
-    node.quotaBytes = 1;
+    stub(node, { quotaBytes: 1 });
     for (const rpc of ["KV/Put", "KV/Txn"] as const) {
       await assert.rejects(call(rpc), /user name is empty/);
       await assert.rejects(call(rpc, "alice"), /permission denied/);
@@ -56,7 +56,7 @@ describe("A client without write permission", () => {
     assert.ok(!node.commands.some(({ kind }) => kind === "alarm"));
     await assert.rejects(call("KV/Put", "root"), { code: "noSpace" });
     assert.ok(node.commands.some(({ kind }) => kind === "alarm"));
-    node.quotaBytes = Number.MAX_SAFE_INTEGER;
+    stub(node, { quotaBytes: Number.MAX_SAFE_INTEGER });
     node.kv.assertAffordable = () => {
       throw new RequestError("txnKeysTooMany");
     };
@@ -64,7 +64,7 @@ describe("A client without write permission", () => {
   });
 
   it("cannot fill the quota with leases if it has no role", async () => {
-    node.quotaBytes = 100_000;
+    stub(node, { quotaBytes: 100_000 });
     await call("Lease/LeaseGrant", "alice");
     await node.propose({ kind: "put", request: putRequest("large", "x".repeat(10_000)) }, memberItself);
     await assert.rejects(call("Lease/LeaseGrant", "alice"), /permission denied/);

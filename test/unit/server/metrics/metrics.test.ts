@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import { rpcTable } from "../../../../src/server/api/index.ts";
 import { ServerMetrics } from "../../../../src/server/metrics/metrics.ts";
-import { FakeNode } from "../api/fake-node.ts";
+import { startTestNode } from "../../../support/test-node.ts";
 
 /** Metrics that must exist on a single member, mostly because etcd's dashboards and alerts use them. */
 const dashboardNames = [
@@ -68,8 +68,8 @@ describe("ServerMetrics", () => {
     isInstallingSnapshot: false,
   };
 
-  it("exposes the metrics that etcd dashboards use, and no go_* metrics", () => {
-    const node = new FakeNode();
+  it("exposes the metrics that etcd dashboards use, and no go_* metrics", async () => {
+    const node = await startTestNode();
     metrics.attach({ node, counters: () => zeros, watch: () => node.watchHub.metrics() });
     const names = new Set(metrics.names());
     for (const name of dashboardNames) assert.ok(names.has(name), name);
@@ -80,7 +80,7 @@ describe("ServerMetrics", () => {
   });
 
   it("renders valid Prometheus text format without duplicate families", async () => {
-    const node = new FakeNode();
+    const node = await startTestNode();
     metrics.attach({ node, counters: () => zeros, watch: () => node.watchHub.metrics() });
     assert.equal(metrics.contentType, "text/plain; version=0.0.4; charset=utf-8");
     const text = await metrics.render();
@@ -122,7 +122,7 @@ describe("ServerMetrics", () => {
   });
 
   it("fails a scrape, and counts it as failed, if reading a metric's value throws", async () => {
-    const node = new FakeNode();
+    const node = await startTestNode();
     let isBroken = true;
     const counters = () => {
       if (isBroken) throw new Error("stopped");

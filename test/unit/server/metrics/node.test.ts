@@ -3,13 +3,13 @@ import { alarmType } from "../../../../src/codec/index.ts";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { MetricsRegistry } from "../../../../src/lib/metrics/registry.ts";
 import { registerNodeMetrics } from "../../../../src/server/metrics/node.ts";
-import { FakeNode } from "../api/fake-node.ts";
+import { raiseAlarm, startTestNode, stub } from "../../../support/test-node.ts";
 
 const versions = { server: "3.7.0", product: "0.1.0" };
 
 describe("registerNodeMetrics", () => {
   it("reports the node's state at the time of the scrape", async () => {
-    const node = new FakeNode();
+    const node = await startTestNode();
     const registry = new MetricsRegistry();
     registerNodeMetrics(registry, { node }, versions);
     node.kv.put({
@@ -20,8 +20,8 @@ describe("registerNodeMetrics", () => {
       ignoreValue: false,
       ignoreLease: false,
     });
-    node.activeAlarms.push({ memberId: 0xabn, alarm: alarmType.noSpace });
-    node.quotaBytes = 12_345;
+    await raiseAlarm(node, 0xabn, alarmType.noSpace);
+    stub(node, { quotaBytes: 12_345 });
     const text = await registry.render();
     for (const line of [
       "etcd_server_has_leader 1",
@@ -46,17 +46,16 @@ describe("registerNodeMetrics", () => {
     ]) {
       assert.ok(text.includes(`${line}\n`), line);
     }
-    node.leaderId = 0n;
-    node.activeAlarms.length = 0;
+    stub(node, { leaderId: 0n, alarms: () => [] });
     const later = await registry.render();
     assert.match(later, /\netcd_server_has_leader 0\n/);
     assert.match(later, /\netcd_server_is_leader 0\n/);
     assert.ok(!later.includes("etcd_debugging_server_alarms{"));
   });
 
-  it("omits metrics such as the number of puts, watchers and pending proposals if it is not given functions that supply their values", () => {
+  it("omits metrics such as the number of puts, watchers and pending proposals if it is not given functions that supply their values", async () => {
     const registry = new MetricsRegistry();
-    registerNodeMetrics(registry, { node: new FakeNode() }, versions);
+    registerNodeMetrics(registry, { node: await startTestNode() }, versions);
     for (const name of [
       "etcd_mvcc_put_total",
       "etcd_debugging_mvcc_watcher_total",
@@ -67,7 +66,7 @@ describe("registerNodeMetrics", () => {
   });
 
   it("exports the member's proposal, lease, watch and key-value counters under etcd's metric names", async () => {
-    const node = new FakeNode();
+    const node = await startTestNode();
     const registry = new MetricsRegistry();
     registerNodeMetrics(
       registry,

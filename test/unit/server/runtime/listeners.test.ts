@@ -21,19 +21,19 @@ import { type Listeners, openListeners } from "../../../../src/server/runtime/li
 import { openMemberTls } from "../../../../src/server/secrets/member-tls.ts";
 import { freePorts } from "../../../support/harness/ports.ts";
 import { skipIf } from "../../../support/harness/skip.ts";
+import { startTestNode, type TestNode } from "../../../support/test-node.ts";
 import { certificate, createCa } from "../../tls/tls-fixture.ts";
-import { FakeNode } from "../api/fake-node.ts";
 import { load } from "../config/config-fixture.ts";
 import { tlsFile } from "../server-fixture.ts";
 
 const anyPort = "http://127.0.0.1:0";
 
 describe("The server's set of listening ports", () => {
-  const open: { listeners: Listeners; metrics: ServerMetrics; node: FakeNode }[] = [];
+  const open: { listeners: Listeners; metrics: ServerMetrics; node: TestNode }[] = [];
 
   async function listen(flags: Record<string, string | number | boolean>): Promise<Listeners> {
     const [clock, fs] = [new SystemClock(), new NodeFs()];
-    const node = new FakeNode();
+    const node = await startTestNode();
     const metrics = new ServerMetrics({
       clock,
       versions: { server: "3.7.0", product: "0" },

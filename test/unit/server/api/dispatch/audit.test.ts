@@ -13,19 +13,19 @@ import {
 import { fromUtf8 } from "../../../../../src/lib/bytes.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { authChange } from "../../../../../src/server/auth/index.ts";
+import { startTestNode, type TestNode } from "../../../../support/test-node.ts";
 import { FakeApi, until } from "../fake-call.ts";
-import { FakeNode } from "../fake-node.ts";
 import { putRequest, watchCreate } from "../requests.ts";
 
 const PUT = "/etcdserverpb.KV/Put";
 const TXN = "/etcdserverpb.KV/Txn";
 
 describe("The audit log", () => {
-  let node: FakeNode;
+  let node: TestNode;
   let api: FakeApi;
   let lines: Record<string, unknown>[];
-  beforeEach(() => {
-    node = new FakeNode();
+  beforeEach(async () => {
+    node = await startTestNode();
     lines = [];
     api = new FakeApi(node, {
       auditLog: { write: (fields) => void lines.push(JSON.parse(JSON.stringify(fields))) },
@@ -143,7 +143,9 @@ describe("The audit log", () => {
     const routes = new Map([...Object.values(httpRoutes), rangeStream].map(([path, type]) => [path, type]));
     for (const [path, type] of routes) {
       const kind = api.methods.get(path)?.kind;
-      if (kind === "unary") await api.call(path, fromJson(type, {})).catch(() => {});
+      // With the same name, Campaign and Lock would wait for each other.
+      const fields = path.endsWith("/Lock") ? { name: btoa("lock") } : {};
+      if (kind === "unary") await api.call(path, fromJson(type, fields)).catch(() => {});
       if (kind === "serverStream") api.stream(path, fromJson(type, {})).context.cancel();
     }
     assert.deepEqual(

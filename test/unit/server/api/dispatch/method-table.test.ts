@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
 import { createMethodTable, Operations, rpcTable } from "../../../../../src/server/api/index.ts";
+import { startTestNode } from "../../../../support/test-node.ts";
 import { tableOptions } from "../fake-call.ts";
-import { FakeNode } from "../fake-node.ts";
+
+const node = await startTestNode();
 
 describe("The table of gRPC method handlers", () => {
-  const node = new FakeNode();
   const table = createMethodTable(new Operations(node, tableOptions), tableOptions);
 
   after(() => node.watchHub.close());

@@ -1,12 +1,13 @@
 import assert from "node:assert/strict";
 import { encodeRangeRequest, encodeWatchRequest } from "../../../../../src/codec/index.ts";
 import { codeNameOf } from "../../../../../src/lib/errors.ts";
+import { startTestNode } from "../../../../support/test-node.ts";
 import { FakeApi } from "../fake-call.ts";
-import { FakeNode } from "../fake-node.ts";
 import { rangeRequest, watchCreate } from "../requests.ts";
 
+const node = await startTestNode();
+
 describe("observedCall (wraps a gRPC handler to observe its calls)", () => {
-  const node = new FakeNode();
   const seen: string[] = [];
   const api = new FakeApi(node, {
     tracer: (path) => () => {

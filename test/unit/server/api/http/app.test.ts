@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { AssertionError } from "../../../../../src/lib/assert.ts";
 import { takeConnectionExceptions } from "../../../../support/harness/connection-exceptions.ts";
+import { failNextProposal } from "../../../../support/test-node.ts";
 import { HttpFixture } from "./http-fixture.ts";
 
 describe("createHttpApp", () => {
@@ -135,7 +136,7 @@ describe("createHttpApp", () => {
 
   it("closes the connection and counts the exception if a handler fails an assertion", async () => {
     const fixture = await start();
-    fixture.node.proposeError = new AssertionError("impossible");
+    failNextProposal(fixture.node, new AssertionError("impossible"));
     await assert.rejects(fixture.call("PUT", "/k", { body: "v" }));
     assert.match(takeConnectionExceptions().join(), /^AssertionError: impossible/);
   });

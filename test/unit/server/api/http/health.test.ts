@@ -5,7 +5,7 @@ import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { RequestError } from "../../../../../src/lib/errors.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { createHealthChecks } from "../../../../../src/server/api/http/health.ts";
-import { FakeNode } from "../fake-node.ts";
+import { failReads, raiseAlarm, startTestNode, stub } from "../../../../support/test-node.ts";
 import { HealthRecorder, HttpFixture } from "./http-fixture.ts";
 
 describe("GET /health", () => {
@@ -25,7 +25,7 @@ describe("GET /health", () => {
   });
 
   it("responds with 503 and the name of the active alarm", async () => {
-    fixture.node.activeAlarms.push({ memberId: 1n, alarm: alarmType.noSpace });
+    await raiseAlarm(fixture.node, 1n, alarmType.noSpace);
     const response = await fixture.call("GET", "/health");
     assert.equal(response.status, 503);
     assert.equal(response.text, '{"health":"false","reason":"ALARM NOSPACE"}\n');
@@ -34,8 +34,8 @@ describe("GET /health", () => {
   });
 
   it("ignores every alarm that is listed in an exclude parameter", async () => {
-    fixture.node.activeAlarms.push({ memberId: 1n, alarm: alarmType.noSpace });
-    fixture.node.activeAlarms.push({ memberId: 2n, alarm: alarmType.corrupt });
+    await raiseAlarm(fixture.node, 1n, alarmType.noSpace);
+    await raiseAlarm(fixture.node, 2n, alarmType.corrupt);
     const one = await fixture.call("GET", "/health?exclude=NOSPACE");
     assert.equal(one.text, '{"health":"false","reason":"ALARM CORRUPT"}\n');
     const both = await fixture.call("GET", "/health?exclude=NOSPACE&exclude=CORRUPT");
@@ -43,7 +43,7 @@ describe("GET /health", () => {
   });
 
   it("reports RAFT NO LEADER without a leader, unless serializable=true is set", async () => {
-    fixture.node.leaderId = 0n;
+    stub(fixture.node, { leaderId: 0n });
     const response = await fixture.call("GET", "/health");
     assert.equal(response.status, 503);
     assert.equal(response.text, '{"health":"false","reason":"RAFT NO LEADER"}\n');
@@ -53,7 +53,7 @@ describe("GET /health", () => {
   });
 
   it("fails together with /readyz and names the operation if the disk has stalled, while liveness passes", async () => {
-    fixture.node.diskStall = { operation: "read of db", durationMs: 3_200 };
+    stub(fixture.node, { diskStall: { operation: "read of db", durationMs: 3_200 } });
     for (const path of ["/health", "/readyz", "/readyz/linearizable_read"]) {
       const { status, text } = await fixture.call("GET", path);
       assert.equal(status, 503, path);
@@ -64,7 +64,7 @@ describe("GET /health", () => {
   });
 
   it("reports the error of a failed read", async () => {
-    fixture.node.barrierError = new RequestError("leaderChanged");
+    failReads(fixture.node, new RequestError("leaderChanged"));
     const response = await fixture.call("GET", "/health");
     assert.equal(response.text, '{"health":"false","reason":"RANGE ERROR:etcdserver: leader changed"}\n');
   });
@@ -114,9 +114,9 @@ describe("GET /livez and /readyz", () => {
   });
 
   it("list every check if any of them fails, with the reason for each failure", async () => {
-    fixture.node.activeAlarms.push({ memberId: 1n, alarm: alarmType.corrupt });
-    fixture.node.barrierError = new RequestError("leaderChanged");
-    fixture.node.isLearner = true;
+    await raiseAlarm(fixture.node, 1n, alarmType.corrupt);
+    failReads(fixture.node, new RequestError("leaderChanged"));
+    stub(fixture.node, { isLearner: true });
     const ready = await fixture.call("GET", "/readyz");
     assert.equal(ready.status, 503);
     assert.equal(
@@ -131,13 +131,13 @@ describe("GET /livez and /readyz", () => {
   });
 
   it("succeed despite a NOSPACE alarm", async () => {
-    fixture.node.activeAlarms.push({ memberId: 1n, alarm: alarmType.noSpace });
+    await raiseAlarm(fixture.node, 1n, alarmType.noSpace);
     assert.equal((await fixture.call("GET", "/readyz")).status, 200);
     assert.equal((await fixture.call("GET", "/livez")).status, 200);
   });
 
   it("skip excluded checks and log a warning for unknown ones", async () => {
-    fixture.node.isLearner = true;
+    stub(fixture.node, { isLearner: true });
     const ready = await fixture.call("GET", "/readyz?exclude=non_learner&exclude=nonsense&verbose");
     assert.equal(ready.status, 200);
     assert.match(ready.text, /\[\+\]non_learner excluded: ok\n/);
@@ -158,7 +158,7 @@ describe("GET /livez and /readyz", () => {
 
   it("serve a single check by name, and 404 for an unknown name", async () => {
     assert.equal((await fixture.call("GET", "/livez/serializable_read")).text, "ok\n");
-    fixture.node.isLearner = true;
+    stub(fixture.node, { isLearner: true });
     const single = await fixture.call("GET", "/readyz/non_learner");
     assert.equal(single.status, 503);
     assert.equal(single.text, "[-]non_learner failed: not supported for learner\n");
@@ -171,7 +171,7 @@ describe("GET /livez and /readyz", () => {
 
 describe("createHealthChecks", () => {
   it("rethrows an AssertionError instead of reporting it as a failed check", async () => {
-    const node = new FakeNode();
+    const node = await startTestNode();
     node.readBarrier = () => Promise.reject(new AssertionError("impossible"));
     const checks = createHealthChecks(node, new HealthRecorder(), silentLogger);
     const response = {} as Parameters<typeof checks.serveHealth>[1];

@@ -1,4 +1,4 @@
-/** Test fixture that serves a member's HTTP API on a loopback port, backed by a fake node. */
+/** Test fixture that serves a member's HTTP API on a loopback port. */
 
 import { type IncomingHttpHeaders, type RequestOptions, request } from "node:http";
 import { connect } from "node:net";
@@ -19,8 +19,8 @@ import {
   type TransportObserver,
 } from "../../../../../src/server/api/index.ts";
 import { createMemory } from "../../../../support/client-memory.ts";
+import { startTestNode, type TestNode } from "../../../../support/test-node.ts";
 import { tableOptions } from "../fake-call.ts";
-import { FakeNode } from "../fake-node.ts";
 
 export interface HttpResponse {
   readonly status: number;
@@ -63,9 +63,9 @@ export interface FixtureOptions {
   readonly renderMetrics?: () => Promise<string>;
 }
 
-/** A fake member with an HTTP server on a free loopback port. */
+/** A member with an HTTP server on a free loopback port. */
 export class HttpFixture {
-  readonly node = new FakeNode();
+  readonly node: TestNode;
   readonly health = new HealthRecorder();
   readonly lines: LogLine[] = [];
   readonly clock = new SystemClock();
@@ -81,7 +81,8 @@ export class HttpFixture {
   readonly server: HttpServer;
   port = 0;
 
-  constructor(options: FixtureOptions = {}) {
+  private constructor(node: TestNode, options: FixtureOptions = {}) {
+    this.node = node;
     const record =
       (level: string) =>
       (message: string, fields: LogFields = {}): void => {
@@ -162,7 +163,7 @@ export class HttpFixture {
   }
 
   static async start(options?: FixtureOptions): Promise<HttpFixture> {
-    const fixture = new HttpFixture(options);
+    const fixture = new HttpFixture(await startTestNode(), options);
     fixture.port = await fixture.server.listen();
     return fixture;
   }

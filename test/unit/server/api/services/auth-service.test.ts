@@ -16,13 +16,13 @@ import { EMPTY, toUtf8 } from "../../../../../src/lib/bytes.ts";
 import { StatusError } from "../../../../../src/lib/errors.ts";
 import { decodeAuthRecords, encodeAuthRecords } from "../../../../../src/server/auth/index.ts";
 import { encodeCommand } from "../../../../../src/server/state/index.ts";
+import { startTestNode, type TestNode } from "../../../../support/test-node.ts";
 import { FakeApi } from "../fake-call.ts";
-import { FakeNode } from "../fake-node.ts";
 
 const NOTHING = Buffer.alloc(0);
 
 describe("Auth service", () => {
-  let node: FakeNode;
+  let node: TestNode;
   let api: FakeApi;
 
   const call = (method: string, request: Buffer, token?: string): Promise<Buffer> =>
@@ -38,7 +38,7 @@ describe("Auth service", () => {
   };
 
   beforeEach(async () => {
-    node = new FakeNode();
+    node = await startTestNode();
     api = new FakeApi(node);
     await add("root", "of all");
     await call("UserGrantRole", encodeAuthUserGrantRoleRequest({ user: "root", role: "root" }));

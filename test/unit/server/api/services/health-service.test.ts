@@ -6,13 +6,16 @@ import {
   servingStatus,
 } from "../../../../../src/codec/index.ts";
 import { grpcCode, StatusError } from "../../../../../src/lib/errors.ts";
+import { startTestNode } from "../../../../support/test-node.ts";
 import { FakeApi } from "../fake-call.ts";
-import { FakeNode } from "../fake-node.ts";
 
 const HEALTH = "/grpc.health.v1.Health";
 
 describe("Health service", () => {
-  const api = new FakeApi(new FakeNode());
+  let api: FakeApi;
+  before(async () => {
+    api = new FakeApi(await startTestNode());
+  });
 
   it("reports SERVING for the whole server", async () => {
     const request = encodeHealthCheckRequest({ service: "" });

@@ -3,16 +3,16 @@ import { decodeCommitTimesResponse, encodeCommitTimesRequest } from "../../../..
 import { grpcCode } from "../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { clusterVersionCommitTimes } from "../../../../../src/server/state/index.ts";
+import { startTestNode, stub, type TestNode } from "../../../../support/test-node.ts";
 import { referenceCodec } from "../../../codec/reference.ts";
 import { FakeApi, FakeContext } from "../fake-call.ts";
-import { FakeNode } from "../fake-node.ts";
 
 describe("The gRPC service that maps revisions to commit times (History)", () => {
-  let node: FakeNode;
+  let node: TestNode;
 
-  beforeEach(() => {
-    node = new FakeNode();
-    node.clusterVersion = clusterVersionCommitTimes;
+  beforeEach(async () => {
+    node = await startTestNode();
+    stub(node, { clusterVersion: clusterVersionCommitTimes });
   });
 
   afterEach(() => node.watchHub.close());
@@ -51,7 +51,7 @@ describe("The gRPC service that maps revisions to commit times (History)", () =>
   });
 
   it("fails with UNIMPLEMENTED until the cluster version is high enough to record commit times", async () => {
-    node.clusterVersion = clusterVersionCommitTimes - 1;
+    stub(node, { clusterVersion: clusterVersionCommitTimes - 1 });
     await assert.rejects(call(Buffer.alloc(0)), {
       grpc: grpcCode.unimplemented,
       message: /not fully upgraded/,

@@ -3,19 +3,22 @@ import { EMPTY, fromUtf8 } from "../../../../../src/lib/bytes.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { Operations } from "../../../../../src/server/api/index.ts";
 import { type HistoryRequest, readHistory } from "../../../../../src/server/api/services/key-history.ts";
+import { startTestNode, type TestNode } from "../../../../support/test-node.ts";
 import { createLoadingEngine } from "../../mvcc/loading-engine.ts";
 import { FakeContext, tableOptions } from "../fake-call.ts";
-import { FakeNode } from "../fake-node.ts";
 import { putRequest } from "../requests.ts";
 
 for (const engine of ["in memory", "on disk"]) {
   describe(`readHistory, with the data ${engine}`, () => {
     const key = fromUtf8("k");
-    let node: FakeNode;
+    let node: TestNode;
     let operations: Operations;
 
-    beforeEach(() => {
-      node = engine === "in memory" ? new FakeNode() : new FakeNode(undefined, createLoadingEngine().engine);
+    beforeEach(async () => {
+      node =
+        engine === "in memory"
+          ? await startTestNode()
+          : await startTestNode({ engine: createLoadingEngine().engine });
       operations = new Operations(node, tableOptions);
     });
 

@@ -7,6 +7,7 @@ import { SystemClock } from "../../../../../../src/lib/clock.ts";
 import { SimpleTokens } from "../../../../../../src/server/api/credentials/simple-tokens.ts";
 import { authChange } from "../../../../../../src/server/auth/index.ts";
 import { createMemory } from "../../../../../support/client-memory.ts";
+import { stub } from "../../../../../support/test-node.ts";
 import { until } from "../../fake-call.ts";
 import { hasKey, putRequest } from "../../requests.ts";
 import { HttpFixture } from "../http-fixture.ts";
@@ -303,7 +304,7 @@ describe("The JSON gateway", () => {
   });
 
   it("passes Grpc-Metadata-* headers to the handler as metadata", async () => {
-    fixture.node.leaderId = 0n;
+    stub(fixture.node, { leaderId: 0n });
     const { status } = await post(
       "/v3/kv/range",
       { key: base64("a") },

@@ -5,6 +5,7 @@ import { alarmType } from "../../../../../../src/codec/index.ts";
 import { fromBytes } from "../../../../../../src/lib/bytes.ts";
 import { RequestError, StorageFailure } from "../../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
+import { failNextProposal, failReads, stub } from "../../../../../support/test-node.ts";
 import { HttpFixture } from "../http-fixture.ts";
 
 describe("The key aliases on --port", () => {
@@ -381,37 +382,37 @@ describe("The key aliases on --port", () => {
 
     it("are 503 with Retry-After if the member is temporarily unavailable", async () => {
       for (const code of ["timeout", "tooManyRequests", "stopped", "noLeader"] as const) {
-        fixture.node.proposeError = new RequestError(code);
+        failNextProposal(fixture.node, new RequestError(code));
         const response = await put("/k", "v");
         assert.equal(response.status, 503, code);
         assert.equal(response.headers["retry-after"], "1");
       }
-      fixture.node.barrierError = new RequestError("timeout");
+      failReads(fixture.node, new RequestError("timeout"));
       assert.equal((await fixture.call("GET", "/k")).status, 503);
     });
 
     it("warn that a timed-out write may have been applied", async () => {
-      fixture.node.proposeError = new RequestError("timeout");
+      failNextProposal(fixture.node, new RequestError("timeout"));
       assert.match((await put("/k", "v")).text, /may or may not have been applied/);
     });
 
     it("are 429 with a hint to compact if a write exceeds the quota, which also raises the NOSPACE alarm", async () => {
-      fixture.node.quotaBytes = 10;
+      stub(fixture.node, { quotaBytes: 10 });
       const response = await put("/k", "a value that does not fit");
       assert.equal(response.status, 429);
       assert.match(response.text, /database space exceeded\n.*compact/);
-      assert.equal(fixture.node.activeAlarms[0]?.alarm, alarmType.noSpace);
+      assert.equal(fixture.node.alarms()[0]?.alarm, alarmType.noSpace);
     });
 
     it("are 413 for a request that is too large and 503 for a storage failure", async () => {
-      fixture.node.proposeError = new RequestError("requestTooLarge");
+      failNextProposal(fixture.node, new RequestError("requestTooLarge"));
       assert.equal((await put("/k", "v")).status, 413);
-      fixture.node.proposeError = new StorageFailure("sync failed", "replace the disk");
+      failNextProposal(fixture.node, new StorageFailure("sync failed", "replace the disk"));
       assert.equal((await put("/k", "v")).status, 503);
     });
 
     it("are 500 without details if a system call has failed, and are logged", async () => {
-      fixture.node.proposeError = Object.assign(new Error("secret detail"), { code: "EIO" });
+      failNextProposal(fixture.node, Object.assign(new Error("secret detail"), { code: "EIO" }));
       const response = await put("/k", "v");
       assert.equal(response.status, 500);
       assert.ok(!response.text.includes("secret"));

@@ -14,9 +14,10 @@ describe("The routes under /v1/leases", () => {
 
   it("grant a lease with status 201, and report the TTL that was granted and not the one requested", async () => {
     const { status, headers, text } = await fixture.call("POST", "/v1/leases", { body: '{"ttlSeconds":1}' });
+    const id = (await fixture.node.leases())[0]?.toString(16);
     assert.deepEqual(
       [status, headers.location, JSON.parse(text)],
-      [201, "/v1/leases/1092", { id: "1092", ttlSeconds: 2, remainingSeconds: 2 }],
+      [201, `/v1/leases/${id}`, { id, ttlSeconds: 2, remainingSeconds: 2 }],
     );
   });
 

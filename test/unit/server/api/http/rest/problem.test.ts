@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { RequestError, StorageFailure } from "../../../../../../src/lib/errors.ts";
+import { failNextProposal, failReads } from "../../../../../support/test-node.ts";
 import { HttpFixture } from "../http-fixture.ts";
 
 describe("Errors of the REST API", () => {
@@ -19,7 +20,7 @@ describe("Errors of the REST API", () => {
       [new RequestError("noSpace"), 429, "no-space", undefined],
       [new RequestError("requestTooLarge"), 413, "request-too-large", undefined],
     ] as const) {
-      fixture.node.proposeError = error;
+      failNextProposal(fixture.node, error);
       const { status, headers, text } = await fixture.call("PUT", "/v1/keys/k");
       const { code, outcome } = JSON.parse(text);
       assert.deepEqual([status, code, outcome], expected);
@@ -29,7 +30,7 @@ describe("Errors of the REST API", () => {
   });
 
   it("omit the `outcome` field if the failed request was a read", async () => {
-    fixture.node.barrierError = new RequestError("timeout");
+    failReads(fixture.node, new RequestError("timeout"));
     const { headers, text } = await fixture.call("GET", "/v1/keys/k");
     assert.deepEqual([JSON.parse(text).outcome, headers["retry-after"]], [undefined, "1"]);
   });

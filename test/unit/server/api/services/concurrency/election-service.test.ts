@@ -11,19 +11,19 @@ import {
 import { createDeferred } from "../../../../../../src/lib/async/deferred.ts";
 import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { grpcCode } from "../../../../../../src/lib/errors.ts";
+import { startTestNode, type TestNode } from "../../../../../support/test-node.ts";
 import { FakeApi, until } from "../../fake-call.ts";
-import { FakeNode } from "../../fake-node.ts";
 import { hasKey } from "../../requests.ts";
 
 const ELECTION = "/v3electionpb.Election";
 const name = fromUtf8("primary");
 
 describe("Election service", () => {
-  let node: FakeNode;
+  let node: TestNode;
   let api: FakeApi;
 
   beforeEach(async () => {
-    node = new FakeNode();
+    node = await startTestNode();
     api = new FakeApi(node);
     for (const id of [0xa1n, 0xb2n]) await node.leaseGrant(id, 100);
   });

@@ -11,20 +11,22 @@ import { SimpleTokens } from "../../../../../../src/server/api/credentials/simpl
 import { type AuthChange, authChange, memberItself } from "../../../../../../src/server/auth/index.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { createMemory } from "../../../../../support/client-memory.ts";
+import { startTestNode, stub, type TestNode } from "../../../../../support/test-node.ts";
 import { FakeApi, FakeContext, tableOptions, until } from "../../fake-call.ts";
-import { FakeNode } from "../../fake-node.ts";
 import { hasKey, putRequest } from "../../requests.ts";
 
 describe("Lock service", () => {
-  let node: FakeNode;
+  let node: TestNode;
   let api: FakeApi;
 
   beforeEach(async () => {
-    node = new FakeNode();
+    node = await startTestNode();
     api = new FakeApi(node);
     for (const id of [0xa1n, 0xb2n, 0xc3n]) await node.leaseGrant(id, 100);
   });
 
+  const newestLease = (): bigint =>
+    node.commands.findLast((command) => command.kind === "leaseGrant")?.id ?? 0n;
   const lock = async (lease: bigint, context = new FakeContext(), name = "db") => {
     const method = api.methods.get("/v3lockpb.Lock/Lock");
     assert.ok(method?.kind === "unary");
@@ -61,7 +63,8 @@ describe("Lock service", () => {
   it("needs only one linearizable read (read barrier) to hand the lock to the next waiter", async () => {
     const { key } = await lock(0xa1n);
     const waiting = lock(0xb2n);
-    await until(() => node.barriers === 1);
+    await until(() => node.watchHub.metrics().watchers === 1);
+    assert.equal(node.barriers, 1);
     await unlock(key);
     await waiting;
     assert.equal(node.barriers, 2);
@@ -155,15 +158,16 @@ describe("Lock service", () => {
 
   it("grants a new lease if the Lock request names none, and rejects a request that names an unknown lease", async () => {
     const { key } = await lock(0n);
-    assert.equal(key, `db/${4_242n.toString(16)}`);
-    assert.equal((await node.leaseTimeToLive(4_242n, false)).grantedTtl, 60);
+    assert.equal(key, `db/${newestLease().toString(16)}`);
+    assert.equal((await node.leaseTimeToLive(newestLease(), false)).grantedTtl, 60);
     await assert.rejects(lock(0xddn), { code: "leaseNotFound" });
   });
 
   it("revokes the lease that it created for a Lock call if the call is rejected", async () => {
-    node.quotaBytes = node.usedBytes + 2_000;
+    stub(node, { quotaBytes: node.usedBytes + 2_000 });
     await assert.rejects(lock(0n, new FakeContext(), "x".repeat(5_000)), { code: "noSpace" });
-    assert.equal((await node.leaseTimeToLive(4_242n, false)).grantedTtl, 0);
+    assert.notEqual(newestLease(), 0xc3n);
+    assert.equal((await node.leaseTimeToLive(newestLease(), false)).grantedTtl, 0);
   });
 
   it("succeeds when unlocking a key that does not exist", async () => {
@@ -174,10 +178,10 @@ describe("Lock service", () => {
     await lock(0xa1n);
     const context = new FakeContext();
     const waiting = lock(0n, context);
-    await until(() => holds(`db/${4_242n.toString(16)}`));
+    await until(() => newestLease() !== 0xc3n && holds(`db/${newestLease().toString(16)}`));
     context.cancel();
     await assert.rejects(waiting, StatusError);
-    assert.equal((await node.leaseTimeToLive(4_242n, false)).grantedTtl, 0);
+    assert.equal((await node.leaseTimeToLive(newestLease(), false)).grantedTtl, 0);
   });
 
   describe("with authentication", () => {

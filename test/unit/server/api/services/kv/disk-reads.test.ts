@@ -12,8 +12,8 @@ import { limits } from "../../../../../../src/lib/limits.ts";
 import { DiskEngine } from "../../../../../../src/server/storage/index.ts";
 import { SimDiskDatabase } from "../../../../../simulation/environment/disk-database.ts";
 import { createMemory } from "../../../../../support/client-memory.ts";
+import { startTestNode, type TestNode } from "../../../../../support/test-node.ts";
 import { FakeApi } from "../../fake-call.ts";
-import { FakeNode } from "../../fake-node.ts";
 import { putRequest, rangeRequest, txnRequest } from "../../requests.ts";
 
 const yieldControl = () => new Promise<void>((resolve) => setImmediate(resolve));
@@ -23,7 +23,7 @@ const list = (more: Partial<RangeRequest> = {}) => rangeRequest("k", { rangeEnd:
 
 describe("Reads from the disk engine", () => {
   let engine: DiskEngine;
-  let node: FakeNode;
+  let node: TestNode;
   let api: FakeApi;
   /** Peak values: bytes that have been read but not yet encoded, and reads in flight. */
   let peak: { keptBytes: number; reads: number };
@@ -32,7 +32,7 @@ describe("Reads from the disk engine", () => {
     const database = new SimDiskDatabase({ seed: 1, delay: yieldControl });
     const onFailure = (error: Error) => assert.fail(error);
     engine = await DiskEngine.open({ database, cacheSizeBytes: 0, yieldControl, onFailure });
-    node = new FakeNode(1n, engine);
+    node = await startTestNode({ engine });
     api = new FakeApi(node);
     for (let i = 0; i < KEYS; i++) {
       await node.propose({ kind: "put", request: putRequest(`k${i + 10}`, "v".repeat(VALUE_BYTES)) });
@@ -47,7 +47,7 @@ describe("Reads from the disk engine", () => {
    * Instruments range reads. A result counts as held until the next event-loop iteration, by when it has been
    * encoded or queued.
    */
-  function instrument({ kv }: FakeNode): typeof peak {
+  function instrument({ kv }: TestNode): typeof peak {
     const found = { keptBytes: 0, reads: 0 };
     let [keptBytes, reads] = [0, 0];
     const range = kv.range.bind(kv);

@@ -14,10 +14,10 @@ import { completeHeader } from "../../../../../../src/server/api/response-header
 import { MEDIUM_KEYS_MAX } from "../../../../../../src/server/api/services/shared/chunked-encoder.ts";
 import { DiskEngine, MemoryEngine } from "../../../../../../src/server/storage/index.ts";
 import { SimDiskDatabase } from "../../../../../simulation/environment/disk-database.ts";
+import { startTestNode, type TestNode } from "../../../../../support/test-node.ts";
 import { keyOf, putsOf } from "../../../mvcc/history-fixture.ts";
 import { deleteOf, op, txnOf, yieldControl } from "../../../mvcc/store-fixture.ts";
 import { FakeApi } from "../../fake-call.ts";
-import { FakeNode } from "../../fake-node.ts";
 import { rangeRequest } from "../../requests.ts";
 
 /** The first 10,500 keys are small, and the 200 after them have values of 100,000 bytes. */
@@ -30,7 +30,7 @@ const list = (from: number, to: number, fields: Partial<RangeRequest> = {}): Ran
 for (const kind of ["memory", "disk"] as const) {
   describe(`Scheduling of Range requests by size (${kind} engine)`, function () {
     this.timeout(120_000);
-    let node: FakeNode;
+    let node: TestNode;
     let api: FakeApi;
     const call = (request: RangeRequest) => api.call("/etcdserverpb.KV/Range", encodeRangeRequest(request));
 
@@ -38,7 +38,9 @@ for (const kind of ["memory", "disk"] as const) {
       const database = new SimDiskDatabase({ seed: 1 });
       const onFailure = (error: Error) => assert.fail(error);
       const options = { database, cacheSizeBytes: 0, yieldControl, onFailure };
-      node = new FakeNode(1n, kind === "memory" ? new MemoryEngine() : await DiskEngine.open(options));
+      node = await startTestNode({
+        engine: kind === "memory" ? new MemoryEngine() : await DiskEngine.open(options),
+      });
       api = new FakeApi(node);
       await node.propose({ kind: "txn", request: putsOf(0, SMALL_KEYS) });
       await node.propose({ kind: "txn", request: putsOf(SMALL_KEYS, KEYS, "v".repeat(100_000)) });

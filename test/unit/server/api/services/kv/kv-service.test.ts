@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { mock } from "node:test";
 import {
   alarmType,
   decodeCompactionResponse,
@@ -16,18 +17,24 @@ import {
 import { EMPTY, fromUtf8, OPEN_END, toUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { DecodeError, RequestError } from "../../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
+import {
+  failNextProposal,
+  failReads,
+  startTestNode,
+  stub,
+  type TestNode,
+} from "../../../../../support/test-node.ts";
 import { FakeApi } from "../../fake-call.ts";
-import { FakeNode } from "../../fake-node.ts";
 import { putRequest, rangeRequest, txnRequest } from "../../requests.ts";
 
 const KV = "/etcdserverpb.KV";
 
 describe("KV service", () => {
-  let node: FakeNode;
+  let node: TestNode;
   let api: FakeApi;
 
-  beforeEach(() => {
-    node = new FakeNode();
+  beforeEach(async () => {
+    node = await startTestNode();
     api = new FakeApi(node);
   });
 
@@ -39,7 +46,7 @@ describe("KV service", () => {
       clusterId: node.clusterId,
       memberId: node.memberId,
       revision: 2,
-      raftTerm: 3,
+      raftTerm: node.term,
     });
     assert.deepEqual(
       node.commands.map((command) => command.kind),
@@ -59,7 +66,7 @@ describe("KV service", () => {
     const future = encodeRangeRequest(rangeRequest("a", { serializable: true, revision: 3 }));
     await assert.rejects(api.call(`${KV}/Range`, future), { code: "futureRevision" });
     assert.equal(node.barriers, 1);
-    node.barrierError = new RequestError("timeout");
+    failReads(node, new RequestError("timeout"));
     await assert.rejects(api.call(`${KV}/Range`, future), { code: "futureRevision" });
     const { readBarrier } = node;
     node.readBarrier = async () => {
@@ -67,7 +74,6 @@ describe("KV service", () => {
       await put("a", "2");
     };
     assert.equal(decodeRangeResponse(await api.call(`${KV}/Range`, future)).kvs[0]?.value, fromUtf8("2"));
-    node.barrierError = undefined;
     node.readBarrier = async () => {
       node.readBarrier = readBarrier;
       await put("a", "3");
@@ -88,7 +94,7 @@ describe("KV service", () => {
     );
     assert.equal(linearizable.header?.memberId, node.memberId);
     assert.equal(node.barriers, 1);
-    node.barrierError = new RequestError("timeout");
+    failReads(node, new RequestError("timeout"));
     await api.rejects(`${KV}/Range`, encodeRangeRequest(rangeRequest("a")), "timeout");
     await api.call(`${KV}/Range`, encodeRangeRequest(rangeRequest("a", { serializable: true })));
     assert.equal(node.barriers, 2);
@@ -106,7 +112,7 @@ describe("KV service", () => {
     assert.equal(response.deleted, 2);
     assert.equal(response.prevKvs.length, 2);
     assert.equal(response.header?.revision, 4);
-    assert.equal(response.header?.raftTerm, 3);
+    assert.equal(response.header?.raftTerm, node.term);
   });
 
   it("proposes a transaction that writes and runs a read-only transaction locally", async () => {
@@ -191,7 +197,7 @@ describe("KV service", () => {
 
   describe("when the quota is exceeded", () => {
     beforeEach(() => {
-      node.quotaBytes = 0;
+      stub(node, { quotaBytes: 0 });
     });
 
     it("rejects every put with the no-space error, even an invalid one, and raises the NOSPACE alarm only once", async () => {
@@ -209,15 +215,16 @@ describe("KV service", () => {
       assert.deepEqual(node.commands, [
         { kind: "alarm", request: { action: 1, memberId: node.memberId, alarm: alarmType.noSpace } },
       ]);
-      assert.deepEqual(node.activeAlarms, [{ memberId: node.memberId, alarm: alarmType.noSpace }]);
+      assert.deepEqual(node.alarms(), [{ memberId: node.memberId, alarm: alarmType.noSpace }]);
     });
 
     it("still rejects writes if raising the NOSPACE alarm fails, and retries the alarm on the next write", async () => {
-      node.proposeError = new RequestError("timeout");
+      failNextProposal(node, new RequestError("timeout"));
       await api.rejects(`${KV}/Put`, encodePutRequest(putRequest("a", "x")), "noSpace");
+      assert.deepEqual(node.alarms(), []);
       await api.rejects(`${KV}/Put`, encodePutRequest(putRequest("a", "x")), "noSpace");
-      assert.equal(node.commands.length, 2);
-      assert.equal(node.activeAlarms.length, 1);
+      assert.equal(node.commands.length, 1);
+      assert.equal(node.alarms().length, 1);
     });
 
     it("still serves deletes and reads", async () => {
@@ -236,17 +243,19 @@ describe("KV service", () => {
       api.call(`${KV}/Compact`, encodeCompactionRequest({ revision, physical }));
 
     it("waits for the old revisions to be removed only if the request sets physical=true", async () => {
+      const waits = mock.method(node, "compactionFinished");
       await put("a", "1");
       await put("a", "2");
       const response = decodeCompactionResponse(await compact(2, false));
       assert.equal(response.header?.revision, 3);
       assert.equal(response.header?.memberId, node.memberId);
-      assert.equal(node.compactionWaits, 0);
+      assert.equal(waits.mock.callCount(), 0);
       await compact(3, true);
-      assert.equal(node.compactionWaits, 1);
+      assert.equal(waits.mock.callCount(), 1);
     });
 
     it("waits for the running compaction before it rejects a physical=true request for an already compacted revision", async () => {
+      const waits = mock.method(node, "compactionFinished");
       await put("a", "1");
       await compact(2, false);
       await api.rejects(
@@ -254,7 +263,7 @@ describe("KV service", () => {
         encodeCompactionRequest({ revision: 1, physical: true }),
         "compacted",
       );
-      assert.equal(node.compactionWaits, 1);
+      assert.equal(waits.mock.callCount(), 1);
     });
   });
 });

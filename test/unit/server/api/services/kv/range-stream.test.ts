@@ -11,18 +11,18 @@ import {
 } from "../../../../../../src/codec/index.ts";
 import { EMPTY, fromUtf8, OPEN_END } from "../../../../../../src/lib/bytes.ts";
 import { RequestError } from "../../../../../../src/lib/errors.ts";
+import { failReads, startTestNode, type TestNode } from "../../../../../support/test-node.ts";
 import { FakeApi, type FakeStream, until } from "../../fake-call.ts";
-import { FakeNode } from "../../fake-node.ts";
 import { putRequest, rangeRequest } from "../../requests.ts";
 
 const PATH = "/etcdserverpb.KV/RangeStream";
 
 describe("KV.RangeStream", () => {
-  let node: FakeNode;
+  let node: TestNode;
   let api: FakeApi;
 
-  beforeEach(() => {
-    node = new FakeNode();
+  beforeEach(async () => {
+    node = await startTestNode();
     api = new FakeApi(node, { requestBytesMax: 1_000 });
   });
 
@@ -68,7 +68,7 @@ describe("KV.RangeStream", () => {
       clusterId: node.clusterId,
       memberId: node.memberId,
       revision: 301,
-      raftTerm: 3,
+      raftTerm: node.term,
     });
     assert.deepEqual([last?.more, last?.count], [false, 300]);
   });
@@ -161,7 +161,7 @@ describe("KV.RangeStream", () => {
     assert.equal(await endOf(rangeRequest("k", { maxCreateRevision: -1 })), "rangeStreamFilter");
     assert.equal(await endOf(rangeRequest("")), "emptyKey");
     assert.equal(await endOf(rangeRequest("k", { revision: 99 })), "futureRevision");
-    node.barrierError = new RequestError("timeout");
+    failReads(node, new RequestError("timeout"));
     assert.equal(await endOf(rangeRequest("k")), "timeout");
     assert.equal((await read(rangeRequest("k", { sortOrder: 1, serializable: true }))).length, 1);
   });

@@ -3,15 +3,15 @@ import { type ByteString, fromUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { Operations } from "../../../../../../src/server/api/index.ts";
 import { pageOfKeys, readLeases } from "../../../../../../src/server/api/services/lease/lease-pages.ts";
+import { startTestNode, type TestNode } from "../../../../../support/test-node.ts";
 import { FakeContext, tableOptions } from "../../fake-call.ts";
-import { FakeNode } from "../../fake-node.ts";
 
 const { clock } = tableOptions;
 
 describe("readLeases", () => {
-  let node: FakeNode;
+  let node: TestNode;
   beforeEach(async () => {
-    node = new FakeNode();
+    node = await startTestNode();
     for (const id of [7n, -2n, 3n, 5n]) await node.leaseGrant(id, 60);
   });
 
@@ -27,7 +27,7 @@ describe("readLeases", () => {
 
   it("orders the leases by their unsigned ids, after a read barrier", async () => {
     assert.deepEqual(await read(2), { leases: [3n, 5n], count: 4, next: 5n });
-    assert.equal(node.barriers, 1);
+    assert.equal(node.barriers, 3, "one for the list, and one for the TTL of each lease");
     assert.deepEqual(await read(2, 5n), { leases: [7n, -2n], count: 4, next: undefined });
     assert.deepEqual(await read(2, -3n), { leases: [-2n], count: 4, next: undefined });
   });

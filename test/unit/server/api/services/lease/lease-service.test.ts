@@ -12,19 +12,19 @@ import {
 } from "../../../../../../src/codec/index.ts";
 import { DecodeError, RequestError } from "../../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
+import { startTestNode, stub, type TestNode } from "../../../../../support/test-node.ts";
 import { FakeApi, type FakeStream, until } from "../../fake-call.ts";
-import { FakeNode } from "../../fake-node.ts";
 import { putRequest } from "../../requests.ts";
 
 const LEASE = "/etcdserverpb.Lease";
 const ID = -9_223_372_036_854_775_808n;
 
 describe("Lease service", () => {
-  let node: FakeNode;
+  let node: TestNode;
   let api: FakeApi;
 
-  beforeEach(() => {
-    node = new FakeNode();
+  beforeEach(async () => {
+    node = await startTestNode();
     api = new FakeApi(node);
   });
 
@@ -40,7 +40,7 @@ describe("Lease service", () => {
       clusterId: node.clusterId,
       memberId: node.memberId,
       revision: 1,
-      raftTerm: 3,
+      raftTerm: node.term,
     });
     const chosen = decodeLeaseGrantResponse(await grant(-5, 0n));
     assert.notEqual(chosen.id, 0n);
@@ -52,7 +52,7 @@ describe("Lease service", () => {
     const tooLong = encodeLeaseGrantRequest({ ttl: limits.leaseTtlSecondsMax + 1, id: 1n });
     await api.rejects(`${LEASE}/LeaseGrant`, tooLong, "leaseTtlTooLarge");
     assert.equal(node.commands.length, 0);
-    node.quotaBytes = 0;
+    stub(node, { quotaBytes: 0 });
     await api.rejects(`${LEASE}/LeaseGrant`, tooLong, "noSpace");
   });
 
@@ -92,7 +92,10 @@ describe("Lease service", () => {
 
   it("returns the complete list of 25,000 leases to two concurrent callers", async () => {
     const count = 25_000;
-    for (let i = 1; i <= count; i++) await node.leaseGrant(BigInt(i), 100 + i);
+    for (let granted = 0; granted < count; granted += 1_000) {
+      const ids = Array.from({ length: 1_000 }, (_, i) => granted + i + 1);
+      await Promise.all(ids.map((id) => node.leaseGrant(BigInt(id), 100 + id)));
+    }
     const query = () => api.call(`${LEASE}/LeaseLeases`, Buffer.alloc(0));
     for (const response of await Promise.all([query(), query()])) {
       const { header, leases } = decodeLeaseLeasesResponse(response);
@@ -222,7 +225,7 @@ describe("Lease service", () => {
     });
 
     it("fails without a leader if the client sets the hasleader metadata", () => {
-      node.leaderId = 0n;
+      stub(node, { leaderId: 0n });
       const stream = api.open(`${LEASE}/LeaseKeepAlive`, { hasleader: "true" });
       assert.ok(stream.ended instanceof RequestError && stream.ended.code === "noLeader");
     });

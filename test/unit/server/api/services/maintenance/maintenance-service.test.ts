@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { mock } from "node:test";
 import {
   alarmAction,
   alarmType,
@@ -17,19 +18,20 @@ import {
 import { RequestError } from "../../../../../../src/lib/errors.ts";
 import { ETCD_API_VERSION } from "../../../../../../src/server/api/index.ts";
 import { EMPTY_STORE_BYTES } from "../../../../../../src/server/api/services/maintenance/maintenance-service.ts";
+import { ScriptedMembers } from "../../../../../support/scripted-members.ts";
+import { raiseAlarm, startTestNode, stub, type TestNode } from "../../../../../support/test-node.ts";
 import { FakeApi } from "../../fake-call.ts";
-import { FakeNode } from "../../fake-node.ts";
 import { putRequest } from "../../requests.ts";
 
 const MAINTENANCE = "/etcdserverpb.Maintenance";
 const empty = Buffer.alloc(0);
 
 describe("Maintenance service", () => {
-  let node: FakeNode;
+  let node: TestNode;
   let api: FakeApi;
 
-  beforeEach(() => {
-    node = new FakeNode();
+  beforeEach(async () => {
+    node = await startTestNode();
     api = new FakeApi(node);
   });
 
@@ -37,15 +39,15 @@ describe("Maintenance service", () => {
 
   it("reports the member's state", async () => {
     node.kv.put(putRequest("a", "1"));
-    node.quotaBytes = 12_345;
+    stub(node, { quotaBytes: 12_345, raftIndex: 7, appliedIndex: 6 });
     const stats = node.kv.stats();
     assert.deepEqual(await status(), {
-      header: { clusterId: node.clusterId, memberId: node.memberId, revision: 2, raftTerm: 3 },
+      header: { clusterId: node.clusterId, memberId: node.memberId, revision: 2, raftTerm: node.term },
       version: ETCD_API_VERSION,
       dbSize: EMPTY_STORE_BYTES + stats.sizeBytes,
       leader: node.memberId,
       raftIndex: 7,
-      raftTerm: 3,
+      raftTerm: node.term,
       raftAppliedIndex: 6,
       errors: [],
       dbSizeInUse: EMPTY_STORE_BYTES + stats.sizeBytes,
@@ -75,9 +77,9 @@ describe("Maintenance service", () => {
   });
 
   it("lists a missing leader and the active alarms in the errors of Status", async () => {
-    node.leaderId = 0n;
-    node.activeAlarms.push({ memberId: 1_234n, alarm: alarmType.noSpace });
-    node.activeAlarms.push({ memberId: 0n, alarm: alarmType.corrupt });
+    stub(node, { leaderId: 0n });
+    await raiseAlarm(node, 1_234n, alarmType.noSpace);
+    await raiseAlarm(node, 0n, alarmType.corrupt);
     const response = await status();
     assert.deepEqual(response.errors, [
       "etcdserver: no leader",
@@ -126,12 +128,13 @@ describe("Maintenance service", () => {
     await api.rejects(`${MAINTENANCE}/HashKV`, encodeHashKvRequest({ revision: 9 }), "futureRevision");
     const whole = decodeHashResponse(await api.call(`${MAINTENANCE}/Hash`, empty));
     assert.equal(whole.hash, current.hash);
-    assert.equal(whole.header?.raftTerm, 3);
+    assert.equal(whole.header?.raftTerm, node.term);
   });
 
   it("defragments and responds without a header", async () => {
+    const defragment = mock.method(node, "defragment");
     assert.deepEqual(await api.call(`${MAINTENANCE}/Defragment`, empty), empty);
-    assert.equal(node.defragments, 1);
+    assert.equal(defragment.mock.callCount(), 1);
   });
 
   it("rejects a defragmentation with RESOURCE_EXHAUSTED if the disk is nearly full", async () => {
@@ -143,25 +146,27 @@ describe("Maintenance service", () => {
   });
 
   it("transfers leadership and responds without a header", async () => {
+    const members = new ScriptedMembers(node);
     const response = await api.call(`${MAINTENANCE}/MoveLeader`, encodeMoveLeaderRequest({ targetId: 9n }));
     assert.deepEqual(decodeHeaderOnlyResponse(response), { header: undefined });
-    assert.deepEqual(node.changes, [["moveLeader", 9n]]);
+    assert.deepEqual(members.changes, [["moveLeader", 9n]]);
     assert.equal(node.leaderId, 9n);
   });
 
   it("rejects MoveLeader on a follower or learner, and reports a failed transfer", async () => {
+    const members = new ScriptedMembers(node);
     const request = encodeMoveLeaderRequest({ targetId: 9n });
     for (const leaderId of [0n, 9n]) {
-      node.leaderId = leaderId;
+      stub(node, { leaderId });
       await api.rejects(`${MAINTENANCE}/MoveLeader`, request, "notLeader");
     }
-    assert.deepEqual(node.changes, []);
-    node.leaderId = node.memberId;
+    assert.deepEqual(members.changes, []);
+    stub(node, { leaderId: node.memberId });
     for (const code of ["badLeaderTransferee", "leaderTransferTimeout"] as const) {
-      node.changeError = new RequestError(code);
+      members.error = new RequestError(code);
       await api.rejects(`${MAINTENANCE}/MoveLeader`, request, code);
     }
-    node.isLearner = true;
+    stub(node, { isLearner: true });
     await api.rejects(`${MAINTENANCE}/MoveLeader`, request, "learner");
   });
 });

@@ -12,21 +12,33 @@ import { silentLogger } from "../../../../../../src/lib/logger.ts";
 import { SpillFiles } from "../../../../../../src/server/api/index.ts";
 import { inspectBackup } from "../../../../../../src/server/backup/reader.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
+import { startTestNode, stub, type TestNode } from "../../../../../support/test-node.ts";
 import { fileOf } from "../../../backup/backup-fixture.ts";
 import { FakeApi, type FakeStream, until } from "../../fake-call.ts";
-import { FakeNode } from "../../fake-node.ts";
 import { putRequest } from "../../requests.ts";
 
 const PATH = "/etcdserverpb.Maintenance/Snapshot";
 const empty = Buffer.alloc(0);
 
 describe("The Maintenance.Snapshot RPC, which streams a backup", () => {
-  let node: FakeNode;
+  let node: TestNode;
   let clock: SimClock;
   let api: FakeApi;
+  let openViews: number;
 
-  beforeEach(() => {
-    node = new FakeNode();
+  beforeEach(async () => {
+    node = await startTestNode();
+    openViews = 0;
+    const openView = node.openView.bind(node);
+    node.openView = () => {
+      const { metadata, state } = openView();
+      openViews++;
+      const close = (): void => {
+        openViews--;
+        state.close();
+      };
+      return { metadata, state: { ...state, close } };
+    };
     clock = new SimClock();
     // Timers are simulated, but deferred callbacks use the real event loop.
     clock.defer = (fn) => void setImmediate(fn);
@@ -102,7 +114,7 @@ describe("The Maintenance.Snapshot RPC, which streams a backup", () => {
       storageVersion: "3.7.0",
       productVersion: report.note?.productVersion,
       takenAtMs: clock.wallMs(),
-      memberName: "fake",
+      memberName: node.name,
     });
   });
 
@@ -112,10 +124,10 @@ describe("The Maintenance.Snapshot RPC, which streams a backup", () => {
     await until(() => stream.queuedMessages >= 2);
     await new Promise((resolve) => setTimeout(resolve, 20));
     assert.ok(stream.queuedBytes < 3 * limits.backupMessageBytes, `${stream.queuedBytes} bytes are queued`);
-    assert.equal(node.openSnapshots, 1);
+    assert.equal(openViews, 1);
     stream.take();
     await until(() => stream.ended === "ok");
-    assert.equal(node.openSnapshots, 0);
+    assert.equal(openViews, 0);
   });
 
   it("buffers the backup in a temporary file if the client is still downloading after backupHoldMsMax", async () => {
@@ -129,21 +141,21 @@ describe("The Maintenance.Snapshot RPC, which streams a backup", () => {
     const revision = node.kv.currentRevision;
     const slow = slowApi.stream(PATH, empty, false);
     await until(() => slow.queuedMessages >= 2);
-    assert.equal(node.openSnapshots, 1);
-    await until(() => node.openSnapshots === 0);
+    assert.equal(openViews, 1);
+    await until(() => openViews === 0);
     assert.ok(slow.queuedBytes < 3 * limits.backupMessageBytes);
     assert.deepEqual(readdirSync(directory), []);
     // The disk has no space for a second file, so this backup holds the state until the client has read it.
     const second = slowApi.stream(PATH, empty, false);
     await new Promise((resolve) => setTimeout(resolve, 1.5 * limits.backupHoldMsMax));
-    assert.equal(node.openSnapshots, 1);
+    assert.equal(openViews, 1);
     for (const stream of [slow, second]) {
       stream.take();
       await until(() => stream.ended !== undefined);
       const report = await inspectBackup(fileOf(contentOf(messagesOf(stream))));
       assert.deepEqual([report.revision, report.records], [revision, 100]);
     }
-    assert.equal(node.openSnapshots, 0);
+    assert.equal(openViews, 0);
     rmSync(directory, { recursive: true });
   });
 
@@ -169,7 +181,7 @@ describe("The Maintenance.Snapshot RPC, which streams a backup", () => {
     await until(() => stream.queuedMessages >= 2);
     stream.context.cancel();
     await until(() => stream.ended !== undefined);
-    assert.equal(node.openSnapshots, 0);
+    assert.equal(openViews, 0);
   });
 
   it("aborts the backup if the client reads nothing for backupStallMsMax", async () => {
@@ -185,7 +197,7 @@ describe("The Maintenance.Snapshot RPC, which streams a backup", () => {
     const end: unknown = stream.ended;
     assert.ok(end instanceof StatusError);
     assert.match(end.message, /waiting 60 s for the client to read/);
-    assert.equal(node.openSnapshots, 0);
+    assert.equal(openViews, 0);
   });
 
   it("rejects a new backup while the maximum number (backupsMax) are in progress", async () => {
@@ -196,15 +208,15 @@ describe("The Maintenance.Snapshot RPC, which streams a backup", () => {
     assert.ok(further.ended instanceof StatusError);
     assert.match(further.ended.message, /8 snapshots are already in progress/);
     streams[3]!.context.cancel();
-    await until(() => node.openSnapshots === limits.backupsMax - 1);
+    await until(() => openViews === limits.backupsMax - 1);
     await read();
     for (const stream of streams) stream.context.cancel();
-    await until(() => node.openSnapshots === 0);
+    await until(() => openViews === 0);
   });
 
   it("works on a learner and without a leader", async () => {
-    node.isLearner = true;
-    node.leaderId = 0n;
+    stub(node, { isLearner: true });
+    stub(node, { leaderId: 0n });
     fill(3, 3);
     const report = await inspectBackup(fileOf(contentOf(await read())));
     assert.equal(report.keys, 3);
@@ -220,6 +232,6 @@ describe("The Maintenance.Snapshot RPC, which streams a backup", () => {
     stream.take();
     await until(() => stream.ended !== undefined);
     assert.match(String(stream.ended), /leader changed/);
-    assert.equal(node.openSnapshots, 0);
+    assert.equal(openViews, 0);
   });
 });

@@ -1,16 +1,16 @@
 import assert from "node:assert/strict";
 import { quantileOf } from "../../../../../../src/monitor/model/histogram.ts";
 import { createStatusReport } from "../../../../../../src/server/api/services/maintenance/status-report.ts";
-import { FakeNode } from "../../fake-node.ts";
+import { startTestNode, stub, type TestNode } from "../../../../../support/test-node.ts";
 
-async function reportOf(node: FakeNode, renderMetrics: () => Promise<string>) {
+async function reportOf(node: TestNode, renderMetrics: () => Promise<string>) {
   return JSON.parse(Buffer.from(await createStatusReport(node, renderMetrics)).toString());
 }
 
 describe("A member's status report", () => {
   it("contains no infinite number, which JSON would turn into null", async () => {
-    const node = new FakeNode();
-    node.quotaBytes = Number.POSITIVE_INFINITY;
+    const node = await startTestNode();
+    stub(node, { quotaBytes: Number.POSITIVE_INFINITY });
     const lines = [
       "etcd_server_quota_backend_bytes +Inf",
       'etcd_disk_wal_fsync_duration_seconds_bucket{le="0.5"} 1',
@@ -23,7 +23,9 @@ describe("A member's status report", () => {
   });
 
   it("has only the status if the metrics cannot be collected", async () => {
-    const { status, metrics } = await reportOf(new FakeNode(), () => Promise.reject(new Error("broken")));
+    const node = await startTestNode();
+    stub(node, { term: 3, raftIndex: 7, appliedIndex: 6 });
+    const { status, metrics } = await reportOf(node, () => Promise.reject(new Error("broken")));
     assert.deepEqual([status.term, status.index, status.applied, metrics], [3, 7, 6, undefined]);
   });
 });

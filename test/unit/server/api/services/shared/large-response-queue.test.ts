@@ -11,8 +11,8 @@ import {
 import { EMPTY, fromUtf8, OPEN_END } from "../../../../../../src/lib/bytes.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { createMemory, fillResponses } from "../../../../../support/client-memory.ts";
+import { startTestNode, type TestNode } from "../../../../../support/test-node.ts";
 import { FakeApi, until } from "../../fake-call.ts";
-import { FakeNode } from "../../fake-node.ts";
 import { putRequest, rangeRequest, txnRequest, watchCreate } from "../../requests.ts";
 
 const memory = createMemory();
@@ -22,9 +22,9 @@ const LEASE = "/etcdserverpb.Lease";
 const nextIteration = () => new Promise((resolve) => setImmediate(resolve));
 
 describe("Large responses", () => {
-  let node: FakeNode;
-  beforeEach(() => {
-    node = new FakeNode();
+  let node: TestNode;
+  beforeEach(async () => {
+    node = await startTestNode();
   });
   afterEach(() => node.watchHub.close());
 

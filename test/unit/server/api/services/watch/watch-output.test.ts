@@ -6,20 +6,20 @@ import {
 } from "../../../../../../src/codec/index.ts";
 import { EMPTY, fromUtf8, toUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
+import { startTestNode, type TestNode } from "../../../../../support/test-node.ts";
 import { FakeApi, type FakeStream, until } from "../../fake-call.ts";
-import { FakeNode } from "../../fake-node.ts";
 import { putRequest, watchCreate } from "../../requests.ts";
 
 const PATH = "/etcdserverpb.Watch/Watch";
 
 describe("A watch response with very many events", () => {
   const KEYS = 40_000;
-  let node: FakeNode;
+  let node: TestNode;
   let clock: SimClock;
   let api: FakeApi;
 
-  beforeEach(() => {
-    node = new FakeNode();
+  beforeEach(async () => {
+    node = await startTestNode();
     clock = new SimClock();
     api = new FakeApi(node, { clock });
     for (let i = 0; i < KEYS; i++) node.kv.put(putRequest(`k${100_000 + i}`, "v"));

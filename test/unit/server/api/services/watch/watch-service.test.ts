@@ -8,18 +8,18 @@ import {
 import { OPEN_END, toUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { DecodeError, RequestError } from "../../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
+import { startTestNode, stub, type TestNode } from "../../../../../support/test-node.ts";
 import { FakeApi, type FakeStream, until } from "../../fake-call.ts";
-import { FakeNode } from "../../fake-node.ts";
 import { putRequest, watchCreate } from "../../requests.ts";
 
 const PATH = "/etcdserverpb.Watch/Watch";
 
 describe("Watch service", () => {
-  let node: FakeNode;
+  let node: TestNode;
   let api: FakeApi;
 
-  beforeEach(() => {
-    node = new FakeNode();
+  beforeEach(async () => {
+    node = await startTestNode();
     api = new FakeApi(node);
   });
 
@@ -47,7 +47,7 @@ describe("Watch service", () => {
       clusterId: node.clusterId,
       memberId: node.memberId,
       revision: 2,
-      raftTerm: 3,
+      raftTerm: node.term,
     });
     assert.equal(event?.events.length, 1);
     assert.deepEqual([progress?.watchId, progress?.header?.revision, progress?.events], [-1, 3, []]);
@@ -193,7 +193,7 @@ describe("Watch service", () => {
   });
 
   it("rejects a call with the hasleader metadata if there is no leader, but accepts one without it", () => {
-    node.leaderId = 0n;
+    stub(node, { leaderId: 0n });
     const rejected = api.open(PATH, { hasleader: "true" });
     assert.ok(rejected.ended instanceof RequestError && rejected.ended.code === "noLeader");
     assert.equal(node.watchHub.metrics().streams, 0);

@@ -1,15 +1,19 @@
 import assert from "node:assert/strict";
 import { EMPTY } from "../../../../../../../src/lib/bytes.ts";
 import { RequestError } from "../../../../../../../src/lib/errors.ts";
+import { ScriptedMembers } from "../../../../../../support/scripted-members.ts";
+import { stub } from "../../../../../../support/test-node.ts";
 import { HttpFixture } from "../../http-fixture.ts";
 
 const json = { accept: "application/json" };
 
 describe("Membership changes over plain HTTP", () => {
   let fixture: HttpFixture;
+  let members: ScriptedMembers;
   beforeEach(async () => {
     fixture = await HttpFixture.start();
-    fixture.node.memberList = [
+    members = new ScriptedMembers(fixture.node);
+    members.list = [
       member(0x62b0a90d1dbf05en, "1"),
       member(0x9cdbedab9482b298n, "2"),
       member(0xf726241696771d39n, "n3"),
@@ -31,14 +35,14 @@ describe("Membership changes over plain HTTP", () => {
       const added = await post("/4", "http://10.0.0.4:2380", form);
       assert.deepEqual([added.status, added.text, added.headers["x-metastore-member"]], [204, "", "4d"]);
       assert.equal((await post("/5?learner", "http://10.0.0.5:1,http://10.0.1.5:1\n")).status, 204);
-      assert.deepEqual(fixture.node.changes, [
+      assert.deepEqual(members.changes, [
         ["add", ["http://10.0.0.4:2380"], false],
         ["add", ["http://10.0.0.5:1", "http://10.0.1.5:1"], true],
       ]);
     });
 
     it("returns the command that starts the member if the client accepts JSON", async () => {
-      fixture.node.memberList[2] = member(0xf726241696771d39n, "3");
+      members.list[2] = member(0xf726241696771d39n, "3");
       const added = await post("/4", "http://10.0.0.4:2380", json);
       assert.equal(added.status, 201);
       assert.deepEqual(JSON.parse(added.text), {
@@ -59,7 +63,7 @@ describe("Membership changes over plain HTTP", () => {
       }
       assert.equal((await post("/4?voter", "http://h:4")).status, 400);
       assert.equal((await post("/4", `http://${"h".repeat(5_000)}:4`)).status, 413);
-      assert.deepEqual(fixture.node.changes, []);
+      assert.deepEqual(members.changes, []);
     });
 
     it("responds with 405 if N is not a plain decimal number from 1 to 65535", async () => {
@@ -67,16 +71,17 @@ describe("Membership changes over plain HTTP", () => {
         const response = await post(path, "http://h:4");
         assert.deepEqual([response.status, response.headers.allow], [405, "GET, HEAD, PUT, DELETE"], path);
       }
-      assert.deepEqual(fixture.node.changes, []);
+      assert.deepEqual(members.changes, []);
     });
 
     it("rejects requests from web pages whose origin is not allowed by --cors (CVE-2018-1098)", async () => {
       const page = { origin: "http://evil.example" };
       assert.equal((await post("/4", "http://h:4", page)).status, 403);
       assert.equal((await post("/4", "http://h:4", { origin: "null" })).status, 403);
-      assert.deepEqual(fixture.node.changes, []);
+      assert.deepEqual(members.changes, []);
       await fixture.stop();
       fixture = await HttpFixture.start({ corsOrigins: ["http://admin.example"] });
+      members = new ScriptedMembers(fixture.node);
       assert.equal((await post("/4", "http://h:4", page)).status, 403);
       assert.equal((await post("/4", "http://h:4", { origin: "http://admin.example" })).status, 204);
     });
@@ -89,7 +94,7 @@ describe("Membership changes over plain HTTP", () => {
         const removed = await fixture.call("DELETE", path);
         assert.deepEqual([removed.status, removed.text], [204, ""], path);
       }
-      assert.deepEqual(fixture.node.changes, [
+      assert.deepEqual(members.changes, [
         ["remove", 0x9cdbedab9482b298n],
         ["remove", 0x62b0a90d1dbf05en],
         ["remove", 0xf726241696771d39n],
@@ -109,7 +114,7 @@ describe("Membership changes over plain HTTP", () => {
         /^2 is ambiguous: .* deleted at revision 3\nuse DELETE \/v1\/keys\/2 for the key/,
       );
       assert.equal((await fixture.call("DELETE", "/v1/keys/2")).status, 404);
-      assert.deepEqual(fixture.node.changes, []);
+      assert.deepEqual(members.changes, []);
       // Once compaction has removed the key from the history, the name refers only to the member.
       fixture.node.kv.put({
         key: EMPTY.concat("other") as typeof EMPTY,
@@ -121,7 +126,7 @@ describe("Membership changes over plain HTTP", () => {
       });
       fixture.node.kv.compact(4);
       assert.equal((await fixture.call("DELETE", "/2")).status, 204);
-      assert.equal(fixture.node.changes.length, 1);
+      assert.equal(members.changes.length, 1);
     });
 
     it("removes no member unless the request is a plain DELETE of a member's exact number or id, without If-Match or similar options", async () => {
@@ -138,18 +143,18 @@ describe("Membership changes over plain HTTP", () => {
         assert.ok([404, 412].includes(response.status), `${path}: ${response.status}`);
       }
       assert.equal((await fixture.call("DELETE", "/2?prefix")).status, 200);
-      assert.deepEqual(fixture.node.changes, []);
+      assert.deepEqual(members.changes, []);
     });
 
     it("responds with 409 if the path matches two members", async () => {
-      fixture.node.memberList.push(member(0x2n, "n9"));
+      members.list.push(member(0x2n, "n9"));
       const response = await fixture.call("DELETE", "/2", { headers: json });
       assert.equal(response.status, 409);
       assert.match(
         JSON.parse(response.text).error.message,
         /2 is ambiguous: it matches 2 members \(9cdbedab9482b298, 2\)/,
       );
-      assert.deepEqual(fixture.node.changes, []);
+      assert.deepEqual(members.changes, []);
     });
 
     it("responds with 404 and the member's id if that member has never started", async () => {
@@ -170,14 +175,14 @@ describe("Membership changes over plain HTTP", () => {
       ["unhealthy", 503],
     ] as const;
     for (const [code, status] of expected) {
-      fixture.node.changeError = new RequestError(code);
+      members.error = new RequestError(code);
       for (const response of [await post("/4", "http://h:4"), await fixture.call("DELETE", "/2")]) {
         assert.equal(response.status, status, code);
-        assert.equal(response.text.split("\n")[0], fixture.node.changeError.message);
+        assert.equal(response.text.split("\n")[0], members.error.message);
       }
     }
-    fixture.node.changeError = undefined;
-    fixture.node.isLearner = true;
+    members.error = undefined;
+    stub(fixture.node, { isLearner: true });
     assert.equal((await post("/4", "http://h:4")).status, 400);
     assert.equal((await fixture.call("DELETE", "/2")).status, 400);
   });

@@ -1,11 +1,15 @@
 import assert from "node:assert/strict";
 import { RequestError } from "../../../../../../../src/lib/errors.ts";
+import { ScriptedMembers } from "../../../../../../support/scripted-members.ts";
+import { failReads } from "../../../../../../support/test-node.ts";
 import { HttpFixture } from "../../http-fixture.ts";
 
 describe("The routes under /v1/members", () => {
   let fixture: HttpFixture;
+  let members: ScriptedMembers;
   beforeEach(async () => {
     fixture = await HttpFixture.start({ surface: "client" });
+    members = new ScriptedMembers(fixture.node);
   });
   afterEach(() => fixture.stop());
 
@@ -22,8 +26,8 @@ describe("The routes under /v1/members", () => {
       json.members.map(({ id }: { id: string }) => id),
       ["2", "9", "fedcba9876543210"],
     );
-    assert.deepEqual(json.members[0], { ...fixture.node.memberList[2], id: "2" });
-    fixture.node.barrierError = new RequestError("noLeader");
+    assert.deepEqual(json.members[0], { ...members.list[2], id: "2" });
+    failReads(fixture.node, new RequestError("noLeader"));
     assert.equal((await call("GET", "")).json.code, "no-leader");
     assert.deepEqual(await call("GET", "?serializable"), { status: 200, json });
   });
@@ -36,7 +40,7 @@ describe("The routes under /v1/members", () => {
     });
     assert.equal((await call("POST", "/4D/promote")).status, 204);
     assert.equal((await call("DELETE", "/fedcba9876543210")).status, 204);
-    assert.deepEqual(fixture.node.changes, [
+    assert.deepEqual(members.changes, [
       ["add", ["http://h:4"], true],
       ["promote", 0x4dn],
       ["remove", 0xfedc_ba98_7654_3210n],
@@ -44,9 +48,9 @@ describe("The routes under /v1/members", () => {
   });
 
   it("returns the start command for an unused member number, and 409 for a used one", async () => {
-    fixture.node.memberList = fixture.node.memberList.slice(0, 1).map((member) => ({ ...member, name: "1" }));
+    members.list = members.list.slice(0, 1).map((member) => ({ ...member, name: "1" }));
     const used = await call("POST", "", { peerUrls: ["http://h:4"], number: 1 });
-    assert.deepEqual([used.status, used.json.code, fixture.node.changes], [409, "member-exists", []]);
+    assert.deepEqual([used.status, used.json.code, members.changes], [409, "member-exists", []]);
     const { json } = await call("POST", "", { peerUrls: ["http://h:4"], number: 2 });
     assert.match(json.command, /^metastore serve --id 2 --cluster http:\S+,http:\/\/h:4 --join/);
   });
@@ -63,7 +67,7 @@ describe("The routes under /v1/members", () => {
       assert.equal((await call("POST", "", body)).status, 400, JSON.stringify(body));
     for (const id of ["m2", "-2", "10000000000000002"])
       assert.equal((await call("DELETE", `/${id}`)).status, 400, id);
-    assert.deepEqual(fixture.node.changes, []);
+    assert.deepEqual(members.changes, []);
   });
 
   it("reports why a change failed, and whether it may have been applied", async () => {
@@ -73,7 +77,7 @@ describe("The routes under /v1/members", () => {
       ["learnerNotReady", 409, "learner-not-ready", undefined],
       ["timeout", 503, "timeout", "unknown"],
     ] as const) {
-      fixture.node.changeError = new RequestError(error);
+      members.error = new RequestError(error);
       const { status, json } = await call("POST", "/2/promote");
       assert.deepEqual([status, json.code, json.outcome], expected);
     }

@@ -7,6 +7,7 @@ import { RequestError } from "../../../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../../../src/lib/limits.ts";
 import type { JsonKey, KeyList } from "../../../../../../../src/lib/rest/types.ts";
 import { clusterVersionCommitTimes } from "../../../../../../../src/server/state/index.ts";
+import { stub } from "../../../../../../support/test-node.ts";
 import { HttpFixture } from "../../http-fixture.ts";
 
 const encode = (bytes: string): string => Buffer.from(bytes, "latin1").toString("hex").replace(/../g, "%$&");
@@ -173,7 +174,7 @@ describe("Reading keys over REST", () => {
     const { node } = fixture;
     const codeAt = async (time: string) => JSON.parse((await get(`k?at=${time}`)).text).code;
     assert.equal(await codeAt("2030-01-01T00:30:00Z"), "times-not-recorded");
-    node.clusterVersion = clusterVersionCommitTimes;
+    stub(node, { clusterVersion: clusterVersionCommitTimes });
     for (const hour of ["00", "01"]) {
       node.commitTimes.record(Date.parse(`2030-01-01T${hour}:00:00Z`));
       store("k", hour);

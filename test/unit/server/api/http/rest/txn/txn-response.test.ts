@@ -6,12 +6,12 @@ import {
   txnJson,
   txnResultSchema,
 } from "../../../../../../../src/server/api/http/rest/txn/txn-response.ts";
-import { FakeNode } from "../../../fake-node.ts";
+import { startTestNode } from "../../../../../../support/test-node.ts";
 import { putRequest } from "../../../requests.ts";
 
 /** Runs a transaction on a store with the keys "a" and "b", and returns the pieces of its JSON result. */
 async function piecesOf(json: string): Promise<string[]> {
-  const { kv } = new FakeNode();
+  const { kv } = await startTestNode();
   for (const key of ["a", "b"]) kv.put(putRequest(key, key.toUpperCase()));
   const request = toTxnRequest(txnSchema.parse(JSON.parse(json)));
   return [...txnJson(request, readOutcome(encodeTxnResponse(await kv.txn(request))))];

@@ -1,12 +1,12 @@
-/** A client for Server-Sent Events that tests can pause and disconnect, and helpers that write to a fake node. */
+/** A client for Server-Sent Events that tests can pause and disconnect, and helpers that write to a node. */
 
 import { once } from "node:events";
 import { get, type IncomingMessage } from "node:http";
 import { createParser } from "eventsource-parser";
 import type { Clock } from "../../../../../../../src/lib/clock.ts";
+import type { TestNode } from "../../../../../../support/test-node.ts";
 import type { Json } from "../../../api-clients.ts";
 import { until } from "../../../fake-call.ts";
-import type { FakeNode } from "../../../fake-node.ts";
 import { putRequest, txnRequest } from "../../../requests.ts";
 
 export interface ReceivedEvent {
@@ -94,7 +94,7 @@ export class EventClient {
 }
 
 /** Writes `value` to all `keys` in one revision. */
-export async function putAll(node: FakeNode, keys: readonly string[], value = "v"): Promise<void> {
+export async function putAll(node: TestNode, keys: readonly string[], value = "v"): Promise<void> {
   const success = keys.map((key) => ({ case: "put" as const, request: putRequest(key, value) }));
   await node.propose({ kind: "txn", request: txnRequest({ success }) });
 }

@@ -6,6 +6,7 @@ import { SimpleTokens } from "../../../../../../../src/server/api/credentials/si
 import { authChange } from "../../../../../../../src/server/auth/index.ts";
 import { watchCatchUpLimits } from "../../../../../../../src/server/watch/index.ts";
 import { createMemory } from "../../../../../../support/client-memory.ts";
+import { failReads, stub } from "../../../../../../support/test-node.ts";
 import { until } from "../../../fake-call.ts";
 import { putRequest } from "../../../requests.ts";
 import { HttpFixture } from "../../http-fixture.ts";
@@ -188,11 +189,10 @@ describe("GET /v1/watch", () => {
 
   describe("temporary failures", () => {
     const conditions: Record<string, () => unknown> = {
-      "no-leader": () => Object.assign(fixture.node, { leaderId: 0n }),
-      learner: () => Object.assign(fixture.node, { isLearner: true }),
-      timeout: () => Object.assign(fixture.node, { barrierError: new RequestError("timeout") }),
-      "too-many-requests": () =>
-        Object.assign(fixture.node, { barrierError: new RequestError("tooManyRequests") }),
+      "no-leader": () => stub(fixture.node, { leaderId: 0n }),
+      learner: () => stub(fixture.node, { isLearner: true }),
+      timeout: () => failReads(fixture.node, new RequestError("timeout")),
+      "too-many-requests": () => failReads(fixture.node, new RequestError("tooManyRequests")),
     };
     for (const [code, cause] of Object.entries(conditions))
       it(`reports ${code} to an EventSource with status 200 and keeps its id, but to other clients with an error status`, async () => {
@@ -205,7 +205,7 @@ describe("GET /v1/watch", () => {
 
     it("ends the stream when the member has had no leader for three election timeouts", async () => {
       const client = await watch("a");
-      fixture.node.leaderId = 0n;
+      stub(fixture.node, { leaderId: 0n });
       for (let i = 0; i < 3; i++) tick();
       assert.deepEqual((await client.closed()).summary, ["ready 1", "problem no-leader"]);
     });
@@ -245,7 +245,7 @@ describe("GET /v1/watch", () => {
     });
 
     it("sends an EventSource status 200 and a problem event if its password cannot be verified because there is no leader", async () => {
-      fixture.node.barrierError = new RequestError("noLeader");
+      failReads(fixture.node, new RequestError("noLeader"));
       const client = await watch("a", { authorization: `Basic ${btoa("root:root")}` });
       assert.deepEqual((await client.closed()).summary, ["problem no-leader"]);
     });

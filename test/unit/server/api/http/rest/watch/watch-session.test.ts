@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { fromUtf8, prefixEnd } from "../../../../../../../src/lib/bytes.ts";
+import type { TestNode } from "../../../../../../support/test-node.ts";
 import { until } from "../../../fake-call.ts";
-import type { FakeNode } from "../../../fake-node.ts";
 import { HttpFixture } from "../../http-fixture.ts";
 import { EventClient, putAll } from "./event-client.ts";
 
@@ -81,7 +81,7 @@ class Members {
   }
 }
 
-async function apply(node: FakeNode, each: Write): Promise<void> {
+async function apply(node: TestNode, each: Write): Promise<void> {
   if ("put" in each) return await putAll(node, each.put);
   const key = fromUtf8(each.deletePrefix);
   await node.propose({ kind: "deleteRange", request: { key, rangeEnd: prefixEnd(key), prevKv: false } });

@@ -1,0 +1,161 @@
+/**
+ * A real single-member node for tests of the layers above it. Its WAL discards what it is given, and its clock stands
+ * still after startup. No lease expires and no request times out, and a test does not have to stop the node.
+ */
+
+import assert from "node:assert/strict";
+import { alarmAction } from "../../src/codec/index.ts";
+import { SystemClock, yieldToEventLoop } from "../../src/lib/clock.ts";
+import { silentLogger } from "../../src/lib/logger.ts";
+import { createPrng } from "../../src/lib/prng.ts";
+import { createStatusReport } from "../../src/server/api/index.ts";
+import { Lessor } from "../../src/server/lease/index.ts";
+import { Store } from "../../src/server/mvcc/index.ts";
+import { MemberNode } from "../../src/server/node/index.ts";
+import { confChangeType } from "../../src/server/raft/index.ts";
+import {
+  type Command,
+  type CommitTimes,
+  encodePeerUrls,
+  StateMachine,
+} from "../../src/server/state/index.ts";
+import { DiskActivity, type Engine, MemoryEngine } from "../../src/server/storage/index.ts";
+import { WatchHub, watchCatchUpLimits } from "../../src/server/watch/index.ts";
+import { SimClock } from "../simulation/environment/clock.ts";
+
+/** The node, with write access to its store and with records of what it was asked to do. */
+export type TestNode = {
+  readonly kv: Store;
+  readonly commitTimes: CommitTimes;
+  readonly watchHub: WatchHub;
+  /** The commands that were applied, apart from those that keep the leases' time. */
+  readonly commands: Command[];
+  /** Number of read barriers that were requested. */
+  barriers: number;
+} & MemberNode;
+
+export interface TestNodeOptions {
+  readonly memberId?: bigint | undefined;
+  readonly engine?: Engine;
+}
+
+/** Resolves with a node that leads a cluster of one. */
+export async function startTestNode(options: TestNodeOptions = {}): Promise<TestNode> {
+  const { memberId = 0xfedc_ba98_7654_3210n, engine = new MemoryEngine() } = options;
+  const clock = new SimClock();
+  clock.defer = (fn) => void setImmediate(fn);
+  const lessor = new Lessor();
+  const store = new Store({ engine, leases: lessor, yieldControl: () => yieldToEventLoop(clock) });
+  const state = new StateMachine(store, lessor);
+  const watchHub = new WatchHub({
+    source: store.watchSource,
+    clock: new SystemClock(),
+    prng: createPrng(1),
+    progressIntervalMs: 600_000,
+    catchUp: watchCatchUpLimits,
+  });
+  store.onCommit(watchHub.notify);
+  const noSnapshots = () => assert.fail("a test node takes no snapshots");
+  const node = new MemberNode({
+    memberId,
+    clusterId: 0x0123_4567_89ab_cdefn,
+    name: "test",
+    bootstrap: [
+      { type: confChangeType.addNode, nodeId: memberId, context: encodePeerUrls(["http://127.0.0.1:2380"]) },
+    ],
+    newMemberId: () => 0x4dn,
+    reconfiguration: { isStrict: true, learnersMax: 1 },
+    isPreVote: true,
+    isElectionTickAdvanced: true,
+    catchUpEntries: 0,
+    onRestored: () => {},
+    clock,
+    log: silentLogger,
+    prng: createPrng(1),
+    state,
+    watchHub,
+    wal: {
+      append: (_batch, done) => queueMicrotask(done),
+      appendSnapshotRecord: noSnapshots,
+      release: noSnapshots,
+    },
+    diskActivity: new DiskActivity(),
+    snapshots: { write: noSnapshots, open: noSnapshots, removeBefore: noSnapshots },
+    recovered: { hardState: { term: 0, vote: 0n, commit: 0 }, entries: [], snapshot: undefined },
+    heartbeatMs: 100,
+    electionMs: 1_000,
+    requestSizeBytesMax: 64 * 1_048_576,
+    quotaBytes: Number.MAX_SAFE_INTEGER,
+    snapshotEntriesMin: Number.POSITIVE_INFINITY,
+    snapshotLogBytesMin: Number.POSITIVE_INFINITY,
+    slowApplyMs: 1_000,
+    onFatal: (error) => assert.fail(error),
+  });
+  node.createStatusReport = () => createStatusReport(node, async () => "");
+  let isStarted = false;
+  const started = node.start().finally(() => {
+    isStarted = true;
+  });
+  while (!isStarted) {
+    await yieldToEventLoop(clock);
+    clock.advance(1);
+  }
+  await started;
+  return withRecords(node, state);
+}
+
+function withRecords(member: MemberNode, state: StateMachine): TestNode {
+  const node = Object.assign(member, { commands: [] as Command[], barriers: 0 }) as TestNode;
+  const apply = state.apply.bind(state);
+  state.apply = (command, ...rest) => {
+    if (command.kind !== "leaseTick" && command.kind !== "leaseFloat") node.commands.push(command);
+    return apply(command, ...rest);
+  };
+  const readBarrier = node.readBarrier.bind(node);
+  node.readBarrier = () => {
+    node.barriers++;
+    return readBarrier();
+  };
+  return node;
+}
+
+/**
+ * Replaces properties of the node, to show its callers a condition that a cluster of one cannot reach, such as having
+ * no leader. Returns a function that undoes the change.
+ */
+export function stub(node: MemberNode, values: Partial<MemberNode>): () => void {
+  const before = Object.getOwnPropertyDescriptors(node);
+  for (const [name, value] of Object.entries(values)) {
+    Object.defineProperty(node, name, { value, configurable: true, writable: true });
+  }
+  return () => {
+    for (const name of Object.keys(values)) Reflect.deleteProperty(node, name);
+    for (const name of Object.keys(values)) {
+      const descriptor = before[name];
+      if (descriptor !== undefined) Object.defineProperty(node, name, descriptor);
+    }
+  };
+}
+
+/** Makes read barriers reject with `error`, until the returned function is called. */
+export function failReads(node: TestNode, error: Error): () => void {
+  return stub(node, {
+    readBarrier: () => {
+      node.barriers++;
+      return Promise.reject(error);
+    },
+  });
+}
+
+/** Makes the next proposal fail with `error`. */
+export function failNextProposal(node: MemberNode, error: Error): void {
+  const fail = (): never => {
+    restore();
+    throw error;
+  };
+  const restore = stub(node, { submitCommand: fail, propose: async () => fail() });
+}
+
+export async function raiseAlarm(node: MemberNode, memberId: bigint, alarm: number): Promise<void> {
+  await node.propose({ kind: "alarm", request: { action: alarmAction.activate, memberId, alarm } });
+}
