@@ -26,11 +26,16 @@ export function validateChain(
   const anchors = anchorsIn(ca);
   const chain = verifiedChain(certificate, anchors);
   // A self-signed root cannot be revoked, and its serial number may equal that of a certificate that it has issued.
-  const listed = chain.find(
-    (each, depth) => revoked?.has(each.serialNumber) && (depth === 0 || !each.verify(each.publicKey)),
-  );
+  const canBeRevoked = (each: X509Certificate, depth: number) => depth === 0 || !each.verify(each.publicKey);
+  const listed = chain.find((each, depth) => revoked?.has(each.serialNumber) && canBeRevoked(each, depth));
   if (listed !== undefined)
     return `transport: certificate serial ${listed.serialNumber.toLowerCase()} revoked`;
+  // RFC 5280 forbids negative serial numbers, and the CRL's parser reads them as positive.
+  const negative = chain.find(
+    (each, depth) => each.serialNumber.startsWith("-") && canBeRevoked(each, depth),
+  );
+  if (revoked !== undefined && negative !== undefined)
+    return `tls: certificate serial ${negative.serialNumber.toLowerCase()} is negative and cannot be checked against the revocation list; issue a new certificate`;
   if (chain.some((each) => anchors.some(({ raw }) => raw.equals(each.raw)))) return undefined;
   return "tls: failed to verify certificate: no valid chain to a trusted CA among the presented certificates";
 }

@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
 import type { DetailedPeerCertificate } from "node:tls";
 import { validateChain } from "../../../src/tls/chain.ts";
 import type { CertifiedKey } from "../../../src/tls/index.ts";
-import { caFile, certificate, createCa, serialsOf, threeLevels } from "./tls-fixture.ts";
+import { caFile, certificate, createCa, requireOpenssl, serialsOf, threeLevels } from "./tls-fixture.ts";
 
 const { root, intermediate, leaf } = await threeLevels();
 
@@ -49,6 +50,15 @@ describe("validateChain", () => {
     const chain = reported(await certificate("leaf", { issuer: rollover }), rollover);
     assert.equal(validateChain(chain, { ca: caFile(root) }), undefined);
     assert.match(validateChain(chain, { ca: caFile(root), revoked: serialsOf(rollover) }) ?? "", /revoked/);
+  });
+
+  it("rejects a negative serial number if there is a CRL", function () {
+    requireOpenssl(this);
+    const args = "req -x509 -newkey ed25519 -nodes -subj /CN=negative -set_serial -5 -keyout /dev/null";
+    const cert = execFileSync("openssl", args.split(" "), { encoding: "utf8", stdio: "pipe" });
+    const [chain, ca] = [reported({ cert, key: "" }), Buffer.from(cert)];
+    assert.equal(validateChain(chain, { ca }), undefined);
+    assert.match(validateChain(chain, { ca, revoked: new Set() }) ?? "", /serial -05 is negative/);
   });
 
   it("ignores a CRL entry that has the root's serial number", () => {
