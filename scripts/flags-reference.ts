@@ -1,7 +1,12 @@
 // Generates docs/reference/server-flags.md from the flag table. Run `npm run docs -- flags`.
 import { writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { environmentNames, type FlagSpec, type FlagSupport } from "../src/server/config/flags/flag-spec.ts";
+import {
+  type CompatibilityFlag,
+  environmentNames,
+  type Flag,
+  type FlagGroup,
+} from "../src/server/config/flags/flag-spec.ts";
 import { serveFlags } from "../src/server/config/flags/flags.ts";
 
 const intro = `# Server flags
@@ -19,7 +24,7 @@ const intro = `# Server flags
 
 Durations need a unit, for example \`500ms\`, \`5s\` or \`1h30m\`.`;
 
-const groupNames: Readonly<Record<FlagSpec["group"], string>> = {
+const groupNames: Readonly<Record<FlagGroup, string>> = {
   MEMBER: "Member",
   CLUSTER: "Cluster",
   LIMITS: "Limits",
@@ -30,18 +35,19 @@ const groupNames: Readonly<Record<FlagSpec["group"], string>> = {
 
 /** Returns the contents of docs/reference/server-flags.md. */
 export function flagsReference(): string {
-  const supported = serveFlags.filter(({ support }) => support === "supported");
+  const supported = serveFlags.filter((flag) => flag.support === "supported");
   const sections = Object.entries(groupNames).map(
     ([group, name]) => `## ${name}\n\n${supportedTable(supported.filter((flag) => flag.group === group))}`,
   );
-  const renamed = serveFlags.filter(({ replacement }) => replacement !== undefined);
+  const unimplemented = serveFlags.filter((flag) => flag.support !== "supported");
+  const renamed = unimplemented.filter(({ replacement }) => replacement !== undefined);
   const former = `## Former flags of etcd 3.5 and 3.6\n\n${formerTable(renamed)}`;
-  const others = serveFlags.filter((flag) => flag.support !== "supported" && !renamed.includes(flag));
+  const others = unimplemented.filter((flag) => !renamed.includes(flag));
   const compatibility = `## etcd flags that are not implemented\n\n${compatibilityTable(others)}`;
   return `${[intro, ...sections, former, compatibility].join("\n\n")}\n`;
 }
 
-function supportedTable(flags: readonly FlagSpec[]): string {
+function supportedTable(flags: readonly Flag[]): string {
   const rows = flags.map((flag) => {
     const variable = environmentNames(flag).at(-1)!;
     const fallback = flag.default === "" ? "" : `\`${cell(flag.default)}\``;
@@ -52,20 +58,22 @@ function supportedTable(flags: readonly FlagSpec[]): string {
   return ["| Flag | Environment variable | Default | Description |", "|---|---|---|---|", ...rows].join("\n");
 }
 
-function formerTable(flags: readonly FlagSpec[]): string {
-  const rows = flags.map(({ name, help }) => `| \`--${name}\` | ${cell(help)} |`);
+function formerTable(flags: readonly CompatibilityFlag[]): string {
+  const rows = flags.map(
+    ({ name, replacement }) => `| \`--${name}\` | Former name of ${replacement?.usage}. |`,
+  );
   const note = "Each of these flags sets its replacement, unless that is set too, and logs a warning.";
   return [note, "", "| Flag | Description |", "|---|---|", ...rows].join("\n");
 }
 
-const effects: Readonly<Partial<Record<FlagSupport, string>>> = {
+const effects: Readonly<Record<CompatibilityFlag["support"], string>> = {
   ignored: "Ignored, with a warning",
   unsupported: "Startup fails",
   legacy: "Ignored, with a warning",
 };
 
-function compatibilityTable(flags: readonly FlagSpec[]): string {
-  const rows = flags.map(({ name, support, reason = "" }) => {
+function compatibilityTable(flags: readonly CompatibilityFlag[]): string {
+  const rows = flags.map(({ name, support, reason }) => {
     const explanation = reason.replace("{flag}", "the flag");
     return `| \`--${name}\` | ${effects[support]} | ${cell(explanation)} |`;
   });

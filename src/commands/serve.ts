@@ -25,11 +25,13 @@ import {
  */
 const flags: Interfaces.FlagInput = Object.fromEntries(
   serveFlags.map((spec) => {
-    const common = {
-      description: spec.default === "" ? spec.help : `${spec.help} Default: ${spec.default}.`,
-      helpGroup: spec.group,
-      hidden: spec.support !== "supported",
-    };
+    const common =
+      spec.support === "supported"
+        ? {
+            description: spec.default === "" ? spec.help : `${spec.help} Default: ${spec.default}.`,
+            helpGroup: spec.group,
+          }
+        : { hidden: true };
     return [
       spec.name,
       spec.type === "boolean"

@@ -15,14 +15,15 @@ import {
   availableMemory,
   type ConfigInput,
   dataDirOf,
+  FlagValues,
+  flags,
   type InitialMember,
   type InitialMembers,
   initialMembersOf,
   memoryAdvice,
   memoryBudgetOf,
-  resolveValues,
-  Settings,
-  storageOf,
+  type StorageLimits,
+  storageLimitsOf,
   withResolvedHosts,
 } from "../config/index.ts";
 import { emptyConfState, type SnapshotMetadata } from "../raft/index.ts";
@@ -113,16 +114,14 @@ const SEGMENT_BYTES = 65_536;
 export async function restoreSnapshot(options: RestoreOptions): Promise<RestoredMember> {
   const { fs, dataDir, bumpRevision, skipsHashCheck } = options;
   await assertUnusedDirectory(fs, dataDir);
-  const { values, warnings: ignored } = resolveValues(options.input);
-  const warnings = [...ignored];
-  const settings = new Settings(values, warnings);
+  const values = new FlagValues(options.input);
   // Validate the flags before reading a potentially large file.
-  const named = await withResolvedHosts(initialMembersOf(settings));
+  const named = await withResolvedHosts(initialMembersOf(values));
   if (named.mismatch !== undefined) throw named.mismatch.error;
-  const configFile = configFileOf(settings, named.self.name);
-  const storage = storageOf(settings, memoryBudgetOf(options.input.memory ?? availableMemory()), warnings);
+  const configFile = configFileOf(values, named.self.name);
+  const storage = storageLimitsOf(values, memoryBudgetOf(options.input.memory ?? availableMemory()));
   const reader = await BackupReader.open(options.backup, skipsHashCheck);
-  const plan = planOf(reader, settings, named, bumpRevision);
+  const plan = planOf(reader, values, named, bumpRevision);
   const backup = await makeDirectory(fs, dataDir, plan, reader);
   return {
     ...plan.identity,
@@ -135,16 +134,17 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
     backup,
     configFile,
     warnings: [
-      ...warnings,
+      ...values.warnings,
       ...backup.orphans.map(orphanWarning),
-      ...quotaWarnings(backup.storeBytes, storage),
+      ...quotaWarnings(backup.storeBytes, plan.engine, storage),
     ],
   };
 }
 
 function quotaWarnings(
   storeBytes: number,
-  { engine, memory, quotaBytes }: ReturnType<typeof storageOf>,
+  engine: EngineKind,
+  { memory, quotaBytes }: StorageLimits,
 ): string[] {
   if (storeBytes <= quotaBytes) return [];
   const advice = engine === "memory" && storeBytes > memory.storeBytes ? ` ${memoryAdvice(storeBytes)}` : "";
@@ -154,9 +154,9 @@ function quotaWarnings(
   ];
 }
 
-function configFileOf(settings: Settings, name: string): RestoredMember["configFile"] {
-  if (!settings.isSet("config-file")) return undefined;
-  return { path: settings.text("config-file"), dataDir: dataDirOf(settings, name) };
+function configFileOf(values: FlagValues, name: string): RestoredMember["configFile"] {
+  if (!values.isSet(flags.configFile)) return undefined;
+  return { path: values.get(flags.configFile), dataDir: dataDirOf(values, name) };
 }
 
 /** The identity of a restored member and the metadata of its first snapshot. */
@@ -183,14 +183,14 @@ interface RestorePlan extends NewMember {
  */
 function planOf(
   { header, meta, sha256 }: BackupReader,
-  settings: Settings,
+  values: FlagValues,
   named: InitialMembers,
   bumpRevision: number,
 ): RestorePlan {
   assertClusterVersionKnown(meta.clusterVersion);
   const currentRevision = meta.currentRevision + bumpRevision;
   const ownToken = ["restored", sha256.toString("hex"), currentRevision];
-  const givenToken = settings.isSet("initial-cluster-token") ? [named.token] : [];
+  const givenToken = values.isSet(flags.initialClusterToken) ? [named.token] : [];
   const { identity, members } = newClusterOf({ ...named, token: [...ownToken, ...givenToken].join("-") });
   if (currentRevision > limits.restoredRevisionMax) {
     throw new UsageError(
@@ -200,7 +200,7 @@ function planOf(
     );
   }
   return {
-    engine: settings.choice("storage") === "rocksdb" ? "rocksdb" : "memory",
+    engine: values.get(flags.engine),
     identity,
     self: named.self,
     members: named.members,

@@ -60,7 +60,7 @@ const LOW_MEMORY_BYTES = 64 * 1024 * 1024;
 export interface MemberStateOptions {
   readonly clock: Clock;
   readonly observer: StoreObserver;
-  readonly compactionThrottle?: Config["compactionThrottle"];
+  readonly compactionThrottle?: Pick<Config, "compactionBatchRecordsMax" | "compactionPauseMsMin">;
   /**
    * Maximum number of keys that a large delete removes before it yields to the event loop. Default: 1,000.
    */
@@ -196,7 +196,7 @@ export function createEmptyState(options: MemberStateOptions): StateMachine {
 
 function createStateMachine(engine: Engine, options: MemberStateOptions): StateMachine {
   const { clock, observer, compactionThrottle, deletesPerSliceMax } = options;
-  const pauseMsMin = Math.max(PAUSE_MS_MIN, compactionThrottle?.pauseMsMin ?? 0);
+  const pauseMsMin = Math.max(PAUSE_MS_MIN, compactionThrottle?.compactionPauseMsMin ?? 0);
   const lessor = new Lessor();
   const pause = (ms: number): Promise<void> => new Promise((resolve) => clock.after(ms, resolve));
   const pauseCompaction = (batchMs: number, isBehind: boolean): Promise<void> => {
@@ -208,7 +208,7 @@ function createStateMachine(engine: Engine, options: MemberStateOptions): StateM
     leases: lessor,
     yieldControl: () => yieldToEventLoop(clock),
     pauseCompaction,
-    compactionBatchRecordsMax: compactionThrottle?.batchRecordsMax,
+    compactionBatchRecordsMax: compactionThrottle?.compactionBatchRecordsMax,
     observed: { clock, observer },
     ...(deletesPerSliceMax === undefined ? {} : { deletesPerSliceMax }),
   });

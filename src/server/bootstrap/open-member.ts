@@ -72,7 +72,7 @@ export async function openMember(
   onFailure: (failure: Error) => void,
 ): Promise<OpenedMember & { readonly bootstrapCheck: BootstrapCheck }> {
   const { config, clock, fs, log, metrics, failpointHooks, queryMembers, embedding } = context;
-  const { engine, dataDir, walDir, cacheSizeBytes, compactionThrottle } = config;
+  const { engine, dataDir, walDir, cacheSizeBytes } = config;
   if (await DataDir.holdsEtcd(fs, dataDir)) {
     await assertEngineAvailable(engine);
     await steps.assertCanServe();
@@ -92,7 +92,7 @@ export async function openMember(
     kind: engine,
     cacheSizeBytes,
     memoryBytes: config.memory.storeBytes,
-    compactionThrottle,
+    compactionThrottle: config,
     clock,
     observer,
     onWritten: metrics.timings.databaseWritten,

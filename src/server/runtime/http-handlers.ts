@@ -124,7 +124,7 @@ export class HttpHandlers {
   #app(surface: HttpSurface) {
     const { operations, methods, config, metrics, observer, auditLog, memory, clock, log } = this.#options;
     const isCertificateUser = (): boolean =>
-      config.authentication.isCertificateUser && operations.node.authorizer.users.isEnabled;
+      config.isCertificateUser && operations.node.authorizer.users.isEnabled;
     const gateway = {
       methods,
       isCertificateUser,

@@ -107,7 +107,7 @@ async function createSharedServices(
 ): Promise<HttpHandlersOptions & { readonly auditLog: AuditLog | undefined }> {
   const { node, config, metrics, tls, tracer, fs, clock, log } = options;
   const { electionTimeoutMs, txnOpsMax } = config;
-  const authentication = await readAuthentication(fs, config.authentication);
+  const authentication = await readAuthentication(fs, config);
   const memory = new ClientMemory({
     bytesMax: config.memory.clientBytes,
     messageBytesMax: config.requestSizeBytesMax + limits.grpcOverheadBytes,

@@ -19,7 +19,7 @@ import { type EarlyPorts, separateHttpListeners } from "./listeners.ts";
  */
 export async function assertCanServe(context: StartContext, earlyPorts: EarlyPorts): Promise<void> {
   const { config, fs, clock, log } = context;
-  const { jwt } = await readAuthentication(fs, config.authentication);
+  const { jwt } = await readAuthentication(fs, config);
   if (jwt !== undefined) assertJwtKeys(jwt);
   for (const output of config.auditOutputs) {
     // A named pipe is not tried, because closing it would make its reader exit.

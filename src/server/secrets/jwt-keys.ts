@@ -4,7 +4,7 @@ import { UsageError } from "../../lib/errors.ts";
 import { readWhole } from "../../lib/fs/file-operations.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import type { AuthenticationSettings } from "../api/index.ts";
-import type { AuthenticationConfig } from "../config/index.ts";
+import type { Config } from "../config/index.ts";
 
 /**
  * Reads the key files named in --auth-token=jwt,... and returns the complete authentication settings. Throws
@@ -12,7 +12,7 @@ import type { AuthenticationConfig } from "../config/index.ts";
  */
 export async function readAuthentication(
   fs: Fs,
-  { jwt, ...rest }: AuthenticationConfig,
+  { jwt, ...rest }: Pick<Config, keyof AuthenticationSettings>,
 ): Promise<AuthenticationSettings> {
   if (jwt === undefined) return { ...rest, jwt };
   const { signMethod, ttlMs, publicKeyFile, privateKeyFile } = jwt;

@@ -3,253 +3,29 @@
  * either starts or fails with a specific reason.
  */
 
-import type { FlagSpec } from "./flag-spec.ts";
+import type { CompatibilityFlag, FlagType } from "./flag-spec.ts";
 
-/** etcd flags that MetaStore accepts but can safely ignore. */
-const ignoredFlags: readonly FlagSpec[] = [
-  {
-    name: "max-wals",
+function declareAs(support: CompatibilityFlag["support"]) {
+  return (name: string, type: FlagType, defaultText: string, reason: string): CompatibilityFlag => ({
+    name,
     family: "etcd",
-    group: "STORAGE",
-    type: "integer",
-    default: "5",
-    support: "ignored",
-    help: "Maximum number of WAL files to retain.",
-    reason: "MetaStore deletes a WAL file as soon as a snapshot includes all of its entries",
-  },
-  {
-    name: "unsafe-no-fsync",
-    family: "etcd",
-    group: "STORAGE",
-    type: "boolean",
-    default: "false",
-    support: "ignored",
-    help: "Disable fsync.",
-    reason: "MetaStore always syncs writes to disk",
-  },
-  {
-    name: "backend-bbolt-freelist-type",
-    family: "etcd",
-    group: "STORAGE",
-    type: "string",
-    default: "map",
-    support: "ignored",
-    help: "Type of bbolt's free list.",
-    reason: "MetaStore does not use bbolt, etcd's storage engine",
-  },
-  {
-    name: "backend-batch-interval",
-    family: "etcd",
-    group: "STORAGE",
-    type: "duration",
-    default: "0s",
-    support: "ignored",
-    help: "Maximum time before bbolt commits a batch.",
-    reason: "MetaStore does not use bbolt, etcd's storage engine",
-  },
-  {
-    name: "backend-batch-limit",
-    family: "etcd",
-    group: "STORAGE",
-    type: "integer",
-    default: "0",
-    support: "ignored",
-    help: "Maximum number of operations before bbolt commits a batch.",
-    reason: "MetaStore does not use bbolt, etcd's storage engine",
-  },
-  {
-    name: "memory-mlock",
-    family: "etcd",
-    group: "STORAGE",
-    type: "boolean",
-    default: "false",
-    support: "ignored",
-    help: "Lock the data in memory.",
-    reason: "Node cannot lock its memory; to prevent swapping, set MemorySwapMax=0 in the systemd unit",
-  },
-  {
-    name: "raft-read-timeout",
-    family: "etcd",
-    group: "CLUSTER",
-    type: "duration",
-    default: "5s",
-    support: "ignored",
-    help: "Read timeout of peer connections.",
-    reason: "MetaStore uses fixed timeouts for peer connections",
-  },
-  {
-    name: "raft-write-timeout",
-    family: "etcd",
-    group: "CLUSTER",
-    type: "duration",
-    default: "5s",
-    support: "ignored",
-    help: "Write timeout of peer connections.",
-    reason: "MetaStore uses fixed timeouts for peer connections",
-  },
-  {
-    name: "downgrade-check-time",
-    family: "etcd",
-    group: "CLUSTER",
-    type: "duration",
-    default: "5s",
-    support: "ignored",
-    help: "Interval between downgrade status checks.",
-    reason: "in-place downgrades are not supported; restore a backup with the older release instead",
-  },
-  {
-    name: "client-cert-file",
-    family: "etcd",
-    group: "SECURITY",
-    type: "string",
-    default: "",
-    support: "ignored",
-    help: "Client certificate of the JSON gateway.",
-    reason: "the JSON gateway calls the API within the same process, so it needs no client certificate",
-  },
-  {
-    name: "client-key-file",
-    family: "etcd",
-    group: "SECURITY",
-    type: "string",
-    default: "",
-    support: "ignored",
-    help: "Private key for --client-cert-file.",
-    reason: "the JSON gateway calls the API within the same process, so it needs no client key",
-  },
-  {
-    name: "socket-reuse-port",
-    family: "etcd",
-    group: "LIMITS",
-    type: "boolean",
-    default: "false",
-    support: "ignored",
-    help: "Set SO_REUSEPORT on listeners.",
-    reason: "Node 20 does not support SO_REUSEPORT",
-  },
-  {
-    name: "socket-reuse-address",
-    family: "etcd",
-    group: "LIMITS",
-    type: "boolean",
-    default: "false",
-    support: "ignored",
-    help: "Set SO_REUSEADDR on listeners.",
-    reason: "Node always sets SO_REUSEADDR",
-  },
-  {
-    name: "logger",
-    family: "etcd",
-    group: "LOGGING",
-    type: "string",
-    default: "zap",
-    support: "ignored",
-    help: "Logging library.",
-    reason: "MetaStore does not offer a choice of logging library",
-  },
-  {
-    name: "enable-pprof",
-    family: "etcd",
-    group: "LOGGING",
-    type: "boolean",
-    default: "false",
-    support: "ignored",
-    help: "Serve profiles under /debug/pprof.",
-    reason: "Go's pprof profiles are not available in Node",
-  },
-  {
-    name: "log-rotation-config-json",
-    family: "etcd",
-    group: "LOGGING",
-    type: "string",
-    default: "",
-    support: "ignored",
-    help: "Log rotation settings.",
-    reason: "MetaStore does not rotate logs",
-  },
-  {
-    name: "discovery-keepalive-time",
-    family: "etcd",
-    group: "CLUSTER",
-    type: "duration",
-    default: "2s",
-    support: "ignored",
-    help: "Keepalive interval for the discovery service.",
-    reason: "connections to the discovery service are too short-lived to need keepalive pings",
-  },
-  {
-    name: "discovery-keepalive-timeout",
-    family: "etcd",
-    group: "CLUSTER",
-    type: "duration",
-    default: "6s",
-    support: "ignored",
-    help: "Keepalive timeout for the discovery service.",
-    reason: "connections to the discovery service are too short-lived to need keepalive pings",
-  },
-  {
-    name: "discovery-fallback",
-    family: "etcd",
-    group: "CLUSTER",
-    type: "string",
-    default: "exit",
-    support: "ignored",
-    help: "What to do if discovery fails.",
-    reason: "MetaStore has no proxy mode to fall back to",
-  },
-  {
-    name: "enable-v2",
-    family: "etcd",
-    group: "CLUSTER",
-    type: "boolean",
-    default: "false",
-    support: "ignored",
-    help: "Serve the v2 API of etcd 3.5.",
-    reason: "MetaStore serves only the v3 API, like etcd 3.6 and later",
-  },
-];
+    type,
+    default: defaultText,
+    support,
+    reason,
+  });
+}
 
-/**
- * etcd flags that MetaStore rejects. An operator may rely on their effect, so ignoring them would be unsafe.
- */
-const unsupportedFlags: readonly FlagSpec[] = [
-  {
-    name: "enable-log-rotation",
-    family: "etcd",
-    group: "LOGGING",
-    type: "boolean",
-    default: "false",
-    support: "unsupported",
-    help: "Rotate log files.",
-    reason:
-      "MetaStore does not rotate logs, so the file would grow without limit; log to stderr, or use " +
-      "logrotate with copytruncate",
-  },
-  {
-    name: "discovery",
-    family: "etcd",
-    group: "CLUSTER",
-    type: "string",
-    default: "",
-    support: "unsupported",
-    help: "URL of a v2 discovery service, as in etcd 3.6.",
-    reason:
-      "v2 discovery no longer exists; use --initial-cluster, or --discovery-token with --discovery-endpoints",
-  },
-  {
-    name: "proxy",
-    family: "etcd",
-    group: "CLUSTER",
-    type: "string",
-    default: "off",
-    support: "unsupported",
-    help: "Mode of the v2 proxy of etcd 3.5.",
-    reason: 'the v2 proxy no longer exists; use "metastore grpc-proxy"',
-  },
-];
+const ignored = declareAs("ignored");
+const unsupported = declareAs("unsupported");
+const legacy = declareAs("legacy");
+
+const NO_BBOLT = "MetaStore does not use bbolt, etcd's storage engine";
+const FIXED_TIMEOUTS = "MetaStore uses fixed timeouts for peer connections";
+const NO_PINGS = "connections to the discovery service are too short-lived to need keepalive pings";
 
 /** Flags of early etcd releases, which etcd itself accepts and ignores. */
-const legacyFlags: readonly FlagSpec[] = [
+const obsoleteNames = [
   "cluster-active-size",
   "cluster-remove-delay",
   "cluster-sync-interval",
@@ -265,50 +41,89 @@ const legacyFlags: readonly FlagSpec[] = [
   "vv",
   "test.coverprofile",
   "test.outputdir",
-].map((name) => ({
-  name,
-  family: "etcd",
-  group: "LIMITS",
-  // In etcd, these flags take a value only after "=".
-  type: "boolean",
-  default: "",
-  support: "legacy",
-  help: "Ignored, as in etcd.",
-  reason: "{flag} is ignored: etcd ignores it too",
-}));
-
-/** Flags that etcd has deprecated. The warnings start with etcd's own wording. */
-const deprecatedFlags: readonly FlagSpec[] = [
-  {
-    name: "max-snapshots",
-    family: "etcd",
-    group: "STORAGE",
-    type: "integer",
-    default: "5",
-    support: "legacy",
-    help: "Maximum number of snapshot files to retain.",
-    reason:
-      "{flag} is deprecated in 3.6 and will be decommissioned in 3.8: old snapshots are deleted once a newer one " +
-      "is durable",
-  },
-  {
-    name: "v2-deprecation",
-    family: "etcd",
-    group: "STORAGE",
-    type: "choice",
-    choices: ["write-only", "write-only-skip-check", "write-only-drop-data", "gone"],
-    default: "write-only",
-    support: "legacy",
-    help: "Deprecation stage of etcd's v2 store.",
-    reason:
-      "{flag} is deprecated and scheduled for removal in v3.8. The default value is enforced, ignoring user input",
-  },
 ];
 
-/** All etcd flags that MetaStore recognizes but does not implement. */
-export const compatibilityFlags: readonly FlagSpec[] = [
-  ...ignoredFlags,
-  ...unsupportedFlags,
-  ...legacyFlags,
-  ...deprecatedFlags,
+/** The etcd flags that MetaStore recognizes but does not implement, apart from those in renamed-flags.ts. */
+export const compatibilityFlags: readonly CompatibilityFlag[] = [
+  ignored(
+    "max-wals",
+    "integer",
+    "5",
+    "MetaStore deletes a WAL file as soon as a snapshot includes all of its entries",
+  ),
+  ignored("unsafe-no-fsync", "boolean", "false", "MetaStore always syncs writes to disk"),
+  ignored("backend-bbolt-freelist-type", "string", "map", NO_BBOLT),
+  ignored("backend-batch-interval", "duration", "0s", NO_BBOLT),
+  ignored("backend-batch-limit", "integer", "0", NO_BBOLT),
+  ignored(
+    "memory-mlock",
+    "boolean",
+    "false",
+    "Node cannot lock its memory; to prevent swapping, set MemorySwapMax=0 in the systemd unit",
+  ),
+  ignored("raft-read-timeout", "duration", "5s", FIXED_TIMEOUTS),
+  ignored("raft-write-timeout", "duration", "5s", FIXED_TIMEOUTS),
+  ignored(
+    "downgrade-check-time",
+    "duration",
+    "5s",
+    "in-place downgrades are not supported; restore a backup with the older release instead",
+  ),
+  ignored(
+    "client-cert-file",
+    "string",
+    "",
+    "the JSON gateway calls the API within the same process, so it needs no client certificate",
+  ),
+  ignored(
+    "client-key-file",
+    "string",
+    "",
+    "the JSON gateway calls the API within the same process, so it needs no client key",
+  ),
+  ignored("socket-reuse-port", "boolean", "false", "Node 20 does not support SO_REUSEPORT"),
+  ignored("socket-reuse-address", "boolean", "false", "Node always sets SO_REUSEADDR"),
+  ignored("logger", "string", "zap", "MetaStore does not offer a choice of logging library"),
+  ignored("enable-pprof", "boolean", "false", "Go's pprof profiles are not available in Node"),
+  ignored("log-rotation-config-json", "string", "", "MetaStore does not rotate logs"),
+  ignored("discovery-keepalive-time", "duration", "2s", NO_PINGS),
+  ignored("discovery-keepalive-timeout", "duration", "6s", NO_PINGS),
+  ignored("discovery-fallback", "string", "exit", "MetaStore has no proxy mode to fall back to"),
+  ignored("enable-v2", "boolean", "false", "MetaStore serves only the v3 API, like etcd 3.6 and later"),
+
+  unsupported(
+    "enable-log-rotation",
+    "boolean",
+    "false",
+    "MetaStore does not rotate logs, so the file would grow without limit; log to stderr, or use " +
+      "logrotate with copytruncate",
+  ),
+  unsupported(
+    "discovery",
+    "string",
+    "",
+    "v2 discovery no longer exists; use --initial-cluster, or --discovery-token with --discovery-endpoints",
+  ),
+  unsupported("proxy", "string", "off", 'the v2 proxy no longer exists; use "metastore grpc-proxy"'),
+
+  // In etcd, these flags take a value only after "=".
+  ...obsoleteNames.map((name) => legacy(name, "boolean", "", "{flag} is ignored: etcd ignores it too")),
+
+  // These warnings start with etcd's own wording.
+  legacy(
+    "max-snapshots",
+    "integer",
+    "5",
+    "{flag} is deprecated in 3.6 and will be decommissioned in 3.8: old snapshots are deleted once a newer one " +
+      "is durable",
+  ),
+  {
+    ...legacy(
+      "v2-deprecation",
+      "choice",
+      "write-only",
+      "{flag} is deprecated and scheduled for removal in v3.8. The default value is enforced, ignoring user input",
+    ),
+    choices: ["write-only", "write-only-skip-check", "write-only-drop-data", "gone"],
+  },
 ];

@@ -1,28 +1,35 @@
-/** Combines the flag groups of this folder into the single table that defines the server's settings. */
+/** Combines the flags of this folder into one table, and infers the type of the settings from it. */
 
+import { clusterFlags } from "./cluster.ts";
 import { compatibilityFlags } from "./compatibility-flags.ts";
-import { consensusFlags } from "./consensus.ts";
-import { discoveryFlags } from "./discovery.ts";
-import type { FlagSpec } from "./flag-spec.ts";
+import type { Flag, FlagSpec } from "./flag-spec.ts";
 import { limitFlags } from "./limits.ts";
 import { loggingFlags } from "./logging.ts";
 import { memberFlags } from "./member.ts";
 import { renamedFlags } from "./renamed-flags.ts";
 import { securityFlags } from "./security.ts";
-import { shortFlags } from "./short.ts";
 import { tlsFlags } from "./tls.ts";
 
-const currentFlags: readonly FlagSpec[] = [
-  ...shortFlags,
+/** The flags that MetaStore implements. Keys must be unique across the files. */
+export const flags = {
   ...memberFlags,
-  ...discoveryFlags,
-  ...consensusFlags,
+  ...clusterFlags,
   ...limitFlags,
   ...tlsFlags,
   ...securityFlags,
   ...loggingFlags,
-  ...compatibilityFlags,
-];
+};
+
+type Flags = typeof flags;
+
+/** The parsed values of the flags that are declared with `setting`. */
+export type Settings = {
+  readonly [Key in keyof Flags as Flags[Key] extends Flag<unknown, true> ? Key : never]: ReturnType<
+    Flags[Key]["parse"]
+  >;
+};
+
+const currentFlags = [...Object.values(flags), ...compatibilityFlags];
 
 /**
  * Every flag of `metastore serve`. The command line, the environment and the config file are all parsed with

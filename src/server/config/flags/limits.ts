@@ -1,196 +1,187 @@
-/**
- * Declares the `metastore serve` flags for resource limits and storage maintenance. flags.ts merges them into
- * the full flag table.
- */
+/** The flags for the storage quota, snapshots, compaction, corruption checks, and limits on client requests. */
 
+import { UsageError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
-import type { FlagSpec } from "./flag-spec.ts";
+import { parseBoolean } from "../parse/values.ts";
+import { type GivenValue, ruleInput, setting } from "./flag-spec.ts";
+import {
+  asBoolean,
+  asChoice,
+  asClampedInteger,
+  asDurationMs,
+  asInteger,
+  asList,
+  asText,
+  converted,
+} from "./parsers.ts";
 
-/** Flags for the storage quota, snapshots, compaction, corruption checks, and limits on client requests. */
-export const limitFlags: readonly FlagSpec[] = [
-  {
-    name: "quota-auto-clear",
-    family: "metastore",
-    group: "STORAGE",
-    type: "boolean",
+/** The largest stream limit that HTTP/2 can express. As in etcd, --max-concurrent-streams=0 selects it. */
+const STREAMS_MAX = 4_294_967_295;
+
+const supportedGates = ["CompactHashCheck", "InitialCorruptCheck"];
+/**
+ * The names that etcd accepts in --feature-gates. MetaStore accepts them all, but implements only CompactHashCheck
+ * and InitialCorruptCheck. The gate AllAlpha turns on both, unless they are set individually.
+ */
+const featureGates = [
+  ...supportedGates,
+  "FastLeaseKeepAlive",
+  "LeaseCheckpoint",
+  "LeaseCheckpointPersist",
+  "PriorityRequest",
+  "SetMemberLocalAddr",
+  "StopGRPCServiceOnDefrag",
+  "TxnModeWriteWithSharedBuffer",
+  "AllAlpha",
+  "AllBeta",
+];
+
+export const limitFlags = {
+  isQuotaAlarmClearing: setting("quota-auto-clear", "metastore", "STORAGE", {
+    parser: asBoolean,
     default: "true",
-    support: "supported",
     help:
       "Automatically clear a NOSPACE alarm raised by the storage quota once usage falls below 90% of the " +
       "quota.",
-  },
-  {
-    name: "snapshot-count",
-    family: "etcd",
-    group: "STORAGE",
-    type: "integer",
+  }),
+  snapshotCount: setting("snapshot-count", "etcd", "STORAGE", {
+    parser: asClampedInteger({ zero: 10_000 }),
     default: "10000",
-    support: "supported",
     help:
       "Number of applied log entries after which a snapshot may be taken. The snapshot is deferred while " +
       "the log is small compared with the data, and taken earlier if the log grows very large.",
-  },
-  {
-    name: "bootstrap-defrag-threshold-megabytes",
-    family: "etcd",
-    group: "STORAGE",
-    type: "integer",
+  }),
+  startDefragBytesMin: setting("bootstrap-defrag-threshold-megabytes", "etcd", "STORAGE", {
+    parser: converted(asClampedInteger({ max: 2 ** 32 }), (mebibytes) => mebibytes * 1_048_576 || undefined),
     default: "0",
-    support: "supported",
     help: "Defragment at startup if that would free at least this many MiB. 0 disables it.",
-  },
-  {
-    name: "quota-backend-bytes",
-    family: "etcd",
-    group: "STORAGE",
-    type: "integer",
+  }),
+  quotaBackendBytes: ruleInput("quota-backend-bytes", "etcd", "STORAGE", {
+    parser: asClampedInteger({ min: Number.MIN_SAFE_INTEGER, isSigned: true }),
     default: "0",
-    support: "supported",
     help:
       "Storage quota in bytes. Exceeding it raises the NOSPACE alarm, which blocks writes that add data. 0 " +
       `selects ${limits.quotaBytes}, and a negative value disables the quota. With --storage memory, the ` +
       "quota is capped at what fits in memory.",
-  },
-  {
-    name: "auto-compaction-mode",
-    family: "etcd",
-    group: "STORAGE",
-    type: "choice",
-    choices: ["periodic", "revision"],
+  }),
+  autoCompactionMode: ruleInput("auto-compaction-mode", "etcd", "STORAGE", {
+    parser: asChoice(["periodic", "revision"]),
     default: "periodic",
-    support: "supported",
     help:
       "How to interpret --auto-compaction-retention: as a time (periodic) or as a number of revisions " +
       "(revision).",
-  },
-  {
-    name: "auto-compaction-retention",
-    family: "etcd",
-    group: "STORAGE",
-    type: "string",
+  }),
+  autoCompactionRetention: ruleInput("auto-compaction-retention", "etcd", "STORAGE", {
+    parser: asText,
     default: "0",
-    support: "supported",
     help:
       "Amount of key history to retain: hours or a duration such as 30m in periodic mode, or a number of " +
       "revisions in revision mode. 0 disables automatic compaction.",
-  },
-  {
-    name: "compaction-batch-limit",
-    family: "etcd",
-    group: "STORAGE",
-    type: "integer",
+  }),
+  compactionBatchRecordsMax: setting("compaction-batch-limit", "etcd", "STORAGE", {
+    parser: converted(asClampedInteger({ isSigned: true }), (records) => records || undefined),
     default: "0",
-    support: "supported",
     help: "Maximum number of key versions that a compaction examines in one batch. A built-in limit of a few hundred always applies, so this flag can only lower it. 0 selects the built-in limit.",
-  },
-  {
-    name: "compaction-sleep-interval",
-    family: "etcd",
-    group: "STORAGE",
-    type: "duration",
+  }),
+  compactionPauseMsMin: setting("compaction-sleep-interval", "etcd", "STORAGE", {
+    parser: asDurationMs(),
     default: "0s",
-    support: "supported",
     help: "Minimum pause between compaction batches. The pause is longer after a slow batch.",
-  },
-  {
-    name: "corrupt-check-time",
-    family: "etcd",
-    group: "STORAGE",
-    type: "duration",
+  }),
+  corruptCheckTimeMs: ruleInput("corrupt-check-time", "etcd", "STORAGE", {
+    parser: asDurationMs(),
     default: "0s",
-    support: "supported",
     help:
       "Interval between corruption checks, in which every member reads and hashes all of its keys. A " +
       "mismatch raises the CORRUPT alarm. 0 disables the checks.",
-  },
-  {
-    name: "compact-hash-check-time",
-    family: "etcd",
-    group: "STORAGE",
-    type: "duration",
+  }),
+  compactHashCheckTimeMs: ruleInput("compact-hash-check-time", "etcd", "STORAGE", {
+    parser: converted(asDurationMs(), assertCheckInterval),
     default: "1m",
-    support: "supported",
     help:
       "Interval between comparisons of the members' hashes of the latest compaction. Requires " +
       "--feature-gates=CompactHashCheck=true.",
-  },
-  {
-    name: "feature-gates",
-    family: "etcd",
-    group: "CLUSTER",
-    type: "list",
-    default: "",
-    support: "supported",
+  }),
+  featureGates: ruleInput("feature-gates", "etcd", "CLUSTER", {
+    parser: converted(asList, parseGates),
     help:
       "Comma-separated etcd feature gates, each as Name=true or Name=false. Two have an effect: " +
       "CompactHashCheck compares the members' hashes after compactions, and InitialCorruptCheck compares " +
       "them before a starting member serves clients.",
-  },
-  {
-    name: "max-txn-ops",
-    family: "etcd",
-    group: "LIMITS",
-    type: "integer",
+  }),
+  txnOpsMax: setting("max-txn-ops", "etcd", "LIMITS", {
+    parser: asClampedInteger({ max: 1_000_000 }),
     default: String(limits.txnOpsMax),
-    support: "supported",
     help: "Maximum number of comparisons in a transaction, and of operations in each of its two branches.",
-  },
-  {
-    name: "max-request-bytes",
-    family: "etcd",
-    group: "LIMITS",
-    type: "integer",
+  }),
+  requestSizeBytesMax: setting("max-request-bytes", "etcd", "LIMITS", {
+    parser: asClampedInteger({ min: limits.requestSizeBytesMin, max: limits.proposalBytesInFlightMax / 2 }),
     default: String(limits.requestSizeBytesMax),
-    support: "supported",
     help: "Maximum size of a write request, in bytes. Read requests may be up to 512 KiB larger.",
-  },
-  {
-    name: "max-concurrent-streams",
-    family: "etcd",
-    group: "LIMITS",
-    type: "integer",
+  }),
+  concurrentStreamsMax: setting("max-concurrent-streams", "etcd", "LIMITS", {
+    parser: converted(asInteger({ min: 0, max: STREAMS_MAX }), (streams) => streams || STREAMS_MAX),
     default: "65536",
-    support: "supported",
     help:
       "Maximum number of concurrent gRPC requests and streams on one client connection. Unlike in etcd, the " +
       "default is not unlimited.",
-  },
-  {
-    name: "grpc-keepalive-min-time",
-    family: "etcd",
-    group: "LIMITS",
-    type: "duration",
+  }),
+  keepaliveMinTimeMs: ruleInput("grpc-keepalive-min-time", "etcd", "LIMITS", {
+    parser: asDurationMs({ zero: 300_000 }),
     default: "5s",
-    support: "supported",
     help: "Minimum interval between a client's keepalive pings while it has a request or stream open; otherwise the minimum is 2h. A client that keeps pinging more often is disconnected.",
-  },
-  {
-    name: "grpc-keepalive-interval",
-    family: "etcd",
-    group: "LIMITS",
-    type: "duration",
+  }),
+  keepaliveIntervalMs: ruleInput("grpc-keepalive-interval", "etcd", "LIMITS", {
+    parser: asDurationMs(),
     default: "2h",
-    support: "supported",
     help: "Interval between checks for idle client connections, which the server then pings. The checks run at least once a minute, even if this is longer.",
-  },
-  {
-    name: "grpc-keepalive-timeout",
-    family: "etcd",
-    group: "LIMITS",
-    type: "duration",
+  }),
+  keepaliveTimeoutMs: ruleInput("grpc-keepalive-timeout", "etcd", "LIMITS", {
+    parser: asDurationMs(),
     default: "20s",
-    support: "supported",
     help: "Time to wait for the response to a keepalive ping before closing the connection.",
-  },
-  {
-    name: "watch-progress-notify-interval",
-    family: "etcd",
-    group: "LIMITS",
-    type: "duration",
+  }),
+  watchProgressIntervalMs: setting("watch-progress-notify-interval", "etcd", "LIMITS", {
+    parser: asDurationMs({ zero: 600_000, min: 100 }),
     default: "0s",
-    support: "supported",
     help:
       "Interval between progress notifications to idle watchers that request them. A value below 100ms is raised to 100ms; 0 " +
       "selects 10m.",
-  },
-];
+  }),
+};
+
+function assertCheckInterval(intervalMs: number): number {
+  if (intervalMs > 0) return intervalMs;
+  throw new UsageError("--compact-hash-check-time must be greater than 0", "Use a duration such as 1m.");
+}
+
+/** Returns which of the implemented gates are on. Throws UsageError for a gate that etcd does not know either. */
+function parseGates(items: readonly string[], { warnings }: GivenValue) {
+  const gates = new Map(items.map(readGate));
+  for (const name of gates.keys()) {
+    if (!supportedGates.includes(name) && name !== "AllAlpha")
+      warnings.push(`--feature-gates: ${name} has no effect in MetaStore`);
+  }
+  const isOn = (name: string): boolean => gates.get(name) ?? gates.get("AllAlpha") ?? false;
+  return {
+    hasInitialCorruptCheck: isOn("InitialCorruptCheck"),
+    hasCompactHashCheck: isOn("CompactHashCheck"),
+  };
+}
+
+function readGate(text: string): [name: string, isOn: boolean] {
+  const [, name = "", value = ""] = /^(\w+)\s*=\s*(true|false|[tf10])$/i.exec(text) ?? [];
+  if (value === "") {
+    throw new UsageError(
+      `--feature-gates: ${JSON.stringify(text)} is malformed`,
+      "Use Name=true or Name=false.",
+    );
+  }
+  if (!featureGates.includes(name)) {
+    throw new UsageError(
+      `--feature-gates: unrecognized feature gate: ${name}`,
+      `Known feature gates: ${featureGates.join(", ")}.`,
+    );
+  }
+  return [name, parseBoolean({ text: value, source: "--feature-gates" })];
+}

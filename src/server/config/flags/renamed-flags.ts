@@ -3,7 +3,8 @@
  * as kubeadm still pass them, so each one sets its replacement and logs a warning.
  */
 
-import type { FlagSpec } from "./flag-spec.ts";
+import type { CompatibilityFlag, FlagSpec, FlagType } from "./flag-spec.ts";
+import { limitFlags } from "./limits.ts";
 
 const PREFIX = "experimental-";
 
@@ -40,25 +41,25 @@ const gates = {
 };
 
 /** Returns the former flags, given the flags that replace them. */
-export function renamedFlags(current: readonly FlagSpec[]): FlagSpec[] {
-  const former = (name: string, type: FlagSpec["type"], flag: string, gate?: string): FlagSpec => {
+export function renamedFlags(current: readonly FlagSpec[]): CompatibilityFlag[] {
+  const former = (name: string, type: FlagType, flag: string, gate?: string): CompatibilityFlag => {
     const replacement = gate === undefined ? `--${flag}` : `--${flag}=${gate}=BOOLEAN`;
     return {
       name: PREFIX + name,
       family: "etcd",
-      group: "LIMITS",
       type,
       default: "",
       support: "legacy",
-      help: `Former name of ${replacement}.`,
       reason: `{flag} is deprecated; use ${replacement} instead`,
-      replacement: { flag, gate },
+      replacement: { flag, gate, usage: replacement },
     };
   };
   return [
     ...current
       .filter(({ name }) => unprefixedNames.includes(name))
       .map(({ name, type }) => former(name, type, name)),
-    ...Object.entries(gates).map(([name, gate]) => former(name, "boolean", "feature-gates", gate)),
+    ...Object.entries(gates).map(([name, gate]) =>
+      former(name, "boolean", limitFlags.featureGates.name, gate),
+    ),
   ];
 }

@@ -1,92 +1,120 @@
-/** Declares the `metastore serve` flags for access control. The TLS flags are in tls.ts. */
+/** The flags for authentication and for access to the HTTP endpoints. The TLS flags are in tls.ts. */
 
-import type { FlagSpec } from "./flag-spec.ts";
+import { UsageError } from "../../../lib/errors.ts";
+import { parseDurationMs } from "../parse/values.ts";
+import { type GivenValue, setting } from "./flag-spec.ts";
+import { asBoolean, asClampedInteger, asInteger, asList, converted, warnReplaced } from "./parsers.ts";
 
-/** Flags for authentication and for access to the HTTP endpoints. */
-export const securityFlags: readonly FlagSpec[] = [
-  {
-    name: "auth-token",
-    family: "etcd",
-    group: "SECURITY",
-    type: "string",
+export interface JwtConfig {
+  readonly signMethod: string;
+  /** Path of the key that verifies tokens. */
+  readonly publicKeyFile: string | undefined;
+  readonly privateKeyFile: string | undefined;
+  readonly ttlMs: number;
+}
+
+const TOKEN_TTL_SECONDS = 300;
+const BCRYPT_COST_DEFAULT = 10;
+/** Highest allowed bcrypt cost. Hashing one password takes about five seconds at this cost. */
+const BCRYPT_COST_MAX = 16;
+/** bcrypt ignores everything after the first 72 bytes of a password. */
+const PASSWORD_LENGTH_MAX = 72;
+const SIGN_METHOD = /^(?:(?:RS|PS|ES|HS)(?:256|384|512)|EdDSA)$/;
+const JWT_OPTIONS = ["pub-key", "priv-key", "sign-method", "ttl"];
+const jwtHint =
+  "Use --auth-token=simple, or for example --auth-token=jwt,pub-key=FILE,priv-key=FILE,sign-method=RS256,ttl=10m.";
+
+export const securityFlags = {
+  jwt: setting("auth-token", "etcd", "SECURITY", {
+    parser: { type: "string", parse: parseJwtOptions },
     default: "simple",
-    support: "supported",
     help:
       "Type of authentication tokens: simple, or jwt with options, as in " +
       "jwt,pub-key=FILE,priv-key=FILE,sign-method=RS256,ttl=10m.",
-  },
-  {
-    name: "auth-token-ttl",
-    family: "etcd",
-    group: "SECURITY",
-    type: "integer",
-    default: "300",
-    support: "supported",
+  }),
+  tokenTtlMs: setting("auth-token-ttl", "etcd", "SECURITY", {
+    parser: converted(
+      asClampedInteger({ max: 1_000_000_000, zero: TOKEN_TTL_SECONDS }),
+      (seconds) => seconds * 1_000,
+    ),
+    default: String(TOKEN_TTL_SECONDS),
     help: "Time after which an unused simple token expires, in seconds.",
-  },
-  {
-    name: "bcrypt-cost",
-    family: "etcd",
-    group: "SECURITY",
-    type: "integer",
-    default: "10",
-    support: "supported",
+  }),
+  bcryptCost: setting("bcrypt-cost", "etcd", "SECURITY", {
+    parser: converted(asClampedInteger(), usableBcryptCost),
+    default: String(BCRYPT_COST_DEFAULT),
     help: "bcrypt cost for hashing new passwords, from 4 to 16. Each increment doubles the hashing time.",
-  },
-  {
-    name: "password-min-length",
-    family: "metastore",
-    group: "SECURITY",
-    type: "integer",
+  }),
+  passwordLengthMin: setting("password-min-length", "metastore", "SECURITY", {
+    parser: asInteger({ min: 0, max: PASSWORD_LENGTH_MAX }),
     default: "0",
-    support: "supported",
     help: "Minimum number of characters in a new password, up to 72. A password that the client sends as a hash is not checked. Use the same value on all members.",
-  },
-  {
-    name: "enable-grpc-gateway",
-    family: "etcd",
-    group: "SECURITY",
-    type: "boolean",
+  }),
+  hasGateway: setting("enable-grpc-gateway", "etcd", "SECURITY", {
+    parser: asBoolean,
     default: "true",
-    support: "supported",
     help: "Also serve the etcd API as JSON over HTTP, under /v3/ on the client URLs.",
-  },
-  {
-    name: "ui",
-    family: "metastore",
-    group: "SECURITY",
-    type: "boolean",
+  }),
+  hasConsole: setting("ui", "metastore", "SECURITY", {
+    parser: asBoolean,
     default: "true",
-    support: "supported",
     help: "Serve the web console at /ui on the client URLs and on --port. With --ui=false, the REST API that the console uses stays available.",
-  },
-  {
-    name: "gateway-cert-auth",
-    family: "metastore",
-    group: "SECURITY",
-    type: "boolean",
+  }),
+  isGatewayCertificateUser: setting("gateway-cert-auth", "metastore", "SECURITY", {
+    parser: asBoolean,
     default: "false",
-    support: "supported",
     help: "Use the client certificate's common name as the user name for JSON gateway requests that have no token. Does not apply to cross-origin requests from browsers. Needs --client-cert-auth. Do not set it if a proxy with its own certificate forwards requests.",
-  },
-  {
-    name: "cors",
-    family: "etcd",
-    group: "SECURITY",
-    type: "list",
+  }),
+  corsOrigins: setting("cors", "etcd", "SECURITY", {
+    parser: asList,
     default: "*",
-    support: "supported",
     help:
       "Comma-separated origins that may call the HTTP endpoints from a browser (CORS). The REST API " +
       "(/v1) and --port allow no other origin unless this flag is set.",
-  },
-  {
-    name: "host-whitelist",
-    family: "etcd",
-    group: "SECURITY",
-    type: "list",
+  }),
+  hostWhitelist: setting("host-whitelist", "etcd", "SECURITY", {
+    parser: asList,
     default: "*",
-    support: "supported",
     help: "Host names to accept in the Host header of HTTP requests without TLS; * accepts any. The REST API (/v1), the console, --port and the peer URLs always accept IP addresses and this member's own host names. The first three accept other names only if this flag is set explicitly.",
-  },
-];
+  }),
+};
+
+/** Returns the bcrypt cost. As in etcd, a cost that bcrypt does not define selects the default. */
+function usableBcryptCost(cost: number, value: GivenValue): number {
+  if (cost < 4 || cost > 31) {
+    warnReplaced(value, "is not a bcrypt cost", BCRYPT_COST_DEFAULT);
+    return BCRYPT_COST_DEFAULT;
+  }
+  if (cost <= BCRYPT_COST_MAX) return cost;
+  throw new UsageError(
+    `${value.source}: a cost of ${cost} is not supported, because checking one password would take ten seconds or more`,
+    `Use a cost from 4 to ${BCRYPT_COST_MAX}.`,
+  );
+}
+
+/** Parses --auth-token. Returns undefined if simple tokens are used. */
+function parseJwtOptions({ text, source, warnings }: GivenValue): JwtConfig | undefined {
+  const [kind, ...pairs] = text.split(",");
+  if (kind === "simple" || text === "") return undefined;
+  const reject = (reason: string): never => {
+    throw new UsageError(`${source}: ${reason}`, jwtHint);
+  };
+  if (kind !== "jwt") reject(`unknown token type ${JSON.stringify(kind)}`);
+  const options = new Map<string, string>();
+  for (const pair of pairs) {
+    const [name = "", value, ...rest] = pair.split("=");
+    if (value === undefined || rest.length > 0 || options.has(name))
+      reject(`JWT option ${JSON.stringify(pair)} is malformed or repeated`);
+    if (!JWT_OPTIONS.includes(name)) warnings.push(`${source}: ignoring the unknown JWT option ${name}`);
+    options.set(name, value as string);
+  }
+  const signMethod = options.get("sign-method") ?? "";
+  if (!SIGN_METHOD.test(signMethod))
+    reject(`missing or unsupported sign-method ${JSON.stringify(signMethod)}`);
+  return {
+    signMethod,
+    publicKeyFile: options.get("pub-key") || undefined,
+    privateKeyFile: options.get("priv-key") || undefined,
+    ttlMs: parseDurationMs({ text: options.get("ttl") || `${TOKEN_TTL_SECONDS}s`, source }),
+  };
+}

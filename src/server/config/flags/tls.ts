@@ -1,218 +1,149 @@
+/** The flags for TLS on client and peer connections. */
+
+import type { SecureVersion } from "node:tls";
+import { UsageError } from "../../../lib/errors.ts";
+import { opensslCiphers } from "./cipher-suites.ts";
+import { ruleInput, setting } from "./flag-spec.ts";
+import { asBoolean, asClampedInteger, asList, asText, converted } from "./parsers.ts";
+
+/** The path of a TLS file with the name of its flag, for error messages. */
+export interface NamedFile {
+  readonly flag: string;
+  readonly path: string;
+}
+
+const asFile = converted(asText, (path, { flag }): NamedFile | undefined =>
+  path === "" ? undefined : { flag: `--${flag.name}`, path },
+);
+
 /**
- * Declares the `metastore serve` flags for certificates and encryption. flags.ts merges them into the full
- * flag table.
+ * Parses the certificate names that a flag such as --peer-cert-allowed-cn allows. Throws UsageError if the flag is
+ * set but lists no name, or has spaces around a name. Ignoring these mistakes would accept certificates that etcd
+ * rejects.
  */
+const asAllowedNames = converted(asList, (names, { text, source, isSet }) => {
+  const isLiteral = names.length > 0 && text.split(",").every((name) => name === name.trim());
+  if (isLiteral || !isSet) return names;
+  throw new UsageError(
+    `${source}: ${JSON.stringify(text)} contains no name, or has spaces around a name`,
+    "List the allowed names, separated by commas only. To allow every name, remove the setting.",
+  );
+});
 
-import type { FlagSpec } from "./flag-spec.ts";
+const asTlsVersion = converted(asText, (text, { source, flag }): SecureVersion | undefined => {
+  if (text === "") return undefined;
+  if (text === "TLS1.2") return "TLSv1.2";
+  if (text === "TLS1.3") return "TLSv1.3";
+  throw new UsageError(
+    `${source}: unexpected TLS version ${JSON.stringify(text)} (must be one of: TLS1.2, TLS1.3)`,
+    `For example, use --${flag.name}=TLS1.2.`,
+  );
+});
 
-/** Flags for TLS on client and peer connections. */
-export const tlsFlags: readonly FlagSpec[] = [
-  {
-    name: "cert-file",
-    family: "etcd",
-    group: "SECURITY",
-    type: "string",
-    default: "",
-    support: "supported",
+export const tlsFlags = {
+  certFile: ruleInput("cert-file", "etcd", "SECURITY", {
+    parser: asFile,
     help: "Server certificate file (PEM) for https client URLs.",
-  },
-  {
-    name: "key-file",
-    family: "etcd",
-    group: "SECURITY",
-    type: "string",
-    default: "",
-    support: "supported",
+  }),
+  keyFile: ruleInput("key-file", "etcd", "SECURITY", {
+    parser: asFile,
     help: "Private key file (PEM) for --cert-file.",
-  },
-  {
-    name: "trusted-ca-file",
-    family: "etcd",
-    group: "SECURITY",
-    type: "string",
-    default: "",
-    support: "supported",
+  }),
+  trustedCaFile: ruleInput("trusted-ca-file", "etcd", "SECURITY", {
+    parser: asFile,
     help: "CA file (PEM) for verifying client certificates. If set, clients must present a certificate.",
-  },
-  {
-    name: "client-cert-auth",
-    family: "etcd",
-    group: "SECURITY",
-    type: "boolean",
+  }),
+  isCertificateUser: setting("client-cert-auth", "etcd", "SECURITY", {
+    parser: asBoolean,
     default: "false",
-    support: "supported",
     help: "Require clients to present a certificate. With authentication enabled, its common name is the user name for gRPC requests that have no token.",
-  },
-  {
-    name: "client-crl-file",
-    family: "etcd",
-    group: "SECURITY",
-    type: "string",
-    default: "",
-    support: "supported",
+  }),
+  clientCrlFile: ruleInput("client-crl-file", "etcd", "SECURITY", {
+    parser: asFile,
     help: "Certificate revocation list (PEM or DER). Clients with a revoked certificate are rejected.",
-  },
-  {
-    name: "client-cert-allowed-hostname",
-    family: "etcd",
-    group: "SECURITY",
-    type: "list",
-    default: "",
-    support: "supported",
+  }),
+  clientCertAllowedHostname: ruleInput("client-cert-allowed-hostname", "etcd", "SECURITY", {
+    parser: asAllowedNames,
     help: "Accept only client certificates that are valid for one of these host names.",
-  },
-  {
-    name: "auto-tls",
-    family: "etcd",
-    group: "SECURITY",
-    type: "boolean",
+  }),
+  autoTls: ruleInput("auto-tls", "etcd", "SECURITY", {
+    parser: asBoolean,
     default: "false",
-    support: "supported",
     help:
       "Generate a self-signed server certificate in DATA-DIR/fixtures/client. Traffic is encrypted but not " +
       "authenticated.",
-  },
-  {
-    name: "peer-cert-file",
-    family: "etcd",
-    group: "SECURITY",
-    type: "string",
-    default: "",
-    support: "supported",
+  }),
+  peerCertFile: ruleInput("peer-cert-file", "etcd", "SECURITY", {
+    parser: asFile,
     help: "Certificate file (PEM) for https peer URLs.",
-  },
-  {
-    name: "peer-key-file",
-    family: "etcd",
-    group: "SECURITY",
-    type: "string",
-    default: "",
-    support: "supported",
+  }),
+  peerKeyFile: ruleInput("peer-key-file", "etcd", "SECURITY", {
+    parser: asFile,
     help: "Private key file (PEM) for --peer-cert-file.",
-  },
-  {
-    name: "peer-client-cert-file",
-    family: "etcd",
-    group: "SECURITY",
-    type: "string",
-    default: "",
-    support: "supported",
+  }),
+  peerClientCertFile: ruleInput("peer-client-cert-file", "etcd", "SECURITY", {
+    parser: asFile,
     help:
       "Certificate file (PEM) to present when connecting to peers. It must name this member or its host, " +
       "or be the same on all members. Defaults to --peer-cert-file.",
-  },
-  {
-    name: "peer-client-key-file",
-    family: "etcd",
-    group: "SECURITY",
-    type: "string",
-    default: "",
-    support: "supported",
+  }),
+  peerClientKeyFile: ruleInput("peer-client-key-file", "etcd", "SECURITY", {
+    parser: asFile,
     help: "Private key file (PEM) for --peer-client-cert-file.",
-  },
-  {
-    name: "peer-trusted-ca-file",
-    family: "etcd",
-    group: "SECURITY",
-    type: "string",
-    default: "",
-    support: "supported",
+  }),
+  peerTrustedCaFile: ruleInput("peer-trusted-ca-file", "etcd", "SECURITY", {
+    parser: asFile,
     help: "CA file (PEM) for verifying peer certificates. If set, peers must present a certificate.",
-  },
-  {
-    name: "peer-client-cert-auth",
-    family: "etcd",
-    group: "SECURITY",
-    type: "boolean",
+  }),
+  peerClientCertAuth: ruleInput("peer-client-cert-auth", "etcd", "SECURITY", {
+    parser: asBoolean,
     default: "false",
-    support: "supported",
     help: "Require peers to present a certificate when they connect.",
-  },
-  {
-    name: "peer-crl-file",
-    family: "etcd",
-    group: "SECURITY",
-    type: "string",
-    default: "",
-    support: "supported",
+  }),
+  peerCrlFile: ruleInput("peer-crl-file", "etcd", "SECURITY", {
+    parser: asFile,
     help: "Certificate revocation list (PEM or DER). Peers with a revoked certificate are rejected.",
-  },
-  {
-    name: "peer-cert-allowed-cn",
-    family: "etcd",
-    group: "SECURITY",
-    type: "list",
-    default: "",
-    support: "supported",
+  }),
+  peerCertAllowedCn: ruleInput("peer-cert-allowed-cn", "etcd", "SECURITY", {
+    parser: asAllowedNames,
     help: "Accept only peer certificates that have one of these common names.",
-  },
-  {
-    name: "peer-cert-allowed-hostname",
-    family: "etcd",
-    group: "SECURITY",
-    type: "list",
-    default: "",
-    support: "supported",
+  }),
+  peerCertAllowedHostname: ruleInput("peer-cert-allowed-hostname", "etcd", "SECURITY", {
+    parser: asAllowedNames,
     help: "Accept only peer certificates that are valid for one of these host names.",
-  },
-  {
-    name: "peer-auto-tls",
-    family: "etcd",
-    group: "SECURITY",
-    type: "boolean",
+  }),
+  peerAutoTls: ruleInput("peer-auto-tls", "etcd", "SECURITY", {
+    parser: asBoolean,
     default: "false",
-    support: "supported",
     help:
       "Generate a self-signed peer certificate in DATA-DIR/fixtures/peer. Peer traffic is encrypted but not " +
       "authenticated.",
-  },
-  {
-    name: "peer-skip-client-san-verification",
-    family: "etcd",
-    group: "SECURITY",
-    type: "boolean",
+  }),
+  peerSkipClientSanVerification: ruleInput("peer-skip-client-san-verification", "etcd", "SECURITY", {
+    parser: asBoolean,
     default: "false",
-    support: "supported",
     help:
       "Do not check that a connecting peer's certificate is valid for that peer's host. Any certificate " +
       "from the peer CA can then impersonate every member.",
-  },
-  {
-    name: "self-signed-cert-validity",
-    family: "etcd",
-    group: "SECURITY",
-    type: "integer",
+  }),
+  selfSignedYears: setting("self-signed-cert-validity", "etcd", "SECURITY", {
+    parser: asClampedInteger({ min: 1, max: 100 }),
     default: "1",
-    support: "supported",
     help: "Validity period of the certificates generated by --auto-tls and --peer-auto-tls, in years.",
-  },
-  {
-    name: "cipher-suites",
-    family: "etcd",
-    group: "SECURITY",
-    type: "list",
-    default: "",
-    support: "supported",
+  }),
+  cipherSuites: ruleInput("cipher-suites", "etcd", "SECURITY", {
+    parser: converted(asList, (names, { warnings }) => opensslCiphers(names, warnings)),
     help:
       "Comma-separated TLS 1.2 cipher suites, by their Go names, in order of preference. Defaults to the " +
       "suites that HTTP/2 allows. Weak suites, such as TLS_RSA_*, are left out with a warning.",
-  },
-  {
-    name: "tls-min-version",
-    family: "etcd",
-    group: "SECURITY",
-    type: "string",
+  }),
+  tlsMinVersion: ruleInput("tls-min-version", "etcd", "SECURITY", {
+    parser: asTlsVersion,
     default: "TLS1.2",
-    support: "supported",
     help: "Minimum TLS version: TLS1.2 or TLS1.3.",
-  },
-  {
-    name: "tls-max-version",
-    family: "etcd",
-    group: "SECURITY",
-    type: "string",
-    default: "",
-    support: "supported",
+  }),
+  tlsMaxVersion: ruleInput("tls-max-version", "etcd", "SECURITY", {
+    parser: asTlsVersion,
     help: "Maximum TLS version: TLS1.2 or TLS1.3. Defaults to TLS1.3.",
-  },
-];
+  }),
+};

@@ -3,6 +3,7 @@
 import { type Document, parseAllDocuments, type Tags, visit } from "yaml";
 import { UsageError } from "../../../lib/errors.ts";
 import { type FlagSpec, isAllowList } from "../flags/flag-spec.ts";
+import { flags, serveFlags } from "../flags/flags.ts";
 import type { RawValue } from "./values.ts";
 
 export interface ConfigFile {
@@ -22,44 +23,44 @@ interface Section {
 /** The settings that etcd's config file nests in sections. All other keys are flag names. */
 const sections: Section = {
   "client-transport-security": {
-    "cert-file": "cert-file",
-    "key-file": "key-file",
+    "cert-file": flags.certFile.name,
+    "key-file": flags.keyFile.name,
     "client-cert-file": "client-cert-file",
     "client-key-file": "client-key-file",
-    "client-cert-auth": "client-cert-auth",
-    "trusted-ca-file": "trusted-ca-file",
-    "auto-tls": "auto-tls",
-    "allowed-hostname": "client-cert-allowed-hostname",
-    "crl-file": "client-crl-file",
+    "client-cert-auth": flags.isCertificateUser.name,
+    "trusted-ca-file": flags.trustedCaFile.name,
+    "auto-tls": flags.autoTls.name,
+    "allowed-hostname": flags.clientCertAllowedHostname.name,
+    "crl-file": flags.clientCrlFile.name,
   },
   "peer-transport-security": {
-    "cert-file": "peer-cert-file",
-    "key-file": "peer-key-file",
-    "client-cert-file": "peer-client-cert-file",
-    "client-key-file": "peer-client-key-file",
-    "client-cert-auth": "peer-client-cert-auth",
-    "trusted-ca-file": "peer-trusted-ca-file",
-    "auto-tls": "peer-auto-tls",
-    "allowed-cn": "peer-cert-allowed-cn",
-    "allowed-hostname": "peer-cert-allowed-hostname",
-    "skip-client-san-verification": "peer-skip-client-san-verification",
-    "crl-file": "peer-crl-file",
+    "cert-file": flags.peerCertFile.name,
+    "key-file": flags.peerKeyFile.name,
+    "client-cert-file": flags.peerClientCertFile.name,
+    "client-key-file": flags.peerClientKeyFile.name,
+    "client-cert-auth": flags.peerClientCertAuth.name,
+    "trusted-ca-file": flags.peerTrustedCaFile.name,
+    "auto-tls": flags.peerAutoTls.name,
+    "allowed-cn": flags.peerCertAllowedCn.name,
+    "allowed-hostname": flags.peerCertAllowedHostname.name,
+    "skip-client-san-verification": flags.peerSkipClientSanVerification.name,
+    "crl-file": flags.peerCrlFile.name,
   },
   "discovery-config": {
-    endpoints: "discovery-endpoints",
-    token: "discovery-token",
-    "dial-timeout": "discovery-dial-timeout",
-    "request-timeout": "discovery-request-timeout",
+    endpoints: flags.discoveryEndpoints.name,
+    token: flags.discoveryToken.name,
+    "dial-timeout": flags.discoveryDialTimeoutMs.name,
+    "request-timeout": flags.discoveryRequestTimeoutMs.name,
     "keepalive-time": "discovery-keepalive-time",
     "keepalive-timeout": "discovery-keepalive-timeout",
     secure: {
-      cert: "discovery-cert",
-      key: "discovery-key",
-      cacert: "discovery-cacert",
-      "insecure-transport": "discovery-insecure-transport",
-      "insecure-skip-tls-verify": "discovery-insecure-skip-tls-verify",
+      cert: flags.discoveryCert.name,
+      key: flags.discoveryKey.name,
+      cacert: flags.discoveryCacert.name,
+      "insecure-transport": flags.discoveryInsecureTransport.name,
+      "insecure-skip-tls-verify": flags.discoveryInsecureSkipTlsVerify.name,
     },
-    auth: { username: "discovery-user", password: "discovery-password" },
+    auth: { username: flags.discoveryUser.name, password: flags.discoveryPassword.name },
   },
   "socket-options": { "reuse-port": "socket-reuse-port", "reuse-address": "socket-reuse-address" },
 };
@@ -83,7 +84,7 @@ const unsupportedKeys = new Set(["client-transport-security.allowed-cn", "client
  * @throws UsageError if the YAML is invalid, a value has the wrong type, or a security setting would not have the
  *   effect that it has in etcd.
  */
-export function parseConfigFile(path: string, text: string, flags: readonly FlagSpec[]): ConfigFile {
+export function parseConfigFile(path: string, text: string): ConfigFile {
   const options = { version: "1.1", customTags: withoutTimes, uniqueKeys: false, intAsBigInt: true } as const;
   const [document] = parseAllDocuments(text, options);
   const problem = document?.errors[0];
@@ -91,7 +92,7 @@ export function parseConfigFile(path: string, text: string, flags: readonly Flag
   const topLevel = new Map<string, RawValue>();
   const nested = new Map<string, RawValue>();
   const warnings: string[] = [];
-  const known = new Map(flags.map((flag) => [flag.name, flag]));
+  const known = new Map(serveFlags.map((flag) => [flag.name, flag]));
   const read = (mapping: unknown, section: Section, parents: readonly string[]): void => {
     if (mapping === null || mapping === undefined) return;
     const where = parents.length === 0 ? path : `${parents.join(".")} in ${path}`;

@@ -4,6 +4,7 @@
  */
 
 import type { FlagSpec } from "../flags/flag-spec.ts";
+import { limitFlags } from "../flags/limits.ts";
 
 export interface GivenFlags {
   /** Unparsed flag values by flag name. */
@@ -25,7 +26,7 @@ export function readGoFlags(
   const flags: Record<string, string> = {};
   const rest: string[] = [];
   const set = (name: string, value: string): void => {
-    flags[name] = name === "feature-gates" && name in flags ? `${flags[name]},${value}` : value;
+    flags[name] = name === limitFlags.featureGates.name && name in flags ? `${flags[name]},${value}` : value;
   };
   for (let i = 0; i < args.length; i++) {
     const arg = args[i] as string;

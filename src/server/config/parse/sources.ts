@@ -4,11 +4,17 @@
  */
 
 import { UsageError } from "../../../lib/errors.ts";
-import { environmentNames, type FlagSpec, isAllowList } from "../flags/flag-spec.ts";
-import { serveFlags } from "../flags/flags.ts";
+import {
+  type CompatibilityFlag,
+  environmentNames,
+  type FlagSpec,
+  isAllowList,
+  isDefault,
+} from "../flags/flag-spec.ts";
+import { flags, serveFlags } from "../flags/flags.ts";
 import type { AvailableMemory } from "../memory-budget.ts";
 import { parseConfigFile } from "./config-file.ts";
-import { isDefault, parseBoolean, type RawValue } from "./values.ts";
+import { parseBoolean, type RawValue } from "./values.ts";
 
 export interface ConfigInput {
   /** Flags that were given on the command line, by name without the leading dashes. */
@@ -60,11 +66,11 @@ export function resolveValues(input: ConfigInput): ResolvedValues {
   assertKnownFlags(input);
   warnAboutUnknownVariables(input, warnings);
 
-  const file = fromUser.get("config-file");
+  const file = fromUser.get(flags.configFile.name);
   const values = file === undefined ? fromUser : withFile(file, fromUser, input, warnings);
   for (const flag of serveFlags) {
     const value = values.get(flag.name);
-    if (value !== undefined) setReplacement(flag, value, values);
+    if (value !== undefined && flag.support === "legacy") setReplacement(flag, value, values);
   }
   for (const flag of serveFlags) {
     const value = values.get(flag.name);
@@ -74,7 +80,11 @@ export function resolveValues(input: ConfigInput): ResolvedValues {
 }
 
 /** Passes the value of a renamed flag on to its replacement, unless the replacement has its own value. */
-function setReplacement({ replacement }: FlagSpec, value: RawValue, values: Map<string, RawValue>): void {
+function setReplacement(
+  { replacement }: CompatibilityFlag,
+  value: RawValue,
+  values: Map<string, RawValue>,
+): void {
   if (replacement === undefined) return;
   const { flag, gate } = replacement;
   const current = values.get(flag);
@@ -94,7 +104,7 @@ function userValue(flag: FlagSpec, input: ConfigInput, warnings: string[]): RawV
   for (const name of environmentNames(flag)) {
     const text = input.env[name];
     if (text === undefined || text === "") continue;
-    if (/^(?:tcp|udp):\/\//.test(text) && flag.name === "port") {
+    if (/^(?:tcp|udp):\/\//.test(text) && flag === flags.port) {
       warnings.push(
         `ignoring ${name}=${text}, which is not a port; Kubernetes sets such variables automatically for each Service`,
       );
@@ -128,13 +138,13 @@ function withFile(
       "Check that the file exists and that this user can read it.",
     );
   }
-  const { values: fromFile, warnings: fileWarnings } = parseConfigFile(path, text, serveFlags);
+  const { values: fromFile, warnings: fileWarnings } = parseConfigFile(path, text);
   warnings.push(...fileWarnings);
-  const values = new Map(fromFile).set("config-file", file);
+  const values = new Map(fromFile).set(flags.configFile.name, file);
   const ignored: string[] = [];
   for (const flag of serveFlags) {
     const value = fromUser.get(flag.name);
-    if (value === undefined || flag.name === "config-file") continue;
+    if (value === undefined || flag === flags.configFile) continue;
     if (flag.family === "metastore") values.set(flag.name, value);
     else ignored.push(value.source);
   }
@@ -152,15 +162,15 @@ function checkSupport(flag: FlagSpec, value: RawValue, warnings: string[]): void
       return;
     case "legacy":
       assertValidChoice(flag, value);
-      warnings.push((flag.reason ?? "").replace("{flag}", () => value.source));
+      warnings.push(flag.reason.replace("{flag}", () => value.source));
       return;
     case "ignored":
-      if (!isDefault(value, flag)) warnings.push(`${value.source} has no effect: ${flag.reason ?? ""}`);
+      if (!isDefault(value, flag)) warnings.push(`${value.source} has no effect: ${flag.reason}`);
       return;
     case "unsupported":
       if (isDefault(value, flag)) return;
       throw new UsageError(
-        `${value.source} is not supported: ${flag.reason ?? ""}`,
+        `${value.source} is not supported: ${flag.reason}`,
         `Remove ${value.source} and start again.`,
       );
   }

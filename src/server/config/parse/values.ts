@@ -1,7 +1,6 @@
 /** Parses flag values into booleans, integers, durations and lists, using the same notation as etcd. */
 
 import { UsageError } from "../../../lib/errors.ts";
-import type { FlagSpec } from "../flags/flag-spec.ts";
 
 /** An unparsed flag value and where it came from. */
 export interface RawValue {
@@ -98,36 +97,4 @@ export function parseList({ text }: RawValue): string[] {
     .split(",")
     .map((item) => item.trim())
     .filter((item) => item !== "");
-}
-
-/** Returns the value if it is one of the flag's choices. Throws UsageError otherwise. */
-export function parseChoice({ text, source }: RawValue, flag: FlagSpec): string {
-  const choices = flag.choices ?? [];
-  if (choices.includes(text)) return text;
-  throw new UsageError(
-    `${source}: ${JSON.stringify(text)} is not a valid value`,
-    `Use one of: ${choices.join(", ")}.`,
-  );
-}
-
-/**
- * Returns whether a value equals the flag's default in any notation. Throws UsageError for an invalid boolean,
- * integer or duration.
- */
-export function isDefault(value: RawValue, flag: FlagSpec): boolean {
-  const fallback: RawValue = { text: flag.default, source: value.source };
-  switch (flag.type) {
-    case "boolean":
-      return parseBoolean(value) === parseBoolean(fallback);
-    case "duration":
-      return parseSignedDurationMs(value) === parseDurationMs(fallback);
-    case "integer":
-      return parseGoInteger(value) === Number(fallback.text);
-    case "list":
-    case "urls":
-      return parseList(value).join() === parseList(fallback).join();
-    case "choice":
-    case "string":
-      return value.text === flag.default;
-  }
 }

@@ -4,7 +4,9 @@
  */
 
 import { UsageError } from "../../../lib/errors.ts";
-import type { Settings } from "../parse/settings.ts";
+import type { Flag } from "../flags/flag-spec.ts";
+import { flags } from "../flags/flags.ts";
+import type { FlagValues } from "../parse/flag-values.ts";
 
 /**
  * Settings for the discovery service: an existing etcd-compatible cluster through which the members of a new
@@ -40,20 +42,24 @@ export interface SrvDiscovery {
  * Returns the DNS discovery settings, or undefined without --discovery-srv. Throws UsageError if another flag
  * also defines the members.
  */
-export function srvDiscoveryOf(settings: Settings): SrvDiscovery | undefined {
-  const domain = settings.text("discovery-srv");
+export function srvDiscoveryOf(values: FlagValues): SrvDiscovery | undefined {
+  const domain = values.get(flags.discoverySrv);
   if (domain === "") return undefined;
-  assertExclusive(settings, "discovery-srv", ["initial-cluster", "cluster", "discovery-endpoints"]);
-  return { domain, suffix: settings.text("discovery-srv-name") };
+  assertExclusive(values, flags.discoverySrv, [
+    flags.initialCluster,
+    flags.cluster,
+    flags.discoveryEndpoints,
+  ]);
+  return { domain, suffix: values.get(flags.discoverySrvName) };
 }
 
 /**
  * Returns the discovery service settings, or undefined without --discovery-endpoints. Throws UsageError for
  * conflicting flags.
  */
-export function discoveryOf(settings: Settings): Discovery | undefined {
-  const endpoints = settings.list("discovery-endpoints");
-  const token = settings.text("discovery-token");
+export function discoveryOf(values: FlagValues): Discovery | undefined {
+  const endpoints = values.get(flags.discoveryEndpoints);
+  const token = values.get(flags.discoveryToken);
   if (endpoints.length === 0 && token === "") return undefined;
   if (endpoints.length === 0 || token === "") {
     throw new UsageError(
@@ -61,28 +67,27 @@ export function discoveryOf(settings: Settings): Discovery | undefined {
       `Add ${token === "" ? "--discovery-token, with the same value on all members" : "--discovery-endpoints"}.`,
     );
   }
-  assertExclusive(settings, "discovery-endpoints", ["initial-cluster", "cluster"]);
-  const name = settings.text("discovery-user");
+  assertExclusive(values, flags.discoveryEndpoints, [flags.initialCluster, flags.cluster]);
+  const name = values.get(flags.discoveryUser);
   return {
     token,
     endpoints,
-    tls: tlsOf(settings, endpoints),
-    user: name === "" ? undefined : userOf(name, settings.text("discovery-password")),
-    dialTimeoutMs: settings.intervalMs("discovery-dial-timeout", 2_000),
-    requestTimeoutMs: settings.intervalMs("discovery-request-timeout", 5_000),
+    tls: tlsOf(values, endpoints),
+    user: name === "" ? undefined : userOf(name, values.get(flags.discoveryPassword)),
+    dialTimeoutMs: values.get(flags.discoveryDialTimeoutMs),
+    requestTimeoutMs: values.get(flags.discoveryRequestTimeoutMs),
   };
 }
 
-function tlsOf(settings: Settings, endpoints: readonly string[]): DiscoveryTls | undefined {
-  const file = (name: string): string | undefined => settings.text(name) || undefined;
+function tlsOf(values: FlagValues, endpoints: readonly string[]): DiscoveryTls | undefined {
   const tls = {
-    caFile: file("discovery-cacert"),
-    certFile: file("discovery-cert"),
-    keyFile: file("discovery-key"),
-    insecureSkipVerify: settings.boolean("discovery-insecure-skip-tls-verify"),
+    caFile: values.get(flags.discoveryCacert),
+    certFile: values.get(flags.discoveryCert),
+    keyFile: values.get(flags.discoveryKey),
+    insecureSkipVerify: values.get(flags.discoveryInsecureSkipTlsVerify),
   };
   const isSecure =
-    !settings.boolean("discovery-insecure-transport") ||
+    !values.get(flags.discoveryInsecureTransport) ||
     endpoints.some((endpoint) => endpoint.startsWith("https:"));
   return isSecure ? tls : undefined;
 }
@@ -96,11 +101,11 @@ function userOf(name: string, password: string): { readonly name: string; readon
   return colon === -1 ? { name, password } : { name: name.slice(0, colon), password: name.slice(colon + 1) };
 }
 
-function assertExclusive(settings: Settings, flag: string, others: readonly string[]): void {
-  const other = others.find((name) => settings.isSet(name));
+function assertExclusive(values: FlagValues, flag: Flag, others: readonly Flag[]): void {
+  const other = others.find((each) => values.isSet(each));
   if (other === undefined) return;
   throw new UsageError(
-    `${settings.raw(flag).source} and ${settings.raw(other).source} cannot be used together: both define ` +
+    `${values.raw(flag).source} and ${values.raw(other).source} cannot be used together: both define ` +
       "the initial members",
     "Remove one of the two conflicting settings.",
   );

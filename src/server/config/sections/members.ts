@@ -3,9 +3,11 @@
  * (--id, --cluster).
  */
 
+import { lookup } from "node:dns/promises";
 import { UsageError } from "../../../lib/errors.ts";
-import type { Settings } from "../parse/settings.ts";
-import { comparableUrl, parseAdvertiseUrls, parseInitialCluster } from "../parse/urls.ts";
+import { flags } from "../flags/flags.ts";
+import type { FlagValues } from "../parse/flag-values.ts";
+import { comparableUrl } from "../parse/urls.ts";
 
 /** A member as the flags describe it. */
 export interface InitialMember {
@@ -43,15 +45,15 @@ export interface Mismatch {
 }
 
 /** Reads the initial membership. Throws UsageError for conflicting flags. */
-export function initialMembersOf(settings: Settings): InitialMembers {
-  const number = settings.isSet("id") ? settings.integer("id", { min: 1, max: 65_535 }) : undefined;
-  const name = settings.isSet("name") || number === undefined ? settings.text("name") : String(number);
-  const isByNumber = settings.isSet("cluster");
-  const named = isByNumber ? membersByNumber(settings, name, number) : membersByName(settings, name);
+export function initialMembersOf(values: FlagValues): InitialMembers {
+  const number = values.isSet(flags.id) ? values.get(flags.id) : undefined;
+  const name = values.isSet(flags.name) || number === undefined ? values.get(flags.name) : String(number);
+  const isByNumber = values.isSet(flags.cluster);
+  const named = isByNumber ? membersByNumber(values, name, number) : membersByName(values, name);
   return {
     ...named,
-    state: stateOf(settings),
-    token: settings.text("discovery-token") || settings.text("initial-cluster-token"),
+    state: stateOf(values),
+    token: values.get(flags.discoveryToken) || values.get(flags.initialClusterToken),
   };
 }
 
@@ -64,21 +66,15 @@ type Named = Pick<InitialMembers, "self" | "members" | "mismatch">;
  * This member finds its own position from --initial-advertise-peer-urls if that flag is set, and otherwise
  * from --id.
  */
-function membersByNumber(settings: Settings, name: string, number: number | undefined): Named {
-  if (settings.isSet("initial-cluster")) {
+function membersByNumber(values: FlagValues, name: string, number: number | undefined): Named {
+  if (values.isSet(flags.initialCluster)) {
     throw new UsageError(
-      `--cluster and ${settings.raw("initial-cluster").source} cannot be used together: both define the initial members`,
+      `--cluster and ${values.raw(flags.initialCluster).source} cannot be used together: both define the initial members`,
       "Remove one of the two conflicting settings.",
     );
   }
-  const urls = parseAdvertiseUrls(settings.raw("cluster"));
-  if (urls.length < settings.list("cluster").length) {
-    throw new UsageError(
-      `${settings.raw("cluster").source}: a URL is listed more than once`,
-      "Give each member its own peer URL.",
-    );
-  }
-  const position = ownPosition(settings, urls, number);
+  const urls = values.get(flags.cluster);
+  const position = ownPosition(values, urls, number);
   const own = urls[position];
   if (own === undefined) {
     throw new UsageError(
@@ -91,9 +87,9 @@ function membersByNumber(settings: Settings, name: string, number: number | unde
   return { self, members };
 }
 
-function ownPosition(settings: Settings, urls: readonly string[], number: number | undefined): number {
-  if (settings.isSet("initial-advertise-peer-urls")) {
-    const advertised = parseAdvertiseUrls(settings.raw("initial-advertise-peer-urls"));
+function ownPosition(values: FlagValues, urls: readonly string[], number: number | undefined): number {
+  if (values.isSet(flags.initialAdvertisePeerUrls)) {
+    const advertised = values.get(flags.initialAdvertisePeerUrls);
     const [own] = advertised;
     const found = own === undefined || advertised.length > 1 ? -1 : indexOfUrl(urls, own);
     if (found !== -1) return found;
@@ -115,8 +111,8 @@ function indexOfUrl(urls: readonly string[], wanted: string): number {
   return urls.findIndex((url) => comparableUrl(url) === comparableUrl(wanted));
 }
 
-function membersByName(settings: Settings, name: string): Named {
-  const advertised = parseAdvertiseUrls(settings.raw("initial-advertise-peer-urls"));
+function membersByName(values: FlagValues, name: string): Named {
+  const advertised = values.get(flags.initialAdvertisePeerUrls);
   if (advertised.length === 0) {
     throw new UsageError(
       "--initial-advertise-peer-urls is empty",
@@ -125,8 +121,8 @@ function membersByName(settings: Settings, name: string): Named {
   }
   const advertisedSelf = { name, peerUrls: advertised };
   const alone = { self: advertisedSelf, members: [advertisedSelf] };
-  if (!settings.isSet("initial-cluster")) return alone;
-  const byName = parseInitialCluster(settings.raw("initial-cluster"));
+  if (!values.isSet(flags.initialCluster)) return alone;
+  const byName = values.get(flags.initialCluster);
   const own = byName.get(name);
   if (own === undefined) {
     const error = new UsageError(
@@ -170,20 +166,47 @@ function differenceOf(
   );
 }
 
-function stateOf(settings: Settings): "new" | "existing" {
-  const state = settings.choice("initial-cluster-state") === "existing" ? "existing" : "new";
-  if (!settings.boolean("join")) return state;
-  if (!settings.isSet("cluster") && !settings.isSet("initial-cluster")) {
+function stateOf(values: FlagValues): "new" | "existing" {
+  const state = values.get(flags.initialClusterState);
+  if (!values.get(flags.join)) return state;
+  if (!values.isSet(flags.cluster) && !values.isSet(flags.initialCluster)) {
     throw new UsageError(
-      `${settings.raw("join").source} requires a list of the cluster's members`,
+      `${values.raw(flags.join).source} requires a list of the cluster's members`,
       "Add --cluster with the peer URLs of all members, including this one, and --id.",
     );
   }
-  if (settings.isSet("initial-cluster-state") && state === "new") {
+  if (values.isSet(flags.initialClusterState) && state === "new") {
     throw new UsageError(
-      `${settings.raw("join").source} and ${settings.raw("initial-cluster-state").source}=new contradict each other`,
+      `${values.raw(flags.join).source} and ${values.raw(flags.initialClusterState).source}=new contradict each other`,
       "Remove --initial-cluster-state to join an existing cluster, or --join to create a new one.",
     );
   }
   return "existing";
+}
+
+/**
+ * Returns the membership of --initial-cluster if it differs from this member's advertised peer URLs only in
+ * host names that resolve to a common address. Otherwise returns `initial` unchanged.
+ *
+ * @param addressesOf - Resolves a host name. A rejection counts as no address.
+ */
+export async function withResolvedHosts<Initial extends InitialMembers>(
+  initial: Initial,
+  addressesOf: (host: string) => Promise<readonly { address: string }[]> = (host) =>
+    lookup(host, { all: true }),
+): Promise<Initial> {
+  const listed = initial.mismatch?.listed;
+  if (listed === undefined) return initial;
+  const resolve = async (url: string): Promise<string[]> => {
+    const [, scheme, host, port] = /^(https?):\/\/\[?(.+?)\]?:(\d+)$/.exec(url) ?? [];
+    const found = host === undefined ? [] : await addressesOf(host).catch(() => []);
+    return [url, ...found.map(({ address }) => `${scheme} ${address} ${port}`)];
+  };
+  const advertised = await Promise.all(initial.self.peerUrls.map(resolve));
+  const own = await Promise.all(listed.self.peerUrls.map(resolve));
+  const covers = (left: string[][], right: string[][]): boolean =>
+    right.every((forms) => left.flat().some((form) => forms.includes(form)));
+  return covers(advertised, own) && covers(own, advertised)
+    ? { ...initial, ...listed, mismatch: undefined }
+    : initial;
 }

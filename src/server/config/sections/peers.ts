@@ -1,13 +1,9 @@
-/** Reads the flags for peer listeners, peer TLS, elections and membership changes. */
+/** Reads the flags for peer listeners and peer TLS. */
 
 import { UsageError } from "../../../lib/errors.ts";
-import type { Settings } from "../parse/settings.ts";
-import {
-  comparableUrl,
-  type ListenAddress,
-  parseAdvertisedListeners,
-  parseListenUrls,
-} from "../parse/urls.ts";
+import { flags } from "../flags/flags.ts";
+import type { FlagValues } from "../parse/flag-values.ts";
+import { comparableUrl, type ListenAddress, parseAdvertisedListeners } from "../parse/urls.ts";
 import { type InitialMembers, initialMembersOf } from "./members.ts";
 import { type TlsConfig, tlsConfigOf } from "./tls.ts";
 
@@ -25,23 +21,19 @@ export interface PeerConfig extends InitialMembers {
 }
 
 /** Reads the peer settings. Throws UsageError for conflicting flags. */
-export function peerConfigOf(settings: Settings, warnings: string[]): PeerConfig {
-  const initial = initialMembersOf(settings);
-  const listeners = listenersOf(settings, initial, warnings);
-  return {
-    ...initial,
-    listeners,
-    tls: tlsOf(settings, initial, listeners, warnings),
-  };
+export function peerConfigOf(values: FlagValues): PeerConfig {
+  const initial = initialMembersOf(values);
+  const listeners = listenersOf(values, initial);
+  return { ...initial, listeners, tls: tlsOf(values, initial, listeners) };
 }
 
 /**
  * Returns the peer listen addresses. Without --listen-peer-urls, they are derived from the advertised peer
  * URLs.
  */
-function listenersOf(settings: Settings, { self }: InitialMembers, warnings: string[]): ListenAddress[] {
-  if (!settings.isSet("listen-peer-urls")) return parseAdvertisedListeners(self.peerUrls);
-  const listeners = parseListenUrls(settings.raw("listen-peer-urls"));
+function listenersOf(values: FlagValues, { self }: InitialMembers): ListenAddress[] {
+  if (!values.isSet(flags.listenPeerUrls)) return parseAdvertisedListeners(self.peerUrls);
+  const listeners = values.get(flags.listenPeerUrls);
   if (listeners.length === 0) {
     throw new UsageError(
       "--listen-peer-urls is empty",
@@ -49,12 +41,12 @@ function listenersOf(settings: Settings, { self }: InitialMembers, warnings: str
         "members can be added later.",
     );
   }
-  const isAdvertiseGiven = ["initial-advertise-peer-urls", "cluster", "initial-cluster"].some((name) =>
-    settings.isSet(name),
+  const isAdvertiseGiven = [flags.initialAdvertisePeerUrls, flags.cluster, flags.initialCluster].some(
+    (flag) => values.isSet(flag),
   );
   const listened = new Set(listeners.map(({ url }) => comparableUrl(url)));
   if (!isAdvertiseGiven && !self.peerUrls.some((url) => listened.has(comparableUrl(url)))) {
-    warnings.push(
+    values.warnings.push(
       `this member advertises the peer URL ${self.peerUrls.join(",")}, which is not in --listen-peer-urls; set --initial-advertise-peer-urls before adding members`,
     );
   }
@@ -62,10 +54,9 @@ function listenersOf(settings: Settings, { self }: InitialMembers, warnings: str
 }
 
 function tlsOf(
-  settings: Settings,
+  values: FlagValues,
   { members, mismatch }: InitialMembers,
   listeners: readonly ListenAddress[],
-  warnings: string[],
 ): TlsConfig | undefined {
   const secureListener = listeners.find((at) => at.isTls);
   const isSecure =
@@ -73,7 +64,7 @@ function tlsOf(
     [...members, ...(mismatch?.listed?.members ?? [])].some(({ peerUrls }) =>
       peerUrls.some((url) => url.startsWith("https:")),
     );
-  const tls = tlsConfigOf(settings, "peer", warnings, isSecure);
+  const tls = tlsConfigOf(values, "peer", isSecure);
   if (tls === undefined) {
     if (secureListener !== undefined) {
       throw new UsageError(
@@ -82,7 +73,7 @@ function tlsOf(
         "Set --peer-cert-file and --peer-key-file, or use --peer-auto-tls, or listen on an http:// URL.",
       );
     }
-    if (isSecure && settings.text("peer-trusted-ca-file") !== "") {
+    if (isSecure && values.get(flags.peerTrustedCaFile) !== undefined) {
       throw new UsageError(
         "--peer-trusted-ca-file is set, but this member has no peer certificate",
         "Add --peer-cert-file and --peer-key-file.",
@@ -91,7 +82,7 @@ function tlsOf(
     return undefined;
   }
   if (!isSecure) {
-    warnings.push(
+    values.warnings.push(
       "a peer certificate is configured, but no peer URL uses https; peer traffic is not encrypted",
     );
   }

@@ -3,11 +3,13 @@
  * `secrets/`.
  */
 
-import type { SecureVersion } from "node:tls";
 import { UsageError } from "../../../lib/errors.ts";
 import type { TlsRules } from "../../../tls/index.ts";
-import type { Settings } from "../parse/settings.ts";
-import { opensslCiphers, opensslTls13Ciphers } from "./cipher-suites.ts";
+import { opensslTls13Ciphers } from "../flags/cipher-suites.ts";
+import type { Flag } from "../flags/flag-spec.ts";
+import { flags } from "../flags/flags.ts";
+import type { NamedFile } from "../flags/tls.ts";
+import type { FlagValues } from "../parse/flag-values.ts";
 
 /** TLS settings for either client or peer connections. */
 export interface TlsConfig {
@@ -32,47 +34,38 @@ export interface TlsFiles {
   readonly crl: NamedFile | undefined;
 }
 
-export interface NamedFile {
-  readonly flag: string;
-  readonly path: string;
-}
-
 export interface PairFiles {
   readonly cert: NamedFile;
   readonly key: NamedFile;
 }
 
-/**
- * The names of the TLS flags for client and for peer connections, listed explicitly because etcd's names do
- * not follow one pattern.
- */
+/** The TLS flags for client and for peer connections. */
 const flagsOf = {
   client: {
-    cert: "cert-file",
-    key: "key-file",
-    auto: "auto-tls",
-    ca: "trusted-ca-file",
-    auth: "client-cert-auth",
-    crl: "client-crl-file",
-    allowedHosts: "client-cert-allowed-hostname",
+    cert: flags.certFile,
+    key: flags.keyFile,
+    auto: flags.autoTls,
+    ca: flags.trustedCaFile,
+    auth: flags.isCertificateUser,
+    crl: flags.clientCrlFile,
+    allowedHosts: flags.clientCertAllowedHostname,
   },
   peer: {
-    cert: "peer-cert-file",
-    key: "peer-key-file",
-    auto: "peer-auto-tls",
-    ca: "peer-trusted-ca-file",
-    auth: "peer-client-cert-auth",
-    crl: "peer-crl-file",
-    allowedHosts: "peer-cert-allowed-hostname",
-    allowedNames: "peer-cert-allowed-cn",
-    diallingCert: "peer-client-cert-file",
-    diallingKey: "peer-client-key-file",
+    cert: flags.peerCertFile,
+    key: flags.peerKeyFile,
+    auto: flags.peerAutoTls,
+    ca: flags.peerTrustedCaFile,
+    auth: flags.peerClientCertAuth,
+    crl: flags.peerCrlFile,
+    allowedHosts: flags.peerCertAllowedHostname,
+    allowedNames: flags.peerCertAllowedCn,
+    diallingCert: flags.peerClientCertFile,
+    diallingKey: flags.peerClientKeyFile,
   },
-} as const;
+};
 
-type Flags = (typeof flagsOf)["client" | "peer"] &
-  Partial<Record<PeerOnlyKey, (typeof flagsOf)["peer"][PeerOnlyKey]>>;
-type PeerOnlyKey = Exclude<keyof (typeof flagsOf)["peer"], keyof (typeof flagsOf)["client"]>;
+type SideFlags = (typeof flagsOf)["client" | "peer"] &
+  Partial<Omit<typeof flagsOf.peer, keyof typeof flagsOf.client>>;
 
 /**
  * Reads the TLS settings for client or for peer connections. Returns undefined if no certificate is
@@ -82,109 +75,90 @@ type PeerOnlyKey = Exclude<keyof (typeof flagsOf)["peer"], keyof (typeof flagsOf
  *   a warning, as in etcd.
  */
 export function tlsConfigOf(
-  settings: Settings,
+  values: FlagValues,
   side: "client" | "peer",
-  warnings: string[],
   isUsed = true,
 ): TlsConfig | undefined {
-  const protocol = protocolOf(settings, warnings);
+  const protocol = protocolOf(values);
   try {
-    return certificatesOf(settings, flagsOf[side], protocol, warnings);
+    return certificatesOf(values, flagsOf[side], protocol);
   } catch (error) {
     if (isUsed || !(error instanceof UsageError)) throw error;
-    warnings.push(`ignoring the ${side} TLS flags, because no ${side} URL uses https: ${error.message}`);
+    values.warnings.push(
+      `ignoring the ${side} TLS flags, because no ${side} URL uses https: ${error.message}`,
+    );
     return undefined;
   }
 }
 
 type Protocol = Pick<TlsRules, "versionMin" | "versionMax" | "ciphers">;
 
-function certificatesOf(
-  settings: Settings,
-  flags: Flags,
-  protocol: Protocol,
-  warnings: string[],
-): TlsConfig | undefined {
-  const pair = pairOf(settings, flags.cert, flags.key);
-  const isAuto = settings.boolean(flags.auto);
-  const rules = { ...rulesOf(settings, flags), ...protocol };
-  if (isAuto && pair === undefined) return selfSignedOf(settings, flags, rules);
-  if (isAuto) warnings.push(`--${flags.auto} is ignored because --${flags.cert} is set`);
+function certificatesOf(values: FlagValues, own: SideFlags, protocol: Protocol): TlsConfig | undefined {
+  const pair = pairOf(values, own.cert, own.key);
+  const isAuto = values.get(own.auto);
+  const rules = { ...rulesOf(values, own), ...protocol };
+  if (isAuto && pair === undefined) return selfSignedOf(values, own, rules);
+  if (isAuto) values.warnings.push(`--${own.auto.name} is ignored because --${own.cert.name} is set`);
   if (pair === undefined) {
     if (rules.isClientCertRequired) {
-      warnings.push(
-        `client certificates are not checked and traffic is not encrypted, because --${flags.cert} is not set`,
+      values.warnings.push(
+        `client certificates are not checked and traffic is not encrypted, because --${own.cert.name} is not set`,
       );
     }
     return undefined;
   }
-  const files = { pair, ...optionalFiles(settings, flags) };
-  if (!rules.isClientCertRequired) assertNoCertificateRules(settings, flags);
+  const files = { pair, ...optionalFiles(values, own) };
+  if (!rules.isClientCertRequired) assertNoCertificateRules(values, own);
   else if (files.ca === undefined) {
-    warnings.push(`--${flags.auth} without --${flags.ca} accepts any certificate issued by a public CA`);
+    values.warnings.push(
+      `--${own.auth.name} without --${own.ca.name} accepts any certificate issued by a public CA`,
+    );
   }
   return { files, rules };
 }
 
-function optionalFiles(settings: Settings, flags: Flags): Omit<TlsFiles, "pair"> {
-  const { diallingCert, diallingKey } = flags;
+function optionalFiles(values: FlagValues, own: SideFlags): Omit<TlsFiles, "pair"> {
+  const { diallingCert, diallingKey } = own;
   return {
     diallingPair:
       diallingCert === undefined || diallingKey === undefined
         ? undefined
-        : pairOf(settings, diallingCert, diallingKey),
-    ca: fileOf(settings, flags.ca),
-    crl: fileOf(settings, flags.crl),
+        : pairOf(values, diallingCert, diallingKey),
+    ca: values.get(own.ca),
+    crl: values.get(own.crl),
   };
 }
 
-function rulesOf(settings: Settings, flags: Flags): Omit<TlsRules, keyof Protocol> {
-  const allowedNames = flags.allowedNames === undefined ? [] : allowedNamesOf(settings, flags.allowedNames);
-  const allowedHosts = allowedNamesOf(settings, flags.allowedHosts);
+function rulesOf(values: FlagValues, own: SideFlags): Omit<TlsRules, keyof Protocol> {
+  const allowedNames = own.allowedNames === undefined ? [] : values.get(own.allowedNames);
+  const allowedHosts = values.get(own.allowedHosts);
   if (allowedNames.length > 0 && allowedHosts.length > 0) {
     throw new UsageError(
-      `--${flags.allowedNames} and --${flags.allowedHosts} cannot be used together`,
+      `--${own.allowedNames?.name} and --${own.allowedHosts.name} cannot be used together`,
       "Restrict certificates either by common name or by host name, and remove the other flag.",
     );
   }
   return {
     // As in etcd, setting a trusted CA is enough to require client certificates.
-    isClientCertRequired: settings.boolean(flags.auth) || settings.text(flags.ca) !== "",
+    isClientCertRequired: values.get(own.auth) || values.get(own.ca) !== undefined,
     allowedNames,
     allowedHosts,
-    isSanCheckSkipped:
-      flags.allowedNames !== undefined && settings.boolean("peer-skip-client-san-verification"),
+    isSanCheckSkipped: own.allowedNames !== undefined && values.get(flags.peerSkipClientSanVerification),
   };
-}
-
-/**
- * Returns the certificate names that a flag such as --peer-cert-allowed-cn allows. Throws UsageError if the flag is
- * set but lists no name, or has spaces around a name. Ignoring these mistakes would accept certificates that etcd
- * rejects.
- */
-function allowedNamesOf(settings: Settings, flag: string): string[] {
-  const { text, source } = settings.raw(flag);
-  const names = settings.list(flag);
-  const isLiteral = names.length > 0 && text.split(",").every((name) => name === name.trim());
-  if (isLiteral || !settings.isSet(flag)) return names;
-  throw new UsageError(
-    `${source}: ${JSON.stringify(text)} contains no name, or has spaces around a name`,
-    "List the allowed names, separated by commas only. To allow every name, remove the setting.",
-  );
 }
 
 /**
  * Returns the settings for a self-signed certificate. No certificates can be verified in this mode, so flags
  * that ask for verification are rejected. etcd silently ignores them and accepts every connection.
  */
-function selfSignedOf(settings: Settings, flags: Flags, rules: TlsRules): TlsConfig {
-  const { auth, ca, crl, allowedNames, allowedHosts, diallingCert, diallingKey } = flags;
+function selfSignedOf(values: FlagValues, own: SideFlags, rules: TlsRules): TlsConfig {
+  const { auth, ca, crl, allowedNames, allowedHosts, diallingCert, diallingKey } = own;
   const others = [ca, crl, allowedNames, allowedHosts, diallingCert, diallingKey];
-  const given = settings.boolean(auth) ? auth : firstSetFlag(settings, others);
+  const given = values.get(auth) ? auth : firstSetFlag(values, others);
   if (given !== undefined) {
     throw new UsageError(
-      `--${given} cannot be used with --${flags.auto}, which does not verify certificates`,
-      `Remove one of the two conflicting flags, or provide a certificate with --${flags.cert} and --${flags.key}. "metastore cert init" can generate the files.`,
+      `--${given.name} cannot be used with --${own.auto.name}, which does not verify certificates`,
+      `Remove one of the two conflicting flags, or provide a certificate with --${own.cert.name} and --${own.key.name}. "metastore cert init" can generate the files.`,
     );
   }
   const files = { pair: undefined, diallingPair: undefined, ca: undefined, crl: undefined };
@@ -195,29 +169,32 @@ function selfSignedOf(settings: Settings, flags: Flags, rules: TlsRules): TlsCon
  * Throws UsageError if a flag such as --client-crl-file is set although client certificates are not required.
  * The flag would have no effect.
  */
-function assertNoCertificateRules(settings: Settings, { ca, crl, allowedNames, allowedHosts }: Flags): void {
-  const unusedFlag = firstSetFlag(settings, [crl, allowedNames, allowedHosts]);
+function assertNoCertificateRules(
+  values: FlagValues,
+  { ca, crl, allowedNames, allowedHosts }: SideFlags,
+): void {
+  const unusedFlag = firstSetFlag(values, [crl, allowedNames, allowedHosts]);
   if (unusedFlag === undefined) return;
   throw new UsageError(
-    `--${unusedFlag} has no effect because client certificates are not required`,
-    `Add --${ca} to require and verify client certificates.`,
+    `--${unusedFlag.name} has no effect because client certificates are not required`,
+    `Add --${ca.name} to require and verify client certificates.`,
   );
 }
 
-function firstSetFlag(settings: Settings, names: readonly (string | undefined)[]): string | undefined {
-  return names.find((name) => name !== undefined && settings.text(name) !== "");
+function firstSetFlag(values: FlagValues, candidates: readonly (Flag | undefined)[]): Flag | undefined {
+  return candidates.find((flag) => flag !== undefined && values.raw(flag).text !== "");
 }
 
-function protocolOf(settings: Settings, warnings: string[]): Protocol {
-  const versionMin = versionOf(settings, "tls-min-version") ?? "TLSv1.2";
-  const versionMax = versionOf(settings, "tls-max-version") ?? "TLSv1.3";
+function protocolOf(values: FlagValues): Protocol {
+  const versionMin = values.get(flags.tlsMinVersion) ?? "TLSv1.2";
+  const versionMax = values.get(flags.tlsMaxVersion) ?? "TLSv1.3";
   if (versionMin > versionMax) {
     throw new UsageError(
       "--tls-min-version is greater than --tls-max-version",
       "Lower --tls-min-version, or remove --tls-max-version to allow the newest version.",
     );
   }
-  const ciphers = opensslCiphers(settings.list("cipher-suites"), warnings);
+  const ciphers = values.get(flags.cipherSuites);
   if (ciphers !== undefined && versionMin === "TLSv1.3") {
     throw new UsageError(
       "--cipher-suites cannot be configured when only TLS1.3 is enabled (--tls-min-version)",
@@ -233,28 +210,16 @@ function protocolOf(settings: Settings, warnings: string[]): Protocol {
   return { versionMin, versionMax, ciphers };
 }
 
-function versionOf(settings: Settings, flag: string): SecureVersion | undefined {
-  const { text, source } = settings.raw(flag);
-  if (text === "") return undefined;
-  if (text === "TLS1.2") return "TLSv1.2";
-  if (text === "TLS1.3") return "TLSv1.3";
-  throw new UsageError(
-    `${source}: unexpected TLS version ${JSON.stringify(text)} (must be one of: TLS1.2, TLS1.3)`,
-    `For example, use --${flag}=TLS1.2.`,
-  );
-}
-
-function pairOf(settings: Settings, cert: string, key: string): PairFiles | undefined {
-  const files = { cert: fileOf(settings, cert), key: fileOf(settings, key) };
+function pairOf(
+  values: FlagValues,
+  cert: Flag<NamedFile | undefined>,
+  key: Flag<NamedFile | undefined>,
+): PairFiles | undefined {
+  const files = { cert: values.get(cert), key: values.get(key) };
   if (files.cert !== undefined && files.key !== undefined) return { cert: files.cert, key: files.key };
   if (files.cert === undefined && files.key === undefined) return undefined;
   throw new UsageError(
-    `--${cert} and --${key} must be set together`,
-    `Add --${files.cert === undefined ? cert : key}.`,
+    `--${cert.name} and --${key.name} must be set together`,
+    `Add --${files.cert === undefined ? cert.name : key.name}.`,
   );
-}
-
-function fileOf(settings: Settings, name: string): NamedFile | undefined {
-  const path = settings.text(name);
-  return path === "" ? undefined : { flag: `--${name}`, path };
 }

@@ -2,15 +2,9 @@
 
 import { isIP } from "node:net";
 import { UsageError } from "../../../lib/errors.ts";
-import type { Settings } from "../parse/settings.ts";
-import {
-  isWildcard,
-  type ListenAddress,
-  parseAdvertiseUrls,
-  parseClientListenUrls,
-  parseHostPort,
-  parseListenUrls,
-} from "../parse/urls.ts";
+import { flags } from "../flags/flags.ts";
+import type { FlagValues } from "../parse/flag-values.ts";
+import { isWildcard, type ListenAddress } from "../parse/urls.ts";
 import { type PeerConfig, peerConfigOf } from "./peers.ts";
 
 /** This member's name, listen addresses, advertised URLs and peers. */
@@ -32,22 +26,18 @@ export interface Topology {
   readonly peers: PeerConfig;
 }
 
-const localhost = "127.0.0.1";
-
 /** Reads the listen and advertise settings. Throws UsageError for conflicting flags. */
-export function topologyOf(settings: Settings, warnings: string[]): Topology {
-  const peers = peerConfigOf(settings, warnings);
-  const clientListeners = clientListenersOf(settings);
+export function topologyOf(values: FlagValues): Topology {
+  const peers = peerConfigOf(values);
+  const clientListeners = clientListenersOf(values);
   return {
     name: peers.self.name,
     clientListeners,
-    clientHttpListeners: parseListenUrls(settings.raw("listen-client-http-urls")),
-    keyApiListener: settings.isSet("port")
-      ? withClientTls(parseHostPort(settings.raw("port"), localhost), settings)
-      : undefined,
-    metricsListeners: parseListenUrls(settings.raw("listen-metrics-urls")),
-    advertiseClientUrls: advertisedClientUrls(settings, clientListeners, warnings),
-    isAdvertiseGiven: settings.isSet("advertise-client-urls"),
+    clientHttpListeners: values.get(flags.listenClientHttpUrls),
+    keyApiListener: values.isSet(flags.port) ? withClientTls(values.get(flags.port), values) : undefined,
+    metricsListeners: values.get(flags.listenMetricsUrls),
+    advertiseClientUrls: advertisedClientUrls(values, clientListeners),
+    isAdvertiseGiven: values.isSet(flags.advertiseClientUrls),
     peers,
   };
 }
@@ -87,31 +77,34 @@ export function topologyLogFields(topology: Topology): Record<string, unknown> {
   };
 }
 
-function clientListenersOf(settings: Settings): ListenAddress[] {
-  if (!settings.isSet("grpc-addr")) {
-    const listeners = parseClientListenUrls(settings.raw("listen-client-urls"));
+function clientListenersOf(values: FlagValues): ListenAddress[] {
+  if (!values.isSet(flags.grpcAddr)) {
+    const listeners = values.get(flags.listenClientUrls);
     if (listeners.length > 0) return listeners;
     throw new UsageError(
       "--listen-client-urls is empty",
       "Set a URL such as --listen-client-urls=http://localhost:2379.",
     );
   }
-  if (settings.isSet("listen-client-urls")) {
+  if (values.isSet(flags.listenClientUrls)) {
     throw new UsageError(
-      `--grpc-addr and ${settings.raw("listen-client-urls").source} cannot be used together: both set the ` +
+      `--grpc-addr and ${values.raw(flags.listenClientUrls).source} cannot be used together: both set the ` +
         "client listen address",
       "Remove one of the two conflicting settings.",
     );
   }
-  return [withClientTls(parseHostPort(settings.raw("grpc-addr"), undefined), settings)];
+  return [withClientTls(values.get(flags.grpcAddr), values)];
 }
 
 /**
  * Enables TLS on a client listen address if --cert-file or --auto-tls is set. Used for --grpc-addr and
  * --port, whose values have no http:// or https:// scheme.
  */
-function withClientTls(address: ListenAddress, settings: Settings): ListenAddress {
-  const secured = { ...address, isTls: settings.text("cert-file") !== "" || settings.boolean("auto-tls") };
+function withClientTls(address: ListenAddress, values: FlagValues): ListenAddress {
+  const secured = {
+    ...address,
+    isTls: values.get(flags.certFile) !== undefined || values.get(flags.autoTls),
+  };
   return { ...secured, url: urlOf(secured) };
 }
 
@@ -120,17 +113,12 @@ function withClientTls(address: ListenAddress, settings: Settings): ListenAddres
  * the listen addresses, whereas etcd would require the flag. Throws UsageError if the flag is missing and
  * --listen-client-urls has only wildcard addresses such as 0.0.0.0, unless a config file is used.
  */
-function advertisedClientUrls(
-  settings: Settings,
-  listeners: readonly ListenAddress[],
-  warnings: string[],
-): string[] {
-  if (settings.isSet("advertise-client-urls"))
-    return parseAdvertiseUrls(settings.raw("advertise-client-urls"));
+function advertisedClientUrls(values: FlagValues, listeners: readonly ListenAddress[]): string[] {
+  if (values.isSet(flags.advertiseClientUrls)) return values.get(flags.advertiseClientUrls);
   if (listeners.some((address) => !isWildcard(address))) return clientUrlsOf(listeners);
   // etcd requires the advertised URLs on the command line, but not in a config file.
-  if (settings.isSet("grpc-addr") || settings.isSet("config-file")) {
-    warnings.push(
+  if (values.isSet(flags.grpcAddr) || values.isSet(flags.configFile)) {
+    values.warnings.push(
       "this member advertises localhost as its client URL; set --advertise-client-urls if clients run on other hosts",
     );
     return clientUrlsOf(listeners);

@@ -274,7 +274,7 @@ describe("loadConfig", () => {
       ["corrupt-check-time", "-1m", (config) => config.corruptionChecks.contentMs, 0],
       ["max-request-bytes", "1000", (config) => config.requestSizeBytesMax, 1_024],
       ["max-txn-ops", "18446744073709551615", (config) => config.txnOpsMax, 1_000_000],
-      ["bcrypt-cost", "32", (config) => config.authentication.bcryptCost, 10],
+      ["bcrypt-cost", "32", (config) => config.bcryptCost, 10],
     ];
     for (const [name, text, read, used] of cases) {
       const config = load({ flags: { [name]: text } });

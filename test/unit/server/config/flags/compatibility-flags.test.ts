@@ -20,7 +20,7 @@ function otherThanDefault(flag: FlagSpec): string {
 
 describe("Flags that the server accepts only for compatibility with etcd", () => {
   it("each have a stated reason for not being implemented", () => {
-    for (const flag of compatibilityFlags) assert.notEqual(flag.reason ?? "", "", flag.name);
+    for (const flag of compatibilityFlags) assert.notEqual(flag.reason, "", flag.name);
   });
 
   it("cause a warning when set to a non-default value, or an error if the flag cannot safely be ignored", () => {

@@ -1,7 +1,13 @@
 import assert from "node:assert/strict";
 import { UsageError } from "../../../../../src/lib/errors.ts";
+import { clusterFlags } from "../../../../../src/server/config/flags/cluster.ts";
+import { isDefault } from "../../../../../src/server/config/flags/flag-spec.ts";
 import { serveFlags } from "../../../../../src/server/config/flags/flags.ts";
-import { isDefault, parseChoice } from "../../../../../src/server/config/parse/values.ts";
+import { limitFlags } from "../../../../../src/server/config/flags/limits.ts";
+import { loggingFlags } from "../../../../../src/server/config/flags/logging.ts";
+import { memberFlags } from "../../../../../src/server/config/flags/member.ts";
+import { securityFlags } from "../../../../../src/server/config/flags/security.ts";
+import { tlsFlags } from "../../../../../src/server/config/flags/tls.ts";
 import { load } from "../config-fixture.ts";
 
 describe('The flag table of "metastore serve"', () => {
@@ -11,6 +17,11 @@ describe('The flag table of "metastore serve"', () => {
       names.filter((name, i) => names.indexOf(name) !== i),
       [],
     );
+  });
+
+  it("loses no entry because another file uses the same key", () => {
+    for (const table of [memberFlags, clusterFlags, limitFlags, tlsFlags, securityFlags, loggingFlags])
+      for (const [key, flag] of Object.entries(table)) assert.ok(serveFlags.includes(flag), key);
   });
 
   it("includes MetaStore's own flags, such as --port, and the flags that etcd's test suites pass to every server", () => {
@@ -39,10 +50,10 @@ describe('The flag table of "metastore serve"', () => {
 
   it("gives every flag a description and a default that parses as its type", () => {
     for (const flag of serveFlags) {
-      assert.match(flag.help, /\.$/, flag.name);
+      if (flag.support === "supported") assert.match(flag.help, /\.$/, flag.name);
       const value = { text: flag.default, source: `--${flag.name}` };
       if (flag.default !== "") assert.equal(isDefault(value, flag), true, flag.name);
-      if (flag.type === "choice") assert.equal(parseChoice(value, flag), flag.default);
+      if (flag.type === "choice") assert.ok(flag.choices?.includes(flag.default), flag.name);
     }
   });
 

@@ -35,7 +35,9 @@ describe("The flags of etcd 3.5 and 3.6 that etcd 3.7 has removed", () => {
   });
 
   it("are all accepted with the default value of their replacement", () => {
-    const renamed = serveFlags.filter(({ replacement }) => replacement !== undefined);
+    const renamed = serveFlags
+      .filter((flag) => flag.support !== "supported")
+      .filter(({ replacement }) => replacement !== undefined);
     assert.equal(renamed.length, 24);
     for (const { name, replacement } of renamed) {
       const { default: fallback } = serveFlags.find((flag) => flag.name === replacement?.flag)!;

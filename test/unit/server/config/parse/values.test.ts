@@ -1,8 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import type { FlagSpec } from "../../../../../src/server/config/flags/flag-spec.ts";
+import { type FlagType, isDefault } from "../../../../../src/server/config/flags/flag-spec.ts";
 import {
-  isDefault,
   parseBoolean,
   parseDurationMs,
   parseInteger,
@@ -69,15 +68,7 @@ describe("Parsing of flag values", () => {
   });
 
   it("recognizes a flag's default value in another notation, such as 60s for 1m", () => {
-    const spec = (type: FlagSpec["type"], fallback: string): FlagSpec => ({
-      name: "x",
-      family: "etcd",
-      type,
-      default: fallback,
-      help: "x",
-      group: "LIMITS",
-      support: "ignored",
-    });
+    const spec = (type: FlagType, fallback: string) => ({ type, default: fallback });
     assert.equal(isDefault(raw("F"), spec("boolean", "false")), true);
     assert.equal(isDefault(raw("60s"), spec("duration", "1m")), true);
     assert.equal(isDefault(raw("0xa"), spec("integer", "10")), true);

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { parseAutoCompaction } from "../../../../../src/server/config/sections/auto-compaction.ts";
-import { usageError } from "../config-fixture.ts";
+import { load, usageError } from "../config-fixture.ts";
 
-const parse = (mode: string, text: string) => parseAutoCompaction(mode, { text, source: "--x" });
+const parse = (mode: string, text: string) =>
+  load({ flags: { "auto-compaction-mode": mode, "auto-compaction-retention": text } }).autoCompaction;
 
 describe("--auto-compaction-retention", () => {
   it("is hours or a duration in periodic mode", () => {

@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { UsageError } from "../../../../../src/lib/errors.ts";
-import { failpointsOf } from "../../../../../src/server/config/sections/failpoints.ts";
+import { load } from "../config-fixture.ts";
+
+const failpointsOf = (env: Record<string, string>) => load({ env }).failpoints;
 
 describe("failpointsOf", () => {
   it("enables failpoints only if GOFAIL_HTTP or GOFAIL_FAILPOINTS is set", () => {

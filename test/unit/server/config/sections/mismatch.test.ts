@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { withResolvedHosts } from "../../../../../src/server/config/sections/mismatch.ts";
+import { withResolvedHosts } from "../../../../../src/server/config/sections/members.ts";
 import { load } from "../config-fixture.ts";
 
 describe("Matching the advertised peer URLs against --initial-cluster through DNS", () => {

@@ -1,14 +1,12 @@
 import assert from "node:assert/strict";
-import { Settings } from "../../../../../src/server/config/parse/settings.ts";
-import { authenticationOf } from "../../../../../src/server/config/sections/authentication.ts";
-import { usageError } from "../config-fixture.ts";
+import { load, usageError } from "../config-fixture.ts";
 
-const read = (flags: Readonly<Record<string, string>>) =>
-  authenticationOf(
-    new Settings(new Map(Object.entries(flags).map(([name, text]) => [name, { text, source: `--${name}` }]))),
-  );
+function read(flags: Record<string, string>) {
+  const { jwt, tokenTtlMs, bcryptCost, passwordLengthMin, isCertificateUser } = load({ flags });
+  return { jwt, tokenTtlMs, bcryptCost, passwordLengthMin, isCertificateUser };
+}
 
-describe("authenticationOf", () => {
+describe("The authentication flags", () => {
   it("rejects --gateway-cert-auth without --client-cert-auth", () => {
     assert.throws(() => read({ "gateway-cert-auth": "true" }), /needs --client-cert-auth/);
   });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { createSecureContext } from "node:tls";
-import { opensslCiphers } from "../../../../../src/server/config/sections/cipher-suites.ts";
+import { opensslCiphers } from "../../../../../src/server/config/flags/cipher-suites.ts";
 import { usageError } from "../config-fixture.ts";
 
 describe("opensslCiphers", () => {
