@@ -7,18 +7,13 @@
 export type LogFields = Readonly<Record<string, unknown>>;
 
 export interface Logger {
-  /**
-   * False if the logger discards debug messages, in which case callers can skip building them. Undefined if
-   * the log level is unknown.
-   */
-  readonly isDebugEnabled?: boolean;
   debug(message: string, fields?: LogFields): void;
   info(message: string, fields?: LogFields): void;
   warn(message: string, fields?: LogFields): void;
   error(message: string, fields?: LogFields): void;
 }
 
-export const silentLogger: Logger = { isDebugEnabled: false, debug() {}, info() {}, warn() {}, error() {} };
+export const silentLogger: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 
 /** Returns a logger that passes only errors to `write`, each with the stack of its `error` field. */
 export function errorLogger(write: (text: string) => void): Logger {

@@ -56,7 +56,7 @@ export function readConfChange(directive: Directive): ConfChange | ConfChangeV2 
   if (!isV1) return { transition, changes, context };
   const [change] = changes;
   if (change === undefined || changes.length > 1 || transition !== confChangeTransition.auto) {
-    throw new Error("v1 conf change can only have one operation and no transition");
+    throw new Error("v1=true takes exactly one change, without a transition");
   }
   return { ...change, context };
 }

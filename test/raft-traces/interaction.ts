@@ -1,17 +1,17 @@
-import { describeProgress, describeRole } from "../../src/server/raft/describe.ts";
-import {
-  LOCAL_APPEND,
-  LOCAL_APPLY,
-  type Message,
-  messageType,
-  stepError,
-} from "../../src/server/raft/index.ts";
+import { LOCAL_APPEND, LOCAL_APPLY, type Message, messageType } from "../../src/server/raft/index.ts";
 import { makeMessage } from "../../src/server/raft/messages.ts";
 import { parseAddNodesArgs } from "./add-nodes.ts";
 import { readConfChange } from "./conf-change-input.ts";
 import type { Directive } from "./directives.ts";
-import { parseLevel, TraceOutput } from "./output.ts";
-import { printEntry, printMessage, printReady } from "./printing.ts";
+import { TraceOutput } from "./output.ts";
+import {
+  printEntry,
+  printMessage,
+  printProgress,
+  printReady,
+  printRole,
+  stepErrorTexts,
+} from "./printing.ts";
 import { ELECTION_TICKS, TraceNode } from "./trace-node.ts";
 
 interface Recipient {
@@ -89,7 +89,7 @@ export class Interaction {
     [
       "status",
       ({ raw }) => {
-        for (const peer of raw.status().peers) this.#output.line(`${peer.id}: ${describeProgress(peer)}`);
+        for (const peer of raw.status().peers) this.#output.line(`${peer.id}: ${printProgress(peer)}`);
       },
     ],
   ] satisfies [string, (node: TraceNode, directive: Directive) => void][]);
@@ -127,14 +127,15 @@ export class Interaction {
     return node;
   }
 
+  /** The level `none` hides all output. The other levels are alike, because log lines are not compared. */
   #setLevel(text: string): void {
-    this.#output.level = parseLevel(text);
+    this.#output.isQuiet = text.toLowerCase() === "none";
   }
 
   #addNodes(directive: Directive): void {
     const { count, snapshot, config } = parseAddNodesArgs(directive.args);
     for (let i = 0; i < count; i++) {
-      this.#nodes.push(new TraceNode(this.#nodes.length + 1, snapshot, config, this.#output.logger));
+      this.#nodes.push(new TraceNode(this.#nodes.length + 1, snapshot, config));
     }
   }
 
@@ -229,7 +230,7 @@ export class Interaction {
         this.#output.line(`${isDropped ? "dropped: " : ""}${printMessage(message)}`);
         if (isDropped) continue;
         const error = this.#node(id).raw.tryStep(message);
-        if (error !== undefined) this.#output.line(error);
+        if (error !== undefined) this.#output.line(stepErrorTexts[error]);
       }
     }
     return count;
@@ -238,13 +239,13 @@ export class Interaction {
   /** Processes Readys, messages and storage work until the nodes are idle. */
   #stabilize({ args }: Directive): void {
     const output = this.#output;
-    const levelBefore = output.level;
+    const wasQuiet = output.isQuiet;
     let nodes: readonly TraceNode[] = this.#nodes;
     for (const { key, values } of args) if (key === "log-level") this.#setLevel(values[0] ?? "");
     const ids = args.filter(({ key }) => key !== "log-level");
     if (ids.length > 0) nodes = ids.map(({ key }) => this.#node(key));
     while (this.#stabilizeOnce(nodes)) {}
-    output.level = levelBefore;
+    output.isQuiet = wasQuiet;
   }
 
   /** Runs one round of `stabilize`. Returns false if there was nothing to do. */
@@ -290,7 +291,7 @@ export class Interaction {
       const { softState, confState, hardState } = raw.status();
       const isVoter = [...confState.voters, ...confState.votersOutgoing].includes(BigInt(id));
       this.#output.line(
-        `${id}: ${describeRole(softState.role)} (${isVoter ? "Voter" : "Non-Voter"}) Term:${hardState.term} Lead:${softState.leader}`,
+        `${id}: ${printRole(softState.role)} (${isVoter ? "Voter" : "Non-Voter"}) Term:${hardState.term} Lead:${softState.leader}`,
       );
     }
   }
@@ -315,7 +316,7 @@ function optionOf({ args }: Directive, key: string): string {
 }
 
 function throwIfDropped(isTaken: boolean): void {
-  if (!isTaken) throw new Error(stepError.proposalDropped);
+  if (!isTaken) throw new Error(stepErrorTexts.proposalDropped);
 }
 
 /** Converts an etcd message type name to its key in `messageType`, for example MsgAppResp to appResp. */

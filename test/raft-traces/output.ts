@@ -1,38 +1,10 @@
-/** Captures the output of trace directives, filtered by log level. */
-
-import type { RaftLogger } from "../../src/server/raft/index.ts";
-
-const levels = ["DEBUG", "INFO", "WARN", "ERROR", "FATAL", "NONE"] as const;
-export type LogLevel = (typeof levels)[number];
-
-/** Parses a log level, ignoring case. Throws if the level is unknown. */
-export function parseLevel(text: string): LogLevel {
-  const level = levels.find((known) => known === text.toUpperCase());
-  if (level === undefined) throw new Error(`log levels must be one of [${levels.join(" ")}], not ${text}`);
-  return level;
-}
-
-/**
- * Collects the output of one directive: the runner's own lines, interleaved with the log lines of the Raft
- * core.
- */
+/** Collects the output of one directive of a trace. */
 export class TraceOutput {
   #text = "";
-  level: LogLevel = "DEBUG";
-  readonly logger: RaftLogger = {
-    debug: (text) => this.#log("DEBUG", text),
-    detail: (text) => this.#log("INFO", text),
-    info: (text) => this.#log("INFO", text),
-    warn: (text) => this.#log("WARN", text),
-    error: (text) => this.#log("ERROR", text),
-  };
+  isQuiet = false;
 
   get text(): string {
     return this.#text;
-  }
-
-  get isQuiet(): boolean {
-    return this.level === "NONE";
   }
 
   clear(): void {
@@ -55,9 +27,5 @@ export class TraceOutput {
     const lines = this.#text.split("\n");
     if (lines.at(-1) === "") lines.pop();
     this.#text = before + lines.map((line) => `  ${line}\n`).join("");
-  }
-
-  #log(level: LogLevel, text: () => string): void {
-    if (levels.indexOf(level) >= levels.indexOf(this.level)) this.line(`${level} ${text()}`);
   }
 }

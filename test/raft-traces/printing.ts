@@ -1,4 +1,4 @@
-/** Formats Readys, messages and entries exactly as the traces of etcd-io/raft show them. */
+/** Formats Readys, messages, entries and state exactly as the traces of etcd-io/raft show them. */
 
 import {
   asV2,
@@ -7,8 +7,8 @@ import {
   confChangeOf,
   confChangeType,
 } from "../../src/server/raft/confchange/conf-change.ts";
-import { describeConfState, describeMessageType, describeRole, hex } from "../../src/server/raft/describe.ts";
 import {
+  type ConfState,
   type Entry,
   entryType,
   type HardState,
@@ -17,8 +17,67 @@ import {
   type Message,
   NONE,
   type Ready,
+  type Role,
+  role,
   type Snapshot,
 } from "../../src/server/raft/index.ts";
+import { messageTypeName } from "../../src/server/raft/messages.ts";
+import type { StepError } from "../../src/server/raft/raw-node.ts";
+import { type ProgressView, progressState } from "../../src/server/raft/tracker/progress.ts";
+import { isJoint, type TrackerConfig } from "../../src/server/raft/tracker/tracker.ts";
+
+/** The texts that the traces expect for a message that is not processed. */
+export const stepErrorTexts: Readonly<Record<StepError, string>> = {
+  localMessage: "raft: cannot step raft local message",
+  peerNotFound: "raft: cannot step as peer not found",
+  proposalDropped: "raft proposal dropped",
+};
+
+const roleNames: Readonly<Record<Role, string>> = {
+  [role.follower]: "StateFollower",
+  [role.preCandidate]: "StatePreCandidate",
+  [role.candidate]: "StateCandidate",
+  [role.leader]: "StateLeader",
+};
+
+export function printRole(value: Role): string {
+  return roleNames[value];
+}
+
+const progressStateNames = {
+  [progressState.probe]: "StateProbe",
+  [progressState.replicate]: "StateReplicate",
+  [progressState.snapshot]: "StateSnapshot",
+};
+
+export function printProgress(progress: ProgressView): string {
+  let text = `${progressStateNames[progress.state]} match=${progress.match} next=${progress.next}`;
+  if (progress.isLearner) text += " learner";
+  if (progress.isPaused) text += " paused";
+  if (progress.pendingSnapshot > 0) text += ` pendingSnap=${progress.pendingSnapshot}`;
+  if (!progress.isRecentlyActive) text += " inactive";
+  if (progress.inflightCount > 0)
+    text += ` inflight=${progress.inflightCount}${progress.isInflightFull ? "[full]" : ""}`;
+  return text;
+}
+
+function printIds(ids: readonly bigint[]): string {
+  return `(${ids.map((id) => id.toString(16)).join(" ")})`;
+}
+
+export function printConfig(config: TrackerConfig): string {
+  let text = `voters=${printIds(config.incoming)}`;
+  if (isJoint(config)) text += `&&${printIds(config.outgoing)}`;
+  if (config.learners.length > 0) text += ` learners=${printIds(config.learners)}`;
+  if (config.learnersNext.length > 0) text += ` learners_next=${printIds(config.learnersNext)}`;
+  return config.autoLeave ? `${text} autoleave` : text;
+}
+
+/** Formats a ConfState. Member ids are decimal here. */
+function printConfState(state: ConfState): string {
+  const { voters, votersOutgoing, learners, learnersNext, autoLeave } = state;
+  return `Voters:[${voters.join(" ")}] VotersOutgoing:[${votersOutgoing.join(" ")}] Learners:[${learners.join(" ")}] LearnersNext:[${learnersNext.join(" ")}] AutoLeave:${autoLeave}`;
+}
 
 const entryNames = {
   [entryType.normal]: "EntryNormal",
@@ -103,15 +162,16 @@ function printTarget(id: bigint): string {
   if (id === NONE) return "None";
   if (id === LOCAL_APPEND) return "AppendThread";
   if (id === LOCAL_APPLY) return "ApplyThread";
-  return hex(id);
+  return id.toString(16);
 }
 
 /** Formats a message. `indent` is prepended to every line except the first. */
 export function printMessage(message: Message, indent = ""): string {
   const { type, from, to, entries, hardState, snapshot, responses } = message;
+  const name = messageTypeName(type);
   const term = hardState?.term ?? message.term;
   const commit = hardState?.commit ?? message.commit;
-  let text = `${printTarget(from)}->${printTarget(to)} ${describeMessageType(type)} Term:${term} Log:${message.logTerm}/${message.index}`;
+  let text = `${printTarget(from)}->${printTarget(to)} Msg${name[0]!.toUpperCase()}${name.slice(1)} Term:${term} Log:${message.logTerm}/${message.index}`;
   if (message.reject) text += ` Rejected (Hint: ${message.rejectHint})`;
   if (commit !== 0) text += ` Commit:${commit}`;
   if (hardState !== undefined && hardState.vote !== NONE) text += ` Vote:${hardState.vote}`;
@@ -132,7 +192,7 @@ export function printMessage(message: Message, indent = ""): string {
 
 function printSnapshot({ metadata }: Snapshot): string {
   const { index, term, confState } = metadata;
-  return `Index:${index} Term:${term} ConfState:${describeConfState(confState)}`;
+  return `Index:${index} Term:${term} ConfState:${printConfState(confState)}`;
 }
 
 function printHardState({ term, vote, commit }: HardState): string {
@@ -144,7 +204,7 @@ export function printReady(ready: Ready): string {
   const { softState, hardState, readStates, entries, snapshot, committedEntries, messages } = ready;
   const lines: string[] = [];
   if (softState !== undefined) {
-    lines.push(`Lead:${softState.leader} State:${describeRole(softState.role)}`);
+    lines.push(`Lead:${softState.leader} State:${printRole(softState.role)}`);
   }
   if (hardState !== undefined) lines.push(printHardState(hardState));
   if (readStates.length > 0) {

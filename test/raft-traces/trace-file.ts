@@ -55,10 +55,20 @@ export function runTraceFile(path: string): TraceResult {
   for (const directive of directives) {
     const actual = withLineBreak(outputOf(run, directive));
     outputs.set(directive, actual);
-    if (actual !== directive.expected) difference ??= { directive, actual };
+    const expected = withoutLogLines(directive.expected);
+    if (actual !== expected) difference ??= { directive: { ...directive, expected }, actual };
   }
   const rewritten = formatDirectives(sections, (directive) => outputs.get(directive)!);
   return { directives: directives.length, difference, rewritten };
+}
+
+/**
+ * Removes the log lines that the traces of etcd-io/raft contain, because MetaStore words its own. A directive
+ * that only logs is left with no output, which a trace shows as "ok".
+ */
+function withoutLogLines(expected: string): string {
+  const rest = expected.replace(/^ *(DEBUG|INFO|WARN|ERROR) .*\n/gm, "");
+  return rest === "" && expected !== "" ? "ok\n" : rest;
 }
 
 /** Runs a directive. If the Raft core throws, the error becomes the output, formatted like a Go panic. */

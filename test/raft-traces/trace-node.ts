@@ -13,7 +13,6 @@ import {
   MemoryLog,
   type Message,
   type RaftConfig,
-  type RaftLogger,
   RawNode,
   type Snapshot,
 } from "../../src/server/raft/index.ts";
@@ -43,7 +42,7 @@ export class TraceNode {
   readonly history: Snapshot[];
   #snapshotIndex: number;
 
-  constructor(id: number, snapshot: Snapshot, config: TraceConfig, logger: RaftLogger) {
+  constructor(id: number, snapshot: Snapshot, config: TraceConfig) {
     this.id = id;
     this.history = [snapshot];
     const { index, term, confState } = snapshot.metadata;
@@ -67,7 +66,6 @@ export class TraceNode {
       coalesceAppends: false,
       prng: createPrng(id),
       log: silentLogger,
-      logger,
       ...config,
     });
   }

@@ -88,7 +88,6 @@ export function createServerLog(options: ServerLogOptions): ServerLog {
 function logOf(logger: pino.Logger, caller: string): Logger {
   const child = logger.child({ caller });
   return {
-    isDebugEnabled: child.isLevelEnabled("debug"),
     debug(message, fields) {
       if (child.isLevelEnabled("debug")) child.debug(safe(fields), "%s", message);
     },

@@ -4,7 +4,6 @@ import { assert } from "../../lib/assert.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Prng } from "../../lib/prng.ts";
 import type { StableLog } from "./log/memory-log.ts";
-import { createRaftLogger, type RaftLogger } from "./logger.ts";
 import { type ConfState, type HardState, LOCAL_APPEND, LOCAL_APPLY, NONE } from "./types.ts";
 
 /**
@@ -91,8 +90,6 @@ export interface RaftConfig {
    * exactly the messages that etcd-io/raft sends.
    */
   readonly coalesceAppends?: boolean;
-  /** A custom logger for the Raft core. By default, Raft writes to the member's ordinary log. */
-  readonly logger?: RaftLogger;
 }
 
 /** A RaftConfig with all defaults filled in. */
@@ -114,7 +111,6 @@ export function resolveConfig(config: RaftConfig): RaftSettings {
     disableConfChangeValidation: false,
     asyncStorageWrites: true,
     coalesceAppends: true,
-    logger: createRaftLogger(config.log),
     ...config,
   };
   assert(settings.id !== NONE, "a member id must not be 0");

@@ -7,7 +7,6 @@
 import { AssertionError } from "../../lib/assert.ts";
 import { StorageFailure } from "../../lib/errors.ts";
 import { restoreMembership } from "./confchange/changer.ts";
-import { hex } from "./describe.ts";
 import type { RaftState } from "./state.ts";
 import { LOCAL_APPEND, LOCAL_APPLY, type Message, messageType, NONE, role, type Snapshot } from "./types.ts";
 
@@ -98,16 +97,16 @@ export function detectLogLoss(raft: RaftState, message: Message): StorageFailure
   if (commit <= last && !isTermMismatch) return undefined;
   return new StorageFailure(
     isTermMismatch
-      ? `this member has lost entries of its log: its entry ${commit} has term ${ownTerm}, but it previously acknowledged that entry with term ${logTerm} to leader ${hex(from)}`
-      : `this member has lost entries of its log: the log ends at index ${last}, but it previously acknowledged index ${commit} to leader ${hex(from)}`,
+      ? `this member has lost entries of its log: its entry ${commit} has term ${ownTerm}, but it previously acknowledged that entry with term ${logTerm} to leader ${from.toString(16)}`
+      : `this member has lost entries of its log: the log ends at index ${last}, but it previously acknowledged index ${commit} to leader ${from.toString(16)}`,
     "The disk lost writes that it had reported as durable, or the data directory was replaced by an older copy. Remove this member from the cluster, then add a new member with an empty data directory.",
   );
 }
 
 /**
- * If the message is a heartbeat with a nonzero commit index, returns a copy whose `logTerm` is the term of
- * the entry at that index. Standard Raft leaves that field unset. The follower compares the term with its own
- * log to detect that it has lost an acknowledged entry.
+ * Returns a copy of a heartbeat in which `logTerm` tells which term wrote the entry at its commit index.
+ * Standard Raft leaves that field unset. The follower compares the term with its own log to detect that it
+ * has lost an acknowledged entry. Other messages, and heartbeats that commit nothing, are returned unchanged.
  */
 export function withCommitTerm(raft: RaftState, message: Message): Message {
   if (message.type !== messageType.heartbeat || message.commit === 0) return message;
@@ -135,7 +134,7 @@ function validateEntries({ index, logTerm, term, entries }: Message): string | u
 }
 
 function validateSnapshot(raft: RaftState, { snapshot, term }: Message): string | undefined {
-  if (snapshot === undefined) return "the Raft message has type MsgSnap but carries no snapshot";
+  if (snapshot === undefined) return "the snapshot message carries no snapshot";
   const { metadata } = snapshot;
   if (metadata.index < 1 || metadata.term < 1) return "the snapshot's index or term is zero";
   if (metadata.index > INDEX_MAX || metadata.term > term)

@@ -29,6 +29,13 @@ export function makeMessage(fields: MessageFields): Message {
   return { ...blank, ...fields };
 }
 
+const typeNames = new Map(Object.entries(messageType).map(([name, type]) => [type, name]));
+
+/** Returns the key of a type in `messageType`, such as "appResp". */
+export function messageTypeName(type: MessageType): string {
+  return typeNames.get(type)!;
+}
+
 const localTypes: ReadonlySet<MessageType> = new Set([
   messageType.hup,
   messageType.beat,

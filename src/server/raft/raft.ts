@@ -7,18 +7,16 @@ import { assert } from "../../lib/assert.ts";
 import { restoreMembership } from "./confchange/changer.ts";
 import { type ConfChange, type ConfChangeV2, encodeConfChange } from "./confchange/conf-change.ts";
 import type { RaftConfig } from "./config.ts";
-import { describeConfig, describeMessageType, hex } from "./describe.ts";
 import { entriesBytes, payloadBytes } from "./log/entry-buffer.ts";
-import { makeMessage } from "./messages.ts";
+import { makeMessage, messageTypeName } from "./messages.ts";
 import { stepCandidate } from "./protocol/candidate.ts";
-import { handleVoteRequest, hup, isTransferVote } from "./protocol/election.ts";
+import { handleVoteRequest, hup, isTransferVote, logVoteRejection } from "./protocol/election.ts";
 import { stepFollower } from "./protocol/follower.ts";
 import { stepLeader } from "./protocol/leader.ts";
 import { propose, proposeData } from "./protocol/proposals.ts";
 import { applyConfChange, switchMembership } from "./protocol/reconfiguration.ts";
 import { becomeFollower } from "./protocol/roles.ts";
 import { RaftState } from "./state.ts";
-import { votersOf } from "./tracker/tracker.ts";
 import {
   type ConfState,
   type Entry,
@@ -43,7 +41,7 @@ export class Raft {
   constructor(config: RaftConfig) {
     const state = new RaftState(config);
     this.state = state;
-    const { log, settings, id, logger } = state;
+    const { log, settings, logger } = state;
     const { hardState } = settings;
     switchMembership(state, restoreMembership(settings.confState, log.lastIndex(), settings));
     // A commit index below the snapshot's index is valid, because the snapshot itself proves that more was
@@ -57,10 +55,13 @@ export class Raft {
     state.vote = hardState.vote;
     if (settings.applied > log.applied) log.appliedTo(settings.applied, 0);
     becomeFollower(state, state.term, NONE);
-    logger.info(
-      () =>
-        `newRaft ${hex(id)} [peers: [${votersOf(state.tracker.config).map(hex).join(",")}], term: ${state.term}, commit: ${log.committed}, applied: ${log.applied}, lastindex: ${log.lastIndex()}, lastterm: ${log.lastTerm()}]`,
-    );
+    logger.info("starting Raft as a follower", {
+      term: state.term,
+      lastIndex: log.lastIndex(),
+      lastTerm: log.lastTerm(),
+      commitIndex: log.committed,
+      appliedIndex: log.applied,
+    });
   }
 
   tick(): void {
@@ -86,7 +87,12 @@ export class Raft {
       if (settings.checkQuorum) this.#stepLocal(messageType.checkQuorum);
       // Abort a leadership transfer that has not finished within an election timeout, so that proposals are
       // accepted again.
-      if (state.role === role.leader) state.leadTransferee = NONE;
+      if (state.leadTransferee !== NONE) {
+        state.logger.warn("the leadership transfer timed out; this member remains the leader", {
+          to: state.leadTransferee,
+        });
+        state.leadTransferee = NONE;
+      }
     }
     if (state.role !== role.leader || state.heartbeatElapsed < settings.heartbeatTicks) return;
     state.heartbeatElapsed = 0;
@@ -165,16 +171,11 @@ export class Raft {
   #handleHigherTerm(message: Message): boolean {
     const { state } = this;
     const { type, from, term } = message;
-    const name = describeMessageType(type);
     const isVoteRequest = type === messageType.vote || type === messageType.preVote;
     if (isVoteRequest && !isTransferVote(message) && this.isInLease()) {
       // This member is the leader or heard from its leader recently. The requester was probably partitioned
       // away, or removed without knowing it.
-      const { log, settings } = state;
-      state.logger.info(
-        () =>
-          `${hex(state.id)} [logterm: ${log.lastTerm()}, index: ${log.lastIndex()}, vote: ${hex(state.vote)}] ignored ${name} from ${hex(from)} [logterm: ${message.logTerm}, index: ${message.index}] at term ${state.term}: lease is not expired (remaining ticks: ${settings.electionTicks - state.electionElapsed})`,
-      );
+      logVoteRejection(state, message, "the current leader is still active");
       return false;
     }
     // A pre-vote request or a granted pre-vote refers to a future term, so neither changes this member's
@@ -182,10 +183,13 @@ export class Raft {
     const isFutureTerm =
       type === messageType.preVote || (type === messageType.preVoteResp && !message.reject);
     if (isFutureTerm) return true;
-    state.logger.info(
-      () =>
-        `${hex(state.id)} [term: ${state.term}] received a ${name} message with higher term from ${hex(from)} [term: ${term}]`,
-    );
+    state.logger.info("a peer is in a newer term; this member joins that term as a follower", {
+      peer: from,
+      messageType: messageTypeName(type),
+      term,
+      previousTerm: state.term,
+      previousRole: state.role,
+    });
     const isFromLeader =
       type === messageType.app || type === messageType.heartbeat || type === messageType.snap;
     becomeFollower(state, term, isFromLeader ? from : NONE);
@@ -199,9 +203,8 @@ export class Raft {
 
   #handleLowerTerm(message: Message): void {
     const { state } = this;
-    const { log, logger, settings } = state;
-    const { type, from, term } = message;
-    const name = describeMessageType(type);
+    const { settings } = state;
+    const { type, from } = message;
     if (
       (settings.checkQuorum || settings.preVote) &&
       (type === messageType.heartbeat || type === messageType.app)
@@ -210,26 +213,12 @@ export class Raft {
       // the leader lease or Pre-Vote stops this member's campaigns from spreading the term.
       state.send({ type: messageType.appResp, to: from });
     } else if (type === messageType.preVote) {
-      logger.info(
-        () =>
-          `${hex(state.id)} [logterm: ${log.lastTerm()}, index: ${log.lastIndex()}, vote: ${hex(state.vote)}] rejected ${name} from ${hex(from)} [logterm: ${message.logTerm}, index: ${message.index}] at term ${state.term}`,
-      );
+      logVoteRejection(state, message, "the candidate's term is outdated");
       state.send({ type: messageType.preVoteResp, to: from, term: state.term, reject: true });
     } else if (type === messageType.storageAppendResp) {
-      // The entries may have been overwritten and then restored since (the ABA problem). A write in the
-      // current term will confirm them.
-      if (message.index !== 0) {
-        logger.info(
-          () =>
-            `${hex(state.id)} [term: ${state.term}] ignored entry appends from a ${name} message with lower term [term: ${term}]`,
-        );
-      }
+      // Only the snapshot counts. The entries may have been overwritten and then restored since (the ABA
+      // problem), and a write in the current term will confirm them.
       this.#snapshotInstalled(message.snapshot);
-    } else {
-      logger.info(
-        () =>
-          `${hex(state.id)} [term: ${state.term}] ignored a ${name} message with lower term from ${hex(from)} [term: ${term}]`,
-      );
     }
   }
 
@@ -249,20 +238,12 @@ export class Raft {
   }
 
   #appliedTo(index: number, bytes: number): void {
-    const { log, tracker, pendingConfIndex, role: ownRole, logger } = this.state;
+    const { log, tracker, pendingConfIndex, role: ownRole } = this.state;
     log.appliedTo(Math.max(index, log.applied), bytes);
     const { config } = tracker;
     if (!config.autoLeave || log.applied < pendingConfIndex || ownRole !== role.leader) return;
-    if (propose(this.state, [{ type: entryType.confChangeV2, data: NO_DATA }])) {
-      logger.info(
-        () => `initiating automatic transition out of joint configuration ${describeConfig(config)}`,
-      );
-    } else {
-      logger.debug(
-        () =>
-          `not initiating automatic transition out of joint configuration ${describeConfig(config)}: raft proposal dropped`,
-      );
-    }
+    // If this proposal is dropped, the next applied entry repeats it.
+    propose(this.state, [{ type: entryType.confChangeV2, data: NO_DATA }]);
   }
 
   /** Makes an applied configuration change take effect, and returns the resulting configuration. */

@@ -12,9 +12,8 @@ import {
   isV2,
 } from "./confchange/conf-change.ts";
 import type { RaftConfig } from "./config.ts";
-import { describeMessageType, hex } from "./describe.ts";
 import { detectLogLoss, validateMessage, withCommitTerm } from "./message-validation.ts";
-import { isLocalMessage, isResponseMessage, makeMessage } from "./messages.ts";
+import { isLocalMessage, isResponseMessage, makeMessage, messageTypeName } from "./messages.ts";
 import { hasPendingConfChange } from "./protocol/proposals.ts";
 import { flushAppends } from "./protocol/replication.ts";
 import { Raft } from "./raft.ts";
@@ -36,13 +35,8 @@ import {
   type SoftState,
 } from "./types.ts";
 
-/** The reasons for which the Raft core can refuse to process a message. */
-export const stepError = {
-  localMessage: "a Raft message type that is only for local use was received from a peer",
-  peerNotFound: "raft: cannot step as peer not found",
-  proposalDropped: "raft proposal dropped",
-} as const;
-export type StepError = (typeof stepError)[keyof typeof stepError];
+/** The reason why the Raft core did not process a message. See `RawNode.tryStep`. */
+export type StepError = "localMessage" | "peerNotFound" | "proposalDropped";
 
 /**
  * The public interface of the Raft core, like `RawNode` in etcd-io/raft. It does no I/O. The caller feeds in
@@ -241,10 +235,12 @@ export class RawNode {
   #reject({ type, from }: Message, reason: string): void {
     this.#rejectedCount++;
     if (!Number.isInteger(Math.log2(this.#rejectedCount))) return;
-    this.state.logger.error(
-      () =>
-        `${hex(this.state.id)} rejected an invalid ${describeMessageType(type)} message from ${hex(from)}: ${reason} (${this.#rejectedCount} rejected so far)`,
-    );
+    this.state.logger.error("rejected an invalid Raft message; check the peer that sent it", {
+      peer: from,
+      messageType: messageTypeName(type),
+      reason,
+      rejectedCount: this.#rejectedCount,
+    });
   }
 
   /**
@@ -266,11 +262,11 @@ export class RawNode {
   tryStep(message: Message): StepError | undefined {
     const { type, from } = message;
     const isFromStorage = from === LOCAL_APPEND || from === LOCAL_APPLY;
-    if (isLocalMessage(type) && !isFromStorage) return stepError.localMessage;
+    if (isLocalMessage(type) && !isFromStorage) return "localMessage";
     if (isResponseMessage(type) && !isFromStorage && this.state.tracker.get(from) === undefined) {
-      return stepError.peerNotFound;
+      return "peerNotFound";
     }
-    return this.#raft.step(message) ? undefined : stepError.proposalDropped;
+    return this.#raft.step(message) ? undefined : "proposalDropped";
   }
 
   /**

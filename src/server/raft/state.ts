@@ -4,11 +4,10 @@
  */
 
 import { AssertionError } from "../../lib/assert.ts";
+import type { Logger } from "../../lib/logger.ts";
 import { type RaftConfig, type RaftSettings, resolveConfig } from "./config.ts";
-import { describeMessageType } from "./describe.ts";
 import { RaftLog } from "./log/log.ts";
-import type { RaftLogger } from "./logger.ts";
-import { type MessageFields, makeMessage } from "./messages.ts";
+import { type MessageFields, makeMessage, messageTypeName } from "./messages.ts";
 import { ReadRounds } from "./protocol/read-rounds.ts";
 import { Tracker } from "./tracker/tracker.ts";
 import {
@@ -66,7 +65,7 @@ function fail(text: string): never {
 export class RaftState {
   readonly settings: RaftSettings;
   readonly id: bigint;
-  readonly logger: RaftLogger;
+  readonly logger: Logger;
   readonly log: RaftLog;
   readonly tracker = new Tracker();
   term = 0;
@@ -97,7 +96,7 @@ export class RaftState {
   /** Estimated total size, in bytes, of the proposals that this leader has appended but not applied yet. */
   uncommittedBytes = 0;
   reads: ReadRounds;
-  /** Read index requests that are postponed until this leader has committed an entry in its current term. */
+  /** Read index requests that wait for the first commit of this leader's term. */
   pendingReads: Message[] = [];
   /**
    * True if the leader has appended entries but has not yet queued its own acknowledgement of them. When
@@ -115,7 +114,7 @@ export class RaftState {
   constructor(config: RaftConfig) {
     this.settings = resolveConfig(config);
     this.id = this.settings.id;
-    this.logger = this.settings.logger;
+    this.logger = this.settings.log;
     this.log = new RaftLog(this.settings.stableLog, this.settings.applyBytesMax, this.logger);
     this.reads = new ReadRounds(this.settings.readOnly);
   }
@@ -133,11 +132,11 @@ export class RaftState {
     const { type, term } = message;
     if (message.from === NONE) message.from = this.id;
     if (hasExplicitTerm(type)) {
-      if (term === 0) fail(`the caller must set the term of a ${describeMessageType(type)} message`);
+      if (term === 0) fail(`the caller must set the term of a message of type ${messageTypeName(type)}`);
     } else {
       if (term !== 0)
         fail(
-          `the caller must not set the term of a ${describeMessageType(type)} message, but set it to ${term}`,
+          `the caller must not set the term of a message of type ${messageTypeName(type)}, but set it to ${term}`,
         );
       if (!hasNoTerm(type)) message.term = this.term;
     }
@@ -145,7 +144,7 @@ export class RaftState {
       this.messagesAfterAppend.push(message);
     } else {
       if (message.to === this.id) {
-        fail(`a member must not send a ${describeMessageType(type)} message to itself`);
+        fail(`a member must not send itself a message of type ${messageTypeName(type)}`);
       }
       this.messages.push(message);
     }

@@ -43,7 +43,7 @@ export const regressions: readonly Regression[] = [
   {
     name: "removing the last voter crashes every member that applies the change",
     mutants: [409],
-    expectedFailure: /removed all voters/,
+    expectedFailure: /would leave no voter/,
     faults: ["membership", "crash"],
     storage: "memory",
   },

@@ -38,11 +38,14 @@ export class Changer {
   /** Changes at most one voter, without a joint configuration. */
   simple(changes: readonly ConfChangeSingle[]): Membership {
     const draft = this.#draft();
-    assert(!isJoint(this.#from.config), "can't apply simple config change in joint config");
+    assert(
+      !isJoint(this.#from.config),
+      "a joint configuration must be left before the next membership change",
+    );
     draft.apply(changes);
     assert(
       countChanged(this.#from.config.incoming, draft.incoming) <= 1,
-      "more than one voter changed without entering joint config",
+      "changing several voters at once requires a joint configuration",
     );
     return draft.finish();
   }
@@ -63,8 +66,8 @@ export class Changer {
    */
   enterJoint(autoLeave: boolean, changes: readonly ConfChangeSingle[]): Membership {
     const draft = this.#draft();
-    assert(!isJoint(this.#from.config), "config is already joint");
-    assert(draft.incoming.size > 0, "can't make a zero-voter config joint");
+    assert(!isJoint(this.#from.config), "cannot enter a joint configuration twice");
+    assert(draft.incoming.size > 0, "a cluster without voters cannot enter a joint configuration");
     draft.outgoing = new Set(draft.incoming);
     draft.apply(changes);
     draft.autoLeave = autoLeave;
@@ -74,7 +77,7 @@ export class Changer {
   /** Leaves the joint configuration, keeping only the incoming voters. */
   leaveJoint(): Membership {
     const draft = this.#draft();
-    assert(isJoint(this.#from.config), "can't leave a non-joint config");
+    assert(isJoint(this.#from.config), "there is no joint configuration to leave");
     draft.dropOutgoing();
     return draft.finish();
   }
@@ -118,7 +121,7 @@ class Draft {
       else if (type === confChangeType.addLearnerNode) this.#makeLearner(nodeId);
       else if (type === confChangeType.removeNode) this.#remove(nodeId);
     }
-    assert(this.incoming.size > 0, "removed all voters");
+    assert(this.incoming.size > 0, "the membership change would leave no voter");
   }
 
   dropOutgoing(): void {
@@ -218,7 +221,7 @@ function checkInvariants({ config, progress }: Membership): void {
     );
     assert(
       progress.get(id)?.isLearner === false,
-      `member ${id} is due to become a learner after the joint configuration, but is already marked as learner`,
+      `member ${id} is due to become a learner after the joint configuration, but its progress already says that it is one`,
     );
   }
   for (const id of learners) {
@@ -229,7 +232,7 @@ function checkInvariants({ config, progress }: Membership): void {
     assert(!incoming.has(id), `member ${id} is both a learner and a voter`);
     assert(
       progress.get(id)?.isLearner === true,
-      `member ${id} is listed as a learner, but is not marked as learner in its replication progress`,
+      `member ${id} is listed as a learner, but its progress says that it is a voter`,
     );
   }
   if (isJoint(config)) return;

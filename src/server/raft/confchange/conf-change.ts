@@ -25,7 +25,7 @@ export interface ConfChange {
 /**
  * Controls whether a ConfChangeV2 uses joint consensus.
  *
- * - `auto`: only if it contains more than one change. The joint configuration is left automatically.
+ * - `auto`: only for two or more changes. The joint configuration is left automatically.
  * - `jointImplicit`: always. The joint configuration is left automatically.
  * - `jointExplicit`: always. The application must propose an empty change to leave the joint configuration.
  */

@@ -42,7 +42,7 @@ export class EntryBuffer {
     return this.#entries.length - this.#start;
   }
 
-  /** Log index that the next appended entry will get: the index of the last entry plus one. */
+  /** Log index that the next appended entry will get. */
   get endIndex(): number {
     return this.#firstIndex + this.length;
   }

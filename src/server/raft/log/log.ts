@@ -4,7 +4,7 @@
  */
 
 import { AssertionError, assert } from "../../../lib/assert.ts";
-import type { RaftLogger } from "../logger.ts";
+import type { Logger } from "../../../lib/logger.ts";
 import { type Entry, entryType, type Snapshot } from "../types.ts";
 import { entriesBytes, entryBytes } from "./entry-buffer.ts";
 import type { StableLog } from "./memory-log.ts";
@@ -23,7 +23,7 @@ export interface EntryId {
 }
 
 /**
- * The Raft log: the durable entries in storage, followed by the unstable entries that are not persisted yet.
+ * The Raft log: the durable entries in storage, followed by the unstable log, which awaits its write.
  * Corresponds to `raftLog` in etcd-io/raft.
  *
  * Invariant: applied <= applying <= committed <= lastIndex.
@@ -32,18 +32,18 @@ export class RaftLog {
   readonly unstable: UnstableLog;
   readonly #stable: StableLog;
   readonly #applyBytesMax: number;
-  readonly #logger: RaftLogger;
+  readonly #logger: Logger;
   committed: number;
   applying: number;
   applied: number;
   #applyingBytes = 0;
   #isApplyPaused = false;
 
-  constructor(stable: StableLog, applyBytesMax: number, logger: RaftLogger) {
+  constructor(stable: StableLog, applyBytesMax: number, logger: Logger) {
     this.#stable = stable;
     this.#applyBytesMax = applyBytesMax;
     this.#logger = logger;
-    this.unstable = new UnstableLog(stable.lastIndex() + 1, logger);
+    this.unstable = new UnstableLog(stable.lastIndex() + 1);
     this.committed = stable.firstIndex() - 1;
     this.applying = this.committed;
     this.applied = this.committed;
@@ -65,8 +65,8 @@ export class RaftLog {
   }
 
   /**
-   * Returns the term of the entry at `index`, or undefined if that entry is compacted or beyond the end of
-   * the log. The term at firstIndex - 1 is still available.
+   * Looks up the term at `index`. Returns undefined if that entry is compacted or beyond the end of the log.
+   * The term at firstIndex - 1 is still available.
    */
   term(index: number): number | undefined {
     const unstable = this.unstable.term(index);
@@ -93,7 +93,7 @@ export class RaftLog {
     this.unstable.push(entry);
   }
 
-  /** Appends entries, replacing any existing entries at or after the index of the first new entry. */
+  /** Appends entries, after discarding everything from the position at which they start. */
   append(entries: readonly Entry[]): void {
     const first = entries[0];
     if (first === undefined) return;
@@ -106,9 +106,8 @@ export class RaftLog {
   }
 
   /**
-   * Appends a leader's entries after (prevIndex, prevTerm) and advances the commit index. Returns the index
-   * of the last given entry, or `prevIndex` if none is given. Returns undefined if this log has no entry that
-   * matches (prevIndex, prevTerm).
+   * Appends a leader's entries after (prevIndex, prevTerm) and advances the commit index. Returns the index up
+   * to which both logs are now known to match, or undefined if this log lacks (prevIndex, prevTerm).
    */
   maybeAppend(
     prevIndex: number,
@@ -132,18 +131,20 @@ export class RaftLog {
   }
 
   /**
-   * Returns the index of the first given entry that is missing from this log or has a different term here, or
-   * 0 if all match.
+   * Finds the lowest index at which this log lacks a given entry or has it with another term. Returns 0 if all
+   * match.
    */
   #findConflict(entries: readonly Entry[]): number {
     for (const { index, term } of entries) {
       const existing = this.term(index);
       if (existing === term) continue;
       if (index <= this.lastIndex()) {
-        this.#logger.info(
-          () =>
-            `found conflict at index ${index} [existing term: ${existing ?? 0}, conflicting term: ${term}]`,
-        );
+        this.#logger.info("discarding uncommitted entries that differ from the leader's", {
+          fromIndex: index,
+          toIndex: this.lastIndex(),
+          ownTerm: existing,
+          leaderTerm: term,
+        });
       }
       return index;
     }
@@ -176,7 +177,7 @@ export class RaftLog {
 
   /**
    * Advances the commit index to `index`, but only if that entry belongs to the leader's current `term` (Raft
-   * paper, section 5.4.2). Returns true if the commit index changed.
+   * paper, section 5.4.2). Returns whether it advanced.
    */
   maybeCommit(term: number, index: number): boolean {
     if (index <= this.committed || term === 0 || !this.matchTerm(index, term)) return false;
@@ -193,12 +194,7 @@ export class RaftLog {
   }
 
   restore(snapshot: Snapshot): void {
-    const { index, term } = snapshot.metadata;
-    this.#logger.info(
-      () =>
-        `log [committed=${this.committed}, applied=${this.applied}, applying=${this.applying}, unstable.offset=${this.unstable.offset}, unstable.offsetInProgress=${this.unstable.offsetInProgress}, len(unstable.Entries)=${this.unstable.length}] starts to restore snapshot [index: ${index}, term: ${term}]`,
-    );
-    this.committed = index;
+    this.committed = snapshot.metadata.index;
     this.unstable.restore(snapshot);
   }
 

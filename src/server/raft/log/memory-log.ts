@@ -8,9 +8,7 @@ import { EntryBuffer } from "./entry-buffer.ts";
 export interface StableLog {
   firstIndex(): number;
   lastIndex(): number;
-  /**
-   * Returns the term of the entry at `index`, or undefined if `index` is outside [firstIndex - 1, lastIndex].
-   */
+  /** Looks up the term at `index`. Returns undefined outside [firstIndex - 1, lastIndex]. */
   term(index: number): number | undefined;
   /**
    * Returns the log entries with indexes in [from, to), which must all be in the log. The result is cut short

@@ -3,7 +3,6 @@
  */
 
 import { assert } from "../../../lib/assert.ts";
-import type { RaftLogger } from "../logger.ts";
 import type { Entry, Snapshot } from "../types.ts";
 import { EntryBuffer } from "./entry-buffer.ts";
 
@@ -12,15 +11,13 @@ import { EntryBuffer } from "./entry-buffer.ts";
  * yet. These entries override those in storage from `offset` on. Corresponds to `unstable` in etcd-io/raft.
  */
 export class UnstableLog {
-  readonly #logger: RaftLogger;
   readonly #entries: EntryBuffer;
   snapshot: Snapshot | undefined;
   #isSnapshotInProgress = false;
   /** Index of the first Raft log entry that has not yet been handed to storage for writing. */
   #offsetInProgress: number;
 
-  constructor(offset: number, logger: RaftLogger) {
-    this.#logger = logger;
+  constructor(offset: number) {
     this.#entries = new EntryBuffer(offset);
     this.#offsetInProgress = offset;
   }
@@ -42,8 +39,8 @@ export class UnstableLog {
   }
 
   /**
-   * Returns the index of the last Raft log entry that is not durable yet. If there is no such entry, returns
-   * the index of the snapshot waiting to be installed, or undefined if there is none.
+   * Returns where the unstable log ends: at its newest entry, or else at the snapshot waiting to be installed.
+   * Returns undefined if it holds neither.
    */
   lastIndex(): number | undefined {
     if (this.#entries.length > 0) return this.#entries.endIndex - 1;
@@ -56,7 +53,7 @@ export class UnstableLog {
     return metadata?.index === index ? metadata.term : undefined;
   }
 
-  /** Returns the Raft log entries that have not yet been handed to storage for writing. */
+  /** Returns the entries for the next write to storage. */
   nextEntries(): Entry[] {
     return this.#entries.slice(this.#offsetInProgress, this.#entries.endIndex, Number.POSITIVE_INFINITY);
   }
@@ -83,25 +80,7 @@ export class UnstableLog {
    * the entry at `index` was already removed, or was replaced during the write and now has a different term.
    */
   stableTo(term: number, index: number): void {
-    const found = this.term(index);
-    if (found === undefined) {
-      this.#logger.detail(() => `entry at index ${index} missing from unstable log; ignoring`);
-      return;
-    }
-    if (index < this.offset) {
-      this.#logger.detail(
-        () =>
-          `ignoring the write confirmation for entry ${index}: a pending snapshot has replaced that entry`,
-      );
-      return;
-    }
-    if (found !== term) {
-      this.#logger.detail(
-        () =>
-          `entry at (index,term)=(${index},${term}) mismatched with entry at (${index},${found}) in unstable log; ignoring`,
-      );
-      return;
-    }
+    if (this.#entries.at(index)?.term !== term) return;
     this.#entries.dropThrough(index);
     this.#offsetInProgress = Math.max(this.#offsetInProgress, this.offset);
   }
@@ -128,16 +107,14 @@ export class UnstableLog {
     this.#entries.push(entry);
   }
 
-  /** Appends entries, replacing any existing entries at or after the index of the first new entry. */
+  /** Appends entries, after discarding everything from the position at which they start. */
   truncateAndAppend(entries: readonly Entry[]): void {
     const from = entries[0]!.index;
     assert(from <= this.#entries.endIndex, () => `appending at index ${from} leaves a gap in the Raft log`);
     if (from <= this.offset && this.#entries.endIndex !== from) {
-      this.#logger.info(() => `replace the unstable entries from index ${from}`);
       this.#entries.reset(from);
       this.#offsetInProgress = from;
     } else if (from < this.#entries.endIndex) {
-      this.#logger.info(() => `truncate the unstable entries before index ${from}`);
       this.#entries.truncateFrom(from);
       this.#offsetInProgress = Math.min(this.#offsetInProgress, from);
     }

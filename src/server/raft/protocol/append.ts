@@ -1,6 +1,5 @@
 /** Appends entries to the leader's own log and enforces the limit on uncommitted bytes. */
 
-import { hex } from "../describe.ts";
 import type { RaftState } from "../state.ts";
 import { type Entry, messageType } from "../types.ts";
 
@@ -13,10 +12,11 @@ export function increaseUncommittedSize(raft: RaftState, bytes: number): boolean
   // A proposal of any size is accepted if nothing is outstanding. Empty entries are always accepted, because
   // a new leader must append one.
   if (bytes > 0 && uncommittedBytes > 0 && uncommittedBytes + bytes > settings.uncommittedBytesMax) {
-    raft.logger.warn(
-      () =>
-        `${hex(raft.id)} appending new entries to log would exceed uncommitted entry size limit; dropping proposal`,
-    );
+    raft.logger.warn("dropped a proposal because writes arrive faster than the cluster commits them", {
+      proposalBytes: bytes,
+      uncommittedBytes,
+      uncommittedBytesMax: settings.uncommittedBytesMax,
+    });
     return false;
   }
   raft.uncommittedBytes += bytes;

@@ -3,7 +3,6 @@
  * the Pre-Vote phase (Raft dissertation, section 9.6).
  */
 
-import { describeMessageType, hex } from "../describe.ts";
 import type { RaftState } from "../state.ts";
 import { votersOf } from "../tracker/tracker.ts";
 import { type Message, messageType, NONE, role } from "../types.ts";
@@ -15,6 +14,12 @@ import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } fro
  * may vote in it even if they have recently heard from that leader.
  */
 export type CampaignKind = "preElection" | "election" | "transfer";
+
+const campaignLogMessages: Readonly<Record<CampaignKind, string>> = {
+  preElection: "no contact with a leader; asking the voters whether this member could win an election",
+  election: "starting an election",
+  transfer: "starting an election because the leader is handing over to this member",
+};
 
 /** The value of a vote request's `context` field if the election is part of a leadership transfer. */
 const TRANSFER_CONTEXT = new TextEncoder().encode("CampaignTransfer");
@@ -32,22 +37,22 @@ export function isTransferVote(message: Message): boolean {
  */
 export function hup(raft: RaftState, kind: CampaignKind): void {
   const { log, logger } = raft;
-  if (raft.role === role.leader) {
-    logger.debug(() => `${hex(raft.id)} ignoring MsgHup because already leader`);
-    return;
-  }
+  if (raft.role === role.leader) return;
   if (!raft.isPromotable()) {
-    logger.warn(() => `${hex(raft.id)} is unpromotable and can not campaign`);
+    logger.warn("cannot start an election because this member may not lead at present", {
+      isVoter: raft.tracker.isVoter(raft.id),
+      isInstallingSnapshot: log.unstable.snapshot !== undefined,
+      isCampaignBlocked: raft.isCampaignBlocked,
+    });
     return;
   }
   if (log.hasConfChange(log.applied + 1, log.committed + 1)) {
-    logger.warn(
-      () =>
-        `${hex(raft.id)} cannot campaign at term ${raft.term} since there are still pending configuration changes to apply`,
-    );
+    logger.warn("cannot start an election until this member has applied a committed membership change", {
+      commitIndex: log.committed,
+      appliedIndex: log.applied,
+    });
     return;
   }
-  logger.info(() => `${hex(raft.id)} is starting a new election at term ${raft.term}`);
   campaign(raft, kind);
 }
 
@@ -60,16 +65,13 @@ function campaign(raft: RaftState, kind: CampaignKind): void {
   const type = isPreVote ? messageType.preVote : messageType.vote;
   const index = raft.log.lastIndex();
   const logTerm = raft.log.lastTerm();
+  raft.logger.info(campaignLogMessages[kind], { term, lastIndex: index, lastTerm: logTerm });
   for (const id of votersOf(raft.tracker.config)) {
     if (id === raft.id) {
       // The candidate's own vote is sent as a message, so that it counts only once it is durable.
       raft.send({ type: isPreVote ? messageType.preVoteResp : messageType.voteResp, to: id, term });
       continue;
     }
-    raft.logger.info(
-      () =>
-        `${hex(raft.id)} [logterm: ${logTerm}, index: ${index}] sent ${describeMessageType(type)} request to ${hex(id)} at term ${raft.term}`,
-    );
     const context = kind === "transfer" ? { context: TRANSFER_CONTEXT } : {};
     raft.send({ type, to: id, term, index, logTerm, ...context });
   }
@@ -84,14 +86,15 @@ export function handleVoteRequest(raft: RaftState, message: Message): void {
   const canVote =
     vote === from || (vote === NONE && raft.leader === NONE) || (isPreVote && message.term > raft.term);
   const isGranted = canVote && log.isUpToDate(message.index, message.logTerm);
-  raft.logger.info(
-    () =>
-      `${hex(raft.id)} [logterm: ${log.lastTerm()}, index: ${log.lastIndex()}, vote: ${hex(vote)}] ${isGranted ? "cast" : "rejected"} ${describeMessageType(type)} ${isGranted ? "for" : "from"} ${hex(from)} [logterm: ${message.logTerm}, index: ${message.index}] at term ${raft.term}`,
-  );
   if (!isGranted) {
+    const reason = canVote
+      ? "the candidate's log is behind this member's"
+      : "this member already has a vote or a leader in this term";
+    logVoteRejection(raft, message, reason);
     raft.send({ type: responseType, to: from, term: raft.term, reject: true });
     return;
   }
+  raft.logger.info("voted for a candidate", { candidate: from, term: message.term, isPreVote });
   // Respond with the request's term. For a pre-vote it is a future term, and the requester would ignore a
   // response with an older term.
   raft.send({ type: responseType, to: from, term: message.term });
@@ -100,27 +103,46 @@ export function handleVoteRequest(raft: RaftState, message: Message): void {
   raft.vote = from;
 }
 
+/** Logs why a candidate does not get this member's vote or pre-vote. */
+export function logVoteRejection(raft: RaftState, request: Message, reason: string): void {
+  raft.logger.info("did not vote for a candidate", {
+    candidate: request.from,
+    reason,
+    isPreVote: request.type === messageType.preVote,
+    term: raft.term,
+    lastIndex: raft.log.lastIndex(),
+    lastTerm: raft.log.lastTerm(),
+    candidateTerm: request.term,
+    candidateLastIndex: request.index,
+    candidateLastTerm: request.logTerm,
+  });
+}
+
 /**
  * Counts a response to this member's vote or pre-vote request, and changes role if the election is decided.
  */
 export function handleVoteResponse(raft: RaftState, message: Message): void {
-  const { tracker, logger } = raft;
-  const name = describeMessageType(message.type);
-  logger.info(
-    () =>
-      `${hex(raft.id)} received ${name}${message.reject ? " rejection" : ""} from ${hex(message.from)} at term ${raft.term}`,
-  );
-  tracker.recordVote(message.from, !message.reject);
+  const { tracker, logger, term } = raft;
+  const isPreVote = raft.role === role.preCandidate;
+  const isGranted = !message.reject;
+  logger.debug("counting a vote", { voter: message.from, isGranted, term, isPreVote });
+  tracker.recordVote(message.from, isGranted);
   const { granted, rejected, result } = tracker.tallyVotes();
-  logger.info(() => `${hex(raft.id)} has received ${granted} ${name} votes and ${rejected} vote rejections`);
   if (result === "lost") {
+    logger.info("too many voters rejected this member; it continues as a follower", {
+      term,
+      isPreVote,
+      granted,
+      rejected,
+    });
     // Use this member's term, not the message's. A pre-vote concerns a future term, which the loser must not
     // enter.
-    becomeFollower(raft, raft.term, NONE);
+    becomeFollower(raft, term, NONE);
   } else if (result === "won") {
-    if (raft.role === role.preCandidate) {
+    if (isPreVote) {
       campaign(raft, "election");
     } else {
+      logger.info("this member won the election and is now the leader", { term });
       becomeLeader(raft);
       broadcastAppend(raft);
     }

@@ -3,7 +3,6 @@
  * forwards proposals and read index requests to the leader.
  */
 
-import { describeMessageType, hex } from "../describe.ts";
 import type { RaftState } from "../state.ts";
 import { type Entry, type Message, messageType, NONE } from "../types.ts";
 import { hup } from "./election.ts";
@@ -17,7 +16,6 @@ const FORWARDED_ENTRIES_MAX = 64;
 
 /** Handles a message in the follower role. Returns false if a proposal was dropped. */
 export function stepFollower(raft: RaftState, message: Message): boolean {
-  const { logger } = raft;
   switch (message.type) {
     case messageType.prop:
       return forwardProposal(raft, message);
@@ -29,23 +27,19 @@ export function stepFollower(raft: RaftState, message: Message): boolean {
       handleLeaderMessage(raft, message);
       return true;
     case messageType.transferLeader:
-      forward(raft, message, "leader transfer msg");
-      return true;
     case messageType.readIndex:
-      forward(raft, message, "read index request");
+      forward(raft, message);
       return true;
     case messageType.forgetLeader:
       forgetLeader(raft);
       return true;
     case messageType.timeoutNow:
-      logger.info(
-        () =>
-          `${hex(raft.id)} [term ${raft.term}] received MsgTimeoutNow from ${hex(message.from)} and starts an election to get leadership.`,
-      );
       hup(raft, "transfer");
       return true;
     case messageType.readIndexResp:
-      handleReadIndexResponse(raft, message);
+      if (message.entries.length === 1) {
+        raft.readStates.push({ index: message.index, context: message.entries[0]!.data });
+      }
       return true;
     default:
       return true;
@@ -72,10 +66,6 @@ function handleAppend(raft: RaftState, message: Message): void {
     raft.send({ type: messageType.appResp, to: from, index: last });
     return;
   }
-  raft.logger.debug(
-    () =>
-      `${hex(raft.id)} [logterm: ${log.term(index) ?? 0}, index: ${index}] rejected MsgApp [logterm: ${logTerm}, index: ${index}] from ${hex(from)}`,
-  );
   // The hint lets the leader skip, in one round trip, all local entries whose term is higher than the term
   // the leader has at `index`.
   const hint = log.findConflictByTerm(Math.min(index, log.lastIndex()), logTerm);
@@ -95,18 +85,8 @@ function handleHeartbeat(raft: RaftState, message: Message): void {
 }
 
 function forwardProposal(raft: RaftState, message: Message): boolean {
-  const { logger, leader } = raft;
-  if (leader === NONE) {
-    logger.info(() => `${hex(raft.id)} no leader at term ${raft.term}; dropping proposal`);
-    return false;
-  }
-  if (raft.settings.disableProposalForwarding) {
-    logger.info(
-      () =>
-        `${hex(raft.id)} dropped a proposal at term ${raft.term} because forwarding to the leader (${hex(leader)}) is disabled`,
-    );
-    return false;
-  }
+  const { leader } = raft;
+  if (leader === NONE || raft.settings.disableProposalForwarding) return false;
   if (!coalesceForwarded(raft, message)) {
     // Copy the array, because later proposals may be added to this message.
     raft.send({ type: messageType.prop, to: leader, from: message.from, entries: [...message.entries] });
@@ -130,37 +110,21 @@ function coalesceForwarded({ settings, messages, leader }: RaftState, { from, en
 /**
  * Forwards a request to the leader, preserving the original sender. Drops the request if no leader is known.
  */
-function forward(raft: RaftState, message: Message, name: string): void {
-  if (raft.leader === NONE) {
-    raft.logger.info(() => `${hex(raft.id)} no leader at term ${raft.term}; dropping ${name}`);
-    return;
-  }
+function forward(raft: RaftState, message: Message): void {
+  if (raft.leader === NONE) return;
   raft.send({ type: message.type, to: raft.leader, from: message.from, entries: message.entries });
 }
 
 /**
  * Forgets the current leader, so that this follower can grant votes immediately. The election timer is not
- * reset. With lease-based reads, it only logs an error.
+ * reset. Does nothing with lease-based reads, which rely on followers withholding their votes.
  */
 function forgetLeader(raft: RaftState): void {
-  const { logger, leader } = raft;
-  if (!raft.reads.isSafe) {
-    logger.error(() => "ignoring MsgForgetLeader due to ReadOnlyLeaseBased");
-    return;
-  }
-  if (leader === NONE) return;
-  logger.info(() => `${hex(raft.id)} forgetting leader ${hex(leader)} at term ${raft.term}`);
+  const { leader, term } = raft;
+  if (!raft.reads.isSafe || leader === NONE) return;
+  raft.logger.info("the leader appears to be down; this member is free to vote for another", {
+    leader,
+    term,
+  });
   raft.leader = NONE;
-}
-
-function handleReadIndexResponse(raft: RaftState, message: Message): void {
-  const [entry] = message.entries;
-  if (entry === undefined || message.entries.length !== 1) {
-    raft.logger.error(
-      () =>
-        `${hex(raft.id)} ignored a ${describeMessageType(message.type)} from ${hex(message.from)}: it has ${message.entries.length} entries instead of one`,
-    );
-    return;
-  }
-  raft.readStates.push({ index: message.index, context: entry.data });
 }

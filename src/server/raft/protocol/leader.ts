@@ -3,7 +3,6 @@
  * and transfers leadership (Raft dissertation, section 3.10).
  */
 
-import { describeProgress, hex } from "../describe.ts";
 import type { RaftState } from "../state.ts";
 import { type Progress, progressState } from "../tracker/progress.ts";
 import { type Message, messageType, NONE } from "../types.ts";
@@ -26,14 +25,9 @@ export function stepLeader(raft: RaftState, message: Message): boolean {
     case messageType.readIndex:
       requestRead(raft, message);
       return true;
-    case messageType.forgetLeader:
-      return true;
   }
   const peer = raft.tracker.get(message.from);
-  if (peer === undefined) {
-    raft.logger.debug(() => `${hex(raft.id)} no progress available for ${hex(message.from)}`);
-    return true;
-  }
+  if (peer === undefined) return true;
   switch (message.type) {
     case messageType.appResp:
       peer.isRecentlyActive = true;
@@ -54,10 +48,6 @@ export function stepLeader(raft: RaftState, message: Message): boolean {
     case messageType.unreachable:
       // The pipelined appends were probably lost, so go back to probing.
       if (peer.state === progressState.replicate) peer.becomeProbe();
-      raft.logger.debug(
-        () =>
-          `${hex(raft.id)} failed to send message to ${hex(peer.id)} because it is unreachable [${describeProgress(peer)}]`,
-      );
       return true;
     case messageType.transferLeader:
       transferLeader(raft, peer);
@@ -73,7 +63,10 @@ export function stepLeader(raft: RaftState, message: Message): boolean {
  */
 function checkQuorum(raft: RaftState): void {
   if (!raft.tracker.isQuorumActive()) {
-    raft.logger.warn(() => `${hex(raft.id)} stepped down to follower since quorum is not active`);
+    raft.logger.warn("stepping down as the leader because too few voters have responded recently", {
+      term: raft.term,
+      silentPeers: raft.tracker.peers.filter((peer) => !peer.isRecentlyActive).map((peer) => peer.id),
+    });
     becomeFollower(raft, raft.term, NONE);
   }
   for (const peer of raft.tracker.peers) if (peer.id !== raft.id) peer.isRecentlyActive = false;
@@ -85,22 +78,22 @@ function checkQuorum(raft: RaftState): void {
 function handleAppendRejected(raft: RaftState, peer: Progress, message: Message): void {
   const { log, logger } = raft;
   const { index, rejectHint, logTerm } = message;
-  logger.debug(
-    () =>
-      `${hex(raft.id)} received MsgAppResp(rejected, hint: (index ${rejectHint}, term ${logTerm})) from ${hex(peer.id)} for index ${index}`,
-  );
   // The hint includes the peer's term at that index. Leader entries with a higher term cannot match, so skip
   // them all.
   const next = logTerm > 0 ? log.findConflictByTerm(rejectHint, logTerm).index : rejectHint;
   if (!peer.maybeDecreaseTo(index, next)) return;
-  logger.debug(() => `${hex(raft.id)} decreased progress of ${hex(peer.id)} to [${describeProgress(peer)}]`);
+  logger.debug("a follower's log does not match; retrying from an earlier entry", {
+    peer: peer.id,
+    rejectedIndex: index,
+    nextIndex: peer.next,
+  });
   if (peer.state === progressState.replicate) peer.becomeProbe();
   maybeSendAppend(raft, peer, true);
 }
 
 /** Handles a peer's acknowledgement that it has all entries up to `index`. */
 function handleAppendAccepted(raft: RaftState, peer: Progress, index: number): void {
-  const { log, logger } = raft;
+  const { log } = raft;
   const hasAdvanced = peer.maybeUpdate(index);
   if (!hasAdvanced && !(peer.match === index && peer.state === progressState.probe)) return;
   if (peer.state === progressState.probe) {
@@ -109,10 +102,6 @@ function handleAppendAccepted(raft: RaftState, peer: Progress, index: number): v
     peer.inflights.freeThrough(index);
   } else if (peer.match + 1 >= log.firstIndex()) {
     // The peer can now catch up from the log, regardless of which snapshot it installed.
-    logger.debug(
-      () =>
-        `${hex(raft.id)} recovered from needing snapshot, resumed sending replication messages to ${hex(peer.id)} [${describeProgress(peer)}]`,
-    );
     peer.becomeProbe();
     peer.becomeReplicate();
   }
@@ -126,7 +115,6 @@ function handleAppendAccepted(raft: RaftState, peer: Progress, index: number): v
   if (peer.id === raft.id) return;
   sendAppends(raft, peer);
   if (peer.id === raft.leadTransferee && peer.match === log.lastIndex()) {
-    logger.info(() => `${hex(raft.id)} sent MsgTimeoutNow to ${hex(peer.id)} after received MsgAppResp`);
     raft.send({ type: messageType.timeoutNow, to: peer.id });
   }
 }
@@ -140,52 +128,29 @@ function handleSnapshotStatus(raft: RaftState, peer: Progress, succeeded: boolea
   // After a failed transfer, probing must resume from the peer's match index, not from the snapshot.
   if (!succeeded) peer.pendingSnapshot = 0;
   peer.becomeProbe();
-  raft.logger.debug(
-    () =>
-      `${hex(raft.id)} snapshot ${succeeded ? "succeeded" : "failed"}, resumed sending replication messages to ${hex(peer.id)} [${describeProgress(peer)}]`,
-  );
+  raft.logger.debug("a snapshot transfer has ended", { peer: peer.id, succeeded });
   peer.isFlowPaused = true;
 }
 
 /**
- * Starts a leadership transfer, unless the peer is a learner or the leader itself. The peer is sent
- * MsgTimeoutNow as soon as its log has caught up.
+ * Starts a leadership transfer, which replaces any transfer to another peer. The peer is told to campaign as
+ * soon as its log has caught up. A request that names the leader itself only cancels the current transfer.
  */
 function transferLeader(raft: RaftState, peer: Progress): void {
-  const { id, logger, term } = raft;
-  if (peer.isLearner) {
-    logger.debug(() => `${hex(id)} is learner. Ignored transferring leadership`);
-    return;
-  }
-  const previousTransferee = raft.leadTransferee;
-  if (previousTransferee !== NONE) {
-    if (previousTransferee === peer.id) {
-      logger.info(
-        () =>
-          `${hex(id)} [term ${term}] transfer leadership to ${hex(peer.id)} is in progress, ignores request to same node ${hex(peer.id)}`,
-      );
-      return;
-    }
+  if (peer.isLearner || peer.id === raft.leadTransferee) return;
+  if (peer.id === raft.id) {
     raft.leadTransferee = NONE;
-    logger.info(
-      () => `${hex(id)} [term ${term}] abort previous transferring leadership to ${hex(previousTransferee)}`,
-    );
-  }
-  if (peer.id === id) {
-    logger.debug(() => `${hex(id)} is already leader. Ignored transferring leadership to self`);
     return;
   }
-  logger.info(() => `${hex(id)} [term ${term}] starts to transfer leadership to ${hex(peer.id)}`);
+  const entriesBehind = raft.log.lastIndex() - peer.match;
+  raft.logger.info("handing over leadership to another member", {
+    to: peer.id,
+    term: raft.term,
+    entriesBehind,
+  });
   // Restart the timer, because the transfer is aborted if it does not finish within one election timeout.
   raft.electionElapsed = 0;
   raft.leadTransferee = peer.id;
-  if (peer.match === raft.log.lastIndex()) {
-    raft.send({ type: messageType.timeoutNow, to: peer.id });
-    logger.info(
-      () =>
-        `${hex(id)} sends MsgTimeoutNow to ${hex(peer.id)} immediately as ${hex(peer.id)} already has up-to-date log`,
-    );
-  } else {
-    maybeSendAppend(raft, peer, true);
-  }
+  if (entriesBehind === 0) raft.send({ type: messageType.timeoutNow, to: peer.id });
+  else maybeSendAppend(raft, peer, true);
 }

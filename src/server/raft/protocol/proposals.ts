@@ -3,7 +3,6 @@
 import { assert } from "../../../lib/assert.ts";
 import { DecodeError } from "../../../lib/errors.ts";
 import { asV2, type ConfChange, type ConfChangeV2, confChangeOf } from "../confchange/conf-change.ts";
-import { describeConfChange, describeConfig, hex } from "../describe.ts";
 import { payloadBytes } from "../log/entry-buffer.ts";
 import type { RaftState } from "../state.ts";
 import { isJoint } from "../tracker/tracker.ts";
@@ -21,7 +20,7 @@ const emptyEntry: ProposedEntry = { type: entryType.normal, data: new Uint8Array
  * dropped.
  */
 export function propose(raft: RaftState, entries: readonly ProposedEntry[]): boolean {
-  assert(entries.length > 0, () => `member ${hex(raft.id)} received a proposal without entries`);
+  assert(entries.length > 0, () => `member ${raft.id.toString(16)} received a proposal without entries`);
   if (!acceptsProposals(raft)) return false;
   let accepted: readonly ProposedEntry[] = entries;
   if (entries.some((entry) => entry.type !== entryType.normal)) {
@@ -51,12 +50,8 @@ function acceptsProposals(raft: RaftState): boolean {
   // A leader that was removed from the cluster may still commit its existing entries, but it accepts no new
   // proposals.
   if (raft.tracker.get(raft.id) === undefined) return false;
-  if (raft.leadTransferee === NONE) return true;
-  raft.logger.debug(
-    () =>
-      `${hex(raft.id)} [term ${raft.term}] transfer leadership to ${hex(raft.leadTransferee)} is in progress; dropping proposal`,
-  );
-  return false;
+  // New entries would keep the target of a leadership transfer from catching up.
+  return raft.leadTransferee === NONE;
 }
 
 /**
@@ -78,10 +73,10 @@ function checkConfChanges(
     if (change === undefined) return undefined;
     const reason = raft.settings.disableConfChangeValidation ? undefined : validateConfChange(raft, change);
     if (reason !== undefined) {
-      raft.logger.info(
-        () =>
-          `${hex(raft.id)} ignoring conf change ${describeConfChange(change)} at config ${describeConfig(raft.tracker.config)}: ${reason}`,
-      );
+      raft.logger.info("ignored a proposed membership change", {
+        members: asV2(change).changes.map(({ nodeId }) => nodeId),
+        reason,
+      });
       accepted.push(emptyEntry);
       continue;
     }
@@ -103,13 +98,11 @@ export function hasPendingConfChange({ pendingConfIndex, log }: RaftState): bool
  * Returns the reason why the configuration change is not allowed right now, or undefined if it is allowed.
  */
 function validateConfChange(raft: RaftState, change: ConfChange | ConfChangeV2): string | undefined {
-  const { pendingConfIndex, log, tracker } = raft;
-  if (hasPendingConfChange(raft)) {
-    return `possible unapplied conf change at index ${pendingConfIndex} (applied to ${log.applied})`;
-  }
+  if (hasPendingConfChange(raft)) return "an earlier change may not be applied yet";
   const wantsLeave = asV2(change).changes.length === 0;
-  if (isJoint(tracker.config)) return wantsLeave ? undefined : "must transition out of joint config first";
-  return wantsLeave ? "not in joint state; refusing empty conf change" : undefined;
+  if (isJoint(raft.tracker.config))
+    return wantsLeave ? undefined : "the cluster is still in a joint configuration";
+  return wantsLeave ? "there is no joint configuration to leave" : undefined;
 }
 
 function tryDecodeConfChange(raft: RaftState, entry: ProposedEntry): ConfChange | ConfChangeV2 | undefined {
@@ -118,7 +111,7 @@ function tryDecodeConfChange(raft: RaftState, entry: ProposedEntry): ConfChange 
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
     // The proposal may have been forwarded by a peer, and a peer's malformed data must not crash the leader.
-    raft.logger.warn(() => `${hex(raft.id)} dropping proposal: ${error.message}`);
+    raft.logger.warn("dropped a proposal with a malformed membership change", { reason: error.message });
     return undefined;
   }
 }

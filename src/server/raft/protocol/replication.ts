@@ -4,7 +4,6 @@
  */
 
 import { assert } from "../../../lib/assert.ts";
-import { describeProgress, hex } from "../describe.ts";
 import { payloadBytes } from "../log/entry-buffer.ts";
 import type { RaftState } from "../state.ts";
 import { type Progress, progressState } from "../tracker/progress.ts";
@@ -42,29 +41,18 @@ export function maybeSendAppend(raft: RaftState, peer: Progress, sendIfEmpty: bo
 
 function maybeSendSnapshot(raft: RaftState, peer: Progress): boolean {
   const { log, logger } = raft;
-  if (!peer.isRecentlyActive) {
-    logger.debug(() => `ignore sending snapshot to ${hex(peer.id)} since it is not recently active`);
-    return false;
-  }
+  if (!peer.isRecentlyActive) return false;
   const snapshot = log.snapshot();
-  if (snapshot === undefined) {
-    logger.debug(
-      () =>
-        `${hex(raft.id)} failed to send snapshot to ${hex(peer.id)} because snapshot is temporarily unavailable`,
-    );
-    return false;
-  }
-  const { index, term } = snapshot.metadata;
+  if (snapshot === undefined) return false;
+  const { index } = snapshot.metadata;
   assert(index > 0, "cannot send an empty snapshot (index 0) to a peer");
-  logger.debug(
-    () =>
-      `${hex(raft.id)} [firstindex: ${log.firstIndex()}, commit: ${log.committed}] sent snapshot[index: ${index}, term: ${term}] to ${hex(peer.id)} [${describeProgress(peer)}]`,
-  );
+  logger.info("a follower needs a snapshot because the entries that it lacks were compacted", {
+    peer: peer.id,
+    nextIndex: peer.next,
+    firstIndex: log.firstIndex(),
+    snapshotIndex: index,
+  });
   peer.becomeSnapshot(index);
-  logger.debug(
-    () =>
-      `${hex(raft.id)} paused sending replication messages to ${hex(peer.id)} [${describeProgress(peer)}]`,
-  );
   raft.send({ type: messageType.snap, to: peer.id, snapshot });
   return true;
 }

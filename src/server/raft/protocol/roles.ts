@@ -1,7 +1,6 @@
 /** Transitions between the follower, pre-candidate, candidate and leader roles (Raft paper, figure 4). */
 
 import { assert } from "../../../lib/assert.ts";
-import { hex } from "../describe.ts";
 import type { RaftState } from "../state.ts";
 import { entryType, NONE, role } from "../types.ts";
 import { acknowledgeSelf, pushEntry } from "./append.ts";
@@ -34,7 +33,6 @@ export function becomeFollower(raft: RaftState, term: number, leader: bigint): v
   reset(raft, term);
   raft.leader = leader;
   raft.role = role.follower;
-  raft.logger.info(() => `${hex(raft.id)} became follower at term ${raft.term}`);
 }
 
 /** Enters the Pre-Vote phase. The term, the vote and the timers are left unchanged. */
@@ -43,7 +41,6 @@ export function becomePreCandidate(raft: RaftState): void {
   raft.tracker.resetVotes();
   raft.leader = NONE;
   raft.role = role.preCandidate;
-  raft.logger.info(() => `${hex(raft.id)} became pre-candidate at term ${raft.term}`);
 }
 
 export function becomeCandidate(raft: RaftState): void {
@@ -51,7 +48,6 @@ export function becomeCandidate(raft: RaftState): void {
   reset(raft, raft.term + 1);
   raft.vote = raft.id;
   raft.role = role.candidate;
-  raft.logger.info(() => `${hex(raft.id)} became candidate at term ${raft.term}`);
 }
 
 /**
@@ -75,5 +71,4 @@ export function becomeLeader(raft: RaftState): void {
   // Committing an entry of the new term also commits all earlier entries (Raft paper, section 5.4.2).
   pushEntry(raft, entryType.normal, NO_DATA);
   acknowledgeSelf(raft);
-  raft.logger.info(() => `${hex(raft.id)} became leader at term ${raft.term}`);
 }

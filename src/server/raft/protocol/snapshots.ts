@@ -3,21 +3,15 @@
  */
 
 import { restoreMembership } from "../confchange/changer.ts";
-import { describeConfState, hex } from "../describe.ts";
 import type { RaftState } from "../state.ts";
 import { type Message, messageType, type Snapshot } from "../types.ts";
 import { switchMembership } from "./reconfiguration.ts";
 
 export function handleSnapshot(raft: RaftState, message: Message): void {
   const { snapshot, from } = message;
-  const { log, logger } = raft;
+  const { log } = raft;
   if (snapshot === undefined) return;
-  const { index, term } = snapshot.metadata;
   const isRestored = restore(raft, snapshot);
-  logger.info(
-    () =>
-      `${hex(raft.id)} [commit: ${log.committed}] ${isRestored ? "restored" : "ignored"} snapshot [index: ${index}, term: ${term}]`,
-  );
   raft.send({ type: messageType.appResp, to: from, index: isRestored ? log.lastIndex() : log.committed });
 }
 
@@ -31,23 +25,18 @@ function restore(raft: RaftState, snapshot: Snapshot): boolean {
   if (index <= log.committed) return false;
   const { voters, learners, votersOutgoing } = confState;
   if (![...voters, ...learners, ...votersOutgoing].includes(raft.id)) {
-    logger.warn(
-      () =>
-        `${hex(raft.id)} attempted to restore snapshot but it is not in the ConfState ${describeConfState(confState)}; should never happen`,
-    );
+    logger.warn("ignored a snapshot whose membership lacks this member", { index, voters, learners });
     return false;
   }
-  const at = (): string =>
-    `${hex(raft.id)} [commit: ${log.committed}, lastindex: ${log.lastIndex()}, lastterm: ${log.lastTerm()}]`;
   if (log.matchTerm(index, term)) {
     // The log already contains every entry that the snapshot covers, so only the commit index needs to
     // advance.
-    logger.info(() => `${at()} fast-forwarded commit to snapshot [index: ${index}, term: ${term}]`);
+    logger.info("skipped a snapshot because the log already has its entries", { index, term });
     log.commitTo(index);
     return false;
   }
+  logger.info("replacing the log with the leader's snapshot", { index, term, lastIndex: log.lastIndex() });
   log.restore(snapshot);
   switchMembership(raft, restoreMembership(confState, log.lastIndex(), raft.settings));
-  logger.info(() => `${at()} restored snapshot [index: ${index}, term: ${term}]`);
   return true;
 }

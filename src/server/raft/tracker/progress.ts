@@ -18,7 +18,7 @@ export interface ProgressView {
   readonly id: bigint;
   /** Index of the last entry the peer is known to have. */
   readonly match: number;
-  /** Index of the next entry to send. */
+  /** Index at which the next append to the peer starts. */
   readonly next: number;
   readonly state: ProgressState;
   readonly isLearner: boolean;

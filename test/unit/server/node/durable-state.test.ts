@@ -193,7 +193,7 @@ describe("A restarted member that was the only voter", () => {
     const clock = new SlowClock(fixture.clock.nowMs());
     const electionsMs: number[] = [];
     const info = (message: string): void => {
-      if (/starting a new election/.test(message)) electionsMs.push(clock.nowMs());
+      if (message === "starting an election") electionsMs.push(clock.nowMs());
     };
     // The second voter never starts, so this startup never completes.
     const options = { log: { ...silentLogger, info }, isPreVote: false, isElectionTickAdvanced: false };

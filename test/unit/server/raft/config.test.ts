@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import {
-  createRaftLogger,
   emptyConfState,
   emptyHardState,
   LOCAL_APPEND,
@@ -42,22 +41,5 @@ describe("The setup of a Raft node", () => {
       assert.throws(() => start(config), text);
     }
     start({ readOnly: "leaseBased", checkQuorum: true, inflightBytesMax: 10, maxSizePerMessage: 10 });
-  });
-
-  it("forwards Raft log lines to the member's logger, and does not format debug lines if debug is disabled", () => {
-    const lines: string[] = [];
-    const note = (text: string): void => {
-      lines.push(text);
-    };
-    const log = { debug: note, info: note, warn: note, error: note };
-    const logger = createRaftLogger(log);
-    const levels = ["debug", "detail", "info", "warn", "error"] as const;
-    for (const level of levels) logger[level](() => level);
-    assert.deepEqual(lines, levels);
-    createRaftLogger({ ...log, isDebugEnabled: false }).debug(() =>
-      assert.fail("a disabled debug line was formatted"),
-    );
-    createRaftLogger({ ...log, isDebugEnabled: true }).debug(() => "wanted");
-    assert.equal(lines.at(-1), "wanted");
   });
 });

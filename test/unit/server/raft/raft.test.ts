@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { silentLogger } from "../../../../src/lib/logger.ts";
+import type { LogFields } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import {
   confChangeType,
@@ -13,7 +13,6 @@ import {
   type RaftConfig,
   RawNode,
   role,
-  stepError,
 } from "../../../../src/server/raft/index.ts";
 import { type MessageFields, makeMessage } from "../../../../src/server/raft/messages.ts";
 
@@ -26,9 +25,9 @@ const NO_CONTEXT = new Uint8Array(0);
 function setUp(config: Partial<RaftConfig> = {}) {
   const stable = new MemoryLog();
   stable.reset(10, 1);
-  const lines: string[] = [];
-  const note = (text: () => string): void => {
-    lines.push(text());
+  const lines: LogFields[] = [];
+  const at = (level: string) => (message: string, fields?: LogFields) => {
+    lines.push({ level, message, ...fields });
   };
   const raw = new RawNode({
     id: 1n,
@@ -39,8 +38,7 @@ function setUp(config: Partial<RaftConfig> = {}) {
     applyBytesMax: 1_000_000,
     uncommittedBytesMax: 1_000_000,
     prng: createPrng(1),
-    log: silentLogger,
-    logger: { debug: note, detail: note, info: note, warn: note, error: note },
+    log: { debug() {}, info: at("info"), warn: at("warn"), error: at("error") },
     ...config,
   });
   const receive = (fields: MessageFields) =>
@@ -82,7 +80,7 @@ describe("Raft: incoming messages", () => {
       messageType.checkQuorum,
       messageType.storageAppendResp,
     ]) {
-      assert.equal(receive({ type }), stepError.localMessage);
+      assert.equal(receive({ type }), "localMessage");
     }
     assert.equal(receive({ type: messageType.storageAppendResp, from: LOCAL_APPEND }), undefined);
     assert.equal(raw.role, role.follower);
@@ -92,14 +90,14 @@ describe("Raft: incoming messages", () => {
     const { raw, receive, collect } = setUp();
     raw.campaign();
     collect();
-    assert.equal(receive({ type: messageType.voteResp, from: 9n }), stepError.peerNotFound);
+    assert.equal(receive({ type: messageType.voteResp, from: 9n }), "peerNotFound");
     assert.equal(raw.role, role.candidate);
   });
 
   it("drops a forwarded proposal if there is no leader", () => {
     const { receive } = setUp();
     const entries = [{ term: 0, index: 0, type: entryType.normal, data: Buffer.from("a") }];
-    assert.equal(receive({ type: messageType.prop, term: 0, entries }), stepError.proposalDropped);
+    assert.equal(receive({ type: messageType.prop, term: 0, entries }), "proposalDropped");
   });
 
   it("drops a proposal with a malformed configuration change, and throws on an empty proposal", () => {
@@ -111,10 +109,10 @@ describe("Raft: incoming messages", () => {
         { term: 0, index: 0, type: entryType.normal, data: Buffer.from("a") },
         { term: 0, index: 0, type, data: new Uint8Array(1) },
       ];
-      assert.equal(receive({ type: messageType.prop, term: 0, entries }), stepError.proposalDropped);
+      assert.equal(receive({ type: messageType.prop, term: 0, entries }), "proposalDropped");
     }
     assert.equal(raw.lastIndex, last);
-    assert.match(lines.at(-1)!, /dropping proposal/);
+    assert.equal(lines.at(-1)?.["message"], "dropped a proposal with a malformed membership change");
     assert.throws(
       () => receive({ type: messageType.prop, term: 0, entries: [] }),
       /proposal without entries/,
@@ -149,11 +147,10 @@ describe("Raft: incoming messages", () => {
   });
 
   it("ignores a snapshot message without a snapshot, and a malformed read index response", () => {
-    const { raw, lines, receive } = setUp();
+    const { raw, receive } = setUp();
     receive({ type: messageType.snap, term: 1 });
     assert.equal(raw.committed, 10);
     receive({ type: messageType.readIndexResp, index: 10 });
-    assert.match(lines.at(-1)!, /ignored a MsgReadIndexResp from 2: it has 0 entries/);
     assert.equal(raw.ready().readStates.length, 0);
   });
 
@@ -358,14 +355,69 @@ describe("Raft: synchronous storage writes", () => {
 describe("RaftState.send", () => {
   it("throws if a vote request has no term, or if an append message already has a term or is addressed to its sender", () => {
     const { state } = setUp().raw;
-    assert.throws(() => state.send({ type: messageType.vote, to: 2n }), /must set the term of a MsgVote/);
+    assert.throws(
+      () => state.send({ type: messageType.vote, to: 2n }),
+      /must set the term of a message of type vote/,
+    );
     assert.throws(
       () => state.send({ type: messageType.app, to: 2n, term: 3 }),
-      /must not set the term of a MsgApp/,
+      /must not set the term of a message of type app/,
     );
     assert.throws(
       () => state.send({ type: messageType.app, to: 1n }),
-      /must not send a MsgApp message to itself/,
+      /must not send itself a message of type app/,
     );
+  });
+});
+
+describe("The log lines of the Raft core", () => {
+  it("name the silent peers when a leader steps down for lack of a quorum", () => {
+    const { raw, lines, lead } = setUp({ checkQuorum: true });
+    lead();
+    for (let tick = 0; tick < 10; tick++) raw.tick();
+    assert.deepEqual(lines.at(-1), {
+      level: "warn",
+      message: "stepping down as the leader because too few voters have responded recently",
+      term: 1,
+      silentPeers: [2n, 3n],
+    });
+  });
+
+  it("give the reason why a candidate gets no vote", () => {
+    const { lines, receive } = setUp({ checkQuorum: true });
+    const reasonFor = (fields: Partial<MessageFields>): unknown => {
+      receive({ type: messageType.vote, from: 3n, term: 2, index: 10, logTerm: 1, ...fields });
+      return lines.at(-1)?.["reason"];
+    };
+    assert.equal(reasonFor({ index: 9 }), "the candidate's log is behind this member's");
+    assert.equal(reasonFor({ type: messageType.preVote, term: 1 }), "the candidate's term is outdated");
+    receive({ type: messageType.heartbeat });
+    assert.equal(reasonFor({}), "this member already has a vote or a leader in this term");
+    assert.equal(reasonFor({ term: 3 }), "the current leader is still active");
+  });
+
+  it("report a leadership transfer that times out, once", () => {
+    const { raw, lines, lead } = setUp();
+    lead();
+    raw.transferLeader(3n);
+    for (let tick = 0; tick < 30; tick++) raw.tick();
+    assert.deepEqual(
+      lines.filter(({ level }) => level === "warn"),
+      [
+        {
+          level: "warn",
+          message: "the leadership transfer timed out; this member remains the leader",
+          to: 3n,
+        },
+      ],
+    );
+  });
+
+  it("do not grow with the requests that arrive while there is no leader", () => {
+    const { raw, lines } = setUp();
+    const count = lines.length;
+    assert.equal(raw.propose(Buffer.from("a")), false);
+    raw.transferLeader(2n);
+    assert.equal(lines.length, count);
   });
 });

@@ -80,15 +80,22 @@ third
   });
 
   it("reports where the output differs from a trace, and rewrites the trace", () => {
-    const text =
-      "add-nodes 1 voters=(1) index=5\n----\nINFO something else\nINFO 1 became follower at term 0\n";
-    const { difference, rewritten } = run(text);
+    const { difference, rewritten } = run(
+      "add-nodes 1 voters=(1) index=5\n----\nok\n\nraft-state\n----\n1: StateLeader (Voter) Term:0 Lead:0\n",
+    );
     assert.ok(difference !== undefined);
     const shown = describeDifference(difference);
-    assert.match(shown, /^line 1: add-nodes 1/);
-    assert.match(shown, /- INFO something else/);
-    assert.match(shown, /\+ INFO 1 switched to configuration voters=\(1\)/);
+    assert.match(shown, /^line 5: raft-state/);
+    assert.match(shown, /- 1: StateLeader/);
+    assert.match(shown, /\+ 1: StateFollower/);
     assert.equal(run(rewritten).difference, undefined);
+  });
+
+  it("ignores the log lines of a trace, but compares the lines between them", () => {
+    const trace = (term: number): string =>
+      `add-nodes 1 voters=(1) index=5\n----\nINFO a\n\nraft-state\n----\nWARN b\n1: StateFollower (Voter) Term:${term} Lead:0\n  DEBUG c\n`;
+    assert.equal(run(trace(0)).difference, undefined);
+    assert.equal(run(trace(1)).difference?.directive.command, "raft-state");
   });
 
   it("prints an error for an invalid command, even if logging is turned off", () => {
@@ -99,10 +106,6 @@ ok
 campaign 7
 ----
 there is no node 7
-
-log-level loud
-----
-log levels must be one of [DEBUG INFO WARN ERROR FATAL NONE], not loud
 
 add-nodes 1 voters=(1)
 ----
@@ -131,7 +134,7 @@ ok
 propose-conf-change 1 v1=true
 v1 v2
 ----
-v1 conf change can only have one operation and no transition
+v1=true takes exactly one change, without a transition
 
 propose-conf-change 1 transition=sideways
 v1

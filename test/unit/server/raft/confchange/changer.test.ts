@@ -83,15 +83,15 @@ describe("Raft configuration changes", () => {
     const changer = new Changer(three, 10, limits);
     assert.throws(
       () => changer.simple([change("addNode", 4n), change("addNode", 5n)]),
-      /more than one voter changed/,
+      /changing several voters at once/,
     );
     assert.throws(
       () => changer.simple([change("addNode", 4n), change("removeNode", 1n)]),
-      /more than one voter changed/,
+      /changing several voters at once/,
     );
     assert.throws(
       () => new Changer(of({ voters: [1n] }), 10, limits).simple([change("removeNode", 1n)]),
-      /all voters/,
+      /would leave no voter/,
     );
     const changed = changer.simple([
       change("addNode", 4n),
@@ -152,10 +152,10 @@ describe("Raft configuration changes", () => {
     for (const [config, text] of [
       [{ incoming: [9n] }, /member 9 .* progress is not tracked/],
       [{ incoming: [1n], learnersNext: [1n] }, /is not an outgoing voter/],
-      [{ incoming: [1n], outgoing: [2n], learnersNext: [2n] }, /already marked as learner/],
+      [{ incoming: [1n], outgoing: [2n], learnersNext: [2n] }, /already says that it is one/],
       [{ incoming: [1n], outgoing: [2n], learners: [2n] }, /both a learner and an outgoing voter/],
       [{ incoming: [2n], learners: [2n] }, /both a learner and a voter/],
-      [{ learners: [1n] }, /not marked as learner/],
+      [{ learners: [1n] }, /says that it is a voter/],
       [{ incoming: [1n], autoLeave: true }, /\(autoLeave\), but is not a joint configuration/],
     ] as const) {
       const broken = { config: { ...emptyTrackerConfig, ...config }, progress };

@@ -1,13 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
-import {
-  createRaftLogger,
-  type Entry,
-  emptyConfState,
-  entryType,
-  MemoryLog,
-} from "../../../../../src/server/raft/index.ts";
+import { type Entry, emptyConfState, entryType, MemoryLog } from "../../../../../src/server/raft/index.ts";
 import { RaftLog } from "../../../../../src/server/raft/log/log.ts";
 
 const NO_LIMIT = Number.POSITIVE_INFINITY;
@@ -33,7 +27,7 @@ function indexes(list: readonly Entry[]): number[] {
 function setUp(durable: number, tail: number, applyBytesMax = 1_000_000) {
   const stable = new MemoryLog();
   stable.append(entries(1, durable, 1));
-  const log = new RaftLog(stable, applyBytesMax, createRaftLogger(silentLogger));
+  const log = new RaftLog(stable, applyBytesMax, silentLogger);
   log.append(entries(durable + 1, durable + tail, 2));
   /** Simulates a completed write of the entries up to index `to`. */
   const persist = (to: number): void => {
@@ -48,7 +42,7 @@ describe("RaftLog", () => {
     const stable = new MemoryLog();
     stable.reset(10, 3);
     stable.append(entries(11, 12, 4));
-    const log = new RaftLog(stable, 100, createRaftLogger(silentLogger));
+    const log = new RaftLog(stable, 100, silentLogger);
     assert.deepEqual([log.committed, log.applying, log.applied], [10, 10, 10]);
     assert.deepEqual([log.lastIndex(), log.lastTerm(), log.term(10), log.term(9)], [12, 4, 3, undefined]);
     assert.equal(log.unstable.length > 0, false);
@@ -201,7 +195,7 @@ describe("RaftLog", () => {
   it("finds the last index at which it may agree with another member's log, given an index and term from that log", () => {
     const stable = new MemoryLog();
     stable.reset(10, 1);
-    const log = new RaftLog(stable, 100, createRaftLogger(silentLogger));
+    const log = new RaftLog(stable, 100, silentLogger);
     log.append([...entries(11, 12, 2), ...entries(13, 14, 4)]);
     const find = (index: number, term: number) => {
       const found = log.findConflictByTerm(index, term);
@@ -255,7 +249,7 @@ describe("RaftLog", () => {
     const stable = new MemoryLog();
     stable.append(entries(1, 30, 1, 100_000));
     stable.append([{ term: 1, index: 31, type: entryType.confChange, data: new Uint8Array(9) }]);
-    const log = new RaftLog(stable, 100, createRaftLogger(silentLogger));
+    const log = new RaftLog(stable, 100, silentLogger);
     assert.deepEqual(
       [log.hasConfChange(1, 31), log.hasConfChange(1, 32), log.hasConfChange(32, 32)],
       [false, true, false],

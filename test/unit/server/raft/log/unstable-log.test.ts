@@ -21,13 +21,9 @@ function snapshot(index: number, term: number): Snapshot {
 }
 
 function setUp(offset = 5) {
-  const lines: string[] = [];
-  const note = (text: () => string): void => {
-    lines.push(text());
-  };
-  const log = new UnstableLog(offset, { debug: note, detail: note, info: note, warn: note, error: note });
+  const log = new UnstableLog(offset);
   const indexes = (): number[] => log.nextEntries().map(({ index }) => index);
-  return { log, lines, indexes };
+  return { log, indexes };
 }
 
 describe("UnstableLog (Raft entries and snapshots that are not yet on disk)", () => {
@@ -40,35 +36,30 @@ describe("UnstableLog (Raft entries and snapshots that are not yet on disk)", ()
   });
 
   it("hands out each entry only once to be written to disk, but hands out a new entry that overwrites the same index", () => {
-    const { log, lines, indexes } = setUp();
+    const { log, indexes } = setUp();
     log.truncateAndAppend(entries(5, 8, 1));
     log.acceptInProgress();
     assert.deepEqual([indexes(), log.hasNextEntries()], [[], false]);
     log.truncateAndAppend(entries(9, 9, 1));
     assert.deepEqual(indexes(), [9]);
-    assert.deepEqual(lines, []);
     log.truncateAndAppend(entries(7, 7, 2));
     assert.deepEqual([indexes(), log.lastIndex(), log.offsetInProgress], [[7], 7, 7]);
-    assert.match(lines.at(-1)!, /truncate the unstable entries before index 7/);
     log.truncateAndAppend(entries(3, 4, 3));
     assert.deepEqual([indexes(), log.offset], [[3, 4], 3]);
-    assert.match(lines.at(-1)!, /replace the unstable entries from index 3/);
   });
 
   it("releases entries once they are on disk, unless a later term has overwritten them during the write", () => {
-    const { log, lines } = setUp();
+    const { log } = setUp();
     log.truncateAndAppend(entries(5, 7, 2));
     log.stableTo(1, 6);
-    assert.match(lines.at(-1)!, /\(index,term\)=\(6,1\) mismatched with entry at \(6,2\)/);
     log.stableTo(2, 9);
-    assert.match(lines.at(-1)!, /entry at index 9 missing/);
     assert.equal(log.offset, 5);
     log.stableTo(2, 6);
     assert.deepEqual([log.offset, log.length, log.offsetInProgress], [7, 1, 7]);
   });
 
   it("keeps a snapshot until the snapshot itself is saved, even if a log entry with the same index is saved first", () => {
-    const { log, lines } = setUp();
+    const { log } = setUp();
     log.truncateAndAppend(entries(5, 7, 1));
     log.restore(snapshot(20, 3));
     assert.deepEqual(
@@ -79,7 +70,7 @@ describe("UnstableLog (Raft entries and snapshots that are not yet on disk)", ()
     log.acceptInProgress();
     assert.equal(log.nextSnapshot(), undefined);
     log.stableTo(3, 20);
-    assert.match(lines.at(-1)!, /entry 20: a pending snapshot has replaced/);
+    assert.deepEqual([log.offset, log.snapshot?.metadata.index], [21, 20]);
     log.stableSnapshotTo(19);
     assert.equal(log.snapshot?.metadata.index, 20);
     log.stableSnapshotTo(20);
