@@ -37,7 +37,7 @@ export function checkFiles(installed) {
   const targetsOf = (value) =>
     typeof value === "string" ? [value] : Object.values(value).flatMap(targetsOf);
   const { bin, exports, main, types } = JSON.parse(read(installed, "package.json"));
-  for (const path of [...targetsOf([bin, exports, main, types]), "LICENSE", "README.md"]) {
+  for (const path of [...targetsOf([bin, exports, main, types]), "LICENSE", "NOTICE", "README.md"]) {
     assert.ok(existsSync(join(installed, path)), `the package lacks ${path}`);
   }
   const unwanted = filesIn(installed).filter((path) =>
