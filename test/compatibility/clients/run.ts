@@ -182,7 +182,7 @@ async function etcdctlCommands(): Promise<Counts> {
 
 async function etcd3Cases(): Promise<Counts> {
   const mocha = join(repositoryRoot, "node_modules", "mocha", "bin", "mocha.js");
-  const { code, output } = await script(mocha, join(here, "etcd3", "etcd3.test.ts"));
+  const { code, output } = await script(mocha, "--exit", join(here, "etcd3", "etcd3.test.ts"));
   const count = (word: string): number =>
     Number(new RegExp(`^\\s+(\\d+) ${word}`, "m").exec(output)?.[1] ?? 0);
   const counts = {

@@ -48,6 +48,10 @@ systemctl() {
 `;
 
 describe("The shell commands in the operations guides", () => {
+  before(function () {
+    skipIf(this, !(findProgram("bash") && findProgram("curl")) && "bash or curl is not installed");
+  });
+
   let terminal: Terminal;
   beforeEach(() => {
     terminal = new Terminal(mkdtempSync(join(tmpdir(), "metastore-operations-")));

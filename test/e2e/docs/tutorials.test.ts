@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { repositoryRoot } from "../../support/harness/index.ts";
+import { findProgram, repositoryRoot } from "../../support/harness/index.ts";
+import { skipIf } from "../../support/harness/skip.ts";
 import { readCommandBlocks, Terminal } from "../cluster/harness/index.ts";
 
 /** For each page, the output that its text promises. */
@@ -76,6 +77,10 @@ const withExplicitPorts = (block: string): string =>
   );
 
 describe("README and guides", () => {
+  before(function () {
+    skipIf(this, !(findProgram("bash") && findProgram("curl")) && "bash or curl is not installed");
+  });
+
   for (const [path, patterns] of Object.entries(expectedOutput)) {
     it(`the non-interactive shell commands in ${path} succeed and print the documented output when run in order`, async function () {
       this.timeout(120_000);

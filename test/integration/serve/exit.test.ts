@@ -69,15 +69,14 @@ describe("Exit of CLI commands", function () {
   it("a command that is stopped by a signal leaves shared pipes in blocking mode for the next program", async () => {
     // Without --foreground, timeout sends SIGTERM twice, and the second signal can kill the CLI before it cleans up.
     const metastore = `timeout --foreground 4 "${process.execPath}" "${run}"`;
-    const watching = `${metastore} watch x`;
-    const writing = await shell(`(${watching}; head -c 300000 /dev/zero) | (sleep 6; wc -c)`, env);
+    const [writing, reading, polling] = await Promise.all([
+      shell(`(${metastore} watch x; head -c 300000 /dev/zero) | (sleep 6; wc -c)`, env),
+      shell(`(sleep 6; echo rest) | (${metastore} put x -; cat)`, env),
+      shell(`(sleep 6; echo rest) | (${metastore} cluster status --watch > /dev/null; cat)`, env),
+    ]);
     assert.deepEqual([writing.stderr, String(writing.stdout).trim()], ["", "300000"]);
-    const putting = `${metastore} put x -`;
-    const reading = await shell(`(sleep 6; echo rest) | (${putting}; cat)`, env);
     assert.deepEqual([reading.stderr, String(reading.stdout)], ["", "rest\n"]);
-    const polling = `${metastore} cluster status --watch > /dev/null`;
-    const after = await shell(`(sleep 6; echo rest) | (${polling}; cat)`, env);
-    assert.deepEqual([after.stderr, String(after.stdout)], ["", "rest\n"]);
+    assert.deepEqual([polling.stderr, String(polling.stdout)], ["", "rest\n"]);
   });
 
   it("put --ttl does not revoke its lease if the write may have been applied", async () => {

@@ -3,8 +3,10 @@ import {
   atFullSize,
   type Command,
   clusterFiles,
+  commandFiles,
   eventSourceFiles,
   fastFiles,
+  guideFiles,
   inParallel,
   matching,
   matrixFiles,
@@ -23,6 +25,11 @@ export interface Step {
   readonly requires?: readonly string[];
   /** Counts the step as one test, judged by its exit code. Fuzzers use this, because their iterations are not separate tests. */
   readonly isOneTest?: boolean;
+  /**
+   * Runs the step at the lowest priority while the other steps run, so that it uses the CPU time that they leave idle.
+   * Only for steps that have no timeouts.
+   */
+  readonly isBackground?: boolean;
 }
 
 const suite = (name: keyof typeof suites, args = ""): Command => [
@@ -40,35 +47,33 @@ export const fastSteps: readonly Step[] = [
   },
 ];
 
+/** The steps that mostly wait come first, because they leave the most CPU time to the background steps. */
 export const defaultSteps: readonly Step[] = [
-  { name: "Formatting, lint, layers and types", command: npmRun("check"), isOneTest: true },
-  { name: "Unit and property tests", command: suite("unit") },
-  { name: "Commands and the installed package", command: suite("commands") },
   {
-    name: "Commands in the README and the guides",
-    command: suite("guides"),
-    requires: ["bash", "curl"],
+    name: "Formatting, lint, layers and types",
+    command: npmRun("check"),
+    isOneTest: true,
+    isBackground: true,
   },
   {
     name: "Simulator, mixed engines",
     command: suite("simulation", "--seeds 10 --time 30s --storage mixed --jobs 2"),
     isOneTest: true,
+    isBackground: true,
   },
+  { name: "Conformance with the npm etcd3 client", command: suite("conformance", "--only etcd3") },
+  { name: "Disk faults, a fixed sample", command: suite("disk", "--sample") },
+  { name: "etcd's robustness suite, a fixed sample", command: suite("robustness", "--sample --jobs 2") },
   {
     name: "Kill -9 under load",
     command: suite("kill", "--kills 5 --keys 20000 --seed 1 --ready-limit-ms none"),
     isOneTest: true,
   },
-  { name: "Disk faults, a fixed sample", command: suite("disk", "--sample") },
-  { name: "Configuration matrix, one row", command: mocha(...matrixFiles) },
   {
-    name: "Conformance with the npm etcd3 client",
-    command: suite("conformance", "--only etcd3"),
+    name: "Commands, the installed package, the guides and one row of the configuration matrix",
+    command: inParallel(3, [...matrixFiles, ...guideFiles, ...commandFiles]),
   },
-  {
-    name: "etcd's robustness suite, a fixed sample",
-    command: suite("robustness", "--sample --jobs 2"),
-  },
+  { name: "Unit and property tests", command: suite("unit") },
 ];
 
 /** Returns the steps that `npm test` leaves out. Those that draw random inputs start from `seed`, which is also in METASTORE_SEED. */

@@ -6,14 +6,14 @@
  * plan ends with the duration of each step, the reasons for skips, the failures, and the line "N passed, N failed, N skipped".
  */
 import { spawn } from "node:child_process";
-import { constants } from "node:os";
+import { constants, setPriority } from "node:os";
 import { delimiter } from "node:path";
 import { parseArgs } from "node:util";
 import { buildEtcd } from "../../compatibility/etcd-suites/programs.ts";
 import { findProgram, repositoryRoot } from "../harness/programs.ts";
 import { type Counts, countTests, failureExcerpt, skipReasons } from "./output.ts";
 import { defaultSteps, extendedSteps, fastSteps, type Step } from "./plans.ts";
-import { type Command, type Suite, suites } from "./suites.ts";
+import { type Suite, suites } from "./suites.ts";
 
 const EXIT_USAGE = 2;
 
@@ -29,13 +29,17 @@ interface Result {
   readonly seconds: number;
 }
 
-function runCommand([program, ...args]: Command): Promise<{ code: number | null; output: string }> {
+function runCommand({
+  command: [program, ...args],
+  isBackground,
+}: Step): Promise<{ code: number | null; output: string }> {
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, { cwd: repositoryRoot, stdio: ["ignore", "pipe", "pipe"] });
+    if (isBackground && child.pid !== undefined) setPriority(child.pid, constants.priority.PRIORITY_LOW);
     let output = "";
     for (const stream of [child.stdout, child.stderr]) {
       stream.setEncoding("utf8").on("data", (text: string) => {
-        process.stdout.write(text);
+        if (!isBackground) process.stdout.write(text);
         output += text;
       });
     }
@@ -43,8 +47,9 @@ function runCommand([program, ...args]: Command): Promise<{ code: number | null;
   });
 }
 
-async function runStep({ name, command, requires = [], isOneTest = false }: Step): Promise<Result> {
-  console.log(`\n=== ${name}`);
+async function runStep(step: Step): Promise<Result> {
+  const { name, requires = [], isOneTest, isBackground } = step;
+  if (!isBackground) console.log(`\n=== ${name}`);
   const missing = requires.filter((program) => findProgram(program) === undefined);
   if (missing.length > 0) {
     const output = `skipped: ${name}: requires ${missing.join(" and ")} on the PATH`;
@@ -52,10 +57,16 @@ async function runStep({ name, command, requires = [], isOneTest = false }: Step
     return { name, counts: { passed: 0, failed: 0, skipped: 1 }, output, seconds: 0 };
   }
   const startMs = performance.now();
-  const { code, output } = await runCommand(command);
+  const { code, output } = await runCommand(step);
   const single = { passed: code === 0 ? 1 : 0, failed: code === 0 ? 0 : 1, skipped: 0 };
   const counts = isOneTest ? single : countTests(output, code);
   return { name, counts, output, seconds: (performance.now() - startMs) / 1_000 };
+}
+
+async function runInOrder(steps: readonly Step[]): Promise<Result[]> {
+  const results: Result[] = [];
+  for (const step of steps) results.push(await runStep(step));
+  return results;
 }
 
 /** Builds the reference etcd if Go is installed, and puts it on the PATH ahead of any other version. */
@@ -106,9 +117,12 @@ async function runPlan(plan: string | undefined, args: string[]): Promise<number
   }
   const steps = stepsOf(plan).filter(({ name }) => only.test(name));
   if (plan !== "fast") addReferenceEtcd();
-  const results: Result[] = [];
-  for (const step of steps) results.push(await runStep(step));
-  const total = printSummary(results);
+  const [background, foreground] = await Promise.all([
+    runInOrder(steps.filter(({ isBackground }) => isBackground)),
+    runInOrder(steps.filter(({ isBackground }) => !isBackground)),
+  ]);
+  for (const { name, output } of background) console.log(`\n=== ${name}\n${output}`);
+  const total = printSummary([...background, ...foreground]);
   return total.failed === 0 && total.passed > 0 ? 0 : 1;
 }
 

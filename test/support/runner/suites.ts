@@ -24,12 +24,12 @@ export const matching = (pattern: RegExp): string[] => allTestFiles.filter((file
 export const fastFiles = matching(
   /^test\/unit\/(cli|codec|server\/(auth|config|lease|mvcc|node|raft|state|watch))\//,
 );
-const commandFiles = matching(/^test\/integration\//);
+export const commandFiles = matching(/^test\/integration\//);
 const toolFiles = matching(
   /^test\/(simulation\/model-check|tooling\/(bench|checkers|cluster|crash|etcd-suites|simulation|protocol))\//,
 );
 export const runbookFiles = matching(/^test\/e2e\/docs\/troubleshooting\.test/);
-const guideFiles = matching(/^test\/e2e\/docs\//).filter((file) => !runbookFiles.includes(file));
+export const guideFiles = matching(/^test\/e2e\/docs\//).filter((file) => !runbookFiles.includes(file));
 export const operatorFiles = matching(/^test\/e2e\/cluster\/operator\//);
 export const prometheusFiles = matching(/^test\/e2e\/cluster\/prometheus\.test/);
 export const matrixFiles = matching(/^test\/e2e\/matrix\//);
@@ -43,6 +43,21 @@ const unitFiles = matching(/^test\/(?!e2e\/(cluster|deploy|docs|matrix)|compatib
   (file) => ![...commandFiles, ...toolFiles, ...eventSourceFiles].includes(file),
 );
 
+/** The files that take more than about 20 seconds. */
+const slowFiles = [
+  "test/e2e/docs/tutorials.test.ts",
+  "test/integration/commands/acceptance.test.ts",
+  "test/e2e/docs/operations.test.ts",
+  "test/integration/commands/snapshot.test.ts",
+  "test/integration/commands/grpc-proxy.test.ts",
+  "test/integration/scripting/lock.test.ts",
+  "test/integration/rest/equivalence.test.ts",
+  "test/integration/test-runners.test.ts",
+  "test/unit/server/storage/wal/crash.test.ts",
+  "test/unit/server/server.test.ts",
+  "test/unit/server/storage/wal/corruption.test.ts",
+];
+
 export const tsx = (...args: string[]): Command => [process.execPath, "--import", "tsx", ...args];
 export const mocha = (...args: string[]): Command => [
   process.execPath,
@@ -50,8 +65,12 @@ export const mocha = (...args: string[]): Command => [
   "--exit",
   ...args,
 ];
-export const inParallel = (jobs: number, files: readonly string[]): Command =>
-  mocha("--parallel", `--jobs=${jobs}`, ...files);
+/** Runs test files in `jobs` processes. The slow files start first, so that none of them runs alone at the end. */
+export function inParallel(jobs: number, files: readonly string[]): Command {
+  const slow = slowFiles.filter((file) => files.includes(file));
+  return mocha("--parallel", `--jobs=${jobs}`, ...new Set([...slow, ...files]));
+}
+
 /** Makes the sampling tests of a command exhaustive. */
 export const atFullSize = (command: Command): Command => ["env", "METASTORE_FULL=1", ...command];
 
@@ -64,13 +83,13 @@ export const suites = {
   commands: {
     summary: "The built CLI, server and package, run as processes",
     time: "5 min",
-    command: inParallel(2, commandFiles),
+    command: inParallel(3, commandFiles),
   },
   guides: {
     summary: "The commands in the README and the guides",
-    time: "2 min",
+    time: "1 min",
     needs: "bash, curl",
-    command: mocha(...guideFiles),
+    command: inParallel(2, guideFiles),
   },
   tools: {
     summary: "Tests of the test tools",

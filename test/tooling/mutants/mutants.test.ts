@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import ts from "typescript";
+import { transformSync } from "esbuild";
 import { applyMutant, areas } from "../../mutants/mutant.ts";
 import { mutantsOf } from "../../mutants/mutants.ts";
 
@@ -16,15 +16,7 @@ describe("The catalog of mutation tests", () => {
         const text = readFileSync(path, "utf8");
         const mutated = applyMutant(mutant, text);
         assert.notEqual(mutated, text);
-        const { diagnostics = [] } = ts.transpileModule(mutated, {
-          fileName: path,
-          reportDiagnostics: true,
-          compilerOptions: { target: ts.ScriptTarget.ES2023, module: ts.ModuleKind.ESNext },
-        });
-        assert.deepEqual(
-          diagnostics.map(({ messageText }) => messageText),
-          [],
-        );
+        assert.doesNotThrow(() => transformSync(mutated, { loader: "ts", logLevel: "silent" }));
         for (const test of mutant.tests ?? [])
           assert.ok(existsSync(join(root, test)), `test file ${test} does not exist`);
       });

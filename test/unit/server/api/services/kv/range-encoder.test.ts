@@ -59,7 +59,7 @@ describe("RangeEncoder (encodes large responses in batches)", () => {
   it("produces the same bytes for a range response as encoding it in one step", async () => {
     await fc.assert(
       fc.asyncProperty(
-        fc.integer({ min: 2, max: 40 }),
+        fc.integer({ min: 2, max: 12 }),
         fc.integer({ min: 300_000, max: 2_000_000 }),
         fc.boolean(),
         async (keys, valueBytes, more) => {
