@@ -60,8 +60,8 @@ const entryPointRules = modules.map((folder) => ({
   },
 }));
 
-/** The implementation files behind lib/fs/fs.ts. */
-const fsInternals = "file-lock|fd-reserve";
+/** The implementation file behind lib/fs/fs.ts. */
+const fsInternals = "file-lock";
 
 module.exports = {
   forbidden: [

@@ -18,7 +18,15 @@ import {
 import { costOf, RECORD_OVERHEAD_BYTES } from "../record-cost.ts";
 import type { HistoryCache } from "./history-cursor.ts";
 import { BUCKET_KEYS_MAX, type KeyCounts } from "./key-counts.ts";
-import { decodeNewest, type RecordPosition, type StoreTotals } from "./layout.ts";
+import {
+  decodeGarbage,
+  decodeNewest,
+  decodeRecord,
+  type Garbage,
+  garbageKind,
+  type RecordPosition,
+  type StoreTotals,
+} from "./layout.ts";
 import type { LoadedReads } from "./loaded-reads.ts";
 import { CACHED_KEYS_MAX, cachedCount, cachedRange, type RecordCache } from "./record-cache.ts";
 import {
@@ -31,7 +39,6 @@ import {
   scanKeys,
   type VisitRecord,
 } from "./scan.ts";
-import { readSuperseded } from "./superseded.ts";
 
 /**
  * Maximum number of keys in one batched database read. The limit is a key count because the size of the
@@ -459,5 +466,50 @@ export class ReadBudget {
 
   spend(sizeBytes: number): void {
     this.#sizeBytesLeft -= sizeBytes;
+  }
+}
+
+/**
+ * Reads from RocksDB the key versions that given writes replaced, in two database calls. Only requests that
+ * identify the replacing write (with `nextSub`) can be served.
+ *
+ * Watch events with `prev_kv` need these versions. The index of obsolete versions that exists for compaction
+ * (`G` in layout.ts) finds them much faster than one iterator per key.
+ *
+ * @param admit - Called in order for each version that was located, with the index of its request, before any
+ *   value is read. If it returns false, that version is not read.
+ * @returns One element per request. If it is undefined, the caller must look up the request by its key.
+ */
+async function readSuperseded(
+  { database, layout }: ReadPoint,
+  readSet: readonly KeyPrefetchRequest[],
+  admit: (index: number, version: Garbage) => boolean,
+): Promise<(VersionedRecord | undefined)[]> {
+  const entries = await getSome(readSet, ({ revision, nextSub: sub }) =>
+    revision === undefined || sub === undefined
+      ? undefined
+      : layout.garbage({ modRevision: revision + 1, sub }, garbageKind.superseded),
+  );
+  const versions = entries.map((entry, index) => {
+    if (entry === undefined) return undefined;
+    const version = decodeGarbage(entry);
+    const { key, revision = 0 } = readSet[index] as KeyPrefetchRequest;
+    // If one revision changes a key twice, the second change supersedes a record that is too new.
+    return version.key === key && version.modRevision <= revision && admit(index, version)
+      ? version
+      : undefined;
+  });
+  const values = await getSome(versions, (version) => version && layout.record(version));
+  return values.map((value, index) => value && decodeRecord(versions[index] as Garbage, value));
+
+  /**
+   * Reads the database key of each item in one call. The result is undefined for an item that has no key or whose
+   * key is not found.
+   */
+  async function getSome<T>(items: readonly T[], keyOf: (item: T) => Buffer | undefined) {
+    const keys = items.map(keyOf);
+    const found = await database.getMany(keys.filter((key) => key !== undefined));
+    let at = 0;
+    return keys.map((key) => key && found[at++]);
   }
 }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { ByteString } from "../../../../src/lib/bytes.ts";
 import { KeyHistory } from "../../../../src/server/storage/key-history.ts";
-import { KeyTable } from "../../../../src/server/storage/key-table.ts";
+import { KeyTable } from "../../../../src/server/storage/memory-engine.ts";
 import { put } from "../../../contract/engine-fixture.ts";
 
 describe("KeyTable", () => {

@@ -4,7 +4,7 @@ import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promis
 import { getPriority, tmpdir } from "node:os";
 import { join } from "node:path";
 import { NodeFs } from "../../../../../../src/lib/fs/fs.ts";
-import { lowerCompactionPriority } from "../../../../../../src/server/storage/disk/rocks/rocks-threads.ts";
+import { lowerCompactionPriority } from "../../../../../../src/server/storage/disk/rocks/rocks-database.ts";
 import { openRocksDatabase } from "../../../../../../src/server/storage/index.ts";
 import { rocksSkipReason } from "../../../../../contract/rocks-module.ts";
 import { skipIf } from "../../../../../support/harness/skip.ts";
