@@ -187,7 +187,7 @@ export const raftMutants: readonly Mutant[] = [
   {
     number: 27,
     rule: "a leader confirms no read before it has committed an entry in its term",
-    file: "protocol/reads.ts",
+    file: "protocol/leader.ts",
     from: "if (raft.hasCommittedInTerm()) confirmRead",
     to: "if (raft.term > 0) confirmRead",
   },
@@ -271,7 +271,7 @@ export const raftMutants: readonly Mutant[] = [
   {
     number: 39,
     rule: "a snapshot whose last entry is already in the log only advances the commit index",
-    file: "protocol/snapshots.ts",
+    file: "protocol/follower.ts",
     from: "if (log.matchTerm(index, term)) {",
     to: "if (index < 0) {",
   },
