@@ -10,7 +10,7 @@ import { InFlightResponses } from "../../../src/server/api/http/io/in-flight-res
 import { Operations } from "../../../src/server/api/operations.ts";
 import { WatchOutput } from "../../../src/server/api/services/watch/watch-output.ts";
 import { Store } from "../../../src/server/mvcc/store.ts";
-import { PeerConnectionLimiter } from "../../../src/server/peer/connection-limiter.ts";
+import { PeerConnectionLimiter } from "../../../src/server/peer/peer-server.ts";
 import { RawNode } from "../../../src/server/raft/index.ts";
 import type { RunningServer } from "../../../src/server/server.ts";
 import { takeConnectionExceptions } from "../../support/harness/connection-exceptions.ts";

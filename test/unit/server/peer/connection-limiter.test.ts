@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Duplex } from "node:stream";
-import { PeerConnectionLimiter } from "../../../../src/server/peer/connection-limiter.ts";
+import { PeerConnectionLimiter } from "../../../../src/server/peer/peer-server.ts";
 
 describe("The limit on incoming peer connections", () => {
   it("is enforced by closing the oldest connections that have not completed the peer handshake", () => {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { peerLimits } from "../../../../../src/server/peer/limits.ts";
-import { RetryBackoff } from "../../../../../src/server/peer/snapshot/retry-backoff.ts";
+import { RetryBackoff } from "../../../../../src/server/peer/snapshot/send-scheduler.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 function setUp() {
