@@ -4,12 +4,12 @@
  */
 
 import type { Socket } from "node:net";
+import type { Duplex } from "node:stream";
 import type { Server } from "node:tls";
 import { afterIdleTimeout, type Clock } from "../lib/clock.ts";
 import { boundaryOf } from "../lib/exceptions/connection-boundary.ts";
 import { limits } from "../lib/limits.ts";
 import { HandshakeInput } from "./handshake-input.ts";
-import { joinSmallRecords } from "./small-records.ts";
 
 /** Time that one step of a handshake may take without a pause after it. An RSA 4096 signature takes half of it. */
 const STEP_MS_FREE = 20;
@@ -170,4 +170,53 @@ export function queueHandshakes<S extends Server>(server: S, clock: Clock, idleT
     });
   });
   return server;
+}
+
+const SMALL_RECORD_BYTES = 8_192;
+/** Number of small records that a connection delivers immediately in one event-loop iteration. */
+const IMMEDIATE_RECORDS_MAX = 4;
+
+/**
+ * Joins the small TLS records of a connection. Node delivers each record as a separate chunk, thousands per read.
+ * The servers let a small chunk skip their time slices, so a flood in small records would otherwise block them.
+ *
+ * The socket stops reading after a few small records in one event-loop iteration. The records that it has already
+ * read are delivered as one chunk at the end of the iteration.
+ */
+function joinSmallRecords(socket: Duplex, clock: Pick<Clock, "defer">): void {
+  const push = socket.push.bind(socket);
+  let count = 0;
+  let held: Buffer[] = [];
+  let isFlushing = false;
+
+  const flush = (): void => {
+    if (held.length === 0) return;
+    const joined = Buffer.concat(held);
+    held = [];
+    isFlushing = true;
+    try {
+      // The HTTP server wraps `push` too, and must see the joined chunk.
+      if (!socket.destroyed) socket.push(joined);
+    } finally {
+      isFlushing = false;
+    }
+  };
+  const endIteration = (): void => {
+    count = 0;
+    const boundary = boundaryOf(socket);
+    if (boundary === undefined) flush();
+    else boundary.run(flush);
+  };
+
+  socket.push = (chunk: Buffer | null) => {
+    if (isFlushing) return push(chunk);
+    if (chunk === null || chunk.length >= SMALL_RECORD_BYTES) {
+      flush();
+      return push(chunk);
+    }
+    if (count++ === 0) clock.defer(endIteration);
+    if (count <= IMMEDIATE_RECORDS_MAX) return push(chunk);
+    held.push(chunk);
+    return false;
+  };
 }
