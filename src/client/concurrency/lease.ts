@@ -1,6 +1,7 @@
 /** The object that `client.lease()` returns: a lease that is kept alive. Locks and sessions build on it. */
 
 import { EMPTY } from "../../lib/bytes.ts";
+import { secretBytes } from "../../lib/secure-random.ts";
 import { closedError, closedText, inContext, type MetaStoreError } from "../errors.ts";
 import type { Written } from "../keys/write.ts";
 import { allKeys, type Bytes, checkBytes, checkKey } from "../kv/key.ts";
@@ -10,7 +11,6 @@ import { Scope } from "../scope.ts";
 import { checkOnRead, onAbort } from "../transport/abort.ts";
 import { checkOptions, kinds, type OptionKinds } from "../validate.ts";
 import { isLeaseNotFound, LeaseLostError, type Loss } from "./errors.ts";
-import { QueueKeys } from "./queue-keys.ts";
 import { duringElection, retry, whileTemporary, withAnySignal } from "./retry.ts";
 
 /** Options for the lease of {@link Namespace.lease}, a session, a lock or a campaign. */
@@ -230,4 +230,71 @@ export class Lease implements AsyncDisposable {
     }
     this.#keepAlive.loseNotFound();
   }
+}
+
+/**
+ * Names and tracks the keys of the locks and elections that share a lease which the application supplied.
+ *
+ * A restore can bring back the key of a lock that was already released. That key would block other clients for as
+ * long as the lease is renewed. Each key therefore has the form `NAME/LEASE_ID-RANDOM-COUNTER`, which
+ * distinguishes it from the application's own keys on the lease. After a reconnection, the client deletes the keys
+ * of this form that it no longer uses.
+ */
+class QueueKeys {
+  readonly #scope: Scope;
+  readonly #leaseId: bigint;
+  /**
+   * The text `LEASE_ID-RANDOM-`, which identifies the lock and election keys that this object has named. Undefined
+   * until it names the first key.
+   */
+  #stem: string | undefined;
+  /** The last path segment of each lock or election key that uses this lease and has not been released. */
+  readonly #inUse = new Set<string>();
+  #count = 0;
+
+  /**
+   * Creates the tracker for the lock and election keys of one lease.
+   *
+   * @param scope - Makes the KV and lease calls. It must add no key prefix, because the lease's keys can have any
+   *   prefix.
+   */
+  constructor(scope: Scope, leaseId: bigint) {
+    this.#scope = scope;
+    this.#leaseId = leaseId;
+  }
+
+  /** Generates a unique last path segment for a new lock or election key, and records it as in use. */
+  reserve(): string {
+    this.#stem ??= `${this.#leaseId.toString(16)}-${secretBytes(4).toString("hex")}-`;
+    this.#count += 1;
+    const segment = `${this.#stem}${this.#count}`;
+    this.#inUse.add(segment);
+    return segment;
+  }
+
+  /**
+   * Marks a lock or election key as released. If a restore from a backup brings the key back, the client deletes
+   * it.
+   */
+  release(key: string): void {
+    this.#inUse.delete(lastSegment(key));
+  }
+
+  /**
+   * Deletes the lock and election keys that this client has released but that are still attached to the
+   * lease, for example after a restore from a backup.
+   */
+  async deleteReleased(signal: AbortSignal): Promise<void> {
+    if (this.#stem === undefined) return;
+    const status = await this.#scope.leases.timeToLive(this.#leaseId, { keys: true, signal });
+    for (const key of status?.keys ?? []) {
+      const segment = lastSegment(key.toString());
+      if (segment.startsWith(this.#stem) && !this.#inUse.has(segment))
+        await this.#scope.kv.delete(key, { signal });
+    }
+  }
+}
+
+function lastSegment(key: string): string {
+  return key.slice(key.lastIndexOf("/") + 1);
 }

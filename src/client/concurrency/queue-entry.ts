@@ -4,7 +4,7 @@
  * Each contender creates the key `NAME/LEASE_ID` (the id in hexadecimal), attached to its lease. The key with
  * the lowest create revision holds the lock. Go's `concurrency` package, etcdctl and the server's Lock and
  * Election services use the same layout, so they all share one queue. If the lease is shared, the key also has a
- * suffix (see queue-keys.ts).
+ * suffix (see `QueueKeys` in lease.ts).
  */
 
 import { createDeferred, type Deferred } from "../../lib/async/deferred.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { z } from "zod";
-import { withEnvironment } from "../../../src/client/environment.ts";
+import { withEnvironment } from "../../../src/client/client.ts";
 import { allKeys, connect, json, OutcomeUnknownError } from "../../../src/client/index.ts";
 import {
   decodeRangeRequest,

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { inspect } from "node:util";
 import { clientPemFlags, readCaFile } from "../../../src/cli/input/pem-files.ts";
 import { parseTxn } from "../../../src/cli/input/txn-document.ts";
-import { withEnvironment } from "../../../src/client/environment.ts";
+import { withEnvironment } from "../../../src/client/client.ts";
 import { connect } from "../../../src/client/index.ts";
 
 const secret = "987654";
