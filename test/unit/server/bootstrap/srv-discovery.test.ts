@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { UsageError } from "../../../../src/lib/errors.ts";
-import { membersInDns } from "../../../../src/server/bootstrap/srv-discovery.ts";
+import { membersInDns } from "../../../../src/server/bootstrap/discovery.ts";
 
 type Records = Record<string, readonly string[]>;
 
