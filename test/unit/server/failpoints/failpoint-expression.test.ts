@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { createPrng } from "../../../../src/lib/prng.ts";
-import { FailpointExpression } from "../../../../src/server/failpoints/failpoint-expression.ts";
+import { FailpointExpression } from "../../../../src/server/failpoints/failpoints.ts";
 
 const prng = createPrng(1);
 const evaluate = (text: string, times = 1): unknown[] => {
