@@ -2,9 +2,8 @@
 
 import pino from "pino";
 import type { Clock } from "../../lib/clock.ts";
+import { RequestError, UsageError } from "../../lib/errors.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";
-import { consoleLine } from "./console-format.ts";
-import { loggable } from "./fields.ts";
 import { LogTime } from "./timestamp.ts";
 
 /** Where log lines are written: a pino stream in production, or an in-memory collector in tests. */
@@ -111,4 +110,104 @@ function destinationOf(output: string): number | string {
   if (output === "stderr") return 2;
   if (output === "stdout") return 1;
   return output;
+}
+
+const secretName =
+  /pass(?:word|wd|phrase)?$|secret|credential|authorization|cookie|private.?key|^token$|.token$/i;
+/**
+ * Log fields that are not redacted, although their names look like those of secrets. The initial cluster
+ * token is only an identifier.
+ */
+const publicNames = new Set(["initial-cluster-token", "initialClusterToken"]);
+const reservedNames = new Set(["level", "ts", "caller", "msg"]);
+const depthMax = 5;
+const redacted = "[redacted]";
+
+/**
+ * Returns the fields in the form in which they are logged:
+ *
+ * - Fields and nested object properties whose names suggest a secret are redacted.
+ * - An error becomes its message. The stack of an unexpected error is added as `stacktrace`.
+ * - A bigint becomes hexadecimal, as etcd prints ids, and a byte array becomes its length.
+ * - A name that the log line itself uses, such as `level`, is prefixed with an underscore.
+ */
+export function loggable(fields: LogFields): Record<string, unknown> {
+  const result: Record<string, unknown> = {};
+  for (const [name, value] of Object.entries(fields)) {
+    result[reservedNames.has(name) ? `_${name}` : name] = isSecret(name) ? redacted : loggableValue(value, 0);
+    if (value instanceof Error && !isExpectedError(value)) result["stacktrace"] = stackOf(value);
+  }
+  return result;
+}
+
+/** Returns whether the error is a usage or request error, for which a stack trace would add nothing. */
+function isExpectedError(error: Error): boolean {
+  return error instanceof UsageError || error instanceof RequestError;
+}
+
+function loggableValue(value: unknown, depth: number): unknown {
+  if (typeof value === "bigint") return BigInt.asUintN(64, value).toString(16);
+  if (typeof value === "function" || typeof value === "symbol") return String(value);
+  if (typeof value !== "object" || value === null) return value;
+  if (value instanceof Error) return value.message;
+  if (value instanceof Uint8Array) return `${value.byteLength} bytes`;
+  // The depth limit also terminates circular structures.
+  if (depth === depthMax) return "[nested]";
+  if (Array.isArray(value)) return value.map((item) => loggableValue(item, depth + 1));
+  if (value instanceof Map || value instanceof Set) return loggableValue([...value], depth);
+  return Object.fromEntries(
+    Object.entries(value).map(([name, inner]) => [
+      name,
+      isSecret(name) ? redacted : loggableValue(inner, depth + 1),
+    ]),
+  );
+}
+
+function isSecret(name: string): boolean {
+  return secretName.test(name) && !publicNames.has(name);
+}
+
+function stackOf(error: Error): string {
+  const causes: string[] = [];
+  let current: unknown = error;
+  while (current instanceof Error && causes.length < depthMax) {
+    causes.push(current.stack ?? current.message);
+    current = current.cause;
+  }
+  return causes.join("\ncaused by: ");
+}
+
+/**
+ * Converts a JSON log line to the format of --log-format=console: tab-separated time, level, caller and
+ * message, followed by the other fields as JSON. A line that is not a JSON object is returned unchanged.
+ */
+export function consoleLine(line: string): string {
+  const parsed = parseObject(line);
+  if (parsed === undefined) return line;
+  const { level, ts, caller, msg, ...rest } = parsed;
+  const columns = [ts, level, caller, msg].map((column) => String(column ?? ""));
+  if (Object.keys(rest).length > 0) columns.push(JSON.stringify(rest));
+  return `${columns.map(escapeControlCharacters).join("\t")}\n`;
+}
+
+/**
+ * Escapes control characters. Messages can contain keys and names chosen by clients, which must not be able
+ * to control a terminal.
+ */
+function escapeControlCharacters(text: string): string {
+  return text.replace(
+    /\p{Cc}/gu,
+    (character) => `\\x${character.charCodeAt(0).toString(16).padStart(2, "0")}`,
+  );
+}
+
+function parseObject(line: string): Record<string, unknown> | undefined {
+  try {
+    const parsed: unknown = JSON.parse(line);
+    return typeof parsed === "object" && parsed !== null && !Array.isArray(parsed)
+      ? (parsed as Record<string, unknown>)
+      : undefined;
+  } catch {
+    return undefined;
+  }
 }

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { consoleLine } from "../../../../src/server/logging/console-format.ts";
+import { consoleLine } from "../../../../src/server/logging/logger.ts";
 
 describe("Formatting a JSON log line for the console", () => {
   it("puts time, level, caller, message and fields in columns", () => {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { RequestError, UsageError } from "../../../../src/lib/errors.ts";
-import { loggable } from "../../../../src/server/logging/fields.ts";
+import { loggable } from "../../../../src/server/logging/logger.ts";
 
 describe("loggable (conversion of log fields)", () => {
   it("redacts secrets by field name at any depth (CVE-2021-28235)", () => {
