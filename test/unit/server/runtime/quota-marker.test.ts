@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../../src/lib/logger.ts";
-import { QuotaMarker } from "../../../../src/server/runtime/quota-marker.ts";
+import { QuotaMarker } from "../../../../src/server/runtime/background-tasks.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
 
 const path = "/quota-full";
