@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { readFileSync } from "node:fs";
 import type { TlsFiles } from "../../../../src/server/config/index.ts";
-import { loadTlsFiles, tlsMaterialOf } from "../../../../src/server/secrets/tls-files.ts";
+import { loadTlsFiles, tlsMaterialOf } from "../../../../src/server/secrets/tls-reloader.ts";
 import type { TlsMaterial } from "../../../../src/tls/index.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
 import { usageError } from "../config/config-fixture.ts";
