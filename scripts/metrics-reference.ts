@@ -1,10 +1,13 @@
-// Generates docs/reference/metrics.md from the metrics registry. Run `npm run docs -- metrics`.
-import { writeFileSync } from "node:fs";
+// Generates docs/reference/metrics.md from the metrics that a running member declares. Run `npm run docs -- metrics`.
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { SystemClock } from "../src/lib/clock.ts";
-import type { MetricDescription } from "../src/lib/metrics/registry.ts";
-import { ServerMetrics } from "../src/server/metrics/metrics.ts";
-import type { MetricsSources } from "../src/server/metrics/node.ts";
+import { NodeFs } from "../src/lib/fs/fs.ts";
+import { loadConfig } from "../src/server/config/index.ts";
+import type { MetricDescription } from "../src/server/metrics/registry.ts";
+import { startServer } from "../src/server/server.ts";
 
 const intro = `# Metrics
 
@@ -43,8 +46,8 @@ const sections: readonly (readonly [prefix: string, title: string])[] = [
 ];
 
 /** Returns the contents of docs/reference/metrics.md. Throws if a metric belongs to no section. */
-export function metricsReference(): string {
-  const metrics = allMetrics().filter(({ name }) => !runtimeMetric.test(name));
+export async function metricsReference(): Promise<string> {
+  const metrics = (await allMetrics()).filter(({ name }) => !runtimeMetric.test(name));
   const unlisted = metrics.find(({ name }) => !sections.some(([prefix]) => name.startsWith(prefix)));
   if (unlisted !== undefined) throw new Error(`add a section for ${unlisted.name} to metrics-reference.ts`);
   const tables = sections.map(
@@ -54,32 +57,38 @@ export function metricsReference(): string {
   return `${[intro, ...tables, runtimeSection].join("\n\n")}\n`;
 }
 
-/** Registers the metrics of a member that has every optional source enabled, and returns their descriptions. */
-function allMetrics(): MetricDescription[] {
-  const metrics = new ServerMetrics({
-    clock: new SystemClock(),
-    versions: { server: "", product: "" },
-    methods: [],
-    isExtensive: true,
-  });
-  // Sources are read only during a scrape, so registering the metrics needs no running node.
-  const unread = (): never => {
-    throw new Error("a metrics source was read outside a scrape");
-  };
-  const sources: Required<MetricsSources> = {
-    node: {} as MetricsSources["node"],
-    counters: unread,
-    watch: unread,
-    operations: unread,
-  };
+/** Starts a member with every optional component that may declare metrics, and returns their descriptions. */
+async function allMetrics(): Promise<MetricDescription[]> {
+  const directory = mkdtempSync(join(tmpdir(), "metastore-metrics-"));
   try {
-    metrics.attach(sources);
-    metrics.observePeers(1n, 100);
-    metrics.observeClientMemory({ uses: [] });
-    metrics.observeAudit({ writeErrors: 0, linesDropped: 0 });
-    return metrics.describe();
+    const config = loadConfig({
+      flags: {
+        "data-dir": join(directory, "data"),
+        "listen-client-urls": "http://127.0.0.1:0",
+        "listen-peer-urls": "http://127.0.0.1:0",
+        "audit-log": join(directory, "audit.log"),
+        storage: "rocksdb",
+        metrics: "extensive",
+      },
+      env: {},
+      readFile: (path) => readFileSync(path, "utf8"),
+    });
+    const server = await startServer(config, undefined, undefined, {
+      clock: new SystemClock(),
+      fs: new NodeFs(),
+      logDestination: { write() {} },
+      onPeerPorts() {},
+    });
+    try {
+      // The link to a peer and the HTTP handlers are created on demand.
+      await server.node.memberAdd(["http://127.0.0.1:1"], true);
+      await (await fetch(`http://${server.addresses.client[0]}/metrics`)).text();
+      return server.metrics.describe();
+    } finally {
+      await server.kill();
+    }
   } finally {
-    metrics.close();
+    rmSync(directory, { recursive: true, force: true });
   }
 }
 
@@ -92,4 +101,4 @@ function table(metrics: readonly MetricDescription[]): string {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url))
-  writeFileSync(new URL("../docs/reference/metrics.md", import.meta.url), metricsReference());
+  writeFileSync(new URL("../docs/reference/metrics.md", import.meta.url), await metricsReference());

@@ -49,6 +49,7 @@ export interface RunningServer {
   readonly addresses: ServerAddresses;
   readonly log: Logger;
   readonly node: MemberNode;
+  readonly metrics: ServerMetrics;
   /**
    * Resolves when the member hits a fatal error, such as a disk failure. It then serves no more requests, and
    * the process should exit.
@@ -183,7 +184,7 @@ async function start(
       return closing;
     };
     const stops = { close: once(closeGracefully), kill: once(closeAbruptly) };
-    return { ...identity, addresses, log, node, fatal: fatal.promise, ...stops };
+    return { ...identity, addresses, log, node, metrics, fatal: fatal.promise, ...stops };
   } catch (error) {
     signal?.removeEventListener("abort", onAbort);
     throw await abortStartup(parts, member, asUsageError(error));

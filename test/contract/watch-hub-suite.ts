@@ -347,7 +347,11 @@ export function watchHubSuite(name: string, createEngine: CreateEngine, numRuns:
               await underTest.settle?.();
             }
             for (const checker of checkers) checker.checkAtEnd();
-            const { slow, pendingEvents, watchers } = fixture.hub.metrics();
+            const {
+              slowWatcherCount: slow,
+              pendingEventCount: pendingEvents,
+              watcherCount: watchers,
+            } = fixture.hub;
             assert.deepEqual({ slow, pendingEvents }, { slow: 0, pendingEvents: 0 });
             assert.equal(
               watchers,

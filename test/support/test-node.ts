@@ -7,6 +7,7 @@ import assert from "node:assert/strict";
 import { alarmAction } from "../../src/codec/index.ts";
 import { SystemClock, yieldToEventLoop } from "../../src/lib/clock.ts";
 import { silentLogger } from "../../src/lib/logger.ts";
+import { type Metrics, noMetrics } from "../../src/lib/metrics/metrics.ts";
 import { createPrng } from "../../src/lib/prng.ts";
 import { createStatusReport } from "../../src/server/api/index.ts";
 import { Lessor } from "../../src/server/lease/index.ts";
@@ -37,18 +38,20 @@ export type TestNode = {
 export interface TestNodeOptions {
   readonly memberId?: bigint | undefined;
   readonly engine?: Engine;
+  readonly metrics?: Metrics;
 }
 
 /** Resolves with a node that leads a cluster of one. */
 export async function startTestNode(options: TestNodeOptions = {}): Promise<TestNode> {
-  const { memberId = 0xfedc_ba98_7654_3210n, engine = new MemoryEngine() } = options;
+  const { memberId = 0xfedc_ba98_7654_3210n, engine = new MemoryEngine(), metrics = noMetrics } = options;
   const clock = new SimClock();
   clock.defer = (fn) => void setImmediate(fn);
-  const lessor = new Lessor();
-  const store = new Store({ engine, leases: lessor, yieldControl: () => yieldToEventLoop(clock) });
-  const state = new StateMachine(store, lessor);
+  const lessor = new Lessor(metrics);
+  const store = new Store({ engine, leases: lessor, metrics, yieldControl: () => yieldToEventLoop(clock) });
+  const state = new StateMachine(store, lessor, metrics);
   const watchHub = new WatchHub({
     source: store.watchSource,
+    metrics,
     clock: new SystemClock(),
     prng: createPrng(1),
     progressIntervalMs: 600_000,

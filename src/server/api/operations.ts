@@ -29,6 +29,7 @@ import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import { type Clock, yieldToEventLoop } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
+import { type Metrics, noMetrics } from "../../lib/metrics/metrics.ts";
 import { type Caller, type KeyRange, memberItself } from "../auth/index.ts";
 import {
   assertValidDeleteRange,
@@ -73,6 +74,7 @@ const ROLELESS_QUOTA_SHARE = 1 / 10;
 export interface OperationsOptions extends GuardOptions {
   readonly authentication: AuthenticationSettings;
   readonly memory: ClientMemory;
+  readonly metrics?: Metrics;
   /** Maximum number of operations in each list of a transaction (--max-txn-ops). */
   readonly txnOpsMax: number;
 }
@@ -89,6 +91,8 @@ export class Operations {
   readonly node: ServerNode;
   readonly guard: RequestGuard;
   readonly credentials: Credentials;
+  /** The registry in which the services and the REST routes declare their metrics. */
+  readonly metrics: Metrics;
   readonly #txnOpsMax: number;
   readonly #clock: Clock;
 
@@ -98,6 +102,7 @@ export class Operations {
    */
   constructor(node: ServerNode, options: OperationsOptions) {
     this.node = node;
+    this.metrics = options.metrics ?? noMetrics;
     this.credentials = Credentials.of(node, options.authentication, options.memory);
     this.guard = new RequestGuard(node, this.credentials, options);
     this.#txnOpsMax = options.txnOpsMax;

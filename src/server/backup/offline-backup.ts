@@ -97,7 +97,6 @@ export async function* backupOfStopped(
       path: scratch ?? database,
       cacheSizeBytes: limits.storageCacheBytesMin,
       clock,
-      observer: { hashed() {}, compactionPaused() {}, compactionFinished() {} },
       onFailure: (error) => {
         failure ??= error;
       },

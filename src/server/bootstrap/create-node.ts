@@ -3,8 +3,9 @@
 import type { Member } from "../../codec/index.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { createStatusReport, ETCD_API_VERSION } from "../api/index.ts";
+import { registerNodeMetrics, registerTimings } from "../metrics/index.ts";
 import { MemberNode, unknownIdentityInfo } from "../node/index.ts";
-import { createPeerNetwork, type SocketPeerNetwork } from "../peer/index.ts";
+import { createPeerNetwork, PeerMetrics, type SocketPeerNetwork } from "../peer/index.ts";
 import { clusterVersionKnown } from "../state/index.ts";
 import { WatchHub, watchCatchUpLimits } from "../watch/index.ts";
 import { newClusterOf } from "./cluster-bootstrap.ts";
@@ -59,7 +60,7 @@ export function openNetwork(
       isHealthy: (node()?.leaderId ?? 0n) !== 0n,
       hasLeaderContact: node()?.hasLeaderContact ?? false,
     }),
-    observer: metrics.observePeers(identity.memberId, config.heartbeatIntervalMs),
+    metrics: new PeerMetrics(metrics, identity.memberId, config.heartbeatIntervalMs),
   });
 }
 
@@ -88,6 +89,7 @@ export function createNode(
   const { isStrictReconfig, learnersMax, isPreVote, isElectionTickAdvanced, snapshotCatchUpEntries } = config;
   const watchHub = new WatchHub({
     source: store.watchSource,
+    metrics,
     clock,
     prng,
     catchUp: watchCatchUpLimits,
@@ -136,15 +138,10 @@ export function createNode(
     snapshotEntriesMin: config.snapshotCount,
     snapshotLogBytesMin: SNAPSHOT_LOG_BYTES_MIN,
     slowApplyMs: config.slowApplyMs,
-    observer: metrics.timings,
+    observer: registerTimings(metrics),
     onFatal,
   });
-  metrics.attach({
-    node,
-    counters: () => node.stats(),
-    watch: () => watchHub.metrics(),
-    operations: () => store.operations,
-  });
+  registerNodeMetrics(metrics, node);
   node.createStatusReport = () => createStatusReport(node, (names) => metrics.renderFamilies(names));
   return node;
 }

@@ -2,9 +2,10 @@
 
 import { getHeapStatistics } from "node:v8";
 import { type Clock, yieldToEventLoop } from "../../lib/clock.ts";
+import { doublingBounds, type Histogram, type Metrics, noMetrics } from "../../lib/metrics/metrics.ts";
 import type { Config } from "../config/index.ts";
 import { Lessor } from "../lease/index.ts";
-import { Store, type StoreObserver } from "../mvcc/index.ts";
+import { type CompactionObserver, Store } from "../mvcc/index.ts";
 import { DurableState } from "../node/index.ts";
 import { StateMachine } from "../state/index.ts";
 import {
@@ -59,7 +60,8 @@ const LOW_MEMORY_BYTES = 64 * 1024 * 1024;
 
 export interface MemberStateOptions {
   readonly clock: Clock;
-  readonly observer: StoreObserver;
+  readonly metrics?: Metrics;
+  readonly compactionObserver?: CompactionObserver;
   readonly compactionThrottle?: Pick<Config, "compactionBatchRecordsMax" | "compactionPauseMsMin">;
   /**
    * Maximum number of keys that a large delete removes before it yields to the event loop. Default: 1,000.
@@ -101,13 +103,16 @@ export async function createMemberState(
     /** Records the database's operations. */
     readonly activity?: DiskActivity;
     readonly cacheSizeBytes: number;
-    /** Called with the duration of each write to RocksDB. */
-    readonly onWritten?: (durationMs: number) => void;
     /** Called when the engine fails or finds corrupt data. The member must then stop. */
     readonly onFailure: (failure: Error) => void;
   },
 ): Promise<MemberState> {
-  const { kind, path, cacheSizeBytes, clock, onWritten, onFailure } = options;
+  const { kind, path, cacheSizeBytes, clock, metrics = noMetrics, onFailure } = options;
+  const writeSeconds = metrics.histogram(
+    "metastore_database_write_duration_seconds",
+    "Duration of a write to RocksDB, in seconds. Most writes only reach its memory. Not observed with the memory engine.",
+    doublingBounds(0.001, 14),
+  );
   if (kind === "memory") {
     return {
       state: createEmptyState(options),
@@ -126,7 +131,7 @@ export async function createMemberState(
     isReadOnly: options.isReadOnly ?? false,
   });
   const watched = options.activity?.watchDatabase(opened, path) ?? opened;
-  const database = onWritten === undefined ? watched : timed(watched, clock, onWritten);
+  const database = timed(watched, clock, writeSeconds);
   return await openDurableState({
     ...options,
     database,
@@ -140,14 +145,14 @@ function memoryBytesOf({ memoryBytes }: MemberStateOptions): number {
   return memoryBytes ?? Math.floor(getHeapStatistics().heap_size_limit * READ_SHARE);
 }
 
-function timed(database: DiskDatabase, clock: Clock, onWritten: (durationMs: number) => void): DiskDatabase {
+function timed(database: DiskDatabase, clock: Clock, writeSeconds: Histogram): DiskDatabase {
   return {
     getMany: (keys) => database.getMany(keys),
     iterate: (range) => database.iterate(range),
     async write(operations, options) {
       const startMs = clock.nowMs();
       await database.write(operations, options);
-      onWritten(clock.nowMs() - startMs);
+      writeSeconds.observe((clock.nowMs() - startMs) / 1e3);
     },
     clear: (start, end) => database.clear(start, end),
     compact: (start, end) => database.compact(start, end),
@@ -174,6 +179,7 @@ export async function openDurableState(
       ...(partBytesMax === undefined ? {} : { partBytesMax }),
       readBytesMax: memoryBytesOf(options),
       rewriteMin: options.rewriteMin,
+      metrics: options.metrics,
       isReadOnly: options.isReadOnly ?? false,
       yieldControl: () => yieldToEventLoop(clock),
       onFailure,
@@ -195,9 +201,9 @@ export function createEmptyState(options: MemberStateOptions): StateMachine {
 }
 
 function createStateMachine(engine: Engine, options: MemberStateOptions): StateMachine {
-  const { clock, observer, compactionThrottle, deletesPerSliceMax } = options;
+  const { clock, metrics, compactionObserver, compactionThrottle, deletesPerSliceMax } = options;
   const pauseMsMin = Math.max(PAUSE_MS_MIN, compactionThrottle?.compactionPauseMsMin ?? 0);
-  const lessor = new Lessor();
+  const lessor = new Lessor(metrics);
   const pause = (ms: number): Promise<void> => new Promise((resolve) => clock.after(ms, resolve));
   const pauseCompaction = (batchMs: number, isBehind: boolean): Promise<void> => {
     const factor = isBehind ? COMPACTION_PAUSE_FACTOR_BEHIND : COMPACTION_PAUSE_FACTOR;
@@ -209,8 +215,10 @@ function createStateMachine(engine: Engine, options: MemberStateOptions): StateM
     yieldControl: () => yieldToEventLoop(clock),
     pauseCompaction,
     compactionBatchRecordsMax: compactionThrottle?.compactionBatchRecordsMax,
-    observed: { clock, observer },
+    compactionObserver,
+    clock,
+    metrics,
     ...(deletesPerSliceMax === undefined ? {} : { deletesPerSliceMax }),
   });
-  return new StateMachine(store, lessor);
+  return new StateMachine(store, lessor, metrics);
 }

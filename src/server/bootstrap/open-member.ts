@@ -9,7 +9,7 @@ import { removeDurably } from "../../lib/fs/file-operations.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Config } from "../config/index.ts";
-import type { StoreObserver } from "../mvcc/index.ts";
+import type { CompactionObserver } from "../mvcc/index.ts";
 import { recoverMembership } from "../state/index.ts";
 import { DataDir, holdsRocksDatabase, type MemberIdentity, wasTakenOver } from "../storage/index.ts";
 import { BootstrapCheck } from "./bootstrap-check.ts";
@@ -78,12 +78,10 @@ export async function openMember(
     await steps.assertCanServe();
     await steps.importEtcdDirectory({ fs, log: log.forModule("storage"), path: dataDir, walDir, engine });
   }
-  const observer: StoreObserver = {
-    ...metrics.timings,
+  const compactionObserver: CompactionObserver = {
     compactionBatchStarted: () => failpointHooks?.compactionBatchStarted(),
     compactionFinished(durationMs, recordsRemoved, compactRevision) {
       failpointHooks?.compactionFinished();
-      metrics.timings.compactionFinished(durationMs, recordsRemoved, compactRevision);
       const fields = { compactRevision, recordsRemoved, tookMs: Math.round(durationMs) };
       log.forModule("compactor").info("finished scheduled compaction", fields);
     },
@@ -94,8 +92,7 @@ export async function openMember(
     memoryBytes: config.memory.storeBytes,
     compactionThrottle: config,
     clock,
-    observer,
-    onWritten: metrics.timings.databaseWritten,
+    compactionObserver,
     onRewriteSkipped: (error: Error) => log.warn(error.message),
     onFailure,
   };
@@ -129,10 +126,10 @@ export async function openMember(
         await steps.assertCanServe();
         return identity;
       },
-      openState: (path, _engine, activity) => createMemberState({ ...stateOptions, path, activity }),
+      openState: (path, _engine, activity) => createMemberState({ ...stateOptions, path, activity, metrics }),
       segmentBytes: embedding?.segmentBytes ?? SEGMENT_BYTES,
       capacity: config.memory,
-      onSync: metrics.timings.walSynced,
+      metrics,
     });
   const bootstrapCheck = new BootstrapCheck(config.peers, (urls) => queryMembers(urls, FETCH_TIMEOUT_MS));
   const decide = (): Promise<ClusterStart> => {

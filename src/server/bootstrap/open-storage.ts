@@ -9,6 +9,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { errorCode, isResourceShortage, StorageFailure, UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
+import type { Metrics } from "../../lib/metrics/metrics.ts";
 import {
   assertLoadable,
   type DurableState,
@@ -39,7 +40,6 @@ import {
   recoveryHint,
   WalDir,
   type WalOptions,
-  type WalSync,
 } from "../storage/index.ts";
 
 /**
@@ -133,7 +133,7 @@ export interface MemberStorageOptions {
   readonly segmentBytes: number;
   /** Limits the size of a snapshot that is loaded into the memory engine. Unlimited if omitted. */
   readonly capacity?: StoreCapacity;
-  readonly onSync: (sync: WalSync) => void;
+  readonly metrics?: Metrics;
   readonly onFailure: (failure: StorageFailure) => void;
 }
 
@@ -336,7 +336,7 @@ async function initialize(
 
 function walOptions(
   directory: DataDir,
-  { fs, clock, log, segmentBytes, onSync, onFailure }: MemberStorageOptions,
+  { fs, clock, log, segmentBytes, metrics, onFailure }: MemberStorageOptions,
   path: string,
   identity: MemberIdentity,
   walDir?: WalDir,
@@ -346,7 +346,7 @@ function walOptions(
     clock,
     log,
     segmentBytes,
-    onSync,
+    metrics,
     onFailure,
     ...identity,
     directory: walDir?.path ?? path,

@@ -8,7 +8,6 @@ import { guardClock } from "../../lib/exceptions/connection-boundary.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import { createPrng, type Prng } from "../../lib/prng.ts";
 import { secretUint32 } from "../../lib/secure-random.ts";
-import { ETCD_API_VERSION, PRODUCT_VERSION, rpcTable } from "../api/index.ts";
 import type { Config } from "../config/index.ts";
 import type { FailpointHooks } from "../failpoints/index.ts";
 import type { ServerLog, ServerLogOptions } from "../logging/index.ts";
@@ -65,14 +64,12 @@ export async function createStartContext(
   log: ServerLog,
   embedding?: Embedding,
 ): Promise<StartContext> {
-  const metrics = new ServerMetrics({
-    clock,
-    versions: { server: ETCD_API_VERSION, product: PRODUCT_VERSION },
-    methods: rpcTable,
-    isExtensive: config.isMetricsExtensive,
-    isEmbedded: embedding !== undefined,
-    hasAutoCompaction: config.autoCompaction.kind !== "off",
-  });
+  const metrics = new ServerMetrics(clock, embedding !== undefined);
+  metrics.gaugeFrom(
+    "metastore_auto_compaction_enabled",
+    "1 if --auto-compaction-retention is set on this member, otherwise 0.",
+    () => Number(config.autoCompaction.kind !== "off"),
+  );
   const tracing = config.tracing && (await openTracing(config.tracing, clock, log.forModule("tracing")));
   const prng = createPrng(secretUint32());
   const tls = await openMemberTls(config, fs, clock, log);

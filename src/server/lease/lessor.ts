@@ -13,6 +13,7 @@ import type { Steps } from "../../lib/async/time-slicing.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
+import { noMetrics } from "../../lib/metrics/metrics.ts";
 import type { LeaseDirectory } from "../mvcc/index.ts";
 import type { HeapNode } from "./expiry-heap.ts";
 import { ExpiryHeap, NOT_IN_HEAP } from "./expiry-heap.ts";
@@ -112,6 +113,10 @@ export class Lessor implements LeaseDirectory {
 
   get leaseTimeMs(): number {
     return this.#leaseTimeMs;
+  }
+
+  constructor(metrics = noMetrics) {
+    metrics.gaugeFrom("metastore_leases", "Number of active leases.", () => this.size);
   }
 
   get size(): number {

@@ -7,6 +7,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { LogFile } from "../../lib/log-file.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";
+import { noMetrics, type Series } from "../../lib/metrics/metrics.ts";
 import { LogTime } from "./timestamp.ts";
 
 /**
@@ -20,8 +21,8 @@ const REPORT_INTERVAL_MS = 10_000;
  * failures.
  */
 export class AuditLog {
-  writeErrors = 0;
-  linesDropped = 0;
+  readonly writeErrors: Series;
+  readonly linesDropped: Series;
   readonly #files = new Map<string, LogFile>();
   readonly #time: LogTime;
   readonly #clock: Clock;
@@ -34,7 +35,21 @@ export class AuditLog {
    * @param reopensOnSignal - Whether to install the handler for SIGHUP.
    * @throws {@link UsageError} if an output cannot be opened.
    */
-  constructor(outputs: readonly string[], clock: Clock, logger: Logger, reopensOnSignal = true) {
+  constructor(
+    outputs: readonly string[],
+    clock: Clock,
+    logger: Logger,
+    reopensOnSignal = true,
+    metrics = noMetrics,
+  ) {
+    this.writeErrors = metrics.counter(
+      "metastore_audit_write_errors_total",
+      "Failed attempts to write or reopen the audit log.",
+    );
+    this.linesDropped = metrics.counter(
+      "metastore_audit_lines_dropped_total",
+      "Audit log lines that were lost.",
+    );
     this.#time = new LogTime(clock);
     this.#clock = clock;
     this.#logger = logger;
@@ -63,14 +78,14 @@ export class AuditLog {
   #open(output: string): LogFile {
     return new LogFile(output, this.#clock, {
       writeFailed: (error) => {
-        this.writeErrors++;
+        this.writeErrors.value++;
         this.#report("failed to write the audit log; requests are still served", { output, error });
       },
       dropped: (lineCount) => {
-        this.linesDropped += lineCount;
+        this.linesDropped.value += lineCount;
         this.#report("dropped audit log lines that could not be written", {
           output,
-          total: this.linesDropped,
+          total: this.linesDropped.value,
         });
       },
     });
@@ -81,7 +96,7 @@ export class AuditLog {
       try {
         file.reopen();
       } catch (error) {
-        this.writeErrors++;
+        this.writeErrors.value++;
         this.#logger.error("failed to reopen the audit log; still writing to the previous file", {
           output,
           error,

@@ -7,6 +7,13 @@ import { assert } from "../../lib/assert.ts";
 import { createDeferred, type Deferred } from "../../lib/async/deferred.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { RequestError, StorageFailure } from "../../lib/errors.ts";
+import {
+  doublingBounds,
+  type Histogram,
+  type Metrics,
+  noMetrics,
+  type Series,
+} from "../../lib/metrics/metrics.ts";
 import type { Engine } from "../storage/index.ts";
 import { hashRecords } from "./hash.ts";
 
@@ -37,21 +44,21 @@ export interface CompactionHash {
   readonly revision: number;
 }
 
-/** Receives the progress of compactions, for metrics and logging. */
+/** Receives the progress of compactions, for failpoints and logging. */
 export interface CompactionObserver {
   /**
    * Called at the start of each compaction batch. Time spent in this callback is included in the batch's
    * measured duration.
    */
   compactionBatchStarted?(): void;
-  /** Called with the duration of the synchronous part of a compaction batch, which blocks the event loop. */
-  compactionPaused(durationMs: number): void;
   /**
    * Called when the compaction at `revision` is complete. The duration includes hashing and the pauses
    * between batches.
    */
   compactionFinished(durationMs: number, recordsRemoved: number, revision: number): void;
 }
+
+export const stoppedClock = { nowMs: () => 0, wallMs: () => 0 };
 
 export interface CompactorOptions {
   readonly engine: Engine;
@@ -75,9 +82,9 @@ export interface CompactorOptions {
    * effect.
    */
   readonly batchRecordsMax?: number | undefined;
-  readonly observed?:
-    | { readonly clock: Pick<Clock, "nowMs">; readonly observer: CompactionObserver }
-    | undefined;
+  readonly observer?: CompactionObserver | undefined;
+  readonly clock?: Pick<Clock, "nowMs" | "wallMs">;
+  readonly metrics?: Metrics;
 }
 
 /**
@@ -87,6 +94,10 @@ export interface CompactorOptions {
 export class Compactor {
   readonly #options: CompactorOptions;
   readonly #pins = new Set<{ readonly compactRevision: number }>();
+  readonly #pauseMs: Histogram;
+  readonly #totalMs: Histogram;
+  readonly #recordsRemoved: Series;
+  readonly #finishedAtSeconds: Series;
   #scheduledRevision: number;
   #finishedRevision: number;
   /**
@@ -116,6 +127,25 @@ export class Compactor {
     this.#options = options;
     this.#scheduledRevision = finishedRevision;
     this.#finishedRevision = finishedRevision;
+    const { metrics = noMetrics } = options;
+    this.#pauseMs = metrics.histogram(
+      "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds",
+      "Time for which one compaction batch blocked the event loop, in milliseconds.",
+      doublingBounds(1, 13),
+    );
+    this.#totalMs = metrics.histogram(
+      "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds",
+      "Total duration of a compaction, in milliseconds.",
+      doublingBounds(100, 14),
+    );
+    this.#recordsRemoved = metrics.counter(
+      "etcd_debugging_mvcc_db_compaction_keys_total",
+      "Number of key versions removed by compaction.",
+    );
+    this.#finishedAtSeconds = metrics.gauge(
+      "etcd_debugging_mvcc_db_compaction_last",
+      "Unix time at which the latest compaction finished, in seconds, or 0 if none has since startup.",
+    );
   }
 
   /** The revision of the last completed compaction. */
@@ -223,7 +253,8 @@ export class Compactor {
       engine,
       yieldControl,
       pause,
-      observed,
+      observer,
+      clock = stoppedClock,
       batchRecordsMax = Number.POSITIVE_INFINITY,
     } = this.#options;
     const epoch = this.#epoch;
@@ -233,7 +264,7 @@ export class Compactor {
     await this.#waitForPins(revision);
     if (epoch !== this.#epoch) return;
 
-    const startMs = observed?.clock.nowMs() ?? 0;
+    const startMs = clock.nowMs();
     const compactRevision = this.#finishedRevision;
     const isHashed = this.#isHistoryIntact && engine.stats().records <= HASHED_RECORDS_MAX;
     const scope = { compactRevision, revision, keptTombstones: "recent" } as const;
@@ -246,12 +277,12 @@ export class Compactor {
     while (epoch === this.#epoch) {
       await this.#waitForHolds();
       if (epoch !== this.#epoch) return;
-      const batchStartMs = observed?.clock.nowMs() ?? 0;
-      const batchMs = (): number => (observed?.clock.nowMs() ?? 0) - batchStartMs;
-      observed?.observer.compactionBatchStarted?.();
+      const batchStartMs = clock.nowMs();
+      const batchMs = (): number => clock.nowMs() - batchStartMs;
+      observer?.compactionBatchStarted?.();
       const step = engine.compactStep(revision, batchRecords);
       let tookMs = batchMs();
-      observed?.observer.compactionPaused(tookMs);
+      this.#pauseMs.observe(tookMs);
       let isDone = step;
       if (isDone instanceof Promise) {
         this.#lastBatch = isDone.then(noop, noop);
@@ -263,7 +294,11 @@ export class Compactor {
     }
     if (epoch !== this.#epoch) return;
     const removed = unremoved - this.#unremoved;
-    observed?.observer.compactionFinished(observed.clock.nowMs() - startMs, removed, revision);
+    const durationMs = clock.nowMs() - startMs;
+    observer?.compactionFinished(durationMs, removed, revision);
+    this.#totalMs.observe(durationMs);
+    this.#recordsRemoved.value += removed;
+    this.#finishedAtSeconds.value = Math.floor(clock.wallMs() / 1e3);
 
     this.#finishedRevision = revision;
     this.#isHistoryIntact = true;

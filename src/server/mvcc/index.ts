@@ -1,7 +1,6 @@
 /** The multi-version key-value store: revisions, transactions, compaction and hashes. */
 
 export type { CompactionHash, CompactionObserver } from "./compaction.ts";
-export type { OperationCounts } from "./operation-counts.ts";
 export {
   hasOnlyCurrentKeys,
   readSetOfDeleteRange,

@@ -4,6 +4,7 @@
  */
 
 import type { PutRequest } from "../../codec/index.ts";
+import type { Metrics, Series } from "../../lib/metrics/metrics.ts";
 import type { ChosenTxn } from "./txn/txn.ts";
 
 /**
@@ -16,21 +17,43 @@ import type { ChosenTxn } from "./txn/txn.ts";
  * - A request counts as a transaction if it executes more than one operation.
  */
 export class OperationCounts {
-  ranges = 0;
-  puts = 0;
-  deletes = 0;
-  txns = 0;
-  /** Total size of the keys and values in all executed put requests, in bytes. */
-  putBytes = 0;
+  readonly ranges: Series;
+  readonly puts: Series;
+  readonly deletes: Series;
+  readonly txns: Series;
+  readonly putBytes: Series;
+
+  constructor(metrics: Metrics) {
+    this.ranges = metrics.counter(
+      "etcd_mvcc_range_total",
+      "Number of range operations that this member has executed, including reads for comparisons and for previous values.",
+    );
+    this.puts = metrics.counter(
+      "etcd_mvcc_put_total",
+      "Number of put operations that this member has executed.",
+    );
+    this.deletes = metrics.counter(
+      "etcd_mvcc_delete_total",
+      "Number of delete operations that this member has executed.",
+    );
+    this.txns = metrics.counter(
+      "etcd_mvcc_txn_total",
+      "Number of transactions that this member has executed. Any request with more than one operation counts as a transaction; comparisons and reads of a previous value count as operations.",
+    );
+    this.putBytes = metrics.gauge(
+      "etcd_debugging_mvcc_total_put_size_in_bytes",
+      "Total size of the keys and values of all puts, in bytes.",
+    );
+  }
 
   put(request: PutRequest): void {
     this.#addPut(request);
-    if (readsBefore(request)) this.txns++;
+    if (readsBefore(request)) this.txns.value++;
   }
 
   deleteRange(request: { readonly prevKv: boolean }): void {
     this.#addDelete(request);
-    if (request.prevKv) this.txns++;
+    if (request.prevKv) this.txns.value++;
   }
 
   /**
@@ -38,24 +61,24 @@ export class OperationCounts {
    * transaction.
    */
   deleteKeys(count: number): void {
-    this.deletes += count;
-    if (count > 1) this.txns++;
+    this.deletes.value += count;
+    if (count > 1) this.txns.value++;
   }
 
   txn(chosen: ChosenTxn): void {
     const before = this.#total;
     this.#addChosen(chosen);
-    if (this.#total > before + 1) this.txns++;
+    if (this.#total > before + 1) this.txns.value++;
   }
 
   get #total(): number {
-    return this.ranges + this.puts + this.deletes;
+    return this.ranges.value + this.puts.value + this.deletes.value;
   }
 
   #addChosen(chosen: ChosenTxn): void {
-    this.ranges += chosen.comparesDone;
+    this.ranges.value += chosen.comparesDone;
     for (const operation of chosen.operations) {
-      if (operation.case === "range") this.ranges++;
+      if (operation.case === "range") this.ranges.value++;
       else if (operation.case === "put") this.#addPut(operation.request);
       else if (operation.case === "deleteRange") this.#addDelete(operation.request);
       else this.#addChosen(operation.chosen);
@@ -63,14 +86,14 @@ export class OperationCounts {
   }
 
   #addPut(request: PutRequest): void {
-    this.puts++;
-    this.putBytes += request.key.length + request.value.length;
-    if (readsBefore(request)) this.ranges++;
+    this.puts.value++;
+    this.putBytes.value += request.key.length + request.value.length;
+    if (readsBefore(request)) this.ranges.value++;
   }
 
   #addDelete({ prevKv }: { readonly prevKv: boolean }): void {
-    this.deletes++;
-    if (prevKv) this.ranges++;
+    this.deletes.value++;
+    if (prevKv) this.ranges.value++;
   }
 }
 

@@ -4,6 +4,7 @@
  */
 
 import type { Clock } from "../../lib/clock.ts";
+import { doublingBounds, type Histogram, type Metrics } from "../../lib/metrics/metrics.ts";
 import type { Engine } from "../storage/index.ts";
 import type { Compactor } from "./compaction.ts";
 import { type HashScope, hashRecords } from "./hash.ts";
@@ -21,9 +22,8 @@ export interface StoreHasherOptions {
   /** Returns a number that changes whenever the store is restored from a snapshot. */
   readonly epochOf: () => number;
   readonly yieldControl: () => Promise<void>;
-  readonly observed:
-    | { readonly clock: Pick<Clock, "nowMs">; readonly observer: { hashed(durationMs: number): void } }
-    | undefined;
+  readonly clock: Pick<Clock, "nowMs">;
+  readonly metrics: Metrics;
 }
 
 /**
@@ -48,7 +48,8 @@ export class StoreHasher {
   readonly #store: RevisionWindow;
   readonly #epochOf: () => number;
   readonly #yieldControl: () => Promise<void>;
-  readonly #observed: StoreHasherOptions["observed"];
+  readonly #clock: Pick<Clock, "nowMs">;
+  readonly #seconds: Histogram;
   /**
    * The computation of a HashKV result that is in progress, if any. Only one runs at a time, because each
    * takes seconds on a large store and clients that time out send more requests.
@@ -61,7 +62,12 @@ export class StoreHasher {
     this.#store = options.store;
     this.#epochOf = options.epochOf;
     this.#yieldControl = options.yieldControl;
-    this.#observed = options.observed;
+    this.#clock = options.clock;
+    this.#seconds = options.metrics.histogram(
+      "etcd_mvcc_hash_rev_duration_seconds",
+      "Time to compute the hash of the store at a revision, in seconds.",
+      doublingBounds(0.01, 15),
+    );
   }
 
   /**
@@ -96,7 +102,7 @@ export class StoreHasher {
 
   #beginHash(scope: HashScope): RunningHash {
     const unpin = this.#compactor.pin(scope.compactRevision);
-    const startMs = this.#observed?.clock.nowMs() ?? 0;
+    const startMs = this.#clock.nowMs();
     const hash = hashRecords(this.#engine, scope, this.#yieldControl);
     const end = (): void => {
       unpin();
@@ -104,7 +110,7 @@ export class StoreHasher {
     };
     const ended = hash.then(() => {
       end();
-      this.#observed?.observer.hashed(this.#observed.clock.nowMs() - startMs);
+      this.#seconds.observe((this.#clock.nowMs() - startMs) / 1e3);
     }, end);
     return { scope, epoch: this.#epochOf(), hash, ended };
   }

@@ -22,6 +22,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { SortedMap } from "../../lib/collections/sorted-map.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
+import { type Metrics, noMetrics } from "../../lib/metrics/metrics.ts";
 import {
   type Engine,
   type EngineLoader,
@@ -37,6 +38,7 @@ import {
   type CompactionObserver,
   Compactor,
   type CompactorOptions,
+  stoppedClock,
 } from "./compaction.ts";
 import { LeaseAttachments } from "./lease-attachments.ts";
 import { OperationCounts } from "./operation-counts.ts";
@@ -60,18 +62,6 @@ import type { CommitListener, ContentHash, KvReader, KvWriter, LastChange, Lease
 import { type WatchSource, watchSourceOf } from "./watch-events.ts";
 
 const DELETES_PER_SLICE_MAX = 1_000;
-
-/**
- * Callbacks that receive the durations of the store's compactions and hash computations, for export as
- * metrics.
- */
-export interface StoreObserver extends CompactionObserver {
-  /**
-   * Called after a hash of the key-value store has been computed on request, but not for hashes that a
-   * compaction computes. The duration includes the pauses in which other work ran.
-   */
-  hashed(durationMs: number): void;
-}
 
 export interface StoreOptions {
   /** The storage engine, for this store's exclusive use. If it is not empty, call recover() first. */
@@ -97,11 +87,10 @@ export interface StoreOptions {
   readonly pauseCompaction?: CompactorOptions["pause"];
   /** Maximum number of records per compaction batch. It can only lower the default. */
   readonly compactionBatchRecordsMax?: number | undefined;
-  /**
-   * The clock used to time compactions and hash computations, and the callbacks that receive the measured
-   * durations.
-   */
-  readonly observed?: { readonly clock: Pick<Clock, "nowMs">; readonly observer: StoreObserver };
+  readonly compactionObserver?: CompactionObserver | undefined;
+  /** Times compactions and hashes. Without a clock, they take no time. */
+  readonly clock?: Pick<Clock, "nowMs" | "wallMs">;
+  readonly metrics?: Metrics | undefined;
 }
 
 /**
@@ -113,6 +102,7 @@ export interface StoreOptions {
  */
 export class Store implements KvReader, KvWriter {
   readonly loader: EngineLoader | undefined;
+  readonly operations: OperationCounts;
   readonly #engine: Engine;
   readonly #leases: LeaseDirectory;
   readonly #yieldControl: () => Promise<void>;
@@ -121,7 +111,6 @@ export class Store implements KvReader, KvWriter {
   readonly #txnKeysMax: number;
   readonly #compactor: Compactor;
   readonly #hasher: StoreHasher;
-  readonly #operations = new OperationCounts();
   readonly #commitListeners: CommitListener[] = [];
   #currentRevision = FIRST_REVISION;
   #compactRevision = NEVER_COMPACTED;
@@ -141,9 +130,10 @@ export class Store implements KvReader, KvWriter {
   #readQueue: Promise<void> = Promise.resolve();
 
   constructor(options: StoreOptions) {
-    const { engine, leases, yieldControl, observed } = options;
+    const { engine, leases, yieldControl, clock = stoppedClock, metrics = noMetrics } = options;
     const { pauseCompaction: pause = yieldControl, compactionBatchRecordsMax: batchRecordsMax } = options;
     this.loader = engine.loader;
+    this.operations = new OperationCounts(metrics);
     this.#engine = engine;
     this.#leases = leases;
     this.#yieldControl = yieldControl;
@@ -151,7 +141,16 @@ export class Store implements KvReader, KvWriter {
     this.#txnKeysMax = options.txnKeysMax ?? limits.txnKeysMax;
     const recordsWritten = (): number => this.#recordsWritten;
     this.#compactor = new Compactor(
-      { engine, recordsWritten, yieldControl, pause, batchRecordsMax, observed },
+      {
+        engine,
+        recordsWritten,
+        yieldControl,
+        pause,
+        batchRecordsMax,
+        clock,
+        metrics,
+        observer: options.compactionObserver,
+      },
       NEVER_COMPACTED,
     );
     this.#hasher = new StoreHasher({
@@ -160,7 +159,8 @@ export class Store implements KvReader, KvWriter {
       store: this,
       epochOf: () => this.#epoch,
       yieldControl,
-      observed,
+      clock,
+      metrics,
     });
   }
 
@@ -190,14 +190,6 @@ export class Store implements KvReader, KvWriter {
    */
   get isWriting(): boolean {
     return this.#isWriting;
-  }
-
-  /**
-   * Counts of the operations that the store has executed, such as ranges and deletes. The returned object is
-   * live, not a copy.
-   */
-  get operations(): Readonly<OperationCounts> {
-    return this.#operations;
   }
 
   /**
@@ -234,7 +226,7 @@ export class Store implements KvReader, KvWriter {
 
   range(request: RangeRequest, isCounted = true, loadedBytesMax?: number): MaybePromise<RangeResponse> {
     if (request.revision > 0) assertReadable(request.revision, this);
-    this.#operations.ranges++;
+    this.operations.ranges.value++;
     const { loader } = this;
     return this.#remainingCounts.read(request, this.#currentRevision, isCounted, (mustCount) =>
       loader === undefined
@@ -270,7 +262,7 @@ export class Store implements KvReader, KvWriter {
     assertPuttable(request, this.#engine, this.#leases);
     const writes = this.#begin();
     const response = writes.put(request);
-    this.#operations.put(request);
+    this.operations.put(request);
     this.#commit(writes);
     return response;
   }
@@ -447,7 +439,7 @@ export class Store implements KvReader, KvWriter {
     const timeSlice = new TxnTimeSlice(view.keysPerSlice);
     const chosen = yield* chooseTxn(request, view, currentRevision, timeSlice);
     yield* assertRunnable(chosen, view, this.#leases, window);
-    this.#operations.txn(chosen);
+    this.operations.txn(chosen);
     return yield* runReadTxn(chosen, view, currentRevision, timeSlice);
   }
 
@@ -470,7 +462,7 @@ export class Store implements KvReader, KvWriter {
     if (request.prevKv && previousBytesMax !== Number.POSITIVE_INFINITY)
       yield* writes.assertPreviousWithin(request, previousBytesMax);
     const response = yield* writes.deleteRange(request);
-    this.#operations.deleteRange(request);
+    this.operations.deleteRange(request);
     this.#commit(writes);
     return response;
   }
@@ -480,7 +472,7 @@ export class Store implements KvReader, KvWriter {
     const writes = this.#begin();
     if (keys.length <= perSlice) for (const key of [...keys].sort(compare)) writes.deleteKey(key);
     else yield* writes.deleteKeys(yield* ascending(keys, this.deletesPerSliceMax), perSlice);
-    this.#operations.deleteKeys(keys.length);
+    this.operations.deleteKeys(keys.length);
     onCommit?.();
     this.#commit(writes);
     return writes.count > 0;
@@ -513,7 +505,7 @@ export class Store implements KvReader, KvWriter {
     const chosen = yield* chooseTxn(request, this.#engine, this.#currentRevision, timeSlice, prefetcher);
     yield* assertRunnable(chosen, this.#engine, this.#leases, this, prefetcher);
     const response = yield* runTxn(chosen, writes, timeSlice, isAwaited, prefetcher);
-    this.#operations.txn(chosen);
+    this.operations.txn(chosen);
     this.#commit(writes);
     if (isAwaited && prefetcher?.isResponseTruncated === true) throw new RequestError("responseLost");
     return response;

@@ -12,4 +12,5 @@ export {
 export { FROM_HEADER } from "./http/headers.ts";
 export { type PeerLimits, peerLimits } from "./limits.ts";
 export { createPeerNetwork, type SocketPeerNetwork } from "./network.ts";
+export { PeerMetrics } from "./peer-metrics.ts";
 export * from "./types.ts";

@@ -73,7 +73,7 @@ class Network implements SocketPeerNetwork {
   addresses: readonly string[] = [];
 
   constructor(options: PeerNetworkOptions) {
-    const { identity, tls, clock, prng, log, observer } = options;
+    const { identity, tls, clock, prng, log, metrics } = options;
     const limits = { ...peerLimits, ...options.limits };
     this.#options = options;
     this.#limits = limits;
@@ -85,13 +85,13 @@ class Network implements SocketPeerNetwork {
       silenceMs: (peer) => this.#links.get(peer)?.silenceMs,
     });
     this.#dialer = new Dialer(tls);
-    this.#snapshotHandler = new SnapshotHandler({ self: identity.memberId, clock, limits, log, observer });
+    this.#snapshotHandler = new SnapshotHandler({ self: identity.memberId, clock, limits, log, metrics });
     this.#snapshots = new SendScheduler({
       dialer: this.#dialer,
       clock,
       limits,
       log,
-      observer,
+      metrics,
       headersFor: (peer) => encodeHandshake(this.#admission.handshakeFor(peer)),
       onEnd: (peer, succeeded) => this.#handler?.snapshotSent(peer, succeeded),
     });
@@ -151,7 +151,7 @@ class Network implements SocketPeerNetwork {
       link.setUrls(peerUrls);
       if (this.#handler !== undefined) link.start();
     }
-    this.#options.observer.known(ids);
+    this.#options.metrics.setKnown(ids);
   }
 
   send(messages: readonly Message[]): void {
@@ -226,7 +226,7 @@ class Network implements SocketPeerNetwork {
    * does not exist yet.
    */
   #linkTo(peer: bigint): PeerLink {
-    const { clock, prng, log, observer, identity } = this.#options;
+    const { clock, prng, log, metrics, identity } = this.#options;
     const link =
       this.#links.get(peer) ??
       new PeerLink({
@@ -235,7 +235,7 @@ class Network implements SocketPeerNetwork {
         clock,
         prng,
         log,
-        observer,
+        metrics,
         admission: this.#admission,
         dialer: this.#dialer,
         limits: this.#limits,
@@ -311,7 +311,7 @@ class Network implements SocketPeerNetwork {
    */
   #reportUnknownPeer(peer: bigint): void {
     if (this.#closing !== undefined) return;
-    this.#options.observer.sendFailed(peer);
+    this.#options.metrics.of(peer).sendFailures.value++;
     this.#options.clock.defer(() => this.#handler?.unreachable(peer));
   }
 

@@ -9,6 +9,7 @@ import type { Prng } from "../../lib/prng.ts";
 import type { TlsSource } from "../../tls/index.ts";
 import type { IdentityInfo } from "../node/index.ts";
 import type { PeerLimits } from "./limits.ts";
+import type { PeerMetrics } from "./peer-metrics.ts";
 
 export interface PeerIdentity {
   readonly memberId: bigint;
@@ -98,34 +99,9 @@ export interface PeerNetworkOptions {
    */
   readonly versionKnown: number;
   readonly status: () => PeerStatus;
-  readonly observer: PeerObserver;
+  readonly metrics: PeerMetrics;
   /** Lets tests override the default limits and timeouts of connections between members. */
   readonly limits?: Partial<PeerLimits>;
-}
-
-/** Receives events from the peer transport, to record them as metrics. */
-export interface PeerObserver {
-  /** Reports the current set of peers. */
-  known(peers: readonly bigint[]): void;
-  /**
-   * Reports that both streams to the peer are connected: the one for small urgent messages and the one for
-   * log entries. `disconnected` is called when either is lost or the peer is removed.
-   */
-  connected(peer: bigint): void;
-  disconnected(peer: bigint): void;
-  sent(peer: bigint, bytes: number): void;
-  received(peer: bigint, bytes: number): void;
-  /** Reports that a message to the peer was dropped or that a snapshot transfer to it failed. */
-  sendFailed(peer: bigint): void;
-  /** Reports that the leader of `term` has issued a Raft heartbeat for the peer, whether or not it can be sent. */
-  heartbeatSent(peer: bigint, term: number): void;
-  /** Reports that the peer sent corrupt or invalid data, or that a snapshot from it could not be received. */
-  receiveFailed(peer: bigint): void;
-  roundTrip(peer: bigint, durationMs: number): void;
-  snapshotSendStarted(peer: bigint): void;
-  snapshotSendEnded(peer: bigint, succeeded: boolean, durationMs: number): void;
-  snapshotReceiveStarted(peer: bigint): void;
-  snapshotReceiveEnded(peer: bigint, succeeded: boolean, durationMs: number): void;
 }
 
 /**

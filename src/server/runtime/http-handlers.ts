@@ -152,7 +152,6 @@ export class HttpHandlers {
       node: operations.node,
       surface,
       metrics,
-      health: metrics.health,
       clock,
       log,
       hasConsole: config.hasConsole,

@@ -19,10 +19,12 @@ import {
   createMethodTable,
   headerDebugText,
   Operations,
+  rpcTable,
   SpillFiles,
   StartupListener,
   type Transport,
   type ListenAddress as TransportAddress,
+  TransportMetrics,
   type TransportOptions,
   type WaitForPendingWrites,
   withSlowRequestLog,
@@ -112,15 +114,16 @@ async function createSharedServices(
     bytesMax: config.memory.clientBytes,
     messageBytesMax: config.requestSizeBytesMax + limits.grpcOverheadBytes,
     isAuthEnabled: () => node.authorizer.users.isEnabled,
+    metrics,
     clock,
     log,
   });
-  metrics.observeClientMemory(memory);
   const operations = new Operations(node, {
     electionTimeoutMs,
     txnOpsMax,
     authentication,
     memory,
+    metrics,
     clock,
     log,
   });
@@ -136,7 +139,8 @@ async function createSharedServices(
     requestBytesMax: config.requestSizeBytesMax,
     spillFiles: new SpillFiles(fs, join(config.dataDir, "member", "backup"), freeBytesAt, log),
   });
-  const observer = withSlowRequestLog(metrics.transport, {
+  const traffic = new TransportMetrics(metrics, rpcTable, config.isMetricsExtensive);
+  const observer = withSlowRequestLog(traffic, {
     slowMs: config.slowRequestMs,
     isUnary: (path) => methods.get(path)?.kind === "unary",
     clock,
@@ -228,9 +232,7 @@ function addressesInUse(
 /** Opens the audit log. Returns undefined if `--audit-log` is not set. */
 function openAuditLog({ config, metrics, isEmbedded, clock, log }: ListenersOptions): AuditLog | undefined {
   if (config.auditOutputs.length === 0) return undefined;
-  const auditLog = new AuditLog(config.auditOutputs, clock, log, isEmbedded !== true);
-  metrics.observeAudit(auditLog);
-  return auditLog;
+  return new AuditLog(config.auditOutputs, clock, log, isEmbedded !== true, metrics);
 }
 
 /**
@@ -238,7 +240,7 @@ function openAuditLog({ config, metrics, isEmbedded, clock, log }: ListenersOpti
  * closed.
  */
 function createTransport(
-  { methods, config, observer, tls, connectionLimiter, memory, clock, log }: HttpHandlersOptions,
+  { methods, config, observer, metrics, tls, connectionLimiter, memory, clock, log }: HttpHandlersOptions,
   sharedHttp: HttpServer | undefined,
   earlyPorts: EarlyPorts,
 ): Transport {
@@ -251,6 +253,7 @@ function createTransport(
     onHead: config.isHeaderDebugged ? (head) => process.stderr.write(headerDebugText(head)) : undefined,
     onHttp1: sharedHttp === undefined ? undefined : (socket) => sharedHttp.serve(socket),
     observer,
+    metrics,
     connectionLimiter,
     memory,
     clock,

@@ -13,6 +13,7 @@ import {
 } from "../../lib/async/maybe-promise.ts";
 import { type ByteString, EMPTY, fromBytes, toBytes } from "../../lib/bytes.ts";
 import { RequestError } from "../../lib/errors.ts";
+import { type Metrics, noMetrics } from "../../lib/metrics/metrics.ts";
 import { type Caller, memberItself } from "../auth/index.ts";
 import type { LeaseRecord, LeaseView, Lessor } from "../lease/index.ts";
 import { alarmCostBytes, leaseCostBytes, type Store } from "../mvcc/index.ts";
@@ -27,7 +28,7 @@ import {
 import { Alarms } from "./alarms.ts";
 import { Authorizer } from "./authorizer.ts";
 import { ClusterFingerprint } from "./cluster-fingerprint.ts";
-import { assertClusterVersionKnown, clusterVersionBaseline } from "./cluster-version.ts";
+import { assertClusterVersionKnown, clusterVersionBaseline, clusterVersionText } from "./cluster-version.ts";
 import type { Command, CommandId } from "./command.ts";
 import { CommandDedup, type DedupVerdict } from "./command-dedup.ts";
 import type { CommandState } from "./commands/command-spec.ts";
@@ -134,6 +135,11 @@ export type LogPosition = Pick<SnapshotMetadata, "index" | "term">;
 
 const beforeLog: LogPosition = { index: 0, term: 0 };
 
+const alarmNames = new Map<number, string>([
+  [alarmType.noSpace, "NOSPACE"],
+  [alarmType.corrupt, "CORRUPT"],
+]);
+
 /**
  * The Raft state machine. It holds the replicated data: keys, leases, alarms, users and members.
  *
@@ -164,11 +170,70 @@ export class StateMachine implements CommandState {
     if (!(error instanceof RequestError)) this.#isTorn = true;
   };
 
-  constructor(store: Store, lessor: Lessor) {
+  constructor(store: Store, lessor: Lessor, metrics = noMetrics) {
     this.store = store;
     this.lessor = lessor;
     this.authorizer = new Authorizer(lessor);
     this.commitTimes = new CommitTimes(store);
+    this.#declareGauges(metrics);
+  }
+
+  #declareGauges(metrics: Metrics): void {
+    const { store } = this;
+    metrics.gaugeFrom(
+      "etcd_debugging_mvcc_current_revision",
+      "Current revision of the key-value store.",
+      () => store.currentRevision,
+    );
+    metrics.gaugeFrom(
+      "etcd_debugging_mvcc_compact_revision",
+      "Revision of the latest compaction, or -1 if the store has never been compacted.",
+      () => store.compactRevision,
+    );
+    metrics.gaugeFrom(
+      "etcd_debugging_mvcc_keys_total",
+      "Number of keys at the current revision.",
+      () => store.stats().liveKeys,
+    );
+    metrics.gaugeFrom(
+      "metastore_mvcc_records",
+      "Number of stored key versions, including history that has not been compacted.",
+      () => store.stats().records,
+    );
+    metrics.gaugeFrom(
+      "metastore_mvcc_stored_bytes",
+      "Size of the database files with RocksDB, or of all records with the memory engine, in bytes.",
+      () => store.storedBytes(),
+    );
+    metrics.gaugeFrom(
+      "metastore_mvcc_live_bytes",
+      "Size of the existing keys and their current values as the quota counts it, in bytes. A compaction cannot free it.",
+      () => store.stats().sizeInUseBytes,
+    );
+    metrics.gaugeFrom(
+      "etcd_debugging_auth_revision",
+      "Current revision of the authentication store (users, roles and permissions).",
+      () => this.authorizer.users.revision,
+    );
+    metrics.gaugeFrom(
+      "etcd_cluster_version",
+      "Always 1. The label is the cluster version.",
+      () => {
+        const [major, minor] = clusterVersionText(this.clusterVersion).split(".");
+        return [{ labels: { cluster_version: `${major}.${minor}` }, value: 1 }];
+      },
+      ["cluster_version"],
+    );
+    metrics.gaugeFrom(
+      "etcd_debugging_server_alarms",
+      "1 for each active alarm, by member and alarm type.",
+      () =>
+        this.alarms.list().map(({ memberId, alarm }) => ({
+          labels: { server_id: memberId.toString(16), alarm_type: alarmNames.get(alarm) ?? "UNKNOWN" },
+          value: 1,
+        })),
+      ["server_id", "alarm_type"],
+    );
   }
 
   /** Index of the last completely applied entry, or 0 if there is none. */

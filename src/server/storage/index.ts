@@ -42,7 +42,7 @@ export {
   type SnapshotStoreOptions,
   snapshotChunkBytesMax,
 } from "./snapshot/index.ts";
-export type { WalBatch, WalOptions, WalStats, WalSync } from "./wal/index.ts";
+export type { WalBatch, WalOptions, WalStats } from "./wal/index.ts";
 export {
   createWal,
   type InspectedWal,

@@ -5,6 +5,7 @@
 
 import { assert } from "../../lib/assert.ts";
 import type { Clock } from "../../lib/clock.ts";
+import { type Metrics, noMetrics, type Series } from "../../lib/metrics/metrics.ts";
 import type { Prng } from "../../lib/prng.ts";
 import {
   type CommitListener,
@@ -44,18 +45,7 @@ export interface WatchHubOptions {
    * Lock and Election calls are counted but never rejected.
    */
   readonly watcherBytesMax?: number;
-}
-
-/** Values for the `etcd_debugging_mvcc_*` metrics about watches. */
-export interface WatchMetrics {
-  readonly watchers: number;
-  readonly streams: number;
-  /** Number of watchers that are not synced. As in etcd, they either read the history or wait for their stream. */
-  readonly slow: number;
-  /** Number of events read from history but not yet passed to a watch stream. */
-  readonly pendingEvents: number;
-  /** Total number of events passed to watch streams so far. */
-  readonly eventsTotal: number;
+  readonly metrics?: Metrics;
 }
 
 /**
@@ -63,6 +53,7 @@ export interface WatchMetrics {
  * fall behind.
  */
 export class WatchHub implements WatchHubContract {
+  readonly eventsSent: Series;
   readonly #source: WatchSource;
   readonly #previous: PreviousValues;
   readonly #host: StreamHost;
@@ -73,10 +64,33 @@ export class WatchHub implements WatchHubContract {
   readonly #streams = new Set<HubStream>();
   readonly #found: WatchGroup[] = [];
   #notifiedRevision: number;
-  #eventsTotal = 0;
 
   constructor(options: WatchHubOptions) {
-    const { source, clock, prng, progressIntervalMs } = options;
+    const { source, clock, prng, progressIntervalMs, metrics = noMetrics } = options;
+    metrics.gaugeFrom(
+      "etcd_debugging_mvcc_watcher_total",
+      "Number of active watchers.",
+      () => this.watcherCount,
+    );
+    metrics.gaugeFrom(
+      "etcd_debugging_mvcc_watch_stream_total",
+      "Number of open watch streams.",
+      () => this.streamCount,
+    );
+    metrics.gaugeFrom(
+      "etcd_debugging_mvcc_slow_watcher_total",
+      "Number of watchers that are behind the current revision, because they read past events or their client is slow.",
+      () => this.slowWatcherCount,
+    );
+    metrics.gaugeFrom(
+      "etcd_debugging_mvcc_pending_events_total",
+      "Number of events that have been read from history but not yet sent to watchers.",
+      () => this.pendingEventCount,
+    );
+    this.eventsSent = metrics.counter(
+      "etcd_debugging_mvcc_events_total",
+      "Number of events sent to watchers.",
+    );
     this.#source = source;
     this.#previous = new PreviousValues(source, options.catchUp.previousBytesMax);
     this.#notifiedRevision = source.currentRevision;
@@ -115,7 +129,7 @@ export class WatchHub implements WatchHubContract {
       enter: (watcher) => this.#enter(watcher),
       leave: (watcher) => this.#leave(watcher),
       delivered: (eventCount) => {
-        this.#eventsTotal += eventCount;
+        this.eventsSent.value += eventCount;
       },
       closed: (stream) => this.#streams.delete(stream),
     };
@@ -175,16 +189,23 @@ export class WatchHub implements WatchHubContract {
     for (const stream of [...this.#streams]) stream.close();
   }
 
-  metrics(): WatchMetrics {
-    let watchers = 0;
-    for (const stream of this.#streams) watchers += stream.watcherCount;
-    return {
-      watchers,
-      streams: this.#streams.size,
-      slow: watchers - this.#synced.size,
-      pendingEvents: this.#catchUp.pendingEvents,
-      eventsTotal: this.#eventsTotal,
-    };
+  get streamCount(): number {
+    return this.#streams.size;
+  }
+
+  get watcherCount(): number {
+    let count = 0;
+    for (const stream of this.#streams) count += stream.watcherCount;
+    return count;
+  }
+
+  /** Number of watchers that are not synced. As in etcd, they either read the history or wait for their stream. */
+  get slowWatcherCount(): number {
+    return this.watcherCount - this.#synced.size;
+  }
+
+  get pendingEventCount(): number {
+    return this.#catchUp.pendingEvents;
   }
 
   /**

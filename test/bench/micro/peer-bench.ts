@@ -4,32 +4,14 @@
 // Usage: `npx tsx test/bench/micro/peer-bench.ts [seconds per case]`
 import { SystemClock } from "../../../src/lib/clock.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
+import { noMetrics } from "../../../src/lib/metrics/metrics.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
 import { type PeerHandler, unknownIdentityInfo } from "../../../src/server/node/index.ts";
-import {
-  createPeerNetwork,
-  type PeerObserver,
-  type SocketPeerNetwork,
-} from "../../../src/server/peer/index.ts";
+import { createPeerNetwork, PeerMetrics, type SocketPeerNetwork } from "../../../src/server/peer/index.ts";
 import { type Entry, emptyConfState, type Message, messageType } from "../../../src/server/raft/index.ts";
 
 const durationMs = Number(process.argv[2] ?? 3) * 1_000;
 const nothing = (): void => {};
-const observer: PeerObserver = {
-  known: nothing,
-  connected: nothing,
-  disconnected: nothing,
-  sent: nothing,
-  received: nothing,
-  sendFailed: nothing,
-  heartbeatSent: nothing,
-  receiveFailed: nothing,
-  roundTrip: nothing,
-  snapshotSendStarted: nothing,
-  snapshotSendEnded: nothing,
-  snapshotReceiveStarted: nothing,
-  snapshotReceiveEnded: nothing,
-};
 
 class Receiver implements PeerHandler {
   received = 0;
@@ -73,7 +55,7 @@ async function member(id: bigint): Promise<{ network: SocketPeerNetwork; handler
       isHealthy: true,
       hasLeaderContact: true,
     }),
-    observer,
+    metrics: new PeerMetrics(noMetrics, 0n, 100),
   });
   return { network, handler: new Receiver() };
 }

@@ -211,7 +211,6 @@ export class FullMember {
       clock,
       log,
       segmentBytes: settings.segmentBytes,
-      onSync: () => {},
       onFailure,
     });
     const { opened, snapshots, identity, durable } = storage;

@@ -253,7 +253,6 @@ export class ScriptedCluster {
       clock,
       log: silentLogger,
       segmentBytes: 16_384,
-      onSync: () => {},
       onFailure,
     });
   }

@@ -53,7 +53,6 @@ export async function memberStateOver(
     deletesPerSliceMax: 1,
     partBytesMax: 1,
     clock,
-    observer: { hashed() {}, compactionPaused() {}, compactionFinished() {} },
     onFailure,
   });
 }
@@ -87,7 +86,6 @@ export async function startMember(
     clock,
     log: silentLogger,
     segmentBytes: 16_384,
-    onSync: () => {},
     onFailure: (failure) => node?.fail(failure),
   });
   const { opened, identity, snapshots, state, durable, close: closeStorage } = storage;

@@ -4,53 +4,35 @@ import { rocksSkipReason } from "../../contract/rocks-module.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { ServerFixture } from "./server-fixture.ts";
 
-/**
- * Metrics that stay at zero on a healthy single member. The code that updates them is tested in its own
- * module.
- */
-const idleFamilies = new Set([
-  "etcd_server_is_learner",
-  "etcd_server_health_failures",
-  "etcd_server_proposals_failed_total",
-  "etcd_server_proposals_pending",
-  "etcd_server_read_indexes_failed_total",
-  "etcd_server_slow_read_indexes_total",
-  "etcd_server_slow_apply_total",
-  "etcd_debugging_server_alarms",
-  "etcd_debugging_server_lease_expired_total",
-  "etcd_debugging_mvcc_slow_watcher_total",
-  "etcd_debugging_mvcc_pending_events_total",
-  "etcd_debugging_snap_save_total_duration_seconds",
-  "etcd_disk_defrag_inflight",
-  "metastore_grpc_unknown_methods_total",
-  "metastore_client_memory_drops_total",
-  "metastore_disk_stall_seconds",
-  "metastore_connection_exceptions_total",
-  // Automatic compaction is off by default.
-  "metastore_auto_compaction_enabled",
-  // The memory engine does not read or write a database.
-  "metastore_apply_load_duration_seconds",
-  "metastore_database_write_duration_seconds",
-  // A single member has no peers.
-  "etcd_server_heartbeat_send_failures_total",
-  "etcd_server_learner_promote_successes",
-  "etcd_server_snapshot_apply_in_progress_total",
-  "etcd_network_peer_sent_bytes_total",
-  "etcd_network_peer_received_bytes_total",
-  "etcd_network_peer_sent_failures_total",
-  "etcd_network_peer_received_failures_total",
-  "etcd_network_disconnected_peers_total",
-  "etcd_network_peer_round_trip_time_seconds",
-  "etcd_network_snapshot_send_success",
-  "etcd_network_snapshot_send_failures",
-  "etcd_network_snapshot_send_total_duration_seconds",
-  "etcd_network_snapshot_receive_success",
-  "etcd_network_snapshot_receive_failures",
-  "etcd_network_snapshot_receive_total_duration_seconds",
-  "etcd_network_active_peers",
-  "etcd_network_snapshot_send_inflights_total",
-  "etcd_network_snapshot_receive_inflights_total",
-]);
+/** Metrics that a typical workload on a single member raises above zero. Many appear in etcd's dashboards. */
+const activeFamilies = `
+  etcd_server_apply_duration_seconds etcd_server_client_requests_total etcd_server_has_leader
+  etcd_server_health_success etcd_server_healthcheck etcd_server_healthchecks_total etcd_server_id
+  etcd_server_is_leader etcd_server_leader_changes_seen_total etcd_server_proposals_applied_total
+  etcd_server_proposals_committed_total etcd_server_quota_backend_bytes etcd_server_version
+  etcd_cluster_version etcd_disk_backend_commit_duration_seconds etcd_disk_backend_defrag_duration_seconds
+  etcd_disk_wal_fsync_duration_seconds etcd_disk_wal_write_bytes_total etcd_disk_wal_write_duration_seconds
+  etcd_mvcc_db_total_size_in_bytes etcd_mvcc_db_total_size_in_use_in_bytes etcd_mvcc_delete_total
+  etcd_mvcc_hash_rev_duration_seconds etcd_mvcc_put_total etcd_mvcc_range_total etcd_mvcc_txn_total
+  etcd_network_client_grpc_received_bytes_total etcd_network_client_grpc_sent_bytes_total
+  etcd_network_known_peers etcd_debugging_auth_revision etcd_debugging_lease_granted_total
+  etcd_debugging_lease_renewed_total etcd_debugging_lease_revoked_total etcd_debugging_lease_ttl_total
+  etcd_debugging_mvcc_compact_revision etcd_debugging_mvcc_current_revision
+  etcd_debugging_mvcc_db_compaction_keys_total etcd_debugging_mvcc_db_compaction_last
+  etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds
+  etcd_debugging_mvcc_db_compaction_total_duration_milliseconds etcd_debugging_mvcc_events_total
+  etcd_debugging_mvcc_keys_total etcd_debugging_mvcc_total_put_size_in_bytes
+  etcd_debugging_mvcc_watch_stream_total etcd_debugging_mvcc_watcher_total grpc_server_handled_total
+  grpc_server_handling_seconds grpc_server_msg_received_total grpc_server_msg_sent_total
+  grpc_server_started_total metastore_build_info metastore_client_memory_bytes
+  metastore_client_memory_limit_bytes metastore_event_loop_lag_seconds metastore_heap_limit_bytes
+  metastore_heap_used_bytes metastore_heap_used_ratio metastore_leases metastore_memory_used_ratio
+  metastore_mvcc_live_bytes metastore_mvcc_records metastore_mvcc_stored_bytes metastore_quota_used_ratio
+  metastore_wal_entries_per_sync promhttp_metric_handler_requests_in_flight
+  promhttp_metric_handler_requests_total process_resident_memory_bytes process_cpu_seconds_total
+  process_start_time_seconds nodejs_version_info`
+  .trim()
+  .split(/\s+/);
 
 /** Returns the sum of each metric family's samples in a /metrics response, excluding histogram buckets. */
 function sumsOf(text: string): Map<string, number> {
@@ -71,7 +53,7 @@ describe("Metrics of a running server", () => {
   });
   afterEach(() => fixture.end());
 
-  it("are non-zero after a typical workload, except for Node.js metrics and a list of known exceptions", async () => {
+  it("are non-zero after a typical workload", async () => {
     const server = await fixture.start({ metrics: "extensive" });
     const client = fixture.connect(server);
     const address = server.addresses.client[0];
@@ -99,10 +81,8 @@ describe("Metrics of a running server", () => {
     await held.created;
     for (const path of ["/health", "/livez", "/readyz", "/metrics"]) await page(path);
     const text = await page("/metrics");
-    const stillZero = [...sumsOf(text)]
-      .filter(([family, sum]) => sum === 0 && /^(?:etcd|metastore|grpc|os|promhttp)_/.test(family))
-      .map(([family]) => family)
-      .filter((family) => !idleFamilies.has(family));
+    const sums = sumsOf(text);
+    const stillZero = activeFamilies.filter((family) => !sums.get(family));
     assert.deepEqual(stillZero, []);
     for (const line of [
       'etcd_server_apply_duration_seconds_count{op="Put",success="true",version="v3"} 3',
@@ -120,6 +100,22 @@ describe("Metrics of a running server", () => {
     }
     watcher.cancel();
     held.cancel();
+  });
+
+  it("are in valid Prometheus text format, without duplicate families and without go_* metrics", async () => {
+    const server = await fixture.start();
+    const response = await fetch(`http://${server.addresses.client[0]}/metrics`);
+    assert.equal(response.headers.get("content-type"), "text/plain; version=0.0.4; charset=utf-8");
+    const text = await response.text();
+    assert.doesNotMatch(text, /^go_/m);
+    assert.ok(text.endsWith("\n"));
+    const sample =
+      /^[a-zA-Z_:][\w:]*(?:\{(?:[a-zA-Z_]\w*="(?:[^"\\\n]|\\.)*",?)*\})? (?:[+-]?(?:\d|\.)[\d.e+-]*|\+Inf|-Inf|NaN)$/;
+    for (const line of text.split("\n")) {
+      assert.ok(line === "" || /^# (?:HELP|TYPE) \S+ /.test(line) || sample.test(line), line);
+    }
+    const types = text.match(/^# TYPE \S+/gm) ?? [];
+    assert.equal(new Set(types).size, types.length);
   });
 
   it("show that compaction follows --compaction-batch-limit and --compaction-sleep-interval", async () => {

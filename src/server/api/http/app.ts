@@ -8,6 +8,7 @@ import express, { type NextFunction, type Request, type Response } from "express
 import type { Clock } from "../../../lib/clock.ts";
 import { grpcCode } from "../../../lib/errors.ts";
 import type { Logger } from "../../../lib/logger.ts";
+import type { Metrics } from "../../../lib/metrics/metrics.ts";
 import type { ServerNode } from "../../node/index.ts";
 import { clusterVersionText } from "../../state/index.ts";
 import { YieldQueue } from "../memory/yield-queue.ts";
@@ -16,7 +17,7 @@ import { corsHeaders, hostCheck } from "./cors-and-host-check.ts";
 import { debugVars } from "./debug-vars.ts";
 import { closeOnException, sendBody, sendError, sendPlainError, toHttpError } from "./errors.ts";
 import { createGateway, type GatewayHandler, type GatewayOptions } from "./gateway/gateway.ts";
-import { type CheckKind, createHealthChecks, type HealthObserver, isGet } from "./health.ts";
+import { type CheckKind, createHealthChecks, isGet } from "./health.ts";
 import { parseRequestTarget } from "./io/request-target.ts";
 import { untilClosed } from "./io/stream-backpressure.ts";
 import { requestMemoryOf } from "./request-limit.ts";
@@ -24,8 +25,8 @@ import { createAliases } from "./rest/aliases.ts";
 import { createRestApi, type RestOptions } from "./rest/rest-api.ts";
 import { isStartPageRequest, startPage } from "./start-page.ts";
 
-/** Source of the `/metrics` response. `render` rejects if a metric cannot be collected. */
-export interface MetricsPage {
+/** The registry behind `/metrics`. `render` rejects if a metric cannot be collected. */
+export interface MetricsPage extends Metrics {
   readonly contentType: string;
   render(): Promise<string>;
 }
@@ -40,7 +41,6 @@ export interface HttpAppOptions {
    */
   readonly surface: "client" | "keys" | "metrics";
   readonly metrics: MetricsPage;
-  readonly health: HealthObserver;
   /** True if the web console is served at `/ui`. A metrics port never serves it. */
   readonly hasConsole: boolean;
   /** Version that GET /version reports, in the form "X.Y.Z". */
@@ -138,7 +138,7 @@ function createExpressApp(options: HttpAppOptions): RequestListener {
   app.enable("case sensitive routing");
   app.enable("strict routing");
 
-  const checks = createHealthChecks(node, options.health, log);
+  const checks = createHealthChecks(node, metrics, log);
   const get = (path: string | RegExp, serve: (req: Request, res: Response) => Promise<void>): void => {
     app.all(path, async (req, res) => {
       if (!isGet(req, res)) return;

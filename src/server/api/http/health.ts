@@ -8,6 +8,7 @@ import { alarmType, createRangeRequest } from "../../../codec/index.ts";
 import { grpcCode, StatusError } from "../../../lib/errors.ts";
 import { isException } from "../../../lib/exceptions/connection-boundary.ts";
 import type { Logger } from "../../../lib/logger.ts";
+import type { Metrics } from "../../../lib/metrics/metrics.ts";
 import { diskStallText } from "../../../lib/rest/member-sample.ts";
 import type { ServerNode } from "../../node/index.ts";
 import { sendBody, sendPlainError } from "./errors.ts";
@@ -17,14 +18,6 @@ const LOGGED_NAMES_MAX = 4;
 const LOGGED_NAME_LENGTH_MAX = 64;
 
 export type CheckKind = "livez" | "readyz";
-
-/** Receives the outcome of every health check, for the metrics. */
-export interface HealthObserver {
-  /** Called whenever the server responds to GET /health, with whether it reported the member as healthy. */
-  healthServed(isHealthy: boolean): void;
-  /** Called with the result of each health check that runs for a /livez or /readyz request. */
-  checkRan(kind: CheckKind, name: string, passed: boolean): void;
-}
 
 interface Check {
   readonly name: string;
@@ -43,8 +36,26 @@ export interface HealthChecks {
   serveSingle(kind: CheckKind, name: string, query: URLSearchParams, res: ServerResponse): Promise<boolean>;
 }
 
-export function createHealthChecks(node: ServerNode, observer: HealthObserver, log: Logger): HealthChecks {
+export function createHealthChecks(node: ServerNode, metrics: Metrics, log: Logger): HealthChecks {
   const checks = checksOf(node);
+  const successes = metrics.counter(
+    "etcd_server_health_success",
+    "Number of /health requests that reported the member as healthy.",
+  );
+  const failures = metrics.counter(
+    "etcd_server_health_failures",
+    "Number of /health requests that reported the member as unhealthy.",
+  );
+  const latestResults = metrics.gaugeFamily(
+    "etcd_server_healthcheck",
+    "Latest result of each /livez and /readyz check: 1 if it passed, 0 if it failed.",
+    ["type", "name"],
+  );
+  const results = metrics.counterFamily(
+    "etcd_server_healthchecks_total",
+    "Number of /livez and /readyz checks, by result.",
+    ["type", "name", "status"],
+  );
 
   async function runChecks(
     kind: CheckKind,
@@ -53,9 +64,10 @@ export function createHealthChecks(node: ServerNode, observer: HealthObserver, l
     isVerbose: boolean,
     res: ServerResponse,
   ): Promise<void> {
-    const { failed, lines } = await outcomeOf(selected, excluded, (name, passed) =>
-      observer.checkRan(kind, name, passed),
-    );
+    const { failed, lines } = await outcomeOf(selected, excluded, (name, passed) => {
+      latestResults({ type: kind, name }).value = passed ? 1 : 0;
+      results({ type: kind, name, status: passed ? "success" : "error" }).value++;
+    });
     if (failed.length > 0) {
       log.warn("health check failed", { path: `/${kind}`, checks: failed, output: lines });
       sendPlainError(res, 503, lines.trimEnd());
@@ -68,7 +80,7 @@ export function createHealthChecks(node: ServerNode, observer: HealthObserver, l
   return {
     async serveHealth(query, res) {
       const reason = await unhealthyReason(node, query);
-      observer.healthServed(reason === undefined);
+      (reason === undefined ? successes : failures).value++;
       if (reason === undefined) {
         sendBody(res, "text/plain; charset=utf-8", JSON.stringify({ health: "true", reason: "" }));
         return;

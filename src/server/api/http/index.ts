@@ -3,7 +3,6 @@
  * the REST API.
  */
 export type { HttpAppOptions, MetricsPage } from "./app.ts";
-export type { CheckKind, HealthObserver } from "./health.ts";
 export { type HttpAddress, HttpServer, type HttpServerOptions } from "./http-server.ts";
 export { jsonBytesMax } from "./io/value-limit.ts";
 export { type LazyListener, lazyListener } from "./lazy-listener.ts";

@@ -7,6 +7,7 @@ import type { Clock, Timer } from "../../../lib/clock.ts";
 import { BoundedCache } from "../../../lib/collections/bounded-cache.ts";
 import { IntMap } from "../../../lib/collections/int-map.ts";
 import type { Logger } from "../../../lib/logger.ts";
+import { type Metrics, noMetrics } from "../../../lib/metrics/metrics.ts";
 import { ClientAccount, costBytes, type Pools } from "./client-account.ts";
 import { MemoryPool } from "./memory-pool.ts";
 import { ResponsePool } from "./response-pool.ts";
@@ -38,6 +39,7 @@ export interface ClientMemoryOptions {
   readonly isAuthEnabled: () => boolean;
   readonly clock: Clock;
   readonly log: Logger;
+  readonly metrics?: Metrics;
 }
 
 /** The state of one use of client memory, for the metrics. */
@@ -73,7 +75,14 @@ export class ClientMemory implements Pools {
   openedTotal = 0;
   #checkTimer: Timer | undefined;
 
-  constructor({ bytesMax, messageBytesMax, isAuthEnabled, clock, log }: ClientMemoryOptions) {
+  constructor({
+    bytesMax,
+    messageBytesMax,
+    isAuthEnabled,
+    clock,
+    log,
+    metrics = noMetrics,
+  }: ClientMemoryOptions) {
     const poolOf = (name: "connections" | "requests" | "responses", bytesMin = 0) => ({
       name,
       bytesMax: Math.max(bytesMin, Math.floor(bytesMax * shares[name])),
@@ -95,6 +104,26 @@ export class ClientMemory implements Pools {
     this.diskReads = { keys: new ByteSemaphore(diskBytes), lists: new ByteSemaphore(diskBytes) };
     this.requestTurns = new YieldQueue(clock);
     this.responseTurns = new YieldQueue(clock);
+    const byUse = (measure: "bytes" | "bytesMax" | "dropCount") => () =>
+      this.uses.map((use) => ({ labels: { use: use.name }, value: use[measure] }));
+    metrics.gaugeFrom(
+      "metastore_client_memory_bytes",
+      "Memory that clients hold or have reserved, in bytes.",
+      byUse("bytes"),
+      ["use"],
+    );
+    metrics.gaugeFrom(
+      "metastore_client_memory_limit_bytes",
+      "Memory from which clients wait or are dropped, in bytes.",
+      byUse("bytesMax"),
+      ["use"],
+    );
+    metrics.counterFrom(
+      "metastore_client_memory_drops_total",
+      "Requests and connections that were dropped to free memory.",
+      byUse("dropCount"),
+      ["use"],
+    );
   }
 
   /**

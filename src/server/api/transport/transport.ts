@@ -13,6 +13,7 @@ import type { Pending } from "../../../lib/async/pending.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import type { GrpcCode } from "../../../lib/errors.ts";
 import type { Logger } from "../../../lib/logger.ts";
+import type { Metrics } from "../../../lib/metrics/metrics.ts";
 import type { TlsSource } from "../../../tls/index.ts";
 import type { AuditEntry } from "../dispatch/audit-entry.ts";
 import type { ClientAccount } from "../memory/client-account.ts";
@@ -145,6 +146,7 @@ export interface TransportOptions extends ListenAddress {
    */
   readonly onHttp1: ((socket: Duplex) => void) | undefined;
   readonly observer: TransportObserver | undefined;
+  readonly metrics?: Metrics;
   /**
    * Called with the pseudo-headers of each HTTP/2 request that passes the protocol checks, for debugging
    * clients.

@@ -11,7 +11,7 @@ import type { StateSnapshot } from "../../state/index.ts";
 import type { Dialer } from "../http/dialer.ts";
 import { hexId, SNAPSHOT_BYTES_HEADER } from "../http/headers.ts";
 import type { PeerLimits } from "../limits.ts";
-import type { PeerObserver } from "../types.ts";
+import { countTransferEnd, type PeerMetrics } from "../peer-metrics.ts";
 import { type SnapshotOutcome, SnapshotSender } from "./snapshot-sender.ts";
 
 export interface SendSchedulerOptions {
@@ -20,7 +20,7 @@ export interface SendSchedulerOptions {
   readonly clock: Clock;
   readonly limits: PeerLimits;
   readonly log: Logger;
-  readonly observer: PeerObserver;
+  readonly metrics: PeerMetrics;
   /**
    * Called exactly once per outgoing snapshot, with whether the transfer succeeded. It is never called
    * synchronously from `send()`.
@@ -56,7 +56,7 @@ export class SendScheduler {
     contentBytes: number,
     urls: readonly string[] | undefined,
   ): void {
-    const { clock, limits, log, dialer, headersFor, observer, onEnd } = this.#options;
+    const { clock, limits, log, dialer, headersFor, metrics, onEnd } = this.#options;
     const peer = message.to;
     const running = this.#inFlight.get(peer);
     // Abort a transfer from an earlier term, which the receiver would reject anyway.
@@ -82,11 +82,13 @@ export class SendScheduler {
       headers: { ...headersFor(peer), [SNAPSHOT_BYTES_HEADER]: contentBytes },
       clock,
       limits,
-      onSent: (bytes) => observer.sent(peer, bytes),
+      onSent: (bytes) => {
+        metrics.of(peer).sentBytes.value += bytes;
+      },
       onEnd: (outcome) => this.#ended(peer, fields, clock.nowMs() - startMs, outcome),
     });
     this.#inFlight.set(peer, sender);
-    observer.snapshotSendStarted(peer);
+    metrics.of(peer).snapshotsSent.inFlight.value++;
     log.info("sending a snapshot to a peer", fields);
     sender.start();
   }
@@ -97,17 +99,17 @@ export class SendScheduler {
     durationMs: number,
     { error, bytes, isPeerStorageFailure }: SnapshotOutcome,
   ): void {
-    const { log, observer, onEnd } = this.#options;
+    const { log, metrics, onEnd } = this.#options;
     this.#inFlight.delete(peer);
     const report = (): void => onEnd(peer, error === undefined);
     const retryMs = isPeerStorageFailure ? this.#backoff.begin(peer, report) : undefined;
-    observer.snapshotSendEnded(peer, error === undefined, durationMs);
+    countTransferEnd(metrics.of(peer).snapshotsSent, error === undefined, durationMs);
     const resultFields = { ...fields, bytes, tookMs: Math.round(durationMs) };
     if (error === undefined) {
       log.info("sent a snapshot to a peer", resultFields);
       this.#backoff.reset(peer);
     } else {
-      observer.sendFailed(peer);
+      metrics.of(peer).sendFailures.value++;
       const retryFields = retryMs === undefined ? {} : { retryMs };
       log.warn("failed to send a snapshot to a peer", {
         ...resultFields,

@@ -12,7 +12,7 @@ import type { PeerHandler } from "../../node/index.ts";
 import { hexId, readCount, SNAPSHOT_BYTES_HEADER } from "../http/headers.ts";
 import { type BufferedResponse, send, textResponse } from "../http/responses.ts";
 import type { PeerLimits } from "../limits.ts";
-import type { PeerObserver } from "../types.ts";
+import { countTransferEnd, type PeerMetrics } from "../peer-metrics.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
 
 export interface SnapshotHandlerOptions {
@@ -20,7 +20,7 @@ export interface SnapshotHandlerOptions {
   readonly clock: Clock;
   readonly limits: PeerLimits;
   readonly log: Logger;
-  readonly observer: PeerObserver;
+  readonly metrics: PeerMetrics;
 }
 
 const diskFullLogMessage =
@@ -48,7 +48,7 @@ export class SnapshotHandler {
     request: IncomingMessage,
     response: ServerResponse,
   ): Promise<void> {
-    const { self, clock, limits, observer } = this.#options;
+    const { self, clock, limits, metrics } = this.#options;
     this.abort((each) => each === peer, "the peer started another snapshot transfer");
     if (this.#inFlight.size >= limits.snapshotReceptionsMax) {
       send(request, response, busyResponse, clock);
@@ -60,10 +60,12 @@ export class SnapshotHandler {
       self,
       clock,
       limits,
-      onReceived: (bytes) => observer.received(peer, bytes),
+      onReceived: (bytes) => {
+        metrics.of(peer).receivedBytes.value += bytes;
+      },
     });
     this.#inFlight.set(receiver, peer);
-    observer.snapshotReceiveStarted(peer);
+    metrics.of(peer).snapshotsReceived.inFlight.value++;
     const startMs = clock.nowMs();
     let failure: Error | undefined;
     try {
@@ -80,7 +82,7 @@ export class SnapshotHandler {
     }
     this.#inFlight.delete(receiver);
     receiver.release();
-    observer.snapshotReceiveEnded(peer, failure === undefined, clock.nowMs() - startMs);
+    countTransferEnd(metrics.of(peer).snapshotsReceived, failure === undefined, clock.nowMs() - startMs);
     if (failure === undefined) {
       // If the member did not need the snapshot, part of the body may be unread. Respond without waiting for
       // it.
@@ -95,8 +97,8 @@ export class SnapshotHandler {
    * sender.
    */
   #reportFailure(peer: bigint, receiver: SnapshotReceiver, failure: Error): BufferedResponse {
-    const { log, observer } = this.#options;
-    observer.receiveFailed(peer);
+    const { log, metrics } = this.#options;
+    metrics.of(peer).receiveFailures.value++;
     const isOutOfSpace = isDiskFull(failure);
     log.warn(isOutOfSpace ? diskFullLogMessage : "failed to receive a snapshot from a peer", {
       peer: hexId(peer),

@@ -12,7 +12,8 @@ import type { PeerHandler } from "../../node/index.ts";
 import { type Message, messageType } from "../../raft/index.ts";
 import { hexId } from "../http/headers.ts";
 import { type PeerLimits, queueBytesMaxOf } from "../limits.ts";
-import type { Channel, PeerObserver } from "../types.ts";
+import type { PeerMetrics } from "../peer-metrics.ts";
+import type { Channel } from "../types.ts";
 import { Calls } from "./calls.ts";
 import { type CallFrame, decodeFrame, encodeFrame } from "./frame.ts";
 import { FrameReader } from "./frame-reader.ts";
@@ -36,7 +37,7 @@ export interface ConnectionOptions extends UpgradedSocket {
   readonly clock: Clock;
   readonly limits: PeerLimits;
   readonly log: Logger;
-  readonly observer: PeerObserver;
+  readonly metrics: PeerMetrics;
   readonly handler: Pick<PeerHandler, "receive" | "handleCall">;
   readonly onOversized: (message: Message) => void;
   /**
@@ -80,7 +81,7 @@ export class Connection {
   #lastPingReceived = 0;
 
   constructor(options: ConnectionOptions) {
-    const { socket, peer, clock, limits, channel, log, observer, handler, onOversized } = options;
+    const { socket, peer, clock, limits, channel, log, metrics, handler, onOversized } = options;
     this.#options = options;
     this.url = options.url;
     this.versionKnown = options.versionKnown;
@@ -90,7 +91,9 @@ export class Connection {
       limits,
       queueBytesMax: queueBytesMaxOf(channel, limits),
       onOversized,
-      onSent: (bytes) => observer.sent(peer, bytes),
+      onSent: (bytes) => {
+        metrics.of(peer).sentBytes.value += bytes;
+      },
     });
     this.#reader = new FrameReader(limits.frameBytesMax, (payload) => this.#onFrame(payload));
     const boundary = guardConnection(socket, log);
@@ -145,11 +148,11 @@ export class Connection {
   }
 
   #writeCall(call: CallFrame): boolean {
-    const { socket, limits, observer, peer } = this.#options;
+    const { socket, limits, metrics, peer } = this.#options;
     if (this.#state !== "open" || socket.writableLength > limits.callQueueBytesMax) return false;
     const frame = encodeFrame({ messages: [], ping: 0, pong: 0, call });
     socket.write(frame);
-    observer.sent(peer, frame.length);
+    metrics.of(peer).sentBytes.value += frame.length;
     return true;
   }
 
@@ -172,10 +175,10 @@ export class Connection {
 
   #onData(chunk: Buffer): void {
     if (this.#state !== "open") return;
-    const { clock, observer, peer } = this.#options;
+    const { clock, metrics, peer } = this.#options;
     this.#silentHeartbeats = 0;
     this.heardMs = clock.nowMs();
-    observer.received(peer, chunk.length);
+    metrics.of(peer).receivedBytes.value += chunk.length;
     try {
       this.#reader.push(chunk);
     } catch (error) {
@@ -186,7 +189,7 @@ export class Connection {
 
   #onFrame(payload: Buffer): void {
     if (this.#state !== "open") return;
-    const { limits, peer, self, channel, handler, observer, clock } = this.#options;
+    const { limits, peer, self, channel, handler, metrics, clock } = this.#options;
     const { messages, ping, pong, call } = decodeFrame(payload, limits);
     checkMessages(messages, peer, self);
     this.hasWorked = true;
@@ -197,7 +200,8 @@ export class Connection {
     if (pong === this.#pingsSent && this.#pingedAtMs !== undefined) {
       // Measure the round-trip time on the urgent stream only. On the bulk stream it would include the time
       // spent sending entries.
-      if (channel === "urgent") observer.roundTrip(peer, clock.nowMs() - this.#pingedAtMs);
+      if (channel === "urgent")
+        metrics.of(peer).roundTripSeconds.observe((clock.nowMs() - this.#pingedAtMs) / 1e3);
       this.#pingedAtMs = undefined;
     }
     if (messages.length > 0) handler.receive(messages);

@@ -10,7 +10,8 @@ import type { Admission } from "../admission/admission.ts";
 import type { Dialer } from "../http/dialer.ts";
 import { encodeHandshake, type Handshake, hexId } from "../http/headers.ts";
 import type { PeerLimits } from "../limits.ts";
-import { type Channel, channels, type PeerObserver } from "../types.ts";
+import type { PeerMetrics } from "../peer-metrics.ts";
+import { type Channel, channels } from "../types.ts";
 import { NOT_EXECUTED } from "./calls.ts";
 import { Connection, type UpgradedSocket } from "./connection.ts";
 import { StreamDialer } from "./stream-dialer.ts";
@@ -32,7 +33,7 @@ export interface PeerLinkOptions {
   readonly prng: Prng;
   readonly limits: PeerLimits;
   readonly log: Logger;
-  readonly observer: PeerObserver;
+  readonly metrics: PeerMetrics;
   /**
    * Returns the callbacks that handle incoming peer messages and connection events. Returns undefined until
    * the peer transport has been started; no connection exists before then.
@@ -166,10 +167,10 @@ export class PeerLink {
   }
 
   send(message: Message): void {
-    const { observer, peer } = this.#options;
-    if (message.type === messageType.heartbeat) observer.heartbeatSent(peer, message.term);
+    const { metrics, peer, clock } = this.#options;
+    if (message.type === messageType.heartbeat) metrics.heartbeatSent(peer, message.term, clock.nowMs());
     if (this.#connectionFor(channelOf(message))?.send(message) === true) return;
-    observer.sendFailed(peer);
+    metrics.of(peer).sendFailures.value++;
     this.#reportUnreachable();
   }
 
@@ -183,7 +184,7 @@ export class PeerLink {
    * the same direction (incoming or outgoing) and the same kind of traffic (log entries or other messages).
    */
   attach(upgraded: UpgradedSocket): void {
-    const { peer, self, clock, limits, log, observer, handler } = this.#options;
+    const { peer, self, clock, limits, log, metrics, handler } = this.#options;
     const { channel, url } = upgraded;
     const connections = url === undefined ? this.#accepted : this.#dialled;
     const fields = {
@@ -198,7 +199,7 @@ export class PeerLink {
       clock,
       limits,
       log,
-      observer,
+      metrics,
       handler: handler() as PeerHandler,
       onOversized: ({ type, entries }) => {
         log.error("dropped a Raft message that exceeds the frame limits", {
@@ -206,7 +207,7 @@ export class PeerLink {
           type,
           entries: entries.length,
         });
-        observer.sendFailed(peer);
+        metrics.of(peer).sendFailures.value++;
         this.#reportUnreachable();
       },
       onClosed: (reason, isViolation) => {
@@ -262,19 +263,20 @@ export class PeerLink {
   }
 
   #connectionsChanged(fields: LogFields): void {
-    const { peer, log, observer, onConnected } = this.#options;
+    const { peer, log, metrics, onConnected } = this.#options;
     const isConnected = this.connectedSinceMs !== undefined;
     this.#unreachableReportedMs = Number.NEGATIVE_INFINITY;
     if (isConnected === this.#isConnected) return;
     this.#isConnected = isConnected;
     if (isConnected) {
       this.#errorsLogged.clear();
-      observer.connected(peer);
+      metrics.of(peer).active.value = 1;
       // Scripts that wrap etcd, such as those of the Bitnami image, wait for this exact text.
       log.info("established TCP streaming connection with remote peer", fields);
       onConnected();
     } else {
-      observer.disconnected(peer);
+      metrics.of(peer).active.value = 0;
+      metrics.of(peer).disconnections.value++;
       if (!this.#isClosed) log.warn("lost TCP streaming connection with remote peer", fields);
     }
   }
@@ -288,8 +290,8 @@ export class PeerLink {
   }
 
   #reportViolation(reason: string): void {
-    const { peer, log, observer, clock } = this.#options;
-    observer.receiveFailed(peer);
+    const { peer, log, metrics, clock } = this.#options;
+    metrics.of(peer).receiveFailures.value++;
     if (clock.nowMs() - this.#violationLoggedMs < VIOLATION_LOG_MS) return;
     this.#violationLoggedMs = clock.nowMs();
     log.error("closed a peer stream after receiving corrupt or invalid data", { peer: hexId(peer), reason });

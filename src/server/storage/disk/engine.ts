@@ -5,6 +5,7 @@
 
 import { type ByteString, EMPTY } from "../../../lib/bytes.ts";
 import { isDiskFull } from "../../../lib/errors.ts";
+import type { Metrics } from "../../../lib/metrics/metrics.ts";
 import {
   type Engine,
   type EngineLoader,
@@ -89,6 +90,7 @@ export interface RecoveredEngine {
 
 export interface DiskEngineOptions {
   readonly database: DiskDatabase;
+  readonly metrics?: Metrics | undefined;
   /**
    * Size, in bytes, of the cache that holds the latest versions of keys. The cache of recent history takes a
    * quarter as much in addition. RocksDB's own block cache is separate.

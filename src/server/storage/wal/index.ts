@@ -5,5 +5,5 @@ export { decodeRecords, encodeSnapshotRecord, snapshotRecordBytes } from "./form
 export { isAuxiliaryFile, parseSegmentName } from "./format/segment.ts";
 export { createWal, type InspectedWal, inspectWal, type OpenedWal, openWal } from "./open.ts";
 export { readWal } from "./read.ts";
-export type { WalBatch, WalOptions, WalStats, WalSync } from "./types.ts";
+export type { WalBatch, WalOptions, WalStats } from "./types.ts";
 export { Wal } from "./wal.ts";

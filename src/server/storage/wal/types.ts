@@ -4,6 +4,7 @@ import type { Clock } from "../../../lib/clock.ts";
 import type { StorageFailure } from "../../../lib/errors.ts";
 import type { Fs } from "../../../lib/fs/fs.ts";
 import type { Logger } from "../../../lib/logger.ts";
+import type { Metrics } from "../../../lib/metrics/metrics.ts";
 import type { Entry, HardState } from "../../raft/index.ts";
 import type { LiveSegment } from "./recovery.ts";
 
@@ -31,18 +32,11 @@ export interface WalOptions {
    * example, before adding or removing segment files. If it rejects, the log accepts no more writes.
    */
   readonly assertHeld?: () => Promise<void>;
-  /** Called each time the write-ahead log has written a batch of records and synced it to disk. */
-  readonly onSync?: (sync: WalSync) => void;
+  readonly metrics?: Metrics | undefined;
   /**
    * Called once if the write-ahead log fails, for example on a disk error. No write is acknowledged afterwards.
    */
   readonly onFailure: (failure: StorageFailure) => void;
-}
-
-export interface WalSync {
-  readonly entries: number;
-  readonly bytes: number;
-  readonly durationMs: number;
 }
 
 /**

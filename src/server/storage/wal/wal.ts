@@ -9,6 +9,7 @@ import type { Throttle } from "../../../lib/async/throttle.ts";
 import type { Timer } from "../../../lib/clock.ts";
 import type { StorageFailure } from "../../../lib/errors.ts";
 import { freeInSteps, retire } from "../../../lib/fs/file-operations.ts";
+import { doublingBounds, type Histogram, noMetrics } from "../../../lib/metrics/metrics.ts";
 import type { HardState, SnapshotMetadata } from "../../raft/index.ts";
 import { walFailure } from "./failure.ts";
 import { FrameBuilder } from "./format/frame-builder.ts";
@@ -78,6 +79,9 @@ export class Wal {
   #bytesWritten = 0;
   #lastSyncMs = 0;
   #totalSyncMs = 0;
+  /** etcd times three steps that are a single operation here. */
+  readonly #syncSeconds: readonly Histogram[];
+  readonly #entriesPerSync: Histogram;
 
   constructor(options: WalOptions, writer: SegmentWriter, preparer: SegmentPreparer, state: WalState) {
     this.#options = options;
@@ -91,6 +95,35 @@ export class Wal {
     this.#durableHardState = state.hardState;
     this.#lastIndex = state.lastIndex;
     this.#durableLastIndex = state.lastIndex;
+    const { metrics = noMetrics } = options;
+    const bounds = doublingBounds(0.001, 14);
+    this.#syncSeconds = [
+      metrics.histogram(
+        "etcd_disk_wal_fsync_duration_seconds",
+        "Time from submitting a WAL batch to the disk until it is durable, in seconds.",
+        bounds,
+      ),
+      metrics.histogram(
+        "etcd_disk_wal_write_duration_seconds",
+        "Duration of a WAL write, in seconds. Equal to the fsync duration, because writing and syncing are one operation.",
+        bounds,
+      ),
+      metrics.histogram(
+        "etcd_disk_backend_commit_duration_seconds",
+        "Time to make a batch of changes to the store durable, in seconds. Equal to the WAL's fsync duration, because both engines recover recent changes from the WAL.",
+        bounds,
+      ),
+    ];
+    this.#entriesPerSync = metrics.histogram(
+      "metastore_wal_entries_per_sync",
+      "Number of log entries that each WAL sync made durable (group commit size).",
+      doublingBounds(1, 13),
+    );
+    metrics.gaugeFrom(
+      "etcd_disk_wal_write_bytes_total",
+      "Bytes written to the WAL.",
+      () => this.#bytesWritten,
+    );
   }
 
   get stats(): WalStats {
@@ -369,7 +402,9 @@ export class Wal {
     // Start the next write first, so that the disk works while this frame's callbacks run.
     this.#writeNext();
     this.#armIdle();
-    this.#options.onSync?.({ entries: frame.entryCount, bytes, durationMs });
+    for (const histogram of this.#syncSeconds) histogram.observe(durationMs / 1e3);
+    // A sync of only a snapshot record or hard state would distort the group commit size.
+    if (frame.entryCount > 0) this.#entriesPerSync.observe(frame.entryCount);
     this.#flushUnwritten();
     for (const callback of frame.callbacks) callback();
     // V8 has been seen to retain old frames, and everything their callbacks reference, until the next full

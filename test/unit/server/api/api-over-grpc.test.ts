@@ -136,13 +136,13 @@ describe("The API over gRPC", () => {
     });
     watch.on("error", () => {});
     watch.write(framed(create("k")));
-    await until(() => node.watchHub.metrics().watchers === 1);
+    await until(() => node.watchHub.watcherCount === 1);
     const value = "v".repeat(2_000);
     for (let i = 0; i < 5_000; i++) {
       node.kv.put(putRequest("k", `${i}:${value}`));
       if (i % 200 === 0) await new Promise((resolve) => setImmediate(resolve));
     }
-    assert.equal(node.watchHub.metrics().slow, 1);
+    assert.equal(node.watchHub.slowWatcherCount, 1);
     await call("/etcdserverpb.KV/Range", encodeRangeRequest(rangeRequest("k")));
     const values: string[] = [];
     readFrames(watch, (message) => {
@@ -156,7 +156,7 @@ describe("The API over gRPC", () => {
       Array.from({ length: 5_000 }, (_, i) => String(i)),
     );
     session.destroy();
-    await until(() => node.watchHub.metrics().streams === 0);
+    await until(() => node.watchHub.streamCount === 0);
   });
 
   it("serves 10,000 watchers on 100 streams and removes them after the client and the gRPC server are closed", async () => {
@@ -177,17 +177,17 @@ describe("The API over gRPC", () => {
     await until(() => events === 10_000);
     client.close();
     await transport.close(0);
-    await until(() => node.watchHub.metrics().watchers === 0);
+    await until(() => node.watchHub.watcherCount === 0);
   }).timeout(20_000);
 
   it("ends a watch with CANCELLED when the client cancels it", async () => {
     const watch = openWatch();
     watch.write(create("k"));
     const error = new Promise<ServiceError>((resolve) => watch.on("error", resolve));
-    await until(() => node.watchHub.metrics().watchers === 1);
+    await until(() => node.watchHub.watcherCount === 1);
     watch.cancel();
     assert.equal((await error).code, status.CANCELLED);
-    await until(() => node.watchHub.metrics().watchers === 0);
+    await until(() => node.watchHub.watcherCount === 0);
   });
 });
 

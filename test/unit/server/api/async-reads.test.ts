@@ -16,6 +16,8 @@ import { RequestError } from "../../../../src/lib/errors.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createHealthChecks } from "../../../../src/server/api/http/health.ts";
 import { Operations } from "../../../../src/server/api/index.ts";
+import { MetricsRegistry } from "../../../../src/server/metrics/registry.ts";
+import { assertExposed } from "../../../support/metrics.ts";
 import { startTestNode, type TestNode } from "../../../support/test-node.ts";
 import { createLoadingEngine } from "../mvcc/loading-engine.ts";
 import { FakeApi, FakeContext, type FakeStream, tableOptions, until } from "./fake-call.ts";
@@ -124,22 +126,17 @@ describe("The client API, when the store reads from disk asynchronously", () => 
       revision: 2,
       isRemoval: false,
     });
-    const checks: string[] = [];
-    const observer = {
-      healthServed: () => {},
-      checkRan: (_kind: string, name: string, passed: boolean) => checks.push(`${name} ${passed}`),
-    };
+    const metrics = new MetricsRegistry();
     const response = { setHeader() {}, end() {} } as never;
-    await createHealthChecks(node, observer, silentLogger).serveRoot(
+    await createHealthChecks(node, metrics, silentLogger).serveRoot(
       "readyz",
       new URLSearchParams(),
       response,
     );
-    assert.deepEqual(checks, [
-      "data_corruption true",
-      "serializable_read true",
-      "linearizable_read true",
-      "non_learner true",
-    ]);
+    const checks = ["data_corruption", "serializable_read", "linearizable_read", "non_learner"];
+    await assertExposed(
+      metrics,
+      checks.map((name) => `etcd_server_healthcheck{name="${name}",type="readyz"} 1`),
+    );
   });
 });

@@ -175,7 +175,7 @@ export class FakeApi {
   readonly methods: MethodTable;
   readonly #operations: Operations;
 
-  constructor(node: MemberNode, options: Partial<MethodTableOptions> = {}) {
+  constructor(node: MemberNode, options: Partial<MethodTableOptions & OperationsOptions> = {}) {
     const all = { ...tableOptions, memory: createMemory(options.clock), ...options };
     this.#operations = new Operations(node, all);
     this.methods = createMethodTable(this.#operations, all);

@@ -129,7 +129,6 @@ describe("Importing a data directory that etcdutl has restored", function () {
       segmentBytes: 16_384,
       identify: () => Promise.reject(new Error("the member would start without data")),
       openState: async () => inMemory(state),
-      onSync: () => {},
       onFailure: () => {},
     });
     await storage.close();

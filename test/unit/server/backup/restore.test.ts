@@ -63,7 +63,6 @@ async function opened(fs: SimFs) {
     clock: new SimClock(),
     log: silentLogger,
     segmentBytes: 16_384,
-    onSync: () => {},
     onFailure: () => {},
   });
   return { state, storage };

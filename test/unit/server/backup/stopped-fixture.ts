@@ -50,7 +50,6 @@ export class StoppedMemberFixture {
       clock: this.clock,
       log: silentLogger,
       segmentBytes: 16_384,
-      onSync: () => {},
       onFailure: this.failure.resolve,
     });
   }

@@ -23,7 +23,6 @@ const openIn = (fs: SimFs) => (identify: () => Promise<MemberIdentity>) =>
     log: silentLogger,
     openState: async () => inMemory(createState()),
     segmentBytes: 16_384,
-    onSync: () => {},
     onFailure: () => {},
   });
 

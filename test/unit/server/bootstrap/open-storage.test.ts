@@ -38,7 +38,6 @@ function open(
     clock: options.clock ?? new SimClock(),
     log: options.log ?? silentLogger,
     segmentBytes: 16_384,
-    onSync: () => {},
     onFailure: options.onFailure ?? (() => {}),
   });
 }

@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
 import { RequestError, StorageFailure } from "../../../../src/lib/errors.ts";
+import { MetricsRegistry } from "../../../../src/server/metrics/registry.ts";
 import { Compactor } from "../../../../src/server/mvcc/compaction.ts";
 import { putRecord } from "../../../../src/server/mvcc/record.ts";
 import { MemoryEngine } from "../../../../src/server/storage/index.ts";
+import { assertExposed, sampleOf } from "../../../support/metrics.ts";
 import { createLoadingEngine } from "./loading-engine.ts";
 import { bytes, createStore, putOf, recordsOf, StoreDriver, yieldControl } from "./store-fixture.ts";
 
@@ -79,9 +81,8 @@ describe("Background compaction of the key history", () => {
       batchesMs.push(batchMs);
       return yieldControl();
     };
-    const observer = { compactionPaused: () => undefined, compactionFinished: () => undefined };
-    const observed = { clock: { nowMs: () => nowMs }, observer };
-    const compactor = new Compactor({ recordsWritten, engine, yieldControl, pause, observed }, -1);
+    const clock = { nowMs: () => nowMs, wallMs: () => 0 };
+    const compactor = new Compactor({ recordsWritten, engine, yieldControl, pause, clock }, -1);
     compactor.schedule(3_001);
     await compactor.finished();
     assert.ok(batchesMs.length >= 2);
@@ -111,13 +112,8 @@ describe("Background compaction of the key history", () => {
 
   it("reports metrics for the duration of each batch, the total duration and the number of removed records", async () => {
     let nowMs = 0;
-    const clock = { nowMs: () => nowMs++ };
-    const batches: number[] = [];
-    const finished: [number, number][] = [];
-    const observer = {
-      compactionPaused: (durationMs: number) => batches.push(durationMs),
-      compactionFinished: (durationMs: number, removed: number) => finished.push([durationMs, removed]),
-    };
+    const clock = { nowMs: () => nowMs++, wallMs: () => 1_700_000_000_900 };
+    const metrics = new MetricsRegistry();
     const engine = createEngine(5_000);
     // Concurrent writes must not change the number of removed records.
     let written = 0;
@@ -133,15 +129,23 @@ describe("Background compaction of the key history", () => {
         recordsWritten: () => written,
         yieldControl: write,
         pause: write,
-        observed: { clock, observer },
+        clock,
+        metrics,
       },
       -1,
     );
     compactor.schedule(4_000);
     await compactor.finished();
     assert.ok(written > 4, `${written} written`);
-    assert.ok(batches.length >= 4 && batches.every((durationMs) => durationMs === 1), batches.join());
-    assert.deepEqual(finished, [[2 * batches.length + 1, 3_998]]);
+    const name = "etcd_debugging_mvcc_db_compaction";
+    const batches = await sampleOf(metrics, `${name}_pause_duration_milliseconds_count`);
+    assert.ok(batches >= 4, `${batches} batches`);
+    await assertExposed(metrics, [
+      `${name}_pause_duration_milliseconds_sum ${batches}`,
+      `${name}_total_duration_milliseconds_sum ${2 * batches + 1}`,
+      `${name}_keys_total 3998`,
+      `${name}_last 1700000000`,
+    ]);
   });
 
   it("does not make a caller wait for completion if no compaction is scheduled", async () => {
@@ -268,13 +272,11 @@ describe("Background compaction of the key history", () => {
 
   it("removes old records and caches a hash if the storage engine reads asynchronously", async () => {
     const finished: number[] = [];
-    const observer = {
-      hashed: () => {},
-      compactionPaused: () => {},
+    const compactionObserver = {
       compactionFinished: (_durationMs: number, removed: number) => finished.push(removed),
     };
     const { engine } = createLoadingEngine();
-    const driver = new StoreDriver(engine, { observed: { clock: { nowMs: () => 0 }, observer } });
+    const driver = new StoreDriver(engine, { compactionObserver });
     const { store } = driver;
     for (let i = 0; i < 3_000; i++) await driver.put(putOf(`k${i % 10}`));
     store.compact(2_900);

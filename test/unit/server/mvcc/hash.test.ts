@@ -3,10 +3,12 @@ import { readFileSync } from "node:fs";
 import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { crc32c } from "../../../../src/lib/hash/crc32c.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
+import { MetricsRegistry } from "../../../../src/server/metrics/registry.ts";
 import { hashRecords } from "../../../../src/server/mvcc/hash.ts";
 import { encodedBytesMax, encodeRecord } from "../../../../src/server/mvcc/storage-encoding.ts";
 import { MemoryEngine, type VersionedRecord } from "../../../../src/server/storage/index.ts";
 import type { HashKvChange, HashKvResult, HashKvStep } from "../../../support/fixtures/hash-kv/record.ts";
+import { assertExposed } from "../../../support/metrics.ts";
 import { createLoadingEngine } from "./loading-engine.ts";
 import {
   bytes,
@@ -88,23 +90,22 @@ describe("Hashing the key-value store (HashKV)", () => {
 
   it("reports its duration as a metric, unless the hash was cached or the request was rejected", async () => {
     let nowMs = 0;
-    const hashed: number[] = [];
-    const observer = {
-      hashed: (durationMs: number) => hashed.push(durationMs),
-      compactionPaused: () => {},
-      compactionFinished: () => {},
-    };
-    const { store } = createStore({ observed: { clock: { nowMs: () => (nowMs += 5) }, observer } });
+    const metrics = new MetricsRegistry();
+    const { store } = createStore({ clock: { nowMs: () => (nowMs += 5), wallMs: () => 0 }, metrics });
+    const twoHashes = [
+      "etcd_mvcc_hash_rev_duration_seconds_count 2",
+      "etcd_mvcc_hash_rev_duration_seconds_sum 0.01",
+    ];
     store.put(putOf("a"));
     store.put(putOf("a"));
     await store.hashKv(0);
     await store.hashKv(3);
-    assert.deepEqual(hashed, [5, 5]);
+    await assertExposed(metrics, twoHashes);
     await assert.rejects(store.hashKv(99), { code: "futureRevision" });
     store.compact(3);
     await store.compactionFinished();
     await store.hashKv(3);
-    assert.deepEqual(hashed, [5, 5]);
+    await assertExposed(metrics, twoHashes);
   });
 
   for (const [name, create] of [

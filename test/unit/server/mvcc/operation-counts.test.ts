@@ -20,7 +20,7 @@ describe("The store's operation counting for metrics", () => {
   function added(store: ReturnType<typeof createStore>["store"], action: () => unknown): number[] {
     const read = (): number[] => {
       const { ranges, puts, deletes, txns } = store.operations;
-      return [ranges, puts, deletes, txns];
+      return [ranges, puts, deletes, txns].map(({ value }) => value);
     };
     const before = read();
     action();
@@ -126,6 +126,6 @@ describe("The store's operation counting for metrics", () => {
     const { store } = createStore();
     store.put(putOf("ab", "cde"));
     store.txn(txnOf({ success: [op.put("f", "gh"), op.txn({ success: [op.put("i", "")] })] }));
-    assert.equal(store.operations.putBytes, 9);
+    assert.equal(store.operations.putBytes.value, 9);
   });
 });

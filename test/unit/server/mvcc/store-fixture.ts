@@ -136,7 +136,10 @@ export interface StoreFixture {
 }
 
 type FixtureOptions = Partial<
-  Pick<StoreOptions, "deletesPerSliceMax" | "pauseCompaction" | "yieldControl" | "observed">
+  Pick<
+    StoreOptions,
+    "deletesPerSliceMax" | "pauseCompaction" | "yieldControl" | "compactionObserver" | "clock" | "metrics"
+  >
 >;
 
 export const yieldControl = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));

@@ -9,6 +9,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import type { Member } from "../../../../src/codec/index.ts";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import type { LogFields, Logger } from "../../../../src/lib/logger.ts";
+import { noMetrics } from "../../../../src/lib/metrics/metrics.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import {
   type IdentityInfo,
@@ -19,8 +20,8 @@ import {
 } from "../../../../src/server/node/index.ts";
 import {
   createPeerNetwork,
+  PeerMetrics,
   type PeerNetworkOptions,
-  type PeerObserver,
   type SocketPeerNetwork,
 } from "../../../../src/server/peer/index.ts";
 import {
@@ -147,41 +148,12 @@ export class RecordingLog implements Logger {
   }
 }
 
-/** A PeerObserver that counts events by name and peer, under keys such as "sendFailed 2". */
-export class RecordingObserver implements PeerObserver {
-  readonly counts = new Map<string, number>();
-  knownPeers: readonly bigint[] = [];
-  known(peers: readonly bigint[]): void {
-    this.knownPeers = peers;
-  }
-  connected = (peer: bigint): void => this.#add("connected", peer);
-  disconnected = (peer: bigint): void => this.#add("disconnected", peer);
-  sent = (peer: bigint, bytes: number): void => this.#add("sent", peer, bytes);
-  received = (peer: bigint, bytes: number): void => this.#add("received", peer, bytes);
-  sendFailed = (peer: bigint): void => this.#add("sendFailed", peer);
-  heartbeatSent = (peer: bigint): void => this.#add("heartbeatSent", peer);
-  receiveFailed = (peer: bigint): void => this.#add("receiveFailed", peer);
-  roundTrip = (peer: bigint): void => this.#add("roundTrip", peer);
-  snapshotSendStarted = (peer: bigint): void => this.#add("snapshotSendStarted", peer);
-  snapshotSendEnded = (peer: bigint, ok: boolean): void => this.#add(`snapshotSendEnded ${ok}`, peer);
-  snapshotReceiveStarted = (peer: bigint): void => this.#add("snapshotReceiveStarted", peer);
-  snapshotReceiveEnded = (peer: bigint, ok: boolean): void => this.#add(`snapshotReceiveEnded ${ok}`, peer);
-
-  count(name: string, peer: bigint): number {
-    return this.counts.get(`${name} ${peer}`) ?? 0;
-  }
-
-  #add(name: string, peer: bigint, by = 1): void {
-    this.counts.set(`${name} ${peer}`, this.count(name, peer) + by);
-  }
-}
-
 export interface TestMember {
   readonly id: bigint;
   readonly network: SocketPeerNetwork;
   readonly handler: RecordingHandler;
   readonly log: RecordingLog;
-  readonly observer: RecordingObserver;
+  readonly metrics: PeerMetrics;
   readonly url: string;
   /** The membership that this member reports. */
   readonly members: Member[];
@@ -199,7 +171,7 @@ export class PeerFixture {
 
   async member(id: bigint, options: Partial<PeerNetworkOptions> = {}): Promise<TestMember> {
     const log = new RecordingLog();
-    const observer = new RecordingObserver();
+    const metrics = new PeerMetrics(noMetrics, id, 100);
     const removedIds = new Set<bigint>();
     const members: Member[] = [];
     const member = { clusterVersion: 0, identityInfo: unknownIdentityInfo, hasLeaderContact: true };
@@ -222,7 +194,7 @@ export class PeerFixture {
         isHealthy: true,
         hasLeaderContact: member.hasLeaderContact,
       }),
-      observer,
+      metrics,
       ...options,
       limits: { ...quickLimits, ...options.limits },
     });
@@ -235,7 +207,7 @@ export class PeerFixture {
       network,
       handler: new RecordingHandler(),
       log,
-      observer,
+      metrics,
       url,
       members,
       removedIds,

@@ -41,7 +41,7 @@ describe("A member whose member list is out of date", () => {
         ({ length }) => length,
       );
     await until(() => counts().join() === "1,1,1", "all have arrived");
-    assert.equal(behind.observer.count("roundTrip", 3n), 0);
+    assert.equal(behind.metrics.of(3n).roundTripSeconds.count, 0);
   });
 
   it("stays connected to its leader while it replays an old member list that lacks the leader", async () => {
@@ -54,7 +54,7 @@ describe("A member whose member list is out of date", () => {
   it("opens its own connection to a previously unknown peer once it learns that the peer is a member", async () => {
     const [behind, leader] = await behindAndLeader();
     behind.network.setPeers(peersOf([leader], 1n));
-    await until(() => behind.observer.count("roundTrip", 3n) > 0, "dialled");
+    await until(() => behind.metrics.of(3n).roundTripSeconds.count > 0, "dialled");
   });
 
   it("notifies a connected but unlisted peer when it learns that the peer was removed from the cluster", async () => {

@@ -14,7 +14,6 @@ import { SystemClock } from "../../../../src/lib/clock.ts";
 import { NodeFs } from "../../../../src/lib/fs/fs.ts";
 import { limits } from "../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
-import { rpcTable } from "../../../../src/server/api/index.ts";
 import { authChange } from "../../../../src/server/auth/index.ts";
 import { ServerMetrics } from "../../../../src/server/metrics/metrics.ts";
 import { type Listeners, openListeners } from "../../../../src/server/runtime/listeners.ts";
@@ -34,12 +33,7 @@ describe("The server's set of listening ports", () => {
   async function listen(flags: Record<string, string | number | boolean>): Promise<Listeners> {
     const [clock, fs] = [new SystemClock(), new NodeFs()];
     const node = await startTestNode();
-    const metrics = new ServerMetrics({
-      clock,
-      versions: { server: "3.7.0", product: "0" },
-      methods: rpcTable,
-      isExtensive: false,
-    });
+    const metrics = new ServerMetrics(clock, true);
     try {
       const config = load({ flags: { "listen-client-urls": anyPort, ...flags } });
       const listeners = await openListeners({

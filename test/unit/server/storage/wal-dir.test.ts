@@ -23,7 +23,6 @@ function open(fs: Fs, walDir: string | undefined, path = "/data"): Promise<Membe
     engine: "memory",
     identify: async () => ({ clusterId: 1n, memberId: 2n }),
     openState: async () => inMemory(createState()),
-    onSync: () => {},
     onFailure: () => {},
   });
 }

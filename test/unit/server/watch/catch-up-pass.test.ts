@@ -91,7 +91,7 @@ describe("Sending past events to watchers that are behind", () => {
     let pendingMax = 0;
     const { at } = fixture.source;
     fixture.source.at = (key, revision) => {
-      pendingMax = Math.max(pendingMax, fixture.hub.metrics().pendingEvents + 1);
+      pendingMax = Math.max(pendingMax, fixture.hub.pendingEventCount + 1);
       return at.call(fixture.source, key, revision);
     };
     fixture.clock.advance(100);
@@ -121,7 +121,7 @@ describe("Sending past events to watchers that are behind", () => {
     );
     assert.deepEqual(revisionsOf(deliveries), [[2], [], [3, 3]]);
     assert.match(deliveries[1]?.cancelReason ?? "", /revision 3 .* watch from revision 4$/);
-    assert.equal(fixture.hub.metrics().watchers, 1);
+    assert.equal(fixture.hub.watcherCount, 1);
   });
 
   it("reuses one in-memory event array for several watchers only if they need exactly the same events", () => {
@@ -190,7 +190,7 @@ describe("Sending past events to watchers that are behind", () => {
     stream.create(createRequest({ ...everything, startRevision: 1 }));
     fixture.clock.advance(1_000);
     assert.deepEqual(revisionsOf(sink.take().slice(1)), [[2, 3]]);
-    assert.equal(fixture.hub.metrics().slow, 1);
+    assert.equal(fixture.hub.slowWatcherCount, 1);
     sink.capacity = 1;
     sink.isFull = false;
     stream.resume();
@@ -206,7 +206,7 @@ describe("Sending past events to watchers that are behind", () => {
     for (let i = 0; i < 3; i++) stream.create(createRequest({ ...everything, startRevision: 1 }));
     fixture.clock.advance(100);
     assert.deepEqual(revisionsOf(sink.take().slice(3)), [[2, 3, 4]]);
-    assert.equal(fixture.hub.metrics().slow, 2);
+    assert.equal(fixture.hub.slowWatcherCount, 2);
     sink.capacity = 9;
     sink.isFull = false;
     stream.resume();
@@ -224,7 +224,7 @@ describe("Sending past events to watchers that are behind", () => {
       fixture.clock.runNext();
       fixture.put("a");
     }
-    assert(fixture.hub.metrics().pendingEvents > 0);
+    assert(fixture.hub.pendingEventCount > 0);
     fixture.clock.advance(1_000);
     fixture.put("a");
     const revisions = revisionsOf(sink.take()).flat();
@@ -259,7 +259,7 @@ describe("Sending past events to watchers that are behind", () => {
     const { stream, sink } = fixture.open();
     stream.create(createRequest({ ...everything, startRevision: 2 }));
     assert.equal(sink.take().length, 1);
-    while (fixture.hub.metrics().pendingEvents < 5) fixture.clock.runNext();
+    while (fixture.hub.pendingEventCount < 5) fixture.clock.runNext();
     fixture.source.compact(4);
     fixture.clock.advance(1_000);
     const deliveries = sink.take();
@@ -296,6 +296,6 @@ describe("Sending past events to watchers that are behind", () => {
     sink.onSend = () => stream.close();
     fixture.clock.advance(1_000);
     assert.equal(sink.take().length, 1);
-    assert.equal(fixture.hub.metrics().streams, 0);
+    assert.equal(fixture.hub.streamCount, 0);
   });
 });

@@ -103,7 +103,7 @@ describe("CatchUp of lagging watchers", () => {
     stream.create(createRequest({ ...everything, startRevision: 1 }));
     fixture.clock.advance(1_000);
     assert.equal(fixture.source.recordsRead, 0);
-    assert.equal(fixture.hub.metrics().slow, 1);
+    assert.equal(fixture.hub.slowWatcherCount, 1);
     assert.equal(fixture.clock.timerCount, 0);
   });
 
@@ -117,7 +117,7 @@ describe("CatchUp of lagging watchers", () => {
     sink.onSend = () => stream.close();
     fixture.clock.advance(1_000);
     assert.equal(sink.take().length, 1);
-    assert.equal(fixture.hub.metrics().watchers, 0);
+    assert.equal(fixture.hub.watcherCount, 0);
   });
 
   it("delivers nothing after the watch subsystem is closed", () => {

@@ -282,15 +282,15 @@ describe("Watch event delivery to slow clients", () => {
     fixture.clock.advance(1_000);
     assert.equal(sink.take().length, 2);
     assert.equal(other.sink.take().length, 51);
-    const { slow, pendingEvents, eventsTotal } = fixture.hub.metrics();
-    assert.deepEqual({ slow, pendingEvents, eventsTotal }, { slow: 1, pendingEvents: 0, eventsTotal: 51 });
+    const { slowWatcherCount, pendingEventCount, eventsSent } = fixture.hub;
+    assert.deepEqual([slowWatcherCount, pendingEventCount, eventsSent.value], [1, 0, 51]);
     sink.capacity = Number.POSITIVE_INFINITY;
     stream.resume();
     fixture.clock.advance(100);
     const [delivery] = sink.take();
     assert.equal(delivery!.events.length, 49);
     assert.equal(delivery!.events[0]!.event.kv.modRevision, 3);
-    assert.equal(fixture.hub.metrics().slow, 0);
+    assert.equal(fixture.hub.slowWatcherCount, 0);
   });
 
   it("does not count a watcher as slow if its stream is full but it has no events to receive", () => {
@@ -299,7 +299,7 @@ describe("Watch event delivery to slow clients", () => {
     sink.capacity = 1;
     stream.create(createRequest({ key: bytes("a") }));
     fixture.put("b");
-    assert.equal(fixture.hub.metrics().slow, 0);
+    assert.equal(fixture.hub.slowWatcherCount, 0);
   });
 
   it("cancels a lagging watcher whose next revision has been compacted", () => {
@@ -317,7 +317,7 @@ describe("Watch event delivery to slow clients", () => {
     assert.equal(delivery!.canceled, true);
     assert.equal(delivery!.compactRevision, 4);
     assert.equal(delivery!.revision, 0);
-    assert.equal(fixture.hub.metrics().watchers, 0);
+    assert.equal(fixture.hub.watcherCount, 0);
   });
 });
 
@@ -393,7 +393,7 @@ describe("WatchHub", () => {
     fixture.hub.close();
     fixture.clock.advance(5_000);
     assert.deepEqual(sink.take(), []);
-    assert.equal(fixture.hub.metrics().streams, 0);
+    assert.equal(fixture.hub.streamCount, 0);
   });
 
   it("delivers an event to the 1,000 matching watchers out of 10,000 in under 2 ms (10th percentile)", () => {

@@ -232,9 +232,9 @@ describe("Cancelling a watcher or closing its watch stream", () => {
     sink.capacity = 1;
     stream.create(createRequest({ key: bytes("a") }));
     fixture.put("a");
-    assert.equal(fixture.hub.metrics().slow, 1);
+    assert.equal(fixture.hub.slowWatcherCount, 1);
     stream.cancel(1);
-    assert.equal(fixture.hub.metrics().slow, 0);
+    assert.equal(fixture.hub.slowWatcherCount, 0);
     stream.resume();
     fixture.clock.advance(1_000);
     assert.equal(sink.deliveries.filter(({ events }) => events.length > 0).length, 0);
@@ -254,13 +254,11 @@ describe("Cancelling a watcher or closing its watch stream", () => {
     fixture.clock.advance(10_000);
     assert.deepEqual(sink.take(), []);
     assert.equal(fixture.clock.timerCount, 0);
-    assert.deepEqual(fixture.hub.metrics(), {
-      watchers: 0,
-      streams: 0,
-      slow: 0,
-      pendingEvents: 0,
-      eventsTotal: 0,
-    });
+    const { watcherCount, streamCount, slowWatcherCount, pendingEventCount, eventsSent } = fixture.hub;
+    assert.deepEqual(
+      [watcherCount, streamCount, slowWatcherCount, pendingEventCount, eventsSent.value],
+      [0, 0, 0, 0, 0],
+    );
   });
 
   it("skips the remaining watchers if the stream is closed while an event is being sent to the first one", () => {
@@ -396,6 +394,6 @@ describe("Progress notifications on a watch stream", () => {
     stream.create(createRequest({ key: bytes("a"), startRevision: 1, progressNotify: true }));
     fixture.clock.advance(1_100);
     assert.equal(sink.take().length, 1);
-    assert.equal(fixture.hub.metrics().slow, 1);
+    assert.equal(fixture.hub.slowWatcherCount, 1);
   });
 });

@@ -40,6 +40,16 @@ export const EMPTY_STORE_BYTES = 4_096;
 export function createMaintenanceService(context: ServiceContext): Handlers<"etcdserverpb.Maintenance"> {
   const { node, operations } = context;
   const currentHeader = () => headerAt(node.kv.currentRevision, node);
+  operations.metrics.gaugeFrom(
+    "etcd_mvcc_db_total_size_in_bytes",
+    "Size of the data that counts against the storage quota, in bytes: keys with their history, and leases.",
+    () => dbSizeOf(node),
+  );
+  operations.metrics.gaugeFrom(
+    "etcd_mvcc_db_total_size_in_use_in_bytes",
+    "The part of the total size that a defragmentation would not free, in bytes. It is all of it, because free space never counts against the quota.",
+    () => dbSizeOf(node),
+  );
 
   return {
     Alarm: (request, call) => {

@@ -30,7 +30,7 @@ describe("createHttpApp", () => {
       const response = await fixture.call(method, "/metrics");
       assert.equal(response.status, 200);
       assert.equal(response.headers["content-type"], "text/plain; version=0.0.4; charset=utf-8");
-      assert.equal(response.text, "up 1\n");
+      assert.match(response.text, /^etcd_server_health_success 0$/m);
     }
   });
 

@@ -4,9 +4,11 @@ import { AssertionError } from "../../../../../src/lib/assert.ts";
 import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { RequestError } from "../../../../../src/lib/errors.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
+import { noMetrics } from "../../../../../src/lib/metrics/metrics.ts";
 import { createHealthChecks } from "../../../../../src/server/api/http/health.ts";
+import { assertExposed } from "../../../../support/metrics.ts";
 import { failReads, raiseAlarm, startTestNode, stub } from "../../../../support/test-node.ts";
-import { HealthRecorder, HttpFixture } from "./http-fixture.ts";
+import { HttpFixture } from "./http-fixture.ts";
 
 describe("GET /health", () => {
   let fixture: HttpFixture;
@@ -21,7 +23,7 @@ describe("GET /health", () => {
     assert.equal(response.text, '{"health":"true","reason":""}');
     assert.equal(response.headers["content-type"], "text/plain; charset=utf-8");
     assert.equal(fixture.node.barriers, 1);
-    assert.deepEqual([fixture.health.healthy, fixture.health.unhealthy], [1, 0]);
+    await assertExposed(fixture.metrics, ["etcd_server_health_success 1", "etcd_server_health_failures 0"]);
   });
 
   it("responds with 503 and the name of the active alarm", async () => {
@@ -30,7 +32,7 @@ describe("GET /health", () => {
     assert.equal(response.status, 503);
     assert.equal(response.text, '{"health":"false","reason":"ALARM NOSPACE"}\n');
     assert.equal(response.headers["x-content-type-options"], "nosniff");
-    assert.deepEqual([fixture.health.healthy, fixture.health.unhealthy], [0, 1]);
+    await assertExposed(fixture.metrics, ["etcd_server_health_success 0", "etcd_server_health_failures 1"]);
   });
 
   it("ignores every alarm that is listed in an exclude parameter", async () => {
@@ -126,8 +128,12 @@ describe("GET /livez and /readyz", () => {
         "[-]non_learner failed: not supported for learner\n",
     );
     assert.equal((await fixture.call("GET", "/livez")).status, 200);
-    assert.ok(fixture.health.checks.includes("readyz/linearizable_read false"));
-    assert.ok(fixture.health.checks.includes("livez/serializable_read true"));
+    await assertExposed(fixture.metrics, [
+      'etcd_server_healthcheck{name="linearizable_read",type="readyz"} 0',
+      'etcd_server_healthcheck{name="serializable_read",type="livez"} 1',
+      'etcd_server_healthchecks_total{name="linearizable_read",status="error",type="readyz"} 1',
+      'etcd_server_healthchecks_total{name="serializable_read",status="success",type="livez"} 1',
+    ]);
   });
 
   it("succeed despite a NOSPACE alarm", async () => {
@@ -173,7 +179,7 @@ describe("createHealthChecks", () => {
   it("rethrows an AssertionError instead of reporting it as a failed check", async () => {
     const node = await startTestNode();
     node.readBarrier = () => Promise.reject(new AssertionError("impossible"));
-    const checks = createHealthChecks(node, new HealthRecorder(), silentLogger);
+    const checks = createHealthChecks(node, noMetrics, silentLogger);
     const response = {} as Parameters<typeof checks.serveHealth>[1];
     await assert.rejects(checks.serveHealth(new URLSearchParams(), response), AssertionError);
   });

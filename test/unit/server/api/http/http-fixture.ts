@@ -6,18 +6,14 @@ import { basename } from "node:path/posix";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
 import type { LogFields, Logger } from "../../../../../src/lib/logger.ts";
 import { createHttpApp } from "../../../../../src/server/api/http/app.ts";
-import {
-  type CheckKind,
-  type HealthObserver,
-  type HttpAppOptions,
-  HttpServer,
-} from "../../../../../src/server/api/http/index.ts";
+import { type HttpAppOptions, HttpServer } from "../../../../../src/server/api/http/index.ts";
 import {
   type ClientMemory,
   createMethodTable,
   Operations,
   type TransportObserver,
 } from "../../../../../src/server/api/index.ts";
+import { MetricsRegistry } from "../../../../../src/server/metrics/registry.ts";
 import { createMemory } from "../../../../support/client-memory.ts";
 import { startTestNode, type TestNode } from "../../../../support/test-node.ts";
 import { tableOptions } from "../fake-call.ts";
@@ -35,22 +31,6 @@ export interface LogLine {
   readonly fields: LogFields;
 }
 
-/** Records the outcomes that the health endpoints report. */
-export class HealthRecorder implements HealthObserver {
-  healthy = 0;
-  unhealthy = 0;
-  readonly checks: string[] = [];
-
-  healthServed(isHealthy: boolean): void {
-    if (isHealthy) this.healthy++;
-    else this.unhealthy++;
-  }
-
-  checkRan(kind: CheckKind, name: string, passed: boolean): void {
-    this.checks.push(`${kind}/${name} ${passed}`);
-  }
-}
-
 export interface FixtureOptions {
   readonly surface?: HttpAppOptions["surface"];
   readonly hasConsole?: boolean;
@@ -66,7 +46,7 @@ export interface FixtureOptions {
 /** A member with an HTTP server on a free loopback port. */
 export class HttpFixture {
   readonly node: TestNode;
-  readonly health = new HealthRecorder();
+  readonly metrics = new MetricsRegistry();
   readonly lines: LogLine[] = [];
   readonly clock = new SystemClock();
   /** What the JSON gateway has reported to the metrics, such as "started Put" and "handled Put 0". */
@@ -96,6 +76,7 @@ export class HttpFixture {
     };
     const requestBytesMax = options.requestBytesMax ?? 1_572_864;
     const { clock } = this;
+    if (options.renderMetrics !== undefined) this.metrics.render = options.renderMetrics;
     const memory = createMemory(clock, { bytesMax: options.clientBytes ?? 1 << 30 });
     this.memory = memory;
     const operations = new Operations(this.node, {
@@ -123,11 +104,7 @@ export class HttpFixture {
     const listener = createHttpApp({
       node: this.node,
       surface: options.surface ?? "keys",
-      metrics: {
-        contentType: "text/plain; version=0.0.4; charset=utf-8",
-        render: options.renderMetrics ?? (async () => "up 1\n"),
-      },
-      health: this.health,
+      metrics: this.metrics,
       clock,
       hasConsole: options.hasConsole ?? true,
       serverVersion: "3.7.0",

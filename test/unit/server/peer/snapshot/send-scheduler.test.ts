@@ -136,14 +136,14 @@ describe("SendScheduler (outgoing snapshot transfers)", () => {
     assert.deepEqual(a!.handler.snapshotsSent, [{ peer: 2n, succeeded: false }]);
   });
 
-  it("reports the start and end of a transfer to the observers on both sides", async () => {
+  it("reports the start and end of a transfer in the metrics of both sides", async () => {
     const [a, b] = await fixture.cluster(2);
     a!.network.sendSnapshot(snapshotMessage(1n, 2n), stateOf([Buffer.from("x")]));
     await until(() => a!.handler.snapshotsSent.length === 1, "the outcome is reported");
     await delay(5);
-    assert.equal(a!.observer.count("snapshotSendStarted", 2n), 1);
-    assert.equal(a!.observer.count("snapshotSendEnded true", 2n), 1);
-    assert.equal(b!.observer.count("snapshotReceiveStarted", 1n), 1);
-    assert.equal(b!.observer.count("snapshotReceiveEnded true", 1n), 1);
+    assert.equal(a!.metrics.of(2n).snapshotsSent.inFlight.value, 0);
+    assert.equal(a!.metrics.of(2n).snapshotsSent.successes.value, 1);
+    assert.equal(b!.metrics.of(1n).snapshotsReceived.inFlight.value, 0);
+    assert.equal(b!.metrics.of(1n).snapshotsReceived.successes.value, 1);
   });
 });

@@ -85,7 +85,7 @@ describe("The HTTP endpoint that receives Raft snapshots from peers", () => {
     const member = await listener();
     assert.equal(await post(member, [head, chunkOf("one"), chunkOf("two"), endOf(["one", "two"])]), "204");
     assert.deepEqual(member.handler.snapshots[0]?.chunks.map(String), ["one", "two"]);
-    assert.equal(member.observer.count("snapshotReceiveEnded true", 2n), 1);
+    assert.equal(member.metrics.of(2n).snapshotsReceived.successes.value, 1);
   });
 
   it("rejects incomplete, corrupt and misaddressed snapshots with status 400 (etcd PR 22145)", async () => {
@@ -136,7 +136,7 @@ describe("The HTTP endpoint that receives Raft snapshots from peers", () => {
       assert.match(reply, text, what);
     }
     assert.equal(member.handler.snapshots.length, 0);
-    assert.equal(member.observer.count("snapshotReceiveEnded false", 2n), cases.length);
+    assert.equal(member.metrics.of(2n).snapshotsReceived.failures.value, cases.length);
   });
 
   it("reports a DecodeError to the code that reads the snapshot if the sender disconnects midway", async () => {
@@ -165,7 +165,7 @@ describe("The HTTP endpoint that receives Raft snapshots from peers", () => {
     const connection = await begin(member);
     write(connection, head);
     await until(() => connection.isClosed, "closed");
-    assert.equal(member.observer.count("snapshotReceiveEnded false", 2n), 1);
+    assert.equal(member.metrics.of(2n).snapshotsReceived.failures.value, 1);
   });
 
   it("aborts a running transfer if the same peer starts a new one", async () => {

@@ -64,7 +64,7 @@ describe("An incoming connection from another member", () => {
       const stream = await rawStream(member, 2n);
       stream.socket.write(bytes);
       await until(() => stream.isClosed, what);
-      assert.equal(member.observer.count("receiveFailed", 2n), i + 1, what);
+      assert.equal(member.metrics.of(2n).receiveFailures.value, i + 1, what);
     }
     assert.equal(member.handler.messages.length, 0);
     const lines = member.log.lines.filter(({ message: text }) =>
@@ -154,7 +154,7 @@ describe("An incoming connection from another member", () => {
       await delay(1);
     }
     await until(() => member.handler.messages.length === 1, "the message");
-    assert.equal(member.observer.count("receiveFailed", 2n), 0);
+    assert.equal(member.metrics.of(2n).receiveFailures.value, 0);
   });
 
   it("drops RPC responses beyond callQueueBytesMax for a peer that does not read", async () => {
@@ -171,7 +171,7 @@ describe("An incoming connection from another member", () => {
       stream.socket.write(encodeFrame({ messages: [], ping: 0, pong: 0, call }));
     }
     await until(() => executed === 60, "all calls are executed");
-    assert.ok(member.observer.count("sent", 2n) < 30_000_000);
+    assert.ok(member.metrics.of(2n).sentBytes.value < 30_000_000);
     stream.socket.destroy();
   });
 

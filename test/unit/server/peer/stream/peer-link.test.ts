@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { mock } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { messageType } from "../../../../../src/server/raft/index.ts";
 import {
@@ -29,14 +30,15 @@ describe("The link to another member", () => {
     });
     a.network.setPeers([{ id: 2n, peerUrls: ["http://127.0.0.1:1"] }]);
     a.network.start(a.handler);
+    const heartbeatSent = mock.method(a.metrics, "heartbeatSent");
     for (let i = 0; i < 50; i++) {
       a.network.send([heartbeat()]);
       await delay(2);
     }
     assert.equal(a.handler.unreachables.length, 1);
-    assert.equal(a.observer.count("sendFailed", 2n), 50);
+    assert.equal(a.metrics.of(2n).sendFailures.value, 50);
     a.network.send([{ ...heartbeat(), type: messageType.heartbeatResp }]);
-    assert.equal(a.observer.count("heartbeatSent", 2n), 50, "only heartbeats count as heartbeats");
+    assert.equal(heartbeatSent.mock.callCount(), 50, "only heartbeats count as heartbeats");
     await until(() => {
       a.network.send([heartbeat()]);
       return a.handler.unreachables.length === 2;
@@ -49,9 +51,9 @@ describe("The link to another member", () => {
     startWithPeers(b, [a]);
     await until(() => isConnected(a, 2n), "the peer has connected");
     const sinceMs = a.network.connectedSinceMs(2n);
-    assert.equal(a.observer.count("roundTrip", 2n), 0);
+    assert.equal(a.metrics.of(2n).roundTripSeconds.count, 0);
     a.network.setPeers([{ id: 2n, peerUrls: [b.url] }]);
-    await until(() => a.observer.count("roundTrip", 2n) > 0, "this member has dialled the peer");
+    await until(() => a.metrics.of(2n).roundTripSeconds.count > 0, "this member has dialled the peer");
     assert.equal(a.network.connectedSinceMs(2n), sinceMs);
   });
 
@@ -86,7 +88,7 @@ describe("The link to another member", () => {
     const grown = after.arrayBuffers + after.heapUsed - before.arrayBuffers - before.heapUsed;
     assert.ok(grown < 40_000_000, `${grown} bytes`);
     assert.ok(a.handler.unreachables.length > 0);
-    assert.ok(a.observer.count("sendFailed", 2n) > 3_000);
+    assert.ok(a.metrics.of(2n).sendFailures.value > 3_000);
     b();
   });
 
@@ -111,8 +113,8 @@ describe("The link to another member", () => {
     await b.network.close();
     await until(() => !isConnected(a, 2n), "lost");
     assert.equal(a.log.count("lost TCP streaming connection with remote peer"), 1);
-    assert.equal(a.observer.count("connected", 2n), 1);
-    assert.equal(a.observer.count("disconnected", 2n), 1);
+    assert.equal(a.metrics.of(2n).active.value, 0);
+    assert.equal(a.metrics.of(2n).disconnections.value, 1);
   });
 
   it("keeps the old connection when the peer's URL is updated, and switches to the new URL once the peer has moved", async () => {
@@ -187,7 +189,7 @@ describe("The link to another member", () => {
     ownUrls.push(b.url, "http://127.0.0.1:2");
     startWithPeers(a, [{ ...b, url: "http://127.0.0.1:1" }]);
     startWithPeers(b, [a]);
-    await until(() => a.observer.count("roundTrip", 2n) > 0, "dialled where the peer listens");
+    await until(() => a.metrics.of(2n).roundTripSeconds.count > 0, "dialled where the peer listens");
     assert.ok(!a.log.lines.some(({ fields }) => fields["url"] === ownUrls[1]));
   });
 

@@ -152,7 +152,10 @@ describe("A member connecting to a peer", () => {
     const member = await open([await peer(acceptAndRespond)], { linkSilenceHeartbeatsMax: 6 });
     await until(() => isConnected(member, 2n), "connected");
     await delay(500);
-    assert.deepEqual([logged(member, "lost TCP streaming"), member.observer.count("roundTrip", 2n)], [[], 0]);
+    assert.deepEqual(
+      [logged(member, "lost TCP streaming"), member.metrics.of(2n).roundTripSeconds.count],
+      [[], 0],
+    );
   });
 
   it("delivers the peer's messages, and reconnects after a protocol violation", async () => {
@@ -165,7 +168,7 @@ describe("A member connecting to a peer", () => {
     });
     const member = await open([url]);
     await until(() => member.handler.messages.length > forbidden.length, "the allowed messages");
-    assert.equal(member.observer.count("receiveFailed", 2n), forbidden.length);
+    assert.equal(member.metrics.of(2n).receiveFailures.value, forbidden.length);
   });
 
   it("reconnects at the last working URL even if the membership no longer lists that URL", async () => {

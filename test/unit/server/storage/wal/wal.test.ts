@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
 import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { StorageFailure } from "../../../../../src/lib/errors.ts";
-import { createWal, openWal, type WalSync } from "../../../../../src/server/storage/index.ts";
+import { MetricsRegistry } from "../../../../../src/server/metrics/registry.ts";
+import { createWal, openWal } from "../../../../../src/server/storage/index.ts";
 import { SimFs } from "../../../../simulation/environment/disk.ts";
+import { assertExposed } from "../../../../support/metrics.ts";
 import {
   appended,
   entries,
@@ -51,24 +53,29 @@ describe("The write-ahead log", () => {
   });
 
   it("combines appends that arrive during a disk write into one write, and acknowledges them in order", async () => {
-    const syncs: WalSync[] = [];
-    const { wal } = await newLog(undefined, { onSync: (sync) => syncs.push(sync) });
+    const metrics = new MetricsRegistry();
+    const { wal } = await newLog(undefined, { metrics });
     const calls: number[] = [];
     for (let i = 1; i <= 10; i++)
       wal.append({ hardState: undefined, entries: [entry(i, 1)] }, () => calls.push(i));
     assert.deepEqual(calls, []);
     await settled();
     assert.deepEqual(calls, [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
-    assert.deepEqual(
-      syncs.map((sync) => sync.entries),
-      [1, 9],
-    );
     const { syncs: count, entries: written, bytes, segments } = wal.stats;
     assert.deepEqual([count, written, segments], [2, 10, 1]);
-    assert.equal(
-      bytes,
-      syncs.reduce((sum, sync) => sum + sync.bytes, 0),
+    // A sync without entries is timed, but does not count as a group commit.
+    await new Promise<void>((resolve) =>
+      wal.append({ hardState: { term: 2, vote: 1n, commit: 0 }, entries: [] }, resolve),
     );
+    assert.ok(wal.stats.bytes > bytes);
+    await assertExposed(metrics, [
+      'metastore_wal_entries_per_sync_bucket{le="1"} 1',
+      "metastore_wal_entries_per_sync_sum 10",
+      "metastore_wal_entries_per_sync_count 2",
+      "etcd_disk_wal_fsync_duration_seconds_count 3",
+      "etcd_disk_wal_write_duration_seconds_count 3",
+      `etcd_disk_wal_write_bytes_total ${wal.stats.bytes}`,
+    ]);
   });
 
   it("replaces the existing entries from an index onward when a new entry is appended at that index", async () => {

@@ -91,7 +91,7 @@ describe("The JSON gateway", () => {
     const [event] = (lines[1]!["result"] as { events: { kv: { key: string } }[] }).events;
     assert.equal(event?.kv.key, base64("a"));
     call.destroy();
-    await until(() => fixture.node.watchHub.metrics().watchers === 0);
+    await until(() => fixture.node.watchHub.watcherCount === 0);
   });
 
   it("processes pipelined watch create and cancel requests in order while authentication is enabled", async () => {
@@ -147,7 +147,7 @@ describe("The JSON gateway", () => {
     await until(() => lines.length === 2);
     assert.ok("error" in lines[1]!);
     call.end();
-    await until(() => fixture.node.watchHub.metrics().watchers === 0);
+    await until(() => fixture.node.watchHub.watcherCount === 0);
   });
 
   it("responds to each request on an open lease keep-alive stream, including an error for an invalid lease ID", async () => {
@@ -261,7 +261,7 @@ describe("The JSON gateway", () => {
     const { lines, call } = open("/v3/watch", `{"create_request":{"key":"${base64("a")}"}}`);
     await until(() => lines.length === 1);
     call.destroy();
-    await until(() => fixture.node.watchHub.metrics().watchers === 0);
+    await until(() => fixture.node.watchHub.watcherCount === 0);
     assert.deepEqual(fixture.observed.splice(0), [
       "started Watch",
       "received Watch",

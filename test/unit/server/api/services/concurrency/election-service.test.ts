@@ -96,7 +96,7 @@ describe("Election service", () => {
     assert.equal(stream.ended, undefined);
     stream.context.cancel();
     await until(() => stream.ended !== undefined);
-    assert.equal(node.watchHub.metrics().streams, 0);
+    assert.equal(node.watchHub.streamCount, 0);
   });
 
   it("does not accumulate cancel listeners on an observer as leaders change", async () => {

@@ -63,7 +63,7 @@ describe("Lock service", () => {
   it("needs only one linearizable read (read barrier) to hand the lock to the next waiter", async () => {
     const { key } = await lock(0xa1n);
     const waiting = lock(0xb2n);
-    await until(() => node.watchHub.metrics().watchers === 1);
+    await until(() => node.watchHub.watcherCount === 1);
     assert.equal(node.barriers, 1);
     await unlock(key);
     await waiting;
@@ -211,7 +211,7 @@ describe("Lock service", () => {
       );
       const token = await tokens.issue({ user: "alice", checkedAt: users.revision });
       const waiting = lock(0xb2n, new FakeContext({ token }));
-      await until(() => node.watchHub.metrics().streams === 1);
+      await until(() => node.watchHub.streamCount === 1);
       return { waiting, token };
     }
 

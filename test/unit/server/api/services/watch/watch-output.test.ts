@@ -40,9 +40,9 @@ describe("A watch response with very many events", () => {
   const deleteAll = async (watchers: number): Promise<void> => {
     const probe = api.open(PATH);
     probe.receive(create("probe"));
-    const { eventsTotal } = node.watchHub.metrics();
+    const eventsTotal = node.watchHub.eventsSent.value;
     await node.kv.deleteRange({ key: fromUtf8("k"), rangeEnd: fromUtf8("l"), prevKv: false });
-    await until(() => node.watchHub.metrics().eventsTotal === eventsTotal + watchers * KEYS);
+    await until(() => node.watchHub.eventsSent.value === eventsTotal + watchers * KEYS);
     // On a busy host, the hub may still be matching the large commit in time slices. It defers later events
     // until it has finished, so the arrival of one more event shows that it has.
     node.kv.put(putRequest("probe", ""));
@@ -106,7 +106,7 @@ describe("A watch response with very many events", () => {
     stream.receive(create("o"));
     await deleteAll(1);
     for (let i = 0; i < 1_000; i++) node.kv.put(putRequest("o", `${i}`));
-    assert.equal(node.watchHub.metrics().slow, 1, "the watcher must be parked and continue from history");
+    assert.equal(node.watchHub.slowWatcherCount, 1, "the watcher must be parked and continue from history");
     stream.isReading = false;
     await until(() => {
       clock.runDeferred();

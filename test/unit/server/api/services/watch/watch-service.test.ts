@@ -66,10 +66,10 @@ describe("Watch service", () => {
   it('removes its watchers and ends with "watch canceled" when the client cancels the call', () => {
     const stream = api.open(PATH);
     stream.receive(create("a"));
-    assert.equal(node.watchHub.metrics().watchers, 1);
+    assert.equal(node.watchHub.watcherCount, 1);
     stream.context.cancel();
-    assert.equal(node.watchHub.metrics().watchers, 0);
-    assert.equal(node.watchHub.metrics().streams, 0);
+    assert.equal(node.watchHub.watcherCount, 0);
+    assert.equal(node.watchHub.streamCount, 0);
     assert.ok(stream.ended instanceof RequestError && stream.ended.code === "watchCanceled");
   });
 
@@ -78,7 +78,7 @@ describe("Watch service", () => {
     stream.receive(create("a"));
     stream.receive(Buffer.from([0x0a, 0x7f]));
     assert.ok(stream.ended instanceof DecodeError);
-    assert.equal(node.watchHub.metrics().watchers, 0);
+    assert.equal(node.watchHub.watcherCount, 0);
   });
 
   it("fragments large responses only for watchers that requested it", () => {
@@ -146,7 +146,7 @@ describe("Watch service", () => {
     stream.isReading = false;
     for (let i = 0; i < 20_000; i++) node.kv.put(putRequest("a", String(i)));
     assert.ok(stream.queuedMessages <= limits.watchQueueResponsesMax);
-    assert.equal(node.watchHub.metrics().slow, 1);
+    assert.equal(node.watchHub.slowWatcherCount, 1);
     await until(() => {
       stream.take();
       return values(stream).length === 20_000;
@@ -185,7 +185,7 @@ describe("Watch service", () => {
   it("serves ten thousand watchers on one stream", () => {
     const stream = api.open(PATH);
     for (let i = 0; i < 10_000; i++) stream.receive(create(`k${i % 10}`));
-    assert.equal(node.watchHub.metrics().watchers, 10_000);
+    assert.equal(node.watchHub.watcherCount, 10_000);
     const startedAt = performance.now();
     node.kv.put(putRequest("k3", "x"));
     assert.equal(stream.sent.length, 11_000);
@@ -196,7 +196,7 @@ describe("Watch service", () => {
     stub(node, { leaderId: 0n });
     const rejected = api.open(PATH, { hasleader: "true" });
     assert.ok(rejected.ended instanceof RequestError && rejected.ended.code === "noLeader");
-    assert.equal(node.watchHub.metrics().streams, 0);
+    assert.equal(node.watchHub.streamCount, 0);
     assert.equal(api.open(PATH).ended, undefined);
   });
 });

@@ -112,7 +112,7 @@ describe("GET /v1/watch", () => {
         assert.equal((await watch(target)).response.statusCode, 400, target);
       for (const id of ["x", "1+1@YQ"]) assert.equal((await resume("a", id)).response.statusCode, 400, id);
       assert.equal((await fixture.call("HEAD", "/v1/watch/a")).status, 200);
-      assert.equal(fixture.node.watchHub.metrics().streams, 0);
+      assert.equal(fixture.node.watchHub.streamCount, 0);
     });
   });
 
@@ -148,7 +148,7 @@ describe("GET /v1/watch", () => {
       const client = await (await watch("?prefix")).received(1);
       client.response.pause();
       for (const key of keys) await putAll(fixture.node, [key], value);
-      await until(() => fixture.node.watchHub.metrics().slow === 1);
+      await until(() => fixture.node.watchHub.slowWatcherCount === 1);
       return client;
     }
 
@@ -172,7 +172,7 @@ describe("GET /v1/watch", () => {
 
     it("releases its memory and its watcher when it disconnects", async () => {
       (await stalled()).close();
-      await until(() => fixture.node.watchHub.metrics().streams === 0);
+      await until(() => fixture.node.watchHub.streamCount === 0);
       await until(() => fixture.memory.responses.bytes === 0);
       assert.deepEqual(
         fixture.observed.filter((line) => /^(started|handled)/.test(line)),

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { grpcCode } from "../../../../src/lib/errors.ts";
-import { limits } from "../../../../src/lib/limits.ts";
-import { MetricsRegistry } from "../../../../src/lib/metrics/registry.ts";
-import { TransportMetrics } from "../../../../src/server/metrics/transport.ts";
+import { grpcCode } from "../../../../../src/lib/errors.ts";
+import { limits } from "../../../../../src/lib/limits.ts";
+import { TransportMetrics } from "../../../../../src/server/api/transport/transport-metrics.ts";
+import { MetricsRegistry } from "../../../../../src/server/metrics/registry.ts";
 
 const methods = [
   { path: "/etcdserverpb.KV/Put", kind: "unary" },
@@ -84,6 +84,42 @@ describe("Prometheus metrics for gRPC requests", () => {
     assert.match(
       await registry.render(),
       /grpc_server_handling_seconds_sum\{grpc_method="Put",grpc_service="etcdserverpb\.KV",grpc_type="unary"\} 0\.25\n/,
+    );
+  });
+});
+
+describe("The metric that counts requests by client API version", () => {
+  /** Starts a call for each version, and returns the resulting series. */
+  async function countsOf(versions: readonly (string | undefined)[]): Promise<string[]> {
+    const registry = new MetricsRegistry();
+    const traffic = new TransportMetrics(registry, methods, false);
+    for (const version of versions)
+      traffic.started(methods[0].path, version === undefined ? new Map() : ofVersion(version));
+    const series = (await registry.render()).matchAll(/client_api_version="(.*)",type="unary"\} (\d+)/g);
+    return Array.from(series, ([, version, count]) => `${version}: ${count}`);
+  }
+
+  it("counts each version separately, and requests without a version as unknown", async () => {
+    assert.deepEqual(await countsOf([]), ["unknown: 0"]);
+    assert.deepEqual(await countsOf(["3.5", "3.6.1", "3.8.0-alpha.0", undefined, "3.5"]), [
+      "unknown: 1",
+      "3.5: 2",
+      "3.6.1: 1",
+      "3.8.0-alpha.0: 1",
+    ]);
+  });
+
+  it('counts malformed versions under the label "other"', async () => {
+    const malformed = ["", "3", "latest", "3.5\n", "3.5".padEnd(10_000, "0"), "1.2.3.4", "\u00e9"];
+    assert.deepEqual(await countsOf(malformed), ["unknown: 0", "other: 7"]);
+  });
+
+  it('counts further versions under the label "other" once clientVersionsMax distinct versions have been seen', async () => {
+    const versions = Array.from({ length: limits.clientVersionsMax + 5 }, (_, minor) => `3.${minor}`);
+    const counts = await countsOf([...versions, ...versions]);
+    assert.deepEqual(
+      [counts.length, counts[1], counts.at(-1)],
+      [limits.clientVersionsMax + 2, "3.0: 2", "other: 10"],
     );
   });
 });

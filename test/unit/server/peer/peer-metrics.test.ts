@@ -1,36 +1,16 @@
 import assert from "node:assert/strict";
-import { MetricsRegistry } from "../../../../src/lib/metrics/registry.ts";
-import { registerPeerMetrics } from "../../../../src/server/metrics/peer.ts";
+import { MetricsRegistry } from "../../../../src/server/metrics/registry.ts";
+import { countTransferEnd, PeerMetrics } from "../../../../src/server/peer/peer-metrics.ts";
 
 const local = 0xabcn;
 const peer = 0x8e9e05c52164694dn;
 let nowMs = 0;
-const timing = { clock: { nowMs: () => nowMs }, heartbeatMs: 100 };
 
-describe("registerPeerMetrics", () => {
+describe("PeerMetrics", () => {
   it("uses etcd's names and labels, and starts each peer's series at 0", async () => {
     const registry = new MetricsRegistry();
-    const observer = registerPeerMetrics(registry, local, timing);
-    assert.deepEqual(registry.names(), [
-      "etcd_network_active_peers",
-      "etcd_network_disconnected_peers_total",
-      "etcd_network_known_peers",
-      "etcd_network_peer_received_bytes_total",
-      "etcd_network_peer_received_failures_total",
-      "etcd_network_peer_round_trip_time_seconds",
-      "etcd_network_peer_sent_bytes_total",
-      "etcd_network_peer_sent_failures_total",
-      "etcd_network_snapshot_receive_failures",
-      "etcd_network_snapshot_receive_inflights_total",
-      "etcd_network_snapshot_receive_success",
-      "etcd_network_snapshot_receive_total_duration_seconds",
-      "etcd_network_snapshot_send_failures",
-      "etcd_network_snapshot_send_inflights_total",
-      "etcd_network_snapshot_send_success",
-      "etcd_network_snapshot_send_total_duration_seconds",
-      "etcd_server_heartbeat_send_failures_total",
-    ]);
-    observer.known([peer]);
+    const metrics = new PeerMetrics(registry, local, 100);
+    metrics.setKnown([peer]);
     const text = await registry.render();
     for (const line of [
       'etcd_network_known_peers{Local="abc",Remote="8e9e05c52164694d"} 1',
@@ -48,16 +28,15 @@ describe("registerPeerMetrics", () => {
 
   it("records connections, bytes, failures and snapshot transfers for each peer", async () => {
     const registry = new MetricsRegistry();
-    const observer = registerPeerMetrics(registry, local, timing);
-    observer.known([1n, 2n]);
-    observer.connected(1n);
-    observer.connected(2n);
-    observer.disconnected(2n);
-    observer.known([1n]);
-    observer.sent(1n, 100);
-    observer.sent(1n, 20);
-    observer.received(1n, 7);
-    observer.sendFailed(2n);
+    const metrics = new PeerMetrics(registry, local, 100);
+    metrics.setKnown([1n, 2n]);
+    const [first, second] = [metrics.of(1n), metrics.of(2n)];
+    metrics.setKnown([1n]);
+    first.active.value = 1;
+    second.disconnections.value++;
+    first.sentBytes.value += 120;
+    first.receivedBytes.value += 7;
+    second.sendFailures.value++;
     // Only the third heartbeat is late. The fourth is the first of a new term.
     for (const [delayMs, term] of [
       [500, 1],
@@ -66,15 +45,13 @@ describe("registerPeerMetrics", () => {
       [500, 2],
     ] as const) {
       nowMs += delayMs;
-      observer.heartbeatSent(peer, term);
+      metrics.heartbeatSent(peer, term, nowMs);
     }
-    observer.receiveFailed(2n);
-    observer.roundTrip(1n, 0.3);
-    observer.snapshotSendStarted(1n);
-    observer.snapshotSendStarted(2n);
-    observer.snapshotSendEnded(2n, false, 50);
-    observer.snapshotReceiveStarted(1n);
-    observer.snapshotReceiveEnded(1n, true, 1_500);
+    second.receiveFailures.value++;
+    first.roundTripSeconds.observe(0.0003);
+    first.snapshotsSent.inFlight.value++;
+    countTransferEnd(second.snapshotsSent, false, 50);
+    countTransferEnd(first.snapshotsReceived, true, 1_500);
     const text = await registry.render();
     for (const line of [
       'etcd_network_known_peers{Local="abc",Remote="abc"} 1',

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { exponentialBuckets, MetricsRegistry } from "../../../../src/lib/metrics/registry.ts";
+import { doublingBounds } from "../../../../src/lib/metrics/metrics.ts";
+import { MetricsRegistry } from "../../../../src/server/metrics/registry.ts";
 import { skipIf } from "../../../support/harness/skip.ts";
 
 describe("The registry of Prometheus metrics", () => {
@@ -9,31 +10,31 @@ describe("The registry of Prometheus metrics", () => {
   });
 
   it("exposes a counter at zero from the start, and reflects later increments", async () => {
-    const { value } = registry.counter({ name: "a_total", help: "A." }).cell();
+    const { value } = registry.counter("a_total", "A.");
     assert.equal(value, 0);
     assert.match(await registry.render(), /# HELP a_total A\.\n# TYPE a_total counter\na_total 0\n/);
-    registry.counter({ name: "b_total", help: "B." }).cell().value += 3;
+    registry.counter("b_total", "B.").value += 3;
     assert.match(await registry.render(), /\nb_total 3\n/);
     assert.match(await registry.render(), /\nb_total 3\n/);
   });
 
   it("returns the same series for the same labels in any order", () => {
-    const family = registry.counter({ name: "a_total", help: "A.", labelNames: ["x", "y"] });
-    assert.equal(family.cell({ x: "1", y: "2" }), family.cell({ y: "2", x: "1" }));
-    assert.notEqual(family.cell({ x: "1", y: "2" }), family.cell({ x: "2", y: "1" }));
+    const family = registry.counterFamily("a_total", "A.", ["x", "y"]);
+    assert.equal(family({ x: "1", y: "2" }), family({ y: "2", x: "1" }));
+    assert.notEqual(family({ x: "1", y: "2" }), family({ x: "2", y: "1" }));
   });
 
   it("writes labels in alphabetical order and escapes them", async () => {
-    const family = registry.counter({ name: "a_total", help: "A.", labelNames: ["z", "a"] });
-    family.cell({ z: 'q"\n', a: "1" }).value = 7;
+    const family = registry.counterFamily("a_total", "A.", ["z", "a"]);
+    family({ z: 'q"\n', a: "1" }).value = 7;
     assert.match(await registry.render(), /a_total\{a="1",z="q\\"\\n"\} 7/);
   });
 
   it("calls a metric's callback on each scrape, and exposes only the series that the callback returned", async () => {
     let samples = [{ labels: { id: "1" }, value: 1 }];
-    registry.pulledGauge({ name: "g", help: "G.", labelNames: ["id"] }, () => samples);
+    registry.gaugeFrom("g", "G.", () => samples, ["id"]);
     let total = 5;
-    registry.pulledCounter({ name: "c_total", help: "C." }, () => total);
+    registry.counterFrom("c_total", "C.", () => total);
     assert.match(await registry.render(), /g\{id="1"\} 1[\s\S]*c_total 5/);
     samples = [{ labels: { id: "2" }, value: 4 }];
     total = 6;
@@ -43,11 +44,11 @@ describe("The registry of Prometheus metrics", () => {
   });
 
   it("exposes a histogram's cumulative buckets, sum and count, starting at zero", async () => {
-    const family = registry.histogram({ name: "h", help: "H.", labelNames: ["op"], buckets: [1, 2] });
-    const cell = family.cell({ op: "put" });
+    const family = registry.histogramFamily("h", "H.", ["op"], [1, 2]);
+    const cell = family({ op: "put" });
     assert.match(await registry.render(), /h_count\{op="put"\} 0/);
     for (const value of [0.5, 1.5, 99]) cell.observe(value);
-    assert.equal(family.cell({ op: "put" }), cell);
+    assert.equal(family({ op: "put" }), cell);
     const text = await registry.render();
     for (const line of [
       'h_bucket{le="1",op="put"} 1',
@@ -61,14 +62,14 @@ describe("The registry of Prometheus metrics", () => {
   });
 
   it("throws unless exactly the metric's declared labels are given", () => {
-    const family = registry.counter({ name: "a_total", help: "A.", labelNames: ["x"] });
-    assert.throws(() => family.cell(), /takes the labels x/);
-    assert.throws(() => family.cell({ y: "1" }), /needs a value for its label x/);
-    assert.throws(() => family.cell({ x: "1", y: "1" }), /takes the labels x/);
+    const family = registry.counterFamily("a_total", "A.", ["x"]);
+    assert.throws(() => family({}), /takes the labels x/);
+    assert.throws(() => family({ y: "1" }), /needs a value for its label x/);
+    assert.throws(() => family({ x: "1", y: "1" }), /takes the labels x/);
   });
 
   it("fails the scrape if the callback that supplies a metric's value throws", async () => {
-    registry.pulledGauge({ name: "g", help: "G." }, () => {
+    registry.gaugeFrom("g", "G.", () => {
       throw new Error("stopped");
     });
     await assert.rejects(registry.render(), /stopped/);
@@ -85,15 +86,25 @@ describe("The registry of Prometheus metrics", () => {
     assert.equal(gaugeOf("os_fd_limit"), gaugeOf("process_max_fds"));
   });
 
-  it("lists metric names in alphabetical order, and rejects a duplicate name", () => {
-    registry.counter({ name: "b_total", help: "B." });
-    registry.counter({ name: "a_total", help: "A." });
+  it("lists metric names in alphabetical order, and rejects a different metric with the same name", () => {
+    registry.counter("b_total", "B.");
+    registry.counter("a_total", "A.");
     assert.deepEqual(registry.names(), ["a_total", "b_total"]);
-    assert.throws(() => registry.counter({ name: "a_total", help: "A." }), /already been registered/);
+    assert.throws(() => registry.counter("a_total", "Other."), /two different metrics/);
+    assert.throws(() => registry.gauge("a_total", "A."), /two different metrics/);
+    assert.throws(() => registry.histogram("a_total", "A.", [1]), /already been registered/);
   });
 
-  it("gets histogram bucket bounds that grow by a constant factor from exponentialBuckets()", () => {
-    assert.deepEqual(exponentialBuckets(0.1, 2, 4), [0.1, 0.2, 0.4, 0.8]);
-    assert.deepEqual(exponentialBuckets(0.001, 2, 14).at(-1), 8.192);
+  it("shares the series of a repeated declaration, and reads a value from the latest one", async () => {
+    for (const value of [1, 2]) {
+      registry.counter("a_total", "A.").value += value;
+      registry.gaugeFrom("g", "G.", () => value);
+    }
+    assert.match(await registry.render(), /\na_total 3\n.*\ng 2\n/s);
+  });
+
+  it("gets histogram bucket bounds that double from doublingBounds()", () => {
+    assert.deepEqual(doublingBounds(0.1, 4), [0.1, 0.2, 0.4, 0.8]);
+    assert.deepEqual(doublingBounds(0.001, 14).at(-1), 8.192);
   });
 });
