@@ -1,32 +1,11 @@
 /** The client for etcd's Auth service. */
 
-import {
-  decodeAuthRoleGetResponse,
-  decodeAuthRoleListResponse,
-  decodeAuthStatusResponse,
-  decodeAuthUserGetResponse,
-  decodeAuthUserListResponse,
-  decodeHeaderOnlyResponse,
-  encodeAuthRoleAddRequest,
-  encodeAuthRoleDeleteRequest,
-  encodeAuthRoleGetRequest,
-  encodeAuthRoleGrantPermissionRequest,
-  encodeAuthRoleRevokePermissionRequest,
-  encodeAuthUserAddRequest,
-  encodeAuthUserChangePasswordRequest,
-  encodeAuthUserDeleteRequest,
-  encodeAuthUserGetRequest,
-  encodeAuthUserGrantRoleRequest,
-  encodeAuthUserRevokeRoleRequest,
-  encodeEmptyMessage,
-  type HeaderOnlyResponse,
-  permissionType,
-} from "../codec/index.ts";
+import { type HeaderOnlyResponse, permissionType } from "../codec/index.ts";
 import { toBytes } from "../lib/bytes.ts";
 import { type KeyTarget, toInterval } from "./kv/key.ts";
 import { type Header, toHeader } from "./kv/key-value.ts";
 import { type CallOptions, callOptionKinds } from "./options.ts";
-import type { UnaryMethod } from "./transport/methods.ts";
+import { methods, type UnaryMethod } from "./transport/methods.ts";
 import type { UnaryCaller } from "./transport/unary-caller.ts";
 import { checkArgument, checkOptions, checkText, oneOf } from "./validate.ts";
 
@@ -88,13 +67,7 @@ export class AuthClient {
    * @throws {@link MetaStoreError} if the call fails.
    */
   async status(options: CallOptions = {}): Promise<AuthStatus> {
-    const { enabled, authRevision } = await this.#read(
-      "AuthStatus",
-      encodeEmptyMessage,
-      decodeAuthStatusResponse,
-      {},
-      options,
-    );
+    const { enabled, authRevision } = await this.#call(methods.authStatus, {}, options);
     return { isEnabled: enabled, revision: authRevision };
   }
 
@@ -107,7 +80,7 @@ export class AuthClient {
    *   `root` with the role `root` exists.
    */
   async enable(options: CallOptions = {}): Promise<Header> {
-    return this.#change("AuthEnable", encodeEmptyMessage, {}, options);
+    return this.#change(methods.authEnable, {}, options);
   }
 
   /**
@@ -118,7 +91,7 @@ export class AuthClient {
    * @throws {@link MetaStoreError} if the call fails.
    */
   async disable(options: CallOptions = {}): Promise<Header> {
-    return this.#change("AuthDisable", encodeEmptyMessage, {}, options);
+    return this.#change(methods.authDisable, {}, options);
   }
 
   /**
@@ -138,7 +111,7 @@ export class AuthClient {
       options: { noPassword: password === undefined },
       hashedPassword: "",
     };
-    return this.#change("UserAdd", encodeAuthUserAddRequest, request, options);
+    return this.#change(methods.userAdd, request, options);
   }
 
   /**
@@ -150,7 +123,7 @@ export class AuthClient {
    * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"userNotFound"`.
    */
   async userDelete(name: string, options: CallOptions = {}): Promise<Header> {
-    return this.#change("UserDelete", encodeAuthUserDeleteRequest, { name }, options);
+    return this.#change(methods.userDelete, { name }, options);
   }
 
   /**
@@ -163,12 +136,7 @@ export class AuthClient {
    * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"userNotFound"`.
    */
   async userChangePassword(name: string, password: string, options: CallOptions = {}): Promise<Header> {
-    return this.#change(
-      "UserChangePassword",
-      encodeAuthUserChangePasswordRequest,
-      { name, password, hashedPassword: "" },
-      options,
-    );
+    return this.#change(methods.userChangePassword, { name, password, hashedPassword: "" }, options);
   }
 
   /**
@@ -182,7 +150,7 @@ export class AuthClient {
    *   `"roleNotFound"`.
    */
   async userGrantRole(name: string, role: string, options: CallOptions = {}): Promise<Header> {
-    return this.#change("UserGrantRole", encodeAuthUserGrantRoleRequest, { user: name, role }, options);
+    return this.#change(methods.userGrantRole, { user: name, role }, options);
   }
 
   /**
@@ -195,7 +163,7 @@ export class AuthClient {
    * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"roleNotGranted"`.
    */
   async userRevokeRole(name: string, role: string, options: CallOptions = {}): Promise<Header> {
-    return this.#change("UserRevokeRole", encodeAuthUserRevokeRoleRequest, { name, role }, options);
+    return this.#change(methods.userRevokeRole, { name, role }, options);
   }
 
   /**
@@ -207,9 +175,7 @@ export class AuthClient {
    * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"userNotFound"`.
    */
   async userGet(name: string, options: CallOptions = {}): Promise<string[]> {
-    return (
-      await this.#read("UserGet", encodeAuthUserGetRequest, decodeAuthUserGetResponse, { name }, options)
-    ).roles;
+    return (await this.#call(methods.userGet, { name }, options)).roles;
   }
 
   /**
@@ -220,7 +186,7 @@ export class AuthClient {
    * @throws {@link MetaStoreError} if the call fails.
    */
   async userList(options: CallOptions = {}): Promise<string[]> {
-    return (await this.#read("UserList", encodeEmptyMessage, decodeAuthUserListResponse, {}, options)).users;
+    return (await this.#call(methods.userList, {}, options)).users;
   }
 
   /**
@@ -232,7 +198,7 @@ export class AuthClient {
    * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"roleExists"`.
    */
   async roleAdd(role: string, options: CallOptions = {}): Promise<Header> {
-    return this.#change("RoleAdd", encodeAuthRoleAddRequest, { name: role }, options);
+    return this.#change(methods.roleAdd, { name: role }, options);
   }
 
   /**
@@ -244,7 +210,7 @@ export class AuthClient {
    * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"roleNotFound"`.
    */
   async roleDelete(role: string, options: CallOptions = {}): Promise<Header> {
-    return this.#change("RoleDelete", encodeAuthRoleDeleteRequest, { role }, options);
+    return this.#change(methods.roleDelete, { role }, options);
   }
 
   /**
@@ -266,12 +232,7 @@ export class AuthClient {
     checkArgument("auth.roleGrantPermission", "the type", type, oneOf(...Object.keys(permissionType)));
     const { key, rangeEnd } = toInterval(target);
     const perm = { permType: permissionType[type], key, rangeEnd };
-    return this.#change(
-      "RoleGrantPermission",
-      encodeAuthRoleGrantPermissionRequest,
-      { name: role, perm },
-      options,
-    );
+    return this.#change(methods.roleGrantPermission, { name: role, perm }, options);
   }
 
   /**
@@ -285,12 +246,7 @@ export class AuthClient {
    */
   async roleRevokePermission(role: string, target: KeyTarget, options: CallOptions = {}): Promise<Header> {
     const { key, rangeEnd } = toInterval(target);
-    return this.#change(
-      "RoleRevokePermission",
-      encodeAuthRoleRevokePermissionRequest,
-      { role, key, rangeEnd },
-      options,
-    );
+    return this.#change(methods.roleRevokePermission, { role, key, rangeEnd }, options);
   }
 
   /**
@@ -302,13 +258,7 @@ export class AuthClient {
    * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"roleNotFound"`.
    */
   async roleGet(role: string, options: CallOptions = {}): Promise<GrantedPermission[]> {
-    const { perm } = await this.#read(
-      "RoleGet",
-      encodeAuthRoleGetRequest,
-      decodeAuthRoleGetResponse,
-      { role },
-      options,
-    );
+    const { perm } = await this.#call(methods.roleGet, { role }, options);
     const types = Object.keys(permissionType) as PermissionType[];
     return perm.map(({ permType, key, rangeEnd }) => ({
       type: types[permType] ?? "read",
@@ -325,49 +275,22 @@ export class AuthClient {
    * @throws {@link MetaStoreError} if the call fails.
    */
   async roleList(options: CallOptions = {}): Promise<string[]> {
-    return (await this.#read("RoleList", encodeEmptyMessage, decodeAuthRoleListResponse, {}, options)).roles;
+    return (await this.#call(methods.roleList, {}, options)).roles;
   }
 
   async #change<T extends object>(
-    name: string,
-    encode: (request: T) => Buffer,
+    method: UnaryMethod<T, HeaderOnlyResponse>,
     request: T,
     options: CallOptions,
   ): Promise<Header> {
-    const response: HeaderOnlyResponse = await this.#call(
-      name,
-      false,
-      encode,
-      decodeHeaderOnlyResponse,
-      request,
-      options,
-    );
-    return toHeader(response.header);
+    return toHeader((await this.#call(method, request, options)).header);
   }
 
-  #read<T extends object, R>(
-    name: string,
-    encode: (request: T) => Buffer,
-    decode: (bytes: Buffer) => R,
-    request: T,
-    options: CallOptions,
-  ): Promise<R> {
-    return this.#call(name, true, encode, decode, request, options);
-  }
-
-  #call<T extends object, R>(
-    name: string,
-    isRead: boolean,
-    encode: (request: T) => Buffer,
-    decode: (bytes: Buffer) => R,
-    request: T,
-    options: CallOptions,
-  ): Promise<R> {
-    const call = `auth.${name.replace(/^Auth/, "").replace(/^./, (letter) => letter.toLowerCase())}`;
+  #call<T extends object, R>(method: UnaryMethod<T, R>, request: T, options: CallOptions): Promise<R> {
+    const call = `auth.${method.path.replace(/^.*\/(Auth)?/, "").replace(/^./, (letter) => letter.toLowerCase())}`;
     for (const [field, value] of Object.entries(request))
       if (["name", "role", "user", "password"].includes(field)) checkText(call, field, value);
     checkOptions(call, options, callOptionKinds);
-    const method: UnaryMethod<T, R> = { path: `/etcdserverpb.Auth/${name}`, isRead, encode, decode };
     return this.#caller.callWithRetries(method, request, options);
   }
 }

@@ -168,7 +168,7 @@ export class MaintenanceClient {
   }
 
   async #status(options: CallOptions & CallTarget): Promise<StatusResponse> {
-    return toJsonable(await this.#caller.callWithRetries(methods.status, undefined, options));
+    return toJsonable(await this.#caller.callWithRetries(methods.status, {}, options));
   }
 
   /**
@@ -210,7 +210,7 @@ export class MaintenanceClient {
   async #healthOf(at: CallOptions & CallTarget, endpoint: string): Promise<EndpointHealth> {
     // This call opens the connection, so that `tookMs` measures only the read. If it fails, the read reports
     // the cause.
-    const status = await settled(this.#caller.callWithRetries(methods.status, undefined, at));
+    const status = await settled(this.#caller.callWithRetries(methods.status, {}, at));
     const startedMs = performance.now();
     const read = await settled(
       this.#caller.callWithRetries(methods.range, toRangeRequest(healthKey, { limit: 1 }), at),
@@ -357,7 +357,7 @@ export class MaintenanceClient {
    * @throws {@link MetaStoreError} if the call fails.
    */
   async defragment(options: MemberCallOptions = {}): Promise<Header> {
-    const response = await this.#caller.callWithRetries(methods.defragment, undefined, this.#at(options));
+    const response = await this.#caller.callWithRetries(methods.defragment, {}, this.#at(options));
     return toHeader(response.header);
   }
 

@@ -161,7 +161,7 @@ export class LeaseClient {
    */
   async list(options: CallOptions = {}): Promise<bigint[]> {
     checkOptions("leases.list", options, callOptionKinds);
-    const response = await this.#caller.callWithRetries(methods.leaseLeases, undefined, options);
+    const response = await this.#caller.callWithRetries(methods.leaseLeases, {}, options);
     return response.leases.map((lease) => lease.id);
   }
 

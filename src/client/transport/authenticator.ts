@@ -1,45 +1,14 @@
 /** Password authentication: obtains a token with Auth.Authenticate and supplies it to every call. */
 
 import { Metadata } from "@grpc/grpc-js";
-import { decoder, encoder } from "../../codec/index.ts";
+import type { AuthenticateRequest as Credentials } from "../../codec/index.ts";
 import { grpcCode } from "../../lib/errors.ts";
 import { isTokenRejection } from "../errors.ts";
 import { CallFailure } from "./call-failure.ts";
 import type { Connection } from "./connection.ts";
-
-const authenticatePath = "/etcdserverpb.Auth/Authenticate";
-/**
- * Protobuf tags of string fields 1 and 2. In an Authenticate request, these fields are the user name and the
- * password. In the response, field 2 is the token.
- */
-const firstTag = 0x0a;
-const secondTag = 0x12;
+import { methods } from "./methods.ts";
 
 const authOffText = "etcdserver: authentication is not enabled";
-
-interface Credentials {
-  readonly name: string;
-  readonly password: string;
-}
-
-/**
- * Encodes an AuthenticateRequest. The fields are written in reverse order, because the Writer fills its
- * buffer from the end.
- */
-const encodeAuthenticateRequest = encoder<Credentials>((writer, user) => {
-  writer.text(secondTag, user.password);
-  writer.text(firstTag, user.name);
-});
-
-const decodeAuthenticateToken = decoder((reader) => {
-  let token = "";
-  while (reader.hasMore) {
-    const tag = reader.tag();
-    if (tag === secondTag) token = reader.text();
-    else reader.skip(tag);
-  }
-  return token;
-});
 
 /**
  * Obtains a token for the configured user, attaches it to every call, and obtains a new token when the server
@@ -90,22 +59,17 @@ export class Authenticator {
   }
 
   async #authenticate(connection: Connection, deadlineMs: number, user: Credentials): Promise<Metadata> {
-    const request = encodeAuthenticateRequest(user);
+    const { path, encode, decode } = methods.authenticate;
+    const request = encode(user);
     try {
-      const response = await connection.unary(
-        authenticatePath,
-        request,
-        new Metadata(),
-        deadlineMs,
-        undefined,
-      );
+      const response = await connection.unary(path, request, new Metadata(), deadlineMs, undefined);
       const metadata = new Metadata();
-      metadata.set("token", decodeAuthenticateToken(response));
+      metadata.set("token", decode(response).token);
       this.#metadata = metadata;
       return metadata;
     } catch (error) {
       if (!(error instanceof CallFailure)) {
-        const text = `the response to ${authenticatePath} is invalid: ${(error as Error).message}`;
+        const text = `the response to ${path} is invalid: ${(error as Error).message}`;
         throw new CallFailure(grpcCode.internal, text, false);
       }
       // Like etcd's clients, continue without a token if the cluster has authentication disabled.

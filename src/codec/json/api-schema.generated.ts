@@ -26,6 +26,16 @@ export const messageFields: Readonly<Record<string, readonly FieldRow[]>> = {
   ],
   "v3electionpb.ResignRequest": [[1, "leader", "v3electionpb.LeaderKey"]],
   "v3electionpb.ResignResponse": [[1, "header", "etcdserverpb.ResponseHeader"]],
+  "v3lockpb.LockRequest": [
+    [1, "name", "bytes"],
+    [2, "lease", "int64"],
+  ],
+  "v3lockpb.LockResponse": [
+    [1, "header", "etcdserverpb.ResponseHeader"],
+    [2, "key", "bytes"],
+  ],
+  "v3lockpb.UnlockRequest": [[1, "key", "bytes"]],
+  "v3lockpb.UnlockResponse": [[1, "header", "etcdserverpb.ResponseHeader"]],
   "etcdserverpb.RangeRequest": [
     [1, "key", "bytes"],
     [2, "range_end", "bytes"],
@@ -299,16 +309,6 @@ export const messageFields: Readonly<Record<string, readonly FieldRow[]>> = {
     [3, "range_end", "bytes"],
   ],
   "etcdserverpb.AuthRoleRevokePermissionResponse": [[1, "header", "etcdserverpb.ResponseHeader"]],
-  "v3lockpb.LockRequest": [
-    [1, "name", "bytes"],
-    [2, "lease", "int64"],
-  ],
-  "v3lockpb.LockResponse": [
-    [1, "header", "etcdserverpb.ResponseHeader"],
-    [2, "key", "bytes"],
-  ],
-  "v3lockpb.UnlockRequest": [[1, "key", "bytes"]],
-  "v3lockpb.UnlockResponse": [[1, "header", "etcdserverpb.ResponseHeader"]],
   "etcdserverpb.ResponseHeader": [
     [1, "cluster_id", "uint64"],
     [2, "member_id", "uint64"],
@@ -436,6 +436,8 @@ export const httpRoutes: Readonly<
     "v3electionpb.ResignRequest",
     "v3electionpb.ResignResponse",
   ],
+  "/v3/lock/lock": ["/v3lockpb.Lock/Lock", "v3lockpb.LockRequest", "v3lockpb.LockResponse"],
+  "/v3/lock/unlock": ["/v3lockpb.Lock/Unlock", "v3lockpb.UnlockRequest", "v3lockpb.UnlockResponse"],
   "/v3/kv/range": ["/etcdserverpb.KV/Range", "etcdserverpb.RangeRequest", "etcdserverpb.RangeResponse"],
   "/v3/kv/put": ["/etcdserverpb.KV/Put", "etcdserverpb.PutRequest", "etcdserverpb.PutResponse"],
   "/v3/kv/deleterange": [
@@ -640,6 +642,4 @@ export const httpRoutes: Readonly<
     "etcdserverpb.AuthRoleRevokePermissionRequest",
     "etcdserverpb.AuthRoleRevokePermissionResponse",
   ],
-  "/v3/lock/lock": ["/v3lockpb.Lock/Lock", "v3lockpb.LockRequest", "v3lockpb.LockResponse"],
-  "/v3/lock/unlock": ["/v3lockpb.Lock/Unlock", "v3lockpb.UnlockRequest", "v3lockpb.UnlockResponse"],
 };

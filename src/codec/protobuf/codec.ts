@@ -6,18 +6,26 @@
 import { type DecodeLimits, Reader } from "./wire-reader.ts";
 import { Writer } from "./wire-writer.ts";
 
-const writer = new Writer();
+/** The writer of all encoders. Encoding is synchronous, so they never use it at the same time. */
+export const sharedWriter = new Writer();
 
 /** Returns a function that encodes one message. Later calls never modify a buffer that it has returned. */
 export function encoder<T>(write: (writer: Writer, message: T) => void): (message: T) => Buffer {
   return (message) => {
-    writer.begin();
-    write(writer, message);
-    return writer.finish();
+    sharedWriter.begin();
+    write(sharedWriter, message);
+    return sharedWriter.finish();
   };
 }
 
-/** Returns a function that decodes one message and throws DecodeError if the bytes are malformed. */
-export function decoder<T>(read: (reader: Reader) => T): (bytes: Uint8Array, limits?: DecodeLimits) => T {
-  return (bytes, limits) => read(new Reader(bytes, limits));
+/**
+ * Returns a function that decodes one message and throws DecodeError if the bytes are malformed.
+ * @param adjustLimits - Converts the caller's limits to those for this type of message.
+ */
+export function decoder<T>(
+  read: (reader: Reader) => T,
+  adjustLimits?: (limits: DecodeLimits) => DecodeLimits | undefined,
+): (bytes: Uint8Array, limits?: DecodeLimits) => T {
+  if (adjustLimits === undefined) return (bytes, limits) => read(new Reader(bytes, limits));
+  return (bytes, limits) => read(new Reader(bytes, limits && adjustLimits(limits)));
 }

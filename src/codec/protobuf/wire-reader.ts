@@ -1,7 +1,4 @@
-/**
- * Low-level decoding of the Protocol Buffers wire format. The decoders of etcd's API messages are built on
- * it.
- */
+/** Low-level decoding of the Protocol Buffers wire format. The generated decoders are built on it. */
 
 import { isUtf8 } from "node:buffer";
 import { asBuffer, type ByteString, EMPTY, sliceOf } from "../../lib/bytes.ts";
@@ -22,12 +19,32 @@ const TWO_TO_32 = 4_294_967_296;
 
 const eightBytes = new DataView(new ArrayBuffer(8));
 
-/** Bounds the work of decoding a client's request. Without limits, the work is bounded only by its size. */
+/** The default value of a bytes field that is read without copying. */
+export const NO_BYTES: Buffer = Buffer.alloc(0);
+
+/**
+ * Thrown if a log entry has a field that this build does not know. Such an entry is not necessarily corrupt, because
+ * a newer version of MetaStore may have written it.
+ */
+export class UnknownFieldError extends DecodeError {
+  constructor(what: string, fieldNumber: number) {
+    super(
+      `${what} in a Raft log entry has the unknown field ${fieldNumber}; a newer version of MetaStore may have written it`,
+    );
+  }
+}
+
+/** Bounds the work of decoding a message. Without limits, the work is bounded only by its size. */
 export interface DecodeLimits {
   /** Maximum number of fields, including those of embedded messages and the elements of packed lists. */
   readonly fieldsMax?: number;
   /** Maximum length of each of a transaction's compare, success and failure lists. */
   readonly opsMax?: number;
+  /**
+   * Number of list elements that may still be decoded, for each budget that a `@limit` annotation in proto/ names.
+   * The reader counts these numbers down.
+   */
+  readonly budgets?: Record<string, number>;
 }
 
 /**
@@ -54,12 +71,14 @@ export class Reader {
   opCount = 0;
   readonly #fieldsMax: number;
   #fieldCount = 0;
+  readonly #budgets: Record<string, number> | undefined;
 
   constructor(bytes: Uint8Array, limits?: DecodeLimits) {
     this.#buffer = asBuffer(bytes);
     this.#limit = bytes.length;
     this.opsMax = limits?.opsMax ?? Number.POSITIVE_INFINITY;
     this.#fieldsMax = limits?.fieldsMax ?? bytes.length;
+    this.#budgets = limits?.budgets;
   }
 
   /** Whether the current message has more fields. */
@@ -217,6 +236,14 @@ export class Reader {
       this.#countField();
     }
     this.#limit = outerLimit;
+  }
+
+  /** Counts one list element against a budget. Throws DecodeError with `problem` if the budget is used up or not set. */
+  spend(budget: string, problem: string): void {
+    const budgets = this.#budgets;
+    const left = budgets?.[budget] ?? 0;
+    if (budgets === undefined || left < 1) throw new DecodeError(problem);
+    budgets[budget] = left - 1;
   }
 
   #countField(): void {

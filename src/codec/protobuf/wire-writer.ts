@@ -1,7 +1,4 @@
-/**
- * Low-level encoding of the Protocol Buffers wire format. The encoders of etcd's API messages are built on
- * it.
- */
+/** Low-level encoding of the Protocol Buffers wire format. The generated encoders are built on it. */
 
 import { assert } from "../../lib/assert.ts";
 import { type ByteString, EMPTY, writeInto } from "../../lib/bytes.ts";
@@ -138,6 +135,10 @@ export class Writer {
     if (value) this.presentInt64(tag, 1);
   }
 
+  presentBool(tag: number, value: boolean): void {
+    this.presentInt64(tag, value ? 1 : 0);
+  }
+
   /** Writes an integer or enum field from a safe integer. The field is omitted if the value is 0. */
   int64(tag: number, value: number): void {
     if (value !== 0) this.presentInt64(tag, value);
@@ -166,10 +167,11 @@ export class Writer {
 
   /** Writes a uint64 field from a bigint. */
   bigUint64(tag: number, value: bigint): void {
-    if (value === 0n) return;
-    assert(value > 0n && value <= UINT64_MAX, "the value of a uint64 field is out of range");
-    eightBytes.setBigUint64(0, value, true);
-    this.#varint64(eightBytes.getUint32(0, true), eightBytes.getUint32(4, true));
+    if (value !== 0n) this.presentBigUint64(tag, value);
+  }
+
+  presentBigUint64(tag: number, value: bigint): void {
+    this.#unsignedBigVarint(value);
     this.#tag(tag);
   }
 
@@ -210,6 +212,14 @@ export class Writer {
     this.#length(tag, this.byteLength - before);
   }
 
+  /** Writes a packed repeated uint64 field from bigints. */
+  packedBigUint64(tag: number, values: readonly bigint[]): void {
+    if (values.length === 0) return;
+    const before = this.byteLength;
+    for (let i = values.length - 1; i >= 0; i--) this.#unsignedBigVarint(values[i] as bigint);
+    this.#length(tag, this.byteLength - before);
+  }
+
   /** Writes a repeated field of embedded messages that are already encoded. */
   encodedMessages(tag: number, values: readonly Uint8Array[]): void {
     for (let i = values.length - 1; i >= 0; i--) {
@@ -236,6 +246,12 @@ export class Writer {
   #bigVarint(value: bigint): void {
     assert(value >= INT64_MIN && value <= INT64_MAX, "the value of an int64 field is out of range");
     eightBytes.setBigInt64(0, value, true);
+    this.#varint64(eightBytes.getUint32(0, true), eightBytes.getUint32(4, true));
+  }
+
+  #unsignedBigVarint(value: bigint): void {
+    assert(value >= 0n && value <= UINT64_MAX, "the value of a uint64 field is out of range");
+    eightBytes.setBigUint64(0, value, true);
     this.#varint64(eightBytes.getUint32(0, true), eightBytes.getUint32(4, true));
   }
 

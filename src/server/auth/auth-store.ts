@@ -3,15 +3,19 @@
  * etcd's server/auth/store.go).
  */
 
-import { type Permission, permissionType } from "../../codec/index.ts";
+import {
+  type AuthRecords,
+  decodeAuthRecords,
+  encodeAuthRecords,
+  type Permission,
+  permissionType,
+} from "../../codec/index.ts";
 import { unreachable } from "../../lib/assert.ts";
-import { type ByteString, compare, EMPTY, OPEN_END } from "../../lib/bytes.ts";
+import { type ByteString, compare, EMPTY, fromBytes, OPEN_END, toBytes } from "../../lib/bytes.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
-import type { AuthChange } from "./auth-change.ts";
-import { type AuthRecords, decodeAuthRecords, encodeAuthRecords } from "./auth-records.ts";
 import { type KeyRange, KeyRanges } from "./key-ranges.ts";
-import { type Caller, ROOT, type Role, type User } from "./types.ts";
+import { type AuthChange, type Caller, ROOT, type Role, type User } from "./types.ts";
 
 /** The auth revision of a new store. The first change makes it 2. */
 const FIRST_REVISION = 1;
@@ -344,7 +348,8 @@ export class AuthStore {
    * state has never been changed.
    */
   encoded(): ByteString {
-    this.#encoded ??= this.#revision === FIRST_REVISION ? EMPTY : encodeAuthRecords(this.#records());
+    this.#encoded ??=
+      this.#revision === FIRST_REVISION ? EMPTY : fromBytes(encodeAuthRecords(this.#records()));
     return this.#encoded;
   }
 
@@ -373,7 +378,7 @@ export class AuthStore {
    * copy is malformed.
    */
   restore(encoded: ByteString): void {
-    const records = encoded === EMPTY ? undefined : decodeAuthRecords(encoded);
+    const records = encoded === EMPTY ? undefined : decodeAuthRecords(toBytes(encoded));
     this.#users.clear();
     this.#roles.clear();
     for (const user of records?.users ?? []) this.#users.set(user.name, user);

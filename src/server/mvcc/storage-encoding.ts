@@ -3,11 +3,10 @@
  * etcd's.
  */
 
+import { keyValueTags as tag } from "../../codec/index.ts";
 import { type ByteString, writeInto } from "../../lib/bytes.ts";
 import type { VersionedRecord } from "../storage/index.ts";
 
-/** Field tags of mvccpb.KeyValue (proto/kv.proto). */
-const tag = { key: 0x0a, createRevision: 0x10, modRevision: 0x18, version: 0x20, value: 0x2a, lease: 0x30 };
 const UNDERSCORE = 0x5f;
 const TOMBSTONE_MARK = 0x74;
 /** Upper bound on the size of an encoded record, excluding its key and value. */

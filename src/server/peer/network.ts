@@ -20,8 +20,8 @@ import { type AdmissionResult, PeerServer } from "./peer-server.ts";
 import { SendScheduler } from "./snapshot/send-scheduler.ts";
 import { SnapshotHandler } from "./snapshot/snapshot-handler.ts";
 import { NOT_EXECUTED } from "./stream/calls.ts";
-import { isPeerMessageType } from "./stream/message-codec.ts";
 import { PeerLink } from "./stream/peer-link.ts";
+import { isPeerMessageType } from "./stream/raft-messages.ts";
 import type { PeerNetworkOptions } from "./types.ts";
 
 /** A PeerNetwork that is listening on sockets. */

@@ -1,48 +1,21 @@
-/**
- * Encodes and decodes the commands in Raft log entries. The format is the `Command` message in
- * `proto/metastore.proto`. The table of commands supplies the field of each kind.
- */
+/** Encodes the commands of Raft log entries, and inspects entries without decoding them. */
 
-import { encoder, Reader, type Writer } from "../../codec/index.ts";
-import { DecodeError } from "../../lib/errors.ts";
-import { type Caller, memberItself } from "../auth/index.ts";
+import {
+  encodeProposedCommand,
+  encoder,
+  proposedCommandTags as tags,
+  type Writer,
+} from "../../codec/index.ts";
 import type { Command, CommandId, CommandKind } from "./command.ts";
-import { commandTable, specOf } from "./commands/command-table.ts";
-import { UnknownFieldError } from "./unknown-field.ts";
 
-/** The contents of one log entry. */
-export interface ProposedCommand {
-  readonly id: CommandId;
-  readonly command: Command;
-  /**
-   * The user on whose behalf the command runs. Undefined if the client sent no credentials, or if
-   * authentication was disabled on the proposer.
-   */
-  readonly caller?: Caller | undefined;
-}
-
-const PROPOSER_TAG = 0x08;
-const INCARNATION_TAG = 0x10;
-const SEQUENCE_TAG = 0x18;
-const CALLER_TAG = 0x82;
-
-const readersByTag = new Map<number, (reader: Reader) => Command>(
-  Object.values(commandTable).map(({ tag, read }) => [tag, read]),
-);
-
-/** Encodes a command with its id and caller as the data of a log entry. */
-export const encodeProposed = encoder((writer: Writer, { id, command, caller }: ProposedCommand) => {
-  const { tag, write } = specOf(command);
-  writer.message(CALLER_TAG, caller, writeCaller);
-  writer.message(tag, command, write);
-  writer.int64(SEQUENCE_TAG, id.sequence);
-  writer.int64(INCARNATION_TAG, id.incarnationId);
-  writer.bigUint64(PROPOSER_TAG, id.proposer);
-});
+export {
+  decodeProposedCommand as decodeCommand,
+  encodeProposedCommand as encodeProposed,
+} from "../../codec/index.ts";
 
 /** Encodes a command as the data of a Raft log entry, without the identity of an authenticated user. */
 export function encodeCommand(id: CommandId, command: Command): Buffer {
-  return encodeProposed({ id, command });
+  return encodeProposedCommand({ id, command });
 }
 
 /**
@@ -73,20 +46,20 @@ export function sequenceReader(incarnation: Omit<CommandId, "sequence">): (entry
  */
 const encodeIncarnationPrefix = encoder(
   (writer: Writer, { proposer, incarnationId }: Omit<CommandId, "sequence">) => {
-    writer.presentInt64(SEQUENCE_TAG, 0);
-    writer.int64(INCARNATION_TAG, incarnationId);
-    writer.bigUint64(PROPOSER_TAG, proposer);
+    writer.presentInt64(tags.sequence, 0);
+    writer.int64(tags.incarnationId, incarnationId);
+    writer.bigUint64(tags.proposer, proposer);
   },
 );
 
 /** Returns whether a log entry holds a command of the given kind, without decoding the entry. */
 export function hasCommandKind(entry: Uint8Array, kind: CommandKind): boolean {
-  return kindTagOf(entry) === commandTable[kind].tag;
+  return kindTagOf(entry) === tags[kind];
 }
 
 function kindTagOf(entry: Uint8Array): number | undefined {
   let at = 0;
-  while (entry[at] === PROPOSER_TAG || entry[at] === INCARNATION_TAG || entry[at] === SEQUENCE_TAG) {
+  while (entry[at] === tags.proposer || entry[at] === tags.incarnationId || entry[at] === tags.sequence) {
     at++;
     while ((entry[at] as number) >= 0x80) at++;
     at++;
@@ -94,60 +67,4 @@ function kindTagOf(entry: Uint8Array): number | undefined {
   // A tag takes one byte, or two from field 16 on.
   const first = entry[at];
   return first === undefined || first < 0x80 ? first : (first & 0x7f) | ((entry[at + 1] ?? 0) << 7);
-}
-
-/**
- * Decodes the command in a Raft log entry.
- * @throws DecodeError if the data is malformed or has an unknown field. Ignoring such a field could make this
- *   member diverge from newer members. Unknown fields inside an embedded etcd request are allowed.
- */
-export function decodeCommand(bytes: Uint8Array): ProposedCommand {
-  const reader = new Reader(bytes);
-  let proposer = 0n;
-  let incarnationId = 0;
-  let sequence = 0;
-  let command: Command | undefined;
-  let caller: Caller | undefined;
-  while (reader.hasMore) {
-    const tag = reader.tag();
-    switch (tag) {
-      case PROPOSER_TAG:
-        proposer = reader.bigUint64();
-        break;
-      case INCARNATION_TAG:
-        incarnationId = reader.uint64();
-        break;
-      case SEQUENCE_TAG:
-        sequence = reader.uint64();
-        break;
-      case CALLER_TAG:
-        caller = reader.message(readCaller);
-        break;
-      default: {
-        const read = readersByTag.get(tag);
-        if (read === undefined) throw new UnknownFieldError("a command", tag);
-        command = reader.message(read);
-      }
-    }
-  }
-  if (command === undefined)
-    throw new DecodeError("the command in a Raft log entry is not of any known kind");
-  const id = { proposer, incarnationId, sequence };
-  return caller === undefined ? { id, command } : { id, command, caller };
-}
-
-function writeCaller(writer: Writer, caller: Caller): void {
-  writer.int64(0x10, caller.checkedAt);
-  writer.text(0x0a, caller.user);
-}
-
-function readCaller(reader: Reader): Caller {
-  let { user, checkedAt } = memberItself;
-  while (reader.hasMore) {
-    const tag = reader.tag();
-    if (tag === 0x0a) user = reader.text();
-    else if (tag === 0x10) checkedAt = reader.uint64();
-    else throw new UnknownFieldError("a caller", tag);
-  }
-  return { user, checkedAt };
 }

@@ -3,7 +3,10 @@
  * without it being applied twice.
  */
 
+import type { AppliedSequences } from "../../codec/index.ts";
 import type { CommandId } from "./command.ts";
+
+export type { AppliedSequences };
 
 /**
  * Approximate limit on the number of gaps that duplicate detection remembers per member. Each member numbers
@@ -11,23 +14,6 @@ import type { CommandId } from "./command.ts";
  * Beyond this limit the oldest gap is forgotten, and proposals from that gap are treated as duplicates.
  */
 const MISSING_RANGES_MAX = 1_000;
-
-/**
- * Records which of one member's proposals have been applied, so that duplicates can be skipped. The member
- * gives its proposals sequence numbers, which start over when it restarts. Every number up to `last` has been
- * applied, except those listed in `missing`.
- */
-export interface AppliedSequences {
-  readonly proposer: bigint;
-  readonly incarnationId: number;
-  readonly last: number;
-  /**
-   * Gaps in the sequence numbers of this member's applied commands. A gap arises when a command is applied
-   * before an earlier one. The gaps are stored in ascending order as [from, to, from, to, ...], and only
-   * about the newest 1,000 are kept.
-   */
-  readonly missing: readonly number[];
-}
 
 /**
  * The result of checking a committed command for duplicates. Only `first` means that the command is applied.

@@ -7,13 +7,16 @@
  * members that understand it, so it is a fatal error.
  */
 
-import { Reader } from "../../codec/index.ts";
+import {
+  decodeMemberChange,
+  decodeProposedCommand,
+  type ProposedCommand,
+  Reader,
+  UnknownFieldError,
+} from "../../codec/index.ts";
 import { DecodeError } from "../../lib/errors.ts";
 import { type ConfChange, decodeConfChange } from "../raft/index.ts";
-import { decodeCommand, type ProposedCommand } from "./command-codec.ts";
 import { specOf } from "./commands/command-table.ts";
-import { decodeMemberChange } from "./member-change.ts";
-import { UnknownFieldError } from "./unknown-field.ts";
 
 /**
  * Decodes the state machine command in a Raft log entry. Returns undefined if the entry is malformed.
@@ -39,7 +42,7 @@ export function decodeConfChangeEntry(data: Uint8Array): ConfChange | undefined 
 const CONTEXT_OFFSET = 9;
 
 function decodeValidCommand(data: Uint8Array): ProposedCommand {
-  const proposed = decodeCommand(data);
+  const proposed = decodeProposedCommand(data);
   const { command } = proposed;
   if (!specOf(command).isWellFormed(command))
     throw new DecodeError(`a ${command.kind} command in a Raft log entry has invalid arguments`);

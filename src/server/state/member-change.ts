@@ -3,67 +3,14 @@
  * ConfChange.
  */
 
-import { decoder, encoder, type Reader, type Writer } from "../../codec/index.ts";
+import { decodeMemberChange, encodeMemberChange, type MemberChange } from "../../codec/index.ts";
 import { DecodeError } from "../../lib/errors.ts";
 import { type ConfChange, confChangeType, LOCAL_APPEND, LOCAL_APPLY, NONE } from "../raft/index.ts";
 import type { CommandId } from "./command.ts";
-import { UnknownFieldError } from "./unknown-field.ts";
 
-/** The details of a membership change, in addition to the type and member id in its ConfChange. */
-export interface MemberChange {
-  /**
-   * The id of the Raft proposal for this membership change. The proposing member uses it to find the client
-   * request to respond to. The id is all zeros for the changes that add a cluster's initial members.
-   */
-  readonly id: CommandId;
-  readonly peerUrls: readonly string[];
-  /** True if this membership change promotes an existing learner to a voter. */
-  readonly isPromotion: boolean;
-  /**
-   * Maximum number of learners, as configured on the member that proposed this change, or 0 for no limit.
-   * Learners that await automatic promotion do not count. The limit is stored in the log entry so that all
-   * members enforce the same value.
-   */
-  readonly learnersMax: number;
-  /** Whether the leader promotes this learner automatically once it has caught up. */
-  readonly isPendingVoter: boolean;
-}
+export { decodeMemberChange, encodeMemberChange, type MemberChange };
 
 const noCommandId: CommandId = { proposer: 0n, incarnationId: 0, sequence: 0 };
-
-/** Encodes a membership change as the `MemberChange` message of `proto/metastore.proto`. */
-export const encodeMemberChange = encoder((writer: Writer, change: MemberChange) => {
-  writer.bool(0x38, change.isPendingVoter);
-  writer.int64(0x30, change.learnersMax);
-  writer.bool(0x28, change.isPromotion);
-  writer.texts(0x22, change.peerUrls);
-  writer.int64(0x18, change.id.sequence);
-  writer.int64(0x10, change.id.incarnationId);
-  writer.bigUint64(0x08, change.id.proposer);
-});
-
-/** Decodes a membership change. Throws DecodeError if the data is malformed or has an unknown field. */
-export const decodeMemberChange = decoder((reader: Reader): MemberChange => {
-  let proposer = 0n;
-  let incarnationId = 0;
-  let sequence = 0;
-  const peerUrls: string[] = [];
-  let isPromotion = false;
-  let learnersMax = 0;
-  let isPendingVoter = false;
-  while (reader.hasMore) {
-    const tag = reader.tag();
-    if (tag === 0x08) proposer = reader.bigUint64();
-    else if (tag === 0x10) incarnationId = reader.uint64();
-    else if (tag === 0x18) sequence = reader.uint64();
-    else if (tag === 0x22) peerUrls.push(reader.text());
-    else if (tag === 0x28) isPromotion = reader.bool();
-    else if (tag === 0x30) learnersMax = reader.int64();
-    else if (tag === 0x38) isPendingVoter = reader.bool();
-    else throw new UnknownFieldError("a member change", tag);
-  }
-  return { id: { proposer, incarnationId, sequence }, peerUrls, isPromotion, learnersMax, isPendingVoter };
-});
 
 /**
  * Decodes and validates a membership change that another member has forwarded. A few arbitrary bytes can

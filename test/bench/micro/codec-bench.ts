@@ -79,6 +79,7 @@ const watchResponse: codec.WatchResponse = {
   fragment: false,
   events,
 };
+const withoutEvents = { ...watchResponse, events: [] };
 const txn: codec.TxnRequest = {
   compare: [
     {
@@ -164,13 +165,13 @@ const cases: readonly Case[] = [
   ),
   {
     name: "WatchResponse, 10 pre-encoded",
-    encode: () => codec.encodeWatchResponse(watchResponse, encodedEvents),
+    encode: () => codec.spliceWatchEvents(withoutEvents, encodedEvents),
     decode: undefined,
     reference: undefined,
   },
   {
     name: "WatchResponse, 1 pre-encoded",
-    encode: () => codec.encodeWatchResponse(watchResponse, encodedEvents.slice(0, 1)),
+    encode: () => codec.spliceWatchEvents(withoutEvents, encodedEvents.slice(0, 1)),
     decode: undefined,
     reference: undefined,
   },

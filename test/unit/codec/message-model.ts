@@ -6,19 +6,19 @@ import { type ByteString, fromBytes, toBytes } from "../../../src/lib/bytes.ts";
 import { type FieldSpec, messageSpecs } from "./etcd-api-spec.ts";
 import type { WireObject } from "./reference.ts";
 
-/** A message in the shape of src/codec/messages.ts. */
+/** A message in the shape of src/codec. */
 type Message = Record<string, unknown>;
 
-/** The 64-bit id fields, which messages.ts represents as bigints. */
+/** The 64-bit id fields, which src/codec represents as bigints. */
 const bigFields = new Set(["cluster_id", "member_id", "memberID", "lease", "ID", "leader", "targetID"]);
-/** The embedded messages that are never undefined in messages.ts. */
+/** The embedded messages that are never undefined in src/codec. */
 const requiredFields = new Set(["mvccpb.Event.kv", "etcdserverpb.RangeStreamResponse.range_response"]);
-/** The bytes fields that messages.ts represents as a Buffer instead of a byte string. */
+/** The bytes fields that src/codec represents as a Buffer instead of a byte string. */
 const bufferFields = new Set(["blob"]);
 const scalars = new Set(["bytes", "string", "bool", "int64", "uint64", "uint32"]);
 const txnDepth = 3;
 
-/** Returns a generator of random messages of the named type, in the representation of messages.ts. */
+/** Returns a generator of random messages of the named type, in the representation of src/codec. */
 export function arbitraryMessage(name: string, depth = 0): fc.Arbitrary<Message> {
   const own = ownShapes[name];
   if (own !== undefined) return own.arbitrary(depth);
@@ -267,7 +267,7 @@ function qualified(type: string): string {
   return type === "KeyValue" || type === "Event" ? `mvccpb.${type}` : `etcdserverpb.${type}`;
 }
 
-/** Converts a proto field name to its name in messages.ts, such as `peerURLs` to `peerUrls`. */
+/** Converts a proto field name to its name in src/codec, such as `peerURLs` to `peerUrls`. */
 function ourName(wireName: string): string {
   const camel = wireName
     .replace(/_([a-z])/g, (_, letter: string) => letter.toUpperCase())

@@ -1,8 +1,7 @@
 import assert from "node:assert/strict";
-import { readdirSync } from "node:fs";
 import type { MethodDefinition, ServiceDefinition } from "@grpc/proto-loader";
 import { enumSpecs, type FieldSpec, messageSpecs, methodSpecs } from "./etcd-api-spec.ts";
-import { packages, protoFiles, protoFolder } from "./reference.ts";
+import { packages } from "./reference.ts";
 
 interface FieldDescriptor {
   readonly name: string;
@@ -27,11 +26,6 @@ const messageFormat = "Protocol Buffer 3 DescriptorProto";
 const enumFormat = "Protocol Buffer 3 EnumDescriptorProto";
 
 describe("The files in proto/", () => {
-  it("load without errors", () => {
-    assert.deepEqual(readdirSync(protoFolder).sort(), [...protoFiles]);
-    assert.ok(Object.keys(packages).length > 0);
-  });
-
   it("define exactly the expected messages and fields of the etcd API", () => {
     assert.deepEqual(definitions(messageFormat), [...messageSpecs.keys()].sort());
     for (const [name, fields] of messageSpecs) {

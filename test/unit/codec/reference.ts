@@ -3,24 +3,14 @@
  */
 
 import assert from "node:assert/strict";
+import { readdirSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { loadSync, type MessageTypeDefinition, type PackageDefinition } from "@grpc/proto-loader";
 
-export const protoFolder = fileURLToPath(new URL("../../../proto", import.meta.url));
-
-/** The names of all files in proto/. */
-export const protoFiles = [
-  "auth.proto",
-  "election.proto",
-  "health.proto",
-  "kv.proto",
-  "lock.proto",
-  "metastore.proto",
-  "rpc.proto",
-] as const;
+const protoFolder = fileURLToPath(new URL("../../../proto", import.meta.url));
 
 /** The definitions of all proto files, loaded with @grpc/proto-loader as an independent reference. */
-export const packages: PackageDefinition = loadSync([...protoFiles], {
+export const packages: PackageDefinition = loadSync(readdirSync(protoFolder), {
   includeDirs: [protoFolder],
   keepCase: true,
   longs: String,

@@ -4,7 +4,9 @@
  */
 
 import {
+  decodeAuthRecords,
   decoder,
+  encodeAuthRecords,
   encoder,
   type Permission,
   type Reader,
@@ -12,8 +14,8 @@ import {
   type Writer,
   writePermission,
 } from "../../../codec/index.ts";
-import { type ByteString, EMPTY, fromUtf8, toUtf8 } from "../../../lib/bytes.ts";
-import { decodeAuthRecords, encodeAuthRecords, type Role, type User } from "../../auth/index.ts";
+import { type ByteString, EMPTY, fromBytes, fromUtf8, toBytes, toUtf8 } from "../../../lib/bytes.ts";
+import type { Role, User } from "../../auth/index.ts";
 import type { AuthBuckets, Pair } from "./schema.ts";
 import { encodeUint64 } from "./schema.ts";
 
@@ -26,7 +28,7 @@ const revisionKey = "authRevision";
  */
 export function authBuckets(encoded: ByteString): AuthBuckets {
   if (encoded === EMPTY) return { auth: [], authRoles: [], authUsers: [] };
-  const { isEnabled, revision, users, roles } = decodeAuthRecords(encoded);
+  const { isEnabled, revision, users, roles } = decodeAuthRecords(toBytes(encoded));
   return {
     auth: [
       [Buffer.from(enabledKey), Buffer.from([isEnabled ? 1 : 0])],
@@ -54,7 +56,7 @@ export function authRecordsOf({ auth, authRoles, authUsers }: AuthBuckets): Byte
   const bytes = found.get(revisionKey);
   const revision = bytes?.length === 8 ? Number(bytes.readBigUInt64BE()) : 1;
   if (authUsers.length === 0 && authRoles.length === 0 && revision <= 1) return EMPTY;
-  return encodeAuthRecords({
+  const encoded = encodeAuthRecords({
     isEnabled: found.get(enabledKey)?.[0] === 1,
     revision,
     tokenKey: EMPTY,
@@ -63,6 +65,7 @@ export function authRecordsOf({ auth, authRoles, authUsers }: AuthBuckets): Byte
     users: authUsers.map(([, value]) => ({ ...decodeUser(value), since: revision })),
     roles: authRoles.map(([, value]) => decodeRole(value)),
   });
+  return fromBytes(encoded);
 }
 
 const encodeUser = encoder((writer: Writer, user: User) => {

@@ -10,8 +10,8 @@ import { createDigest, type Digest } from "../../../lib/hash/sha256.ts";
 import { type Message, messageType } from "../../raft/index.ts";
 import { hexId } from "../http/headers.ts";
 import type { PeerLimits } from "../limits.ts";
+import { decodeSnapshotRecord, type SnapshotEnd } from "../stream/frame.ts";
 import { FrameReader } from "../stream/frame-reader.ts";
-import { decodeSnapshotRecord, type SnapshotEnd } from "./snapshot-record.ts";
 
 export interface SnapshotReceiverOptions {
   readonly request: IncomingMessage;

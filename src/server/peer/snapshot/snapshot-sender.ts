@@ -8,8 +8,7 @@ import type { StateSnapshot } from "../../state/index.ts";
 import { type Dialer, readErrorBody } from "../http/dialer.ts";
 import { paths } from "../http/headers.ts";
 import type { PeerLimits } from "../limits.ts";
-import { FRAME_HEADER_BYTES } from "../stream/frame.ts";
-import { encodeSnapshotRecord } from "./snapshot-record.ts";
+import { encodeSnapshotRecord, FRAME_HEADER_BYTES } from "../stream/frame.ts";
 
 /** HTTP status with which the peer confirms that it has accepted the snapshot. */
 const ACCEPTED_STATUS = 204;

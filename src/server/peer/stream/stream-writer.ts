@@ -5,7 +5,7 @@ import { boundaryOf } from "../../../lib/exceptions/connection-boundary.ts";
 import type { Message } from "../../raft/index.ts";
 import type { PeerLimits } from "../limits.ts";
 import { encodeFrame, FRAME_HEADER_BYTES } from "./frame.ts";
-import { messageBytes } from "./message-codec.ts";
+import { messageBytes } from "./raft-messages.ts";
 
 export interface StreamWriterOptions {
   readonly limits: PeerLimits;

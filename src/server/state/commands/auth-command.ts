@@ -3,15 +3,12 @@
  * requires the root role. `AuthStore.apply` validates and applies each kind.
  */
 
+import type { HeaderOnlyResponse } from "../../../codec/index.ts";
 import { toBytes } from "../../../lib/bytes.ts";
-import { type AuthChange, readAuthChange, writeAuthChange } from "../../auth/index.ts";
-import { UnknownFieldError } from "../unknown-field.ts";
+import type { AuthChange } from "../../auth/index.ts";
 import { type CommandSpec, headerOnly } from "./command-spec.ts";
 
-export const auth: CommandSpec<"auth"> = {
-  tag: 0x7a,
-  write: (writer, { change }) => writeAuthChange(writer, change),
-  read: (reader) => ({ kind: "auth", change: readAuthChange(reader, unknownChange) }),
+export const auth: CommandSpec<"auth", HeaderOnlyResponse> = {
   isWellFormed: () => true,
   validateForwarded: () => undefined,
   authorize: (_command, checks, caller) => checks.assertRoot(caller),
@@ -30,10 +27,6 @@ export const auth: CommandSpec<"auth"> = {
   },
   describe: ({ change }) => describeAuthChange(change),
 };
-
-function unknownChange(tag: number): never {
-  throw new UnknownFieldError("an auth change", tag);
-}
 
 /** Returns only the fields that are known to be safe, so that password hashes and signing keys are never printed. */
 function describeAuthChange({ kind, name, role, permission }: AuthChange): Record<string, unknown> {

@@ -1,16 +1,16 @@
 /**
  * Defines the parts that every kind of command must supply. No part is optional and none has a default, so a
- * forgotten permission check or read set is a compile error. command-table.ts lists the kinds.
+ * forgotten permission check or read set is a compile error. command-table.ts collects the rows.
  */
 
-import type { DeleteRangeRequest, PutRequest, Reader, TxnRequest, Writer } from "../../../codec/index.ts";
+import type { DeleteRangeRequest, PutRequest, TxnRequest } from "../../../codec/index.ts";
 import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import type { AuthStore, Caller } from "../../auth/index.ts";
 import type { Lessor } from "../../lease/index.ts";
 import type { Store } from "../../mvcc/index.ts";
 import type { PrefetchRequest } from "../../storage/index.ts";
 import type { Alarms } from "../alarms.ts";
-import type { ApplyResults, CommandKind, CommandOf } from "../command.ts";
+import type { CommandKind, CommandOf } from "../command.ts";
 import type { CommitTimes } from "../commit-times.ts";
 import type { Membership } from "../membership.ts";
 
@@ -36,17 +36,11 @@ export interface PermissionChecks {
   assertTxn(request: TxnRequest, caller: Caller | undefined): void;
 }
 
-/** Everything that the server knows about one kind of command. */
-export interface CommandSpec<K extends CommandKind> {
-  // ---- Codec
-
-  /** The protobuf tag of the command's field in the `Command` message of `proto/metastore.proto`. */
-  readonly tag: number;
-  /** Writes the contents of that field. */
-  readonly write: (writer: Writer, command: CommandOf<K>) => void;
-  /** Reads the contents of that field. */
-  readonly read: (reader: Reader) => CommandOf<K>;
-
+/**
+ * Everything that the server knows about one kind of command. A header in its `Result` contains only the revision, and
+ * the API layer adds the other fields.
+ */
+export interface CommandSpec<K extends CommandKind, Result> {
   // ---- Validation
 
   /** Returns false if applying the command would crash a member. Every member ignores such a log entry. */
@@ -110,7 +104,7 @@ export interface CommandSpec<K extends CommandKind> {
     state: CommandState,
     isAwaited: boolean,
     isLoaded: boolean,
-  ) => MaybePromise<ApplyResults[K]>;
+  ) => MaybePromise<Result>;
 
   // ---- Description
 

@@ -1,32 +1,29 @@
 /**
- * The table of commands. Proposing, encoding, validating, authorizing, prefetching, applying and describing a
- * command all start from its row. A kind without a row is a compile error.
+ * The table of commands. Proposing, validating, authorizing, prefetching, applying and describing a command all start
+ * from its row. A row is exported under the name of its kind. A kind without a row is a compile error.
  */
 
 import type { CommandKind, CommandOf } from "../command.ts";
-import { auth } from "./auth-command.ts";
-import { alarm, clusterVersion, commitTime, memberAttributes } from "./cluster-commands.ts";
+import * as auth from "./auth-command.ts";
+import * as cluster from "./cluster-commands.ts";
 import type { CommandSpec } from "./command-spec.ts";
-import { compaction, deleteRange, put, txn } from "./kv-commands.ts";
-import { leaseFloat, leaseGrant, leaseRevoke, leaseTick } from "./lease-commands.ts";
+import * as kv from "./kv-commands.ts";
+import * as lease from "./lease-commands.ts";
 
-export const commandTable: { readonly [K in CommandKind]: CommandSpec<K> } = {
-  put,
-  deleteRange,
-  txn,
-  compaction,
-  leaseGrant,
-  leaseRevoke,
-  leaseTick,
-  leaseFloat,
-  alarm,
-  memberAttributes,
-  auth,
-  clusterVersion,
-  commitTime,
+const rows = { ...kv, ...lease, ...cluster, ...auth };
+
+/** Maps each kind of command to the result of applying it. */
+export type ApplyResults = {
+  [K in CommandKind]: (typeof rows)[K] extends CommandSpec<K, infer Result> ? Result : never;
 };
 
+export const commandTable: { readonly [K in CommandKind]: CommandSpec<K, ApplyResults[K]> } = rows;
+
+export const commandKinds = Object.keys(commandTable) as readonly CommandKind[];
+
 /** Returns the row of a command. */
-export function specOf<K extends CommandKind>(command: CommandOf<K> & { readonly kind: K }): CommandSpec<K> {
+export function specOf<K extends CommandKind>(
+  command: CommandOf<K> & { readonly kind: K },
+): CommandSpec<K, ApplyResults[K]> {
   return commandTable[command.kind];
 }

@@ -1,19 +1,15 @@
 /** The rows of the command table that change keys or their history. */
 
 import {
+  type CompactionResponse,
+  type DeleteRangeResponse,
   encodeCompactionRequest,
   encodeDeleteRangeRequest,
   encodePutRequest,
   encodeTxnRequest,
-  readCompactionRequest,
-  readDeleteRangeRequest,
-  readPutRequest,
-  readTxnRequest,
+  type PutResponse,
+  type TxnResponse,
   toJson,
-  writeCompactionRequest,
-  writeDeleteRangeRequest,
-  writePutRequest,
-  writeTxnRequest,
 } from "../../../codec/index.ts";
 import { limits } from "../../../lib/limits.ts";
 import {
@@ -27,10 +23,7 @@ import {
 } from "../../mvcc/index.ts";
 import { type CommandSpec, headerOnly } from "./command-spec.ts";
 
-export const put: CommandSpec<"put"> = {
-  tag: 0x22,
-  write: (writer, { request }) => writePutRequest(writer, request),
-  read: (reader) => ({ kind: "put", request: readPutRequest(reader) }),
+export const put: CommandSpec<"put", PutResponse> = {
   isWellFormed: () => true,
   validateForwarded: ({ request }) => {
     assertValidPut(request);
@@ -50,10 +43,7 @@ export const put: CommandSpec<"put"> = {
   describe: ({ request }) => toJson("etcdserverpb.PutRequest", encodePutRequest(request)),
 };
 
-export const deleteRange: CommandSpec<"deleteRange"> = {
-  tag: 0x2a,
-  write: (writer, { request }) => writeDeleteRangeRequest(writer, request),
-  read: (reader) => ({ kind: "deleteRange", request: readDeleteRangeRequest(reader) }),
+export const deleteRange: CommandSpec<"deleteRange", DeleteRangeResponse> = {
   isWellFormed: () => true,
   validateForwarded: ({ request }) => {
     assertValidDeleteRange(request);
@@ -73,10 +63,7 @@ export const deleteRange: CommandSpec<"deleteRange"> = {
   describe: ({ request }) => toJson("etcdserverpb.DeleteRangeRequest", encodeDeleteRangeRequest(request)),
 };
 
-export const txn: CommandSpec<"txn"> = {
-  tag: 0x32,
-  write: (writer, { request }) => writeTxnRequest(writer, request),
-  read: (reader) => ({ kind: "txn", request: readTxnRequest(reader) }),
+export const txn: CommandSpec<"txn", TxnResponse> = {
   isWellFormed: () => true,
   validateForwarded: ({ request }) => {
     // The limit on operations per transaction is a flag of the forwarding member, so it is not checked here.
@@ -98,10 +85,7 @@ export const txn: CommandSpec<"txn"> = {
   describe: ({ request }) => toJson("etcdserverpb.TxnRequest", encodeTxnRequest(request)),
 };
 
-export const compaction: CommandSpec<"compaction"> = {
-  tag: 0x3a,
-  write: (writer, { request }) => writeCompactionRequest(writer, request),
-  read: (reader) => ({ kind: "compaction", request: readCompactionRequest(reader) }),
+export const compaction: CommandSpec<"compaction", CompactionResponse> = {
   isWellFormed: () => true,
   validateForwarded: () => undefined,
   authorize: (_command, checks, caller) => checks.assertRoot(caller),

@@ -7,6 +7,7 @@ import {
   encodeEvent,
   encodeWatchRequest,
   encodeWatchResponse,
+  spliceWatchEvents,
   type WatchResponse,
 } from "../../../../src/codec/index.ts";
 import { arbitraryMessage } from "../message-model.ts";
@@ -17,8 +18,9 @@ describe("The watch codec", () => {
       fc.property(arbitraryMessage("etcdserverpb.WatchResponse"), (message) => {
         const response = message as unknown as WatchResponse;
         const whole = encodeWatchResponse(response);
-        const { events, ...fields } = response;
-        assert.ok(encodeWatchResponse(fields, events.map(encodeEvent)).equals(whole));
+        assert.ok(
+          spliceWatchEvents({ ...response, events: [] }, response.events.map(encodeEvent)).equals(whole),
+        );
         assert.deepEqual(decodeWatchResponse(whole), response);
       }),
     );
@@ -43,7 +45,7 @@ describe("The watch codec", () => {
       fragment: false,
     };
     const sent = Array.from({ length: 1_000 }, (_, watchId) =>
-      encodeWatchResponse({ ...fields, watchId }, [encoded]),
+      spliceWatchEvents({ ...fields, watchId, events: [] }, [encoded]),
     );
     for (const [watchId, bytes] of sent.entries()) {
       assert.deepEqual(decodeWatchResponse(bytes), { ...fields, watchId, events: [event] });

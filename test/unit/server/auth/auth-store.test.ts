@@ -1,14 +1,9 @@
 import assert from "node:assert/strict";
-import { permissionType } from "../../../../src/codec/index.ts";
-import { type ByteString, EMPTY } from "../../../../src/lib/bytes.ts";
+import { encodeAuthRecords, permissionType } from "../../../../src/codec/index.ts";
+import { type ByteString, EMPTY, fromBytes } from "../../../../src/lib/bytes.ts";
 import type { ErrorName } from "../../../../src/lib/errors.ts";
 import { limits } from "../../../../src/lib/limits.ts";
-import {
-  type AuthChange,
-  AuthStore,
-  authChange,
-  encodeAuthRecords,
-} from "../../../../src/server/auth/index.ts";
+import { type AuthChange, AuthStore, authChange } from "../../../../src/server/auth/index.ts";
 
 const tokenKey = "secret" as ByteString;
 const permission = (key: string, rangeEnd = "", permType: number = permissionType.readWrite) => ({
@@ -195,15 +190,20 @@ describe("AuthStore", () => {
     const grant = (at: number) => permission(at.toString(36).padStart(6, "0"));
     const many = new AuthStore();
     many.restore(
-      encodeAuthRecords({
-        isEnabled: false,
-        revision: 2,
-        tokenKey: EMPTY,
-        users: [],
-        roles: [
-          { name: "r", permissions: Array.from({ length: limits.authRecordsMax - 2 }, (_, at) => grant(at)) },
-        ],
-      }),
+      fromBytes(
+        encodeAuthRecords({
+          isEnabled: false,
+          revision: 2,
+          tokenKey: EMPTY,
+          users: [],
+          roles: [
+            {
+              name: "r",
+              permissions: Array.from({ length: limits.authRecordsMax - 2 }, (_, at) => grant(at)),
+            },
+          ],
+        }),
+      ),
     );
     many.apply(authChange("roleAdd", { role: "last" }));
     assert.throws(() => many.apply(authChange("roleAdd", { role: "more" })), { code: "authRecordsTooMany" });

@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import type { Permission } from "../../../../src/codec/index.ts";
+import { type AuthChangeKind, authChangeKinds } from "../../../../src/codec/index.ts";
 import type { ByteString } from "../../../../src/lib/bytes.ts";
 import { DecodeError } from "../../../../src/lib/errors.ts";
-import { type AuthChangeKind, authChange, authChangeKinds } from "../../../../src/server/auth/auth-change.ts";
 import type { Caller } from "../../../../src/server/auth/index.ts";
+import { authChange } from "../../../../src/server/auth/index.ts";
 import {
   type Command,
   type CommandId,
@@ -18,7 +19,7 @@ import { arbitraryMessage, toWire } from "../../codec/message-model.ts";
 import { referenceCodec, type WireObject } from "../../codec/reference.ts";
 
 /**
- * The commands that wrap an etcd request: the kind, the field of metastorepb.Command, and the message type.
+ * The commands that wrap an etcd request: the kind, the field of metastorepb.ProposedCommand, and the message type.
  */
 const requests = [
   ["put", "put", "etcdserverpb.PutRequest"],
@@ -128,7 +129,7 @@ const callers: fc.Arbitrary<Caller | undefined> = fc.option(
   fc.record({ user: fc.string(), checkedAt: fc.maxSafeNat() }, { noNullPrototype: true }),
   { nil: undefined },
 );
-const reference = referenceCodec("metastorepb.Command");
+const reference = referenceCodec("metastorepb.ProposedCommand");
 
 function callerOnWire(caller: Caller | undefined): WireObject | null {
   return caller === undefined ? null : { user: caller.user, checked_at: String(caller.checkedAt) };
@@ -151,7 +152,7 @@ describe("The codec for commands in the Raft log", () => {
         assert.deepEqual(reference.decode(encodeProposed({ id, command, caller })), {
           caller: callerOnWire(caller),
           proposer: String(id.proposer),
-          run_id: String(id.incarnationId),
+          incarnation_id: String(id.incarnationId),
           sequence: String(id.sequence),
           ...wire,
         });
@@ -165,7 +166,7 @@ describe("The codec for commands in the Raft log", () => {
       fc.property(ids, samples, (id, { command, wire }) => {
         const bytes = reference.encode({
           proposer: String(id.proposer),
-          run_id: String(id.incarnationId),
+          incarnation_id: String(id.incarnationId),
           sequence: String(id.sequence),
           ...wire,
         });

@@ -9,22 +9,13 @@ import { commandTable } from "../../../../src/server/state/commands/command-tabl
 import { repositoryRoot } from "../../../support/harness/programs.ts";
 
 const STATE_LAYERS = ["raft", "storage", "auth", "mvcc", "lease", "state"];
+const MESSAGES = "src/codec/messages.generated.ts";
 const TABLE = "src/server/state/commands/command-table.ts";
 
 const kinds = Object.keys(commandTable);
 const parts = [
   ...new Set([
-    ...[
-      "authorize",
-      "readSet",
-      "isWellFormed",
-      "validateForwarded",
-      "tag",
-      "read",
-      "write",
-      "apply",
-      "describe",
-    ],
+    ...["authorize", "readSet", "isWellFormed", "validateForwarded", "apply", "describe"],
     ...Object.values(commandTable).flatMap((spec) => Object.keys(spec)),
   ]),
 ];
@@ -66,14 +57,9 @@ describe("The compiler", () => {
       };
       writeFileSync(join(project, "tsconfig.json"), JSON.stringify(config));
       writeFileSync(join(project, "rows.ts"), rowsModule());
-      insertAfter("src/server/state/command.ts", "export type Command =", ' | { readonly kind: "append" }');
-      insertAfter("src/server/state/command.ts", "export interface ApplyResults {", " append: undefined;");
-      insertAfter("src/server/auth/auth-change.ts", "export const authChangeKinds = [", '"userRename",');
-      insertAfter(
-        "src/codec/messages.ts",
-        "export type RequestOp =",
-        ' | { case: "increment"; request: PutRequest }',
-      );
+      insertAfter(MESSAGES, "export type Command =", ' | { readonly kind: "append" }');
+      insertAfter("src/codec/custom-fields.ts", "export const authChangeKinds = [", '"userRename",');
+      insertAfter(MESSAGES, "export type RequestOp =", ' | { case: "increment"; request: PutRequest }');
       const compiler = join(repositoryRoot, "node_modules/typescript-native/bin/tsc");
       const { stdout } = spawnSync(process.execPath, [compiler, "-p", ".", "--pretty", "false"], {
         cwd: project,

@@ -1,8 +1,7 @@
 import assert from "node:assert/strict";
-import { alarmAction, alarmType } from "../../../../src/codec/index.ts";
+import { type AuthChangeKind, alarmAction, alarmType, authChangeKinds } from "../../../../src/codec/index.ts";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
-import { type AuthChangeKind, authChangeKinds } from "../../../../src/server/auth/auth-change.ts";
 import { authChange, type Caller } from "../../../../src/server/auth/index.ts";
 import {
   type Command,

@@ -95,15 +95,15 @@ function toWire({ meta, leases, records }: StateChunk): object {
             removed: meta.removed.map(String),
             cluster_version: String(meta.clusterVersion),
             commit_times: Buffer.from(meta.commitTimes ?? "", "latin1"),
-            sessions: meta.appliedSequences.map((session) => ({
+            applied_sequences: meta.appliedSequences.map((session) => ({
               proposer: String(session.proposer),
-              run_id: String(session.incarnationId),
+              incarnation_id: String(session.incarnationId),
               last: String(session.last),
               missing: session.missing.map(String),
             })),
-            cluster_mark: meta.clusterFingerprint,
+            cluster_fingerprint: meta.clusterFingerprint,
             auth: toBytes(meta.auth),
-            voters_to_be: meta.pendingVoters.map(String),
+            pending_voters: meta.pendingVoters.map(String),
           },
     leases: leases.map((lease) => ({
       id: String(lease.id),

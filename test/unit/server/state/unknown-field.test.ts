@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
+import { UnknownFieldError } from "../../../../src/codec/index.ts";
 import { DecodeError } from "../../../../src/lib/errors.ts";
 import { decodeCommand } from "../../../../src/server/state/command-codec.ts";
 import { decodeMemberChange } from "../../../../src/server/state/member-change.ts";
-import { UnknownFieldError } from "../../../../src/server/state/unknown-field.ts";
 
 describe("Decoding a Raft log entry", () => {
   /** An unknown varint field (number 31). */

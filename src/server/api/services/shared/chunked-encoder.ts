@@ -13,7 +13,10 @@ import {
   type LeaseTimeToLiveResponse,
   type RangeResponse,
   type ResponseOp,
+  rangeStreamResponseTags,
+  responseOpTags,
   type TxnResponse,
+  txnResponseTags,
 } from "../../../../codec/index.ts";
 import type { Steps } from "../../../../lib/async/time-slicing.ts";
 import type { ByteString } from "../../../../lib/bytes.ts";
@@ -44,11 +47,6 @@ export const MEDIUM_BYTES_MAX = 16 << 20;
  */
 export const MEDIUM_KEYS_MAX = 10_000;
 
-/** Protobuf field tags that are needed to assemble RangeStream and Txn responses from separately encoded parts. */
-const rangeResponseTag = 0x0a;
-const responsesTag = 0x1a;
-const operationTags = { range: 0x0a, deleteRange: 0x1a, txn: 0x22 } as const;
-
 /**
  * A generator that encodes a response, yielding whenever the event loop should run. It returns the buffers
  * that together form the encoded message.
@@ -67,7 +65,7 @@ export function* partsOfRange({ header, kvs, more, count }: RangeResponse): Resp
 /** Encodes a range response as one message of KV.RangeStream. */
 export function* partsOfChunk(response: RangeResponse): ResponseParts {
   const parts = yield* partsOfRange(response);
-  parts.unshift(prefixOf(rangeResponseTag, lengthOf(parts)));
+  parts.unshift(prefixOf(rangeStreamResponseTags.rangeResponse, lengthOf(parts)));
   return parts;
 }
 
@@ -98,8 +96,8 @@ export function* partsOfTxn({ header, succeeded, responses }: TxnResponse): Resp
     }
     const resultParts = yield* partsOfOperation(operation);
     const resultBytes = lengthOf(resultParts);
-    const resultPrefix = prefixOf(operationTags[operation.case], resultBytes);
-    parts.push(prefixOf(responsesTag, resultPrefix.length + resultBytes), resultPrefix);
+    const resultPrefix = prefixOf(responseOpTags[operation.case], resultBytes);
+    parts.push(prefixOf(txnResponseTags.responses, resultPrefix.length + resultBytes), resultPrefix);
     for (const part of resultParts) parts.push(part);
     if (resultBytes >= LARGE_BYTES) yield;
   }

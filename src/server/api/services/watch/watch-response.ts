@@ -1,6 +1,12 @@
 /** Encodes watch events, acknowledgements and progress notifications as WatchResponse messages. */
 
-import { type Event, encodeEvent, encodeWatchResponse, type WatchResponse } from "../../../../codec/index.ts";
+import {
+  type Event,
+  encodeEvent,
+  encodeWatchResponse,
+  spliceWatchEvents,
+  type WatchResponse,
+} from "../../../../codec/index.ts";
 import type { WatchDelivery, WatchEvent } from "../../../mvcc/index.ts";
 import { type HeaderSource, headerAt } from "../../response-header.ts";
 import { joinParts, type ResponseParts } from "../shared/chunked-encoder.ts";
@@ -89,7 +95,7 @@ export class WatchResponseEncoder {
     }
     const batchBytes = Math.min(BATCH_BYTES, this.#fragmentBytesMax);
     for (const { events, isLast } of inBatches(delivery.events, batchBytes))
-      yield encodeWatchResponse({ ...response, fragment: !isLast }, events);
+      yield spliceWatchEvents({ ...response, fragment: !isLast }, events);
   }
 
   #remember(delivery: WatchDelivery, encodedEvents: readonly Uint8Array[] | undefined): readonly Buffer[] {
@@ -121,7 +127,7 @@ export class WatchResponseEncoder {
 
   #messagesOf(delivery: WatchDelivery, events: readonly Uint8Array[]): Buffer[] {
     const response = this.#responseOf(delivery);
-    const whole = encodeWatchResponse(response, events);
+    const whole = spliceWatchEvents(response, events);
     if (!delivery.fragment || events.length < 2 || whole.length < this.#fragmentBytesMax) return [whole];
     return this.#split(response, events);
   }
@@ -132,7 +138,7 @@ export class WatchResponseEncoder {
    */
   #split(response: WatchResponse, events: readonly Uint8Array[]): Buffer[] {
     const fragment = { ...response, fragment: true };
-    const emptyBytes = encodeWatchResponse(fragment, []).length;
+    const emptyBytes = encodeWatchResponse(fragment).length;
     const messages: Buffer[] = [];
     let start = 0;
     while (start < events.length) {
@@ -142,9 +148,7 @@ export class WatchResponseEncoder {
         bytes += fieldBytes(events[end]?.length ?? 0);
         if (end > start && bytes >= this.#fragmentBytesMax) break;
       }
-      messages.push(
-        encodeWatchResponse(end === events.length ? response : fragment, events.slice(start, end)),
-      );
+      messages.push(spliceWatchEvents(end === events.length ? response : fragment, events.slice(start, end)));
       start = end;
     }
     return messages;
@@ -164,9 +168,9 @@ function isSameMessage(a: WatchDelivery, b: WatchDelivery): boolean {
  * form one valid protobuf message.
  */
 function* partsOf(response: WatchResponse, events: readonly WatchEvent[]): ResponseParts {
-  const parts = [encodeWatchResponse(response, [])];
+  const parts = [encodeWatchResponse(response)];
   for (const batch of inBatches(events, BATCH_BYTES)) {
-    parts.push(encodeWatchResponse(NOTHING, batch.events));
+    parts.push(spliceWatchEvents(NOTHING, batch.events));
     yield;
   }
   return parts;

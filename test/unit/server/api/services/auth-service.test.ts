@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
 import {
   decodeAuthenticateResponse,
+  decodeAuthRecords,
   decodeAuthRoleGetResponse,
   decodeAuthStatusResponse,
   decodeAuthUserGetResponse,
   encodeAuthenticateRequest,
+  encodeAuthRecords,
   encodeAuthRoleAddRequest,
   encodeAuthRoleGetRequest,
   encodeAuthUserAddRequest,
@@ -12,9 +14,8 @@ import {
   encodeAuthUserGetRequest,
   encodeAuthUserGrantRoleRequest,
 } from "../../../../../src/codec/index.ts";
-import { EMPTY, toUtf8 } from "../../../../../src/lib/bytes.ts";
+import { EMPTY, fromBytes, toBytes, toUtf8 } from "../../../../../src/lib/bytes.ts";
 import { StatusError } from "../../../../../src/lib/errors.ts";
-import { decodeAuthRecords, encodeAuthRecords } from "../../../../../src/server/auth/index.ts";
 import { encodeCommand } from "../../../../../src/server/state/index.ts";
 import { startTestNode, type TestNode } from "../../../../support/test-node.ts";
 import { FakeApi } from "../fake-call.ts";
@@ -123,7 +124,9 @@ describe("Auth service", () => {
     await call("AuthEnable", NOTHING);
     const { users } = node.authorizer;
     const token = await authenticate("alice", "hers");
-    users.restore(encodeAuthRecords({ ...decodeAuthRecords(users.encoded()), tokenKey: EMPTY }));
+    users.restore(
+      fromBytes(encodeAuthRecords({ ...decodeAuthRecords(toBytes(users.encoded())), tokenKey: EMPTY })),
+    );
     await assert.rejects(call("UserGet", encodeAuthUserGetRequest({ name: "alice" }), token), {
       code: "authTokenInvalid",
     });

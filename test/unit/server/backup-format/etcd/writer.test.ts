@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { alarmAction, alarmType } from "../../../../../src/codec/index.ts";
-import { EMPTY, fromUtf8 } from "../../../../../src/lib/bytes.ts";
+import { alarmAction, alarmType, decodeAuthRecords } from "../../../../../src/codec/index.ts";
+import { EMPTY, fromUtf8, toBytes } from "../../../../../src/lib/bytes.ts";
 import { createPrng } from "../../../../../src/lib/prng.ts";
-import { authChange, decodeAuthRecords } from "../../../../../src/server/auth/index.ts";
+import { authChange } from "../../../../../src/server/auth/index.ts";
 import { BoltReader } from "../../../../../src/server/backup-format/bolt/index.ts";
 import { authBuckets, authRecordsOf } from "../../../../../src/server/backup-format/etcd/auth.ts";
 import { encodeBackup } from "../../../../../src/server/backup-format/etcd/index.ts";
@@ -71,8 +71,8 @@ describe("encodeBackup", () => {
       ["authRevision", number(6)],
     ]);
     assert.deepEqual(await bucket("authRoles"), [["r", "\n\x01r\x12\x08\x08\x02\x12\x01a\x1a\x01b"]]);
-    const before = decodeAuthRecords(state.authorizer.users.encoded());
-    const after = decodeAuthRecords(authRecordsOf(authBuckets(state.authorizer.users.encoded())));
+    const before = decodeAuthRecords(toBytes(state.authorizer.users.encoded()));
+    const after = decodeAuthRecords(toBytes(authRecordsOf(authBuckets(state.authorizer.users.encoded()))));
     assert.deepEqual(after, {
       ...before,
       tokenKey: EMPTY,

@@ -129,9 +129,10 @@ describe("Proposing commands to Raft", () => {
     raw.leader = 2n;
     proposals.requeueFromEarlierTerms(2);
     proposer.proposeQueued();
-    assert.deepEqual(taken.slice(2).map(decodeCommand), [
-      { id: { ...incarnation, sequence: 1 }, command: { ...grant, leaseTimeMs: LEASE_TIME_UNKNOWN } },
-    ]);
+    assert.deepEqual(
+      taken.slice(2).map((data) => decodeCommand(data)),
+      [{ id: { ...incarnation, sequence: 1 }, command: { ...grant, leaseTimeMs: LEASE_TIME_UNKNOWN } }],
+    );
   });
 
   it("rejects commands while the applied index lags too far behind the commit index", async () => {

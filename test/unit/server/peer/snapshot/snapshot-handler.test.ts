@@ -3,8 +3,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { DecodeError } from "../../../../../src/lib/errors.ts";
 import { crc32 } from "../../../../../src/lib/hash/crc32.ts";
 import { createDigest } from "../../../../../src/lib/hash/sha256.ts";
-import { encodeSnapshotRecord } from "../../../../../src/server/peer/snapshot/snapshot-record.ts";
-import { FRAME_HEADER_BYTES } from "../../../../../src/server/peer/stream/frame.ts";
+import { encodeSnapshotRecord, FRAME_HEADER_BYTES } from "../../../../../src/server/peer/stream/frame.ts";
 import { messageType } from "../../../../../src/server/raft/index.ts";
 import {
   memberHeaders,

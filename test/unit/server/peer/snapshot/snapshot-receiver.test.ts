@@ -6,8 +6,7 @@ import { DecodeError } from "../../../../../src/lib/errors.ts";
 import { createDigest } from "../../../../../src/lib/hash/sha256.ts";
 import { peerLimits } from "../../../../../src/server/peer/limits.ts";
 import { SnapshotReceiver } from "../../../../../src/server/peer/snapshot/snapshot-receiver.ts";
-import { encodeSnapshotRecord } from "../../../../../src/server/peer/snapshot/snapshot-record.ts";
-import { FRAME_HEADER_BYTES } from "../../../../../src/server/peer/stream/frame.ts";
+import { encodeSnapshotRecord, FRAME_HEADER_BYTES } from "../../../../../src/server/peer/stream/frame.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 import { snapshotMessage } from "../peer-fixture.ts";
 

@@ -3,9 +3,9 @@ import { DecodeError } from "../../../../../src/lib/errors.ts";
 import {
   decodeSnapshotRecord,
   encodeSnapshotRecord,
+  FRAME_HEADER_BYTES,
   type SnapshotRecord,
-} from "../../../../../src/server/peer/snapshot/snapshot-record.ts";
-import { FRAME_HEADER_BYTES } from "../../../../../src/server/peer/stream/frame.ts";
+} from "../../../../../src/server/peer/stream/frame.ts";
 import { emptyConfState } from "../../../../../src/server/raft/index.ts";
 import { referenceCodec } from "../../../codec/reference.ts";
 import { snapshotMessage } from "../peer-fixture.ts";
@@ -24,7 +24,7 @@ describe("Snapshot record encoding", () => {
     }
   });
 
-  it("matches the schema in proto/metastore.proto", () => {
+  it("matches the schema in proto/peer.proto", () => {
     const { decode } = referenceCodec("metastorepb.SnapshotRecord");
     const [message, chunk, end] = records.map((record) =>
       decode(encodeSnapshotRecord(record).subarray(FRAME_HEADER_BYTES)),

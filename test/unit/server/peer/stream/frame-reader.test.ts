@@ -8,8 +8,8 @@ const BYTES_MAX = 1_000_000;
 
 function frameOf(payload: Buffer): Buffer {
   return payload.length === 0
-    ? encodeFramed(() => {})
-    : encodeFramed((writer) => writer.rawBytes(0x0a, payload));
+    ? encodeFramed(() => {}, undefined)
+    : encodeFramed((writer, bytes) => writer.rawBytes(0x0a, bytes), payload);
 }
 
 function readAll(chunks: readonly Buffer[], bytesMax = BYTES_MAX): Buffer[] {

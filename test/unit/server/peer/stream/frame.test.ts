@@ -10,6 +10,41 @@ const bounds = { messagesPerFrameMax: 10, entriesPerFrameMax: 10 };
 const payloadOf = (frame: Buffer): Buffer => frame.subarray(FRAME_HEADER_BYTES);
 
 describe("Peer frame encoding", () => {
+  it("writes and reads every field as earlier builds did", () => {
+    const confState = {
+      voters: [2n ** 64n - 1n],
+      learners: [2n],
+      votersOutgoing: [3n],
+      learnersNext: [4n],
+      autoLeave: true,
+    };
+    const full = {
+      type: 3,
+      to: 1n,
+      from: 2n,
+      term: 3,
+      logTerm: 4,
+      index: 5,
+      entries: [{ term: 6, index: 7, type: 1, data: Buffer.from("d") }],
+      commit: 8,
+      reject: true,
+      rejectHint: 9,
+      context: Buffer.from("c"),
+      hardState: undefined,
+      snapshot: { metadata: { confState, index: 10, term: 11 }, data: Buffer.from("s") },
+      responses: [],
+    } as const;
+    const call = { id: 12, method: "m", body: Buffer.from("b"), error: "e" };
+    const frame = { messages: [full], ping: 13, pong: 14, call };
+    const bytes = Buffer.from(
+      "570000009345189c0a440803100118022003280430053a0908011006180722016440084a220a0173121d0a170a0affff" +
+        "ffffffffffffff011201021a01032201042801100a180b50015809620163100d180e220b080c12016d1a0162220165",
+      "hex",
+    );
+    assert.deepEqual(encodeFrame(frame), bytes);
+    assert.deepEqual(decodeFrame(payloadOf(bytes), bounds), frame);
+  });
+
   it("starts each frame with the payload's length and checksum", () => {
     const frame = encodeFrame({ messages: [message(messageType.heartbeat, 1n, 2n)], ping: 3, pong: 0 });
     assert.equal(frame.readUInt32LE(0), frame.length - FRAME_HEADER_BYTES);

@@ -3,12 +3,13 @@ import fc from "fast-check";
 import { Reader, Writer } from "../../../../../src/codec/index.ts";
 import { AssertionError } from "../../../../../src/lib/assert.ts";
 import { DecodeError } from "../../../../../src/lib/errors.ts";
+import { peerLimits } from "../../../../../src/server/peer/limits.ts";
+import { decodeFrame, encodeFrame, FRAME_HEADER_BYTES } from "../../../../../src/server/peer/stream/frame.ts";
 import {
-  isPeerMessageType,
-  MessageReader,
-  messageBytes,
-  writeMessage,
-} from "../../../../../src/server/peer/stream/message-codec.ts";
+  readPeerMessage,
+  writePeerMessage,
+} from "../../../../../src/server/peer/stream/peer-messages.generated.ts";
+import { isPeerMessageType, messageBytes } from "../../../../../src/server/peer/stream/raft-messages.ts";
 import {
   type ConfState,
   type Entry,
@@ -77,12 +78,12 @@ const writer = new Writer();
 
 function encode(each: Message): Buffer {
   writer.begin();
-  writeMessage(writer, each);
+  writePeerMessage(writer, each);
   return writer.finish();
 }
 
 function decode(encoded: Uint8Array, entriesMax = 1_000): Message {
-  return new MessageReader(entriesMax).read(new Reader(encoded));
+  return readPeerMessage(new Reader(encoded, { budgets: { entries: entriesMax, memberIds: 100 } }));
 }
 
 const reference = referenceCodec("metastorepb.PeerMessage");
@@ -137,7 +138,7 @@ describe("Peer message codec", () => {
     );
   });
 
-  it("interoperates with a reference encoder for proto/metastore.proto", () => {
+  it("interoperates with a reference encoder for proto/peer.proto", () => {
     fc.assert(
       fc.property(messages, (each) => {
         assert.deepEqual(reference.decode(encode(each)), wireOf(each));
@@ -206,11 +207,18 @@ describe("Peer message codec", () => {
       const metadata = { index: 9, term: 2, confState };
       return message(messageType.snap, 1n, 2n, { snapshot: { metadata, data: Buffer.alloc(0) } });
     };
-    assert.equal(decode(encode(named(10_000))).snapshot?.metadata.confState.voters.length, 5_000);
-    assert.throws(() => decode(encode(named(10_002))), { name: "DecodeError", message: /too many members/ });
+    const payloadOf = (count: number): Buffer =>
+      encodeFrame({ messages: [named(count)], ping: 0, pong: 0 }).subarray(FRAME_HEADER_BYTES);
+    const [accepted] = decodeFrame(payloadOf(10_000), peerLimits).messages;
+    assert.equal(accepted?.snapshot?.metadata.confState.voters.length, 5_000);
+    assert.throws(() => decodeFrame(payloadOf(10_002), peerLimits), {
+      name: "DecodeError",
+      message: /too many members/,
+    });
     // Protobuf keeps only the last of several snapshot fields, but all of them are decoded and so count
     // towards the limit.
-    const bytes = encode(named(6_000));
+    const bytes = encode(named(60));
+    assert.equal(decode(bytes).snapshot?.metadata.confState.voters.length, 30);
     assert.throws(() => decode(Buffer.concat([bytes, bytes])), /too many members/);
   });
 
