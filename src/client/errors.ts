@@ -215,7 +215,7 @@ const namesByText = new Map<string, ErrorName>(
 /**
  * Returns the name of the server error with this text. As in etcd's clients, the text identifies the error.
  */
-export function errorNameOf(message: string): ErrorName | undefined {
+function errorNameOf(message: string): ErrorName | undefined {
   return namesByText.get(message);
 }
 

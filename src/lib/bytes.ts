@@ -87,13 +87,3 @@ export function prefixEnd(prefix: ByteString): ByteString {
   }
   return OPEN_END;
 }
-
-/**
- * Returns true if `key` is in the range [start, rangeEnd). As in etcd's API, an empty `rangeEnd` selects only
- * `start`, and OPEN_END means no upper bound.
- */
-export function inRange(key: ByteString, start: ByteString, rangeEnd: ByteString): boolean {
-  if (rangeEnd === EMPTY) return key === start;
-  if (key < start) return false;
-  return rangeEnd === OPEN_END || key < rangeEnd;
-}

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import type { MaybePromise } from "../../src/lib/async/maybe-promise.ts";
-import { type ByteString, EMPTY, inRange, OPEN_END } from "../../src/lib/bytes.ts";
+import { type ByteString, EMPTY, OPEN_END } from "../../src/lib/bytes.ts";
 import type {
   Engine,
   EngineStats,
@@ -13,6 +13,7 @@ import type {
   RecordCursor,
   VersionedRecord,
 } from "../../src/server/storage/engine.ts";
+import { inRange } from "../support/in-range.ts";
 
 /** An empty engine for one test. */
 export interface EngineUnderTest {

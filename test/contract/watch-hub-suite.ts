@@ -6,9 +6,9 @@
 import { strict as assert } from "node:assert";
 import fc from "fast-check";
 import type { WatchCreateRequest, WatchId } from "../../src/codec/index.ts";
-import { inRange } from "../../src/lib/bytes.ts";
 import type { WatchDelivery, WatchStream } from "../../src/server/mvcc/index.ts";
 import type { VersionedRecord } from "../../src/server/storage/index.ts";
+import { inRange } from "../support/in-range.ts";
 import { yieldControl } from "../unit/server/mvcc/store-fixture.ts";
 import {
   bytes,

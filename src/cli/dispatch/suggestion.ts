@@ -30,7 +30,7 @@ function hasPrefix(word: string, start: string): boolean {
  * Returns the Levenshtein distance: the number of insertions, deletions and replacements that turn one string
  * into the other.
  */
-export function editDistance(left: string, right: string): number {
+function editDistance(left: string, right: string): number {
   let row = Array.from({ length: right.length + 1 }, (_, index) => index);
   for (let i = 1; i <= left.length; i++) {
     const next = [i];

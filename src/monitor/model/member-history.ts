@@ -15,7 +15,7 @@ export interface MemberRates {
   readonly deletes: number | undefined;
 }
 
-export const noRates: MemberRates = {
+const noRates: MemberRates = {
   puts: undefined,
   ranges: undefined,
   txns: undefined,

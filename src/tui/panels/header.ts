@@ -14,12 +14,12 @@ const healths: Record<ClusterHealth, Segment> = {
   unreachable: { text: "✖ UNREACHABLE", tone: "bad" },
 };
 
-export function healthLabel(model: ClusterModel): Segment {
+function healthLabel(model: ClusterModel): Segment {
   return healths[model.health];
 }
 
 /** Formats the voter count, such as "3/3 voters, 1 learner". */
-export function votersText({ voters, votersReady, learners }: ClusterModel): string {
+function votersText({ voters, votersReady, learners }: ClusterModel): string {
   const learning = learners === 0 ? "" : `, ${countText(learners, "learner")}`;
   return `${votersReady}/${voters} voters${learning}`;
 }

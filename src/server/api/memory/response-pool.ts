@@ -8,7 +8,7 @@ import { limits } from "../../../lib/limits.ts";
 import { type Hold, type Holder, MemoryPool, type MemoryPoolOptions } from "./memory-pool.ts";
 
 /** A response below this size never waits for memory. The cost of its stream covers it. */
-export const SMALL_RESPONSE_BYTES = 4_096;
+const SMALL_RESPONSE_BYTES = 4_096;
 /** A response below this size does not wait for a full pool if its client has read all earlier ones. */
 const MODEST_RESPONSE_BYTES = 65_536;
 /** Multiple of the limit up to which responses that are encoded in one step do not wait. */

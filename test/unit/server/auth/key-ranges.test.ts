@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { type ByteString, EMPTY, inRange, OPEN_END } from "../../../../src/lib/bytes.ts";
+import { type ByteString, EMPTY, OPEN_END } from "../../../../src/lib/bytes.ts";
 import { type KeyRange, KeyRanges } from "../../../../src/server/auth/key-ranges.ts";
+import { inRange } from "../../../support/in-range.ts";
 
 /** The letters of a small key space, which also contains the immediate successor of each one-letter key. */
 const letters = ["a", "b", "c", "d"];

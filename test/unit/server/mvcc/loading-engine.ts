@@ -1,5 +1,5 @@
 import { assert } from "../../../../src/lib/assert.ts";
-import { type ByteString, EMPTY, inRange } from "../../../../src/lib/bytes.ts";
+import { type ByteString, EMPTY } from "../../../../src/lib/bytes.ts";
 import { createPrng, type Prng } from "../../../../src/lib/prng.ts";
 import {
   type Engine,
@@ -17,6 +17,7 @@ import {
   type VersionedRecord,
 } from "../../../../src/server/storage/index.ts";
 import type { EngineUnderTest } from "../../../contract/engine-fixture.ts";
+import { inRange } from "../../../support/in-range.ts";
 
 /**
  * A test engine that keeps its records in memory but is as strict and unpredictable as the Engine contract

@@ -13,8 +13,9 @@ import type {
   TxnRequest,
   TxnResponse,
 } from "../../../../src/codec/index.ts";
-import { type ByteString, EMPTY, inRange } from "../../../../src/lib/bytes.ts";
+import { type ByteString, EMPTY } from "../../../../src/lib/bytes.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
+import { inRange } from "../../../support/in-range.ts";
 
 type State = ReadonlyMap<ByteString, KeyValue>;
 

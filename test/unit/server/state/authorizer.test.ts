@@ -1,12 +1,13 @@
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
 import { alarmAction, permissionType, type RequestOp, type TxnRequest } from "../../../../src/codec/index.ts";
-import { type ByteString, EMPTY, inRange, OPEN_END } from "../../../../src/lib/bytes.ts";
+import { type ByteString, EMPTY, OPEN_END } from "../../../../src/lib/bytes.ts";
 import { type ErrorName, RequestError } from "../../../../src/lib/errors.ts";
 import { createPrng, type Prng } from "../../../../src/lib/prng.ts";
 import { type AuthChange, authChange, type Caller, memberItself } from "../../../../src/server/auth/index.ts";
 import type { Command, StateMachine } from "../../../../src/server/state/index.ts";
 import { createState } from "../../../simulation/members/state-member.ts";
+import { inRange } from "../../../support/in-range.ts";
 
 /** Number of random pairs of request and permissions. Set ACCESS_PAIRS=1000000 for a long run. */
 const PAIRS = Number(process.env["ACCESS_PAIRS"] ?? 20_000);

@@ -1,9 +1,9 @@
 import { strict as assert } from "node:assert";
 import fc from "fast-check";
-import { inRange } from "../../../../src/lib/bytes.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import type { KeyInterval } from "../../../../src/server/storage/index.ts";
 import { IntervalTree } from "../../../../src/server/watch/interval-tree.ts";
+import { inRange } from "../../../support/in-range.ts";
 import { bytes } from "./watch-fixture.ts";
 
 const letter = fc.constantFrom("a", "b", "c", "d", "e", "ab", "bb");

@@ -11,7 +11,7 @@ export const FRAME_PAYLOAD_BYTES_MAX = 16_384;
 /** Initial size of the connection and stream flow-control windows (RFC 9113 section 6.9.2). */
 export const WINDOW_BYTES_INITIAL = 65_535;
 export const WINDOW_BYTES_MAX = 2_147_483_647;
-export const STREAM_ID_MAX = 2_147_483_647;
+const STREAM_ID_MAX = 2_147_483_647;
 
 export const frameType = {
   data: 0,

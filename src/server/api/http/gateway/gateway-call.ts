@@ -25,7 +25,7 @@ import { metadataOf } from "./caller.ts";
 const HALF_CLOSE_GRACE_MS = 500;
 
 /** Returns whether the client of an HTTP request that began `elapsedMs` ago has stopped waiting for the response. */
-export function hasClientLeft(socket: Socket, elapsedMs: number): boolean {
+function hasClientLeft(socket: Socket, elapsedMs: number): boolean {
   return socket.destroyed || (socket.readableEnded && elapsedMs >= HALF_CLOSE_GRACE_MS);
 }
 

@@ -3,7 +3,7 @@
  * avoids the normalization that URL parsers apply.
  */
 
-import { type ByteString, EMPTY } from "../../../../lib/bytes.ts";
+import type { ByteString } from "../../../../lib/bytes.ts";
 
 /** The target of an HTTP/1.1 request (RFC 9112, section 3.2), still percent-encoded. */
 export interface RequestTarget {
@@ -70,13 +70,4 @@ export function parseOptions(query: string): ReadonlyMap<string, string> {
     else options.set(part.slice(0, equals), part.slice(equals + 1));
   }
   return options;
-}
-
-/**
- * Extracts a key from a URL path by removing `prefix` and percent-decoding the rest. Returns undefined if the
- * percent-encoding is invalid.
- */
-export function keyOfPath(path: string, prefix: string): ByteString | undefined {
-  const rest = path.slice(prefix.length);
-  return rest === "" ? EMPTY : decodePercent(rest);
 }

@@ -13,7 +13,7 @@ import { readUint64, sectorBytes, writeUint64 } from "./layout.ts";
  * Version of the file format of write-ahead log segments. Files with a newer version are rejected. The magic
  * number, version and checksum have the same offsets in all versions.
  */
-export const segmentFormatVersion = 1;
+const segmentFormatVersion = 1;
 /** Size of the header of a write-ahead log segment file, which is one disk sector. */
 export const segmentHeaderBytes = sectorBytes;
 

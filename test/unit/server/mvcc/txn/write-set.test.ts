@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import type { RequestOp, TxnRequest } from "../../../../../src/codec/index.ts";
-import { inRange } from "../../../../../src/lib/bytes.ts";
 import { assertNoDuplicates } from "../../../../../src/server/mvcc/txn/write-set.ts";
+import { inRange } from "../../../../support/in-range.ts";
 import { bytes, codeOf, op, txnOf } from "../store-fixture.ts";
 
 const isDuplicate = (success: RequestOp[], failure: RequestOp[] = []): boolean =>

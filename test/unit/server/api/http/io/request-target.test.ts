@@ -3,7 +3,6 @@ import fc from "fast-check";
 import { fromBytes, toBytes } from "../../../../../../src/lib/bytes.ts";
 import {
   decodePercent,
-  keyOfPath,
   parseOptions,
   parseRequestTarget,
 } from "../../../../../../src/server/api/http/io/request-target.ts";
@@ -52,10 +51,10 @@ describe("Parsing the URL (request target) of an HTTP request", () => {
   });
 
   it("leaves plus signs, dot segments and double slashes unchanged", () => {
-    assert.equal(keyOfPath("/a+b", "/"), "a+b");
-    assert.equal(keyOfPath("/a/../b", "/"), "a/../b");
-    assert.equal(keyOfPath("//a//b/", "/"), "/a//b/");
-    assert.equal(keyOfPath("/v1/keys/", "/v1/keys/"), "");
+    assert.equal(decodePercent("a+b"), "a+b");
+    assert.equal(decodePercent("a/../b"), "a/../b");
+    assert.equal(decodePercent("/a//b/"), "/a//b/");
+    assert.equal(decodePercent(""), "");
   });
 
   it("parses options with and without values, and keeps the last of repeated options", () => {
