@@ -109,7 +109,7 @@ export const compatibilityFlags: readonly CompatibilityFlag[] = [
   // In etcd, these flags take a value only after "=".
   ...obsoleteNames.map((name) => legacy(name, "boolean", "", "{flag} is ignored: etcd ignores it too")),
 
-  // These warnings start with etcd's own wording.
+  // These warnings start with etcd's own wording, which TestEtcdDeprecatedFlags in its e2e suite matches on.
   legacy(
     "max-snapshots",
     "integer",
