@@ -45,6 +45,7 @@ const modules = [
 
 /** Files other than index.ts through which a module may be imported. */
 const additionalEntryPoints = {
+  codec: ["json/txn-document"],
   monitor: ["model/index"],
   "server/api": ["transport/transport", "http/index", "grpc/index", "services/index"],
 };
@@ -149,6 +150,13 @@ module.exports = {
       severity: "error",
       from: { path: "^src/", pathNot: "^src/tls/x509\\.ts$" },
       to: { path: "^src/tls/x509\\.ts$|@peculiar/", dynamic: false },
+    },
+    {
+      name: "txn-document-on-demand",
+      comment: "The transaction document needs zod, which only the REST API may load at once.",
+      severity: "error",
+      from: { path: "^src/", pathNot: "^src/server/api/http/rest/" },
+      to: { path: "^src/codec/json/txn-document\\.ts$", dynamic: false },
     },
     {
       name: "deterministic-core",

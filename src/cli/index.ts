@@ -45,8 +45,7 @@ export {
 export { parseLeaseId } from "./input/lease-id.ts";
 export { newPasswordFlags, newPasswordOf } from "./input/new-password.ts";
 export { linesOfStdin, readInput, takeStdin } from "./input/stdin.ts";
-export { parseTxn, readTxnText, type TxnFormat } from "./input/txn-document.ts";
-export { toTxnRequest } from "./input/txn-spec.ts";
+export { parseTxn, readTxnText, type TxnFormat } from "./input/txn-file.ts";
 export { splitWords, withLineNumber } from "./input/txn-text.ts";
 export { MemberChangeCommand, memberArg } from "./member-command.ts";
 export { printAlarms } from "./output/alarm-printer.ts";

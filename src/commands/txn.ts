@@ -14,7 +14,6 @@ import {
   type TxnFormat,
   toLine,
   toPutRecord,
-  toTxnRequest,
   withProgramName,
 } from "../cli/index.ts";
 import type { OperationResult, TxnResult } from "../client/index.ts";
@@ -45,7 +44,9 @@ In YAML or JSON, each item is either a line of the text format or a mapping.
   then: [{put: {key: /config/color, value: green}}, "del /config/old --prefix"]
   else: [{get: {key: /config/color}}]
 
-Conditions compare version, create, mod, value or lease with = != < >. The operations are put, get and del. In a mapping, del is spelled delete, and txn nests a transaction.
+Conditions compare version, create, mod, value or lease with = != < >. The operations are put, get and del. In a mapping, del is spelled delete, and txn nests a transaction. The mappings are those of POST /v1/txn, so arbitrary bytes go in keyB64, valueB64 and rangeEndB64.
+
+A delete of all keys, such as an empty key with --prefix, requires --yes, or "all: true" in its mapping.
 
 Exits with code 6 if the conditions fail and there are no else operations. If the else operations run, the exit code is 0.`;
   static override examples = [
@@ -63,6 +64,7 @@ Exits with code 6 if the conditions fail and there are no else operations. If th
       options: ["text", "yaml", "json"] as const,
       description: "Format of the transaction. Default: detected automatically.",
     })(),
+    yes: Flags.boolean({ char: "y", description: "Confirm deleting all keys in the store." }),
   };
 
   protected override async execute(): Promise<void> {
@@ -73,13 +75,14 @@ Exits with code 6 if the conditions fail and there are no else operations. If th
       out.notice(withProgramName('Enter the transaction (see "metastore txn --help"), then press Ctrl-D:'));
     }
     const source = readTxnText(await readInput(path));
-    const spec = await parseTxn(source, flags.format ?? formatsByExtension.get(extname(path).toLowerCase()));
-    const { client, library } = await this.connect(flags);
-    const result = await client.kv.commit(toTxnRequest(library, spec));
+    const format = flags.format ?? formatsByExtension.get(extname(path).toLowerCase());
+    const request = await parseTxn(source, format, flags.yes);
+    const { client } = await this.connect(flags);
+    const result = await client.kv.commit(request);
     if (out.isJson) await out.json(toRecord(result));
     else await print(out, result);
     out.remark(`rev ${result.header.revision}`);
-    if (!result.succeeded && spec.failure.length === 0) throw new ExitWith(exitCode.conditionFailed);
+    if (!result.succeeded && request.failure.length === 0) throw new ExitWith(exitCode.conditionFailed);
   }
 }
 

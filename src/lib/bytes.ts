@@ -87,3 +87,8 @@ export function prefixEnd(prefix: ByteString): ByteString {
   }
   return OPEN_END;
 }
+
+/** Returns true if the range [start, rangeEnd) contains every possible key. The smallest key is a zero byte. */
+export function isEveryKey(start: ByteString, rangeEnd: ByteString): boolean {
+  return start <= "\0" && rangeEnd === OPEN_END;
+}

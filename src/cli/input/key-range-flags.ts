@@ -41,7 +41,7 @@ export function toTarget(
   if ([rangeEnd !== undefined, flags.prefix, flags["from-key"]].filter(Boolean).length > 1)
     throw new UsageError(
       "conflicting options were given for the key range",
-      "use only one of RANGE_END, --prefix and --from-key (in a YAML or JSON transaction: rangeEnd, prefix and fromKey)",
+      "use only one of RANGE_END, --prefix and --from-key",
     );
   if (flags.prefix) return helpers.prefix(key);
   if (flags["from-key"]) return helpers.fromKey(key);

@@ -1,16 +1,18 @@
-/** Parses etcdctl's text format for transactions, and splits the lines of `txn` and `batch` into words. */
+/**
+ * Converts etcdctl's text format for transactions to a transaction document, whose schema then validates the
+ * numbers, ids and ranges. Also splits the lines of `txn` and `batch` into words.
+ */
 
 import { isUtf8 } from "node:buffer";
 import { UsageError } from "../../lib/errors.ts";
 import { parseBooleanFlag } from "../dispatch/boolean-flags.ts";
-import type { CompareSpec, OperationSpec, TxnSpec } from "./txn-spec.ts";
 
 /**
  * Parses a transaction in etcdctl's text format: the comparisons, the success operations and the failure
  * operations, in three blocks separated by empty lines. Missing blocks are empty.
  * @throws UsageError with the number of the invalid line.
  */
-export function parseTxnText(text: string): TxnSpec {
+export function parseTxnText(text: string): object {
   const blocks: { line: string; number: number }[][] = [[]];
   text.split(/\r?\n/).forEach((line, index) => {
     if (/^[ \t]*$/.test(line)) blocks.push([]);
@@ -30,11 +32,8 @@ export function parseTxnText(text: string): TxnSpec {
       withLineNumber(number, () => (index === 0 ? parseCompare(line) : parseOperation(line))),
     ),
   );
-  return {
-    compare: compare as CompareSpec[],
-    success: success as OperationSpec[],
-    failure: failure as OperationSpec[],
-  };
+  // biome-ignore lint/suspicious/noThenProperty: the format has this field, and its value is never a function.
+  return { if: compare, then: success, else: failure };
 }
 
 /**
@@ -50,7 +49,7 @@ export function withLineNumber<T>(line: number, parse: () => T): T {
   }
 }
 
-const targets = new Map<string, CompareSpec["target"]>([
+const targets = new Map([
   ["ver", "version"],
   ["version", "version"],
   ["c", "create"],
@@ -69,7 +68,7 @@ const compareLine =
  * Parses one comparison, such as `mod("key") > "0"`.
  * @throws UsageError if the line is not a valid comparison.
  */
-export function parseCompare(line: string): CompareSpec {
+export function parseCompare(line: string): object {
   const match = compareLine.exec(line);
   const target = targets.get(match?.[1]?.toLowerCase() ?? "");
   if (!match || target === undefined) {
@@ -88,7 +87,7 @@ export function parseCompare(line: string): CompareSpec {
   if (key === undefined || operand === undefined || moreKeys.length > 0 || moreOperands.length > 0) {
     throw new UsageError(`not a comparison: ${line}`, "quote keys and values that contain spaces");
   }
-  return { target, key, op: match[3] as CompareSpec["op"], operand };
+  return { key, op: match[3], [target]: operand };
 }
 
 /**
@@ -121,7 +120,7 @@ type OperationName = keyof typeof operationFlags;
  * Parses one operation, such as `put key "a value" --lease 1f`, `get key --prefix` or `del a c`.
  * @throws UsageError if the line is not a valid operation.
  */
-export function parseOperation(line: string): OperationSpec {
+export function parseOperation(line: string): object {
   const [name, ...words] = splitWords(line, unquotedWord);
   if (name === undefined || !Object.hasOwn(operationFlags, name)) {
     throw new UsageError(`not an operation: ${line}`, 'start the line with "get", "put" or "del"');
@@ -135,8 +134,7 @@ export function parseOperation(line: string): OperationSpec {
   if (name === "put") {
     if (second === undefined && !has("ignore-value"))
       throw new UsageError(`missing value: ${line}`, "put KEY VALUE");
-    return {
-      kind: "put",
+    const put = {
       key,
       value: second ?? "",
       lease: flags.get("lease"),
@@ -144,17 +142,18 @@ export function parseOperation(line: string): OperationSpec {
       ignoreValue: has("ignore-value"),
       ignoreLease: has("ignore-lease"),
     };
+    return { put };
   }
   const range = { key, rangeEnd: second, prefix: has("prefix"), fromKey: has("from-key") };
-  if (name === "del") return { kind: "delete", ...range, previous: has("prev", "prev-kv") };
-  return {
-    kind: "get",
+  if (name === "del") return { delete: { ...range, previous: has("prev", "prev-kv") } };
+  const get = {
     ...range,
     revision: flags.get("rev"),
     limit: flags.get("limit"),
     keysOnly: has("keys", "keys-only"),
     countOnly: has("count", "count-only"),
   };
+  return { get };
 }
 
 function splitFlags(

@@ -27,13 +27,18 @@ const literals = new Map<string, unknown>([
 ]);
 
 /**
- * Parses JSON text. An integer that a JavaScript number cannot safely hold is returned as a string.
+ * Parses JSON text. An integer that a JavaScript number cannot safely hold is returned as a string. With
+ * `keepsNumberText`, so is every other number.
  *
  * @throws DecodeError if the text is malformed, is nested too deeply or contains more than `valuesMax`
  *   values, or if an object repeats a property name or has more than 100 properties.
  */
-export function parseJson(text: string, valuesMax: number = limits.httpGatewayRequestValuesMax): unknown {
-  const reader = new JsonParser(text, valuesMax);
+export function parseJson(
+  text: string,
+  valuesMax: number = limits.httpGatewayRequestValuesMax,
+  keepsNumberText = false,
+): unknown {
+  const reader = new JsonParser(text, valuesMax, keepsNumberText);
   const value = reader.value(0);
   reader.end();
   return value;
@@ -42,12 +47,14 @@ export function parseJson(text: string, valuesMax: number = limits.httpGatewayRe
 class JsonParser {
   readonly #text: string;
   readonly #valuesMax: number;
+  readonly #keepsNumberText: boolean;
   #values = 0;
   #at = 0;
 
-  constructor(text: string, valuesMax: number) {
+  constructor(text: string, valuesMax: number, keepsNumberText: boolean) {
     this.#text = text;
     this.#valuesMax = valuesMax;
+    this.#keepsNumberText = keepsNumberText;
   }
 
   value(depth: number): unknown {
@@ -150,6 +157,7 @@ class JsonParser {
   #number(): number | string {
     const found = this.#match(number);
     if (found === "") throw this.#unexpected();
+    if (this.#keepsNumberText) return found;
     const value = Number(found);
     return /^-?\d+$/.test(found) && !Number.isSafeInteger(value) ? found : value;
   }

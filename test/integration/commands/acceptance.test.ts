@@ -367,6 +367,16 @@ describe("CLI commands against a single server", function () {
     assert.equal((await client.kv.get("t"))?.string(), "3");
   });
 
+  it("txn deletes every key only with --yes", async () => {
+    await client.kv.put("survivor", "1");
+    const document = '{"then":[{"delete":{"key":"","prefix":true}}]}';
+    const { exitCode, stderr } = await run(["txn"], document);
+    assert.equal(exitCode, 2, stderr);
+    assert.notEqual(await client.kv.get("survivor"), undefined);
+    assert.equal((await run(["txn", "--yes"], document)).exitCode, 0);
+    assert.equal(await client.kv.get("survivor"), undefined);
+  });
+
   it("grants, shows, renews and revokes leases, and deletes their keys", async () => {
     const { id, ttl } = JSON.parse(await text(["lease", "grant", "60", "-o", "json"]));
     assert.equal(ttl, 60);

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
 import { clientPemFlags, readCaFile } from "../../../src/cli/input/pem-files.ts";
-import { parseTxn } from "../../../src/cli/input/txn-document.ts";
 import { withEnvironment } from "../../../src/client/client.ts";
+import { parseTxn } from "../../../src/cli/input/txn-file.ts";
 import { connect } from "../../../src/client/index.ts";
 
 const secret = "987654";

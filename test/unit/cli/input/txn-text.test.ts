@@ -1,8 +1,7 @@
 import assert from "node:assert/strict";
 import { isUtf8 } from "node:buffer";
 import fc from "fast-check";
-import { parseTxn, readTxnText } from "../../../../src/cli/input/txn-document.ts";
-import { toTxnRequest } from "../../../../src/cli/input/txn-spec.ts";
+import { parseTxn, readTxnText } from "../../../../src/cli/input/txn-file.ts";
 import {
   parseCompare,
   parseOperation,
@@ -10,25 +9,23 @@ import {
   splitWords,
 } from "../../../../src/cli/input/txn-text.ts";
 import { toLine } from "../../../../src/cli/output/escape.ts";
-import * as library from "../../../../src/client/index.ts";
+import { allKeys, between, compare, op, prefix } from "../../../../src/client/index.ts";
+
+const operationOf = async (line: string) => (await parseTxn(`\n${line}`, "text")).success[0];
 
 describe("transaction text parser", () => {
-  it("parses comparisons, success operations and failure operations separated by empty lines", () => {
-    const spec = parseTxnText('mod("k 1") > "0"\nver(k)="3"\n\nput k "v v"\n\nget k --prefix\ndel a c\n\n');
-    assert.deepEqual(spec.compare, [
-      { target: "mod", key: "k 1", op: ">", operand: "0" },
-      { target: "version", key: "k", op: "=", operand: "3" },
-    ]);
-    assert.equal(spec.success.length, 1);
-    assert.deepEqual(
-      spec.failure.map((operation) => operation.kind),
-      ["get", "delete"],
-    );
+  it("parses comparisons, success operations and failure operations separated by empty lines", async () => {
+    const text = 'mod("k 1") > "0"\nver(k)="3"\n\nput k "v v"\n\nget k --prefix\ndel a c\n\n';
+    assert.deepEqual(await parseTxn(text), {
+      compare: [compare.modRevision("k 1").greaterThan(0), compare.version("k").equals(3)],
+      success: [op.put("k", "v v")],
+      failure: [op.range(prefix("k")), op.delete(between("a", "c"))],
+    });
   });
 
-  it("allows empty or missing blocks, but no more than three", () => {
-    assert.deepEqual(parseTxnText("\nput a 1\n").success.length, 1);
-    assert.deepEqual(parseTxnText(""), { compare: [], success: [], failure: [] });
+  it("allows empty or missing blocks, but no more than three", async () => {
+    assert.deepEqual(await operationOf("put a 1\n"), op.put("a", "1"));
+    assert.deepEqual(await parseTxn(""), { compare: [], success: [], failure: [] });
     assert.throws(() => parseTxnText("\nput a 1\n\n\n\nput b 2\n"), /line 6: .*three blocks/);
   });
 
@@ -48,14 +45,14 @@ describe("transaction text parser", () => {
       ["val", "value"],
       ["lease", "lease"],
     ]) {
-      assert.equal(parseCompare(`${short}("k") != "1"`).target, target);
+      assert.deepEqual(parseCompare(`${short}("k") != "1"`), { key: "k", op: "!=", [target!]: "1" });
     }
   });
 
   it("rejects ==, >= and <= instead of reading the second character as part of the value", () => {
     for (const sign of ["==", ">=", "<=", "!=="])
       assert.throws(() => parseCompare(`value(k) ${sign}"x"`), /not a comparison/);
-    assert.equal(parseCompare('value(k) = "=x"').operand, "=x");
+    assert.deepEqual(parseCompare('value(k) = "=x"'), { key: "k", op: "=", value: "=x" });
     assert.throws(() => parseCompare("value(k)==f(x)=y"), /not a comparison/);
     // etcdctl treats backquotes as quotes.
     for (const line of ["value(k) = `v`", "value(`k`) = v"])
@@ -64,44 +61,44 @@ describe("transaction text parser", () => {
 
   it("accepts parentheses and quotes inside a quoted comparison key", () => {
     for (const key of ["a)=b", 'a") = "b', "(')"])
-      assert.equal(parseCompare(`value("${key.replaceAll('"', '\\"')}") = "x"`).key, key);
+      assert.deepEqual(parseCompare(`value("${key.replaceAll('"', '\\"')}") = "x"`), {
+        key,
+        op: "=",
+        value: "x",
+      });
   });
 
-  it("accepts flag values after a space or an equals sign, and -- before a key with dashes", () => {
-    const put = parseOperation("put k v --lease=1f --prev-kv");
-    assert.deepEqual(put.kind === "put" && [put.lease, put.previous], ["1f", true]);
-    const get = parseOperation("get --limit 3 -- --k");
-    assert.deepEqual(get.kind === "get" && [get.key, get.limit], ["--k", "3"]);
+  it("accepts flag values after a space or an equals sign, and -- before a key with dashes", async () => {
+    assert.deepEqual(
+      await operationOf("put k v --lease=1f --prev-kv"),
+      op.put("k", "v", { lease: 0x1fn, previous: true }),
+    );
+    assert.deepEqual(await operationOf("get --limit 3 -- --k"), op.range("--k", { limit: 3 }));
     assert.throws(() => parseOperation("get k --bogus"), /no flag --bogus/);
     assert.throws(() => parseOperation("get k --limit"), /requires a value/);
   });
 
-  it("parses boolean flag values as Go does, so that --prefix=0 does not delete a range", () => {
-    const isRange = (line: string): boolean => {
-      const operation = parseOperation(line);
-      return operation.kind === "delete" && operation.prefix;
-    };
+  it("parses boolean flag values as Go does, so that --prefix=0 does not delete a range", async () => {
     for (const off of ["0", "f", "false", "F", "FALSE"])
-      assert.equal(isRange(`del a --prefix=${off}`), false);
-    for (const on of ["1", "t", "true", "T"]) assert.equal(isRange(`del a --prefix=${on}`), true);
-    assert.equal(isRange("del a --prefix --prefix=false"), false);
+      assert.deepEqual(await operationOf(`del a --prefix=${off}`), op.delete("a"));
+    for (const on of ["1", "t", "true", "T"])
+      assert.deepEqual(await operationOf(`del a --prefix=${on}`), op.delete(prefix("a")));
+    assert.deepEqual(await operationOf("del a --prefix --prefix=false"), op.delete("a"));
     assert.throws(
       () => parseOperation("del a --prefix=no"),
       /invalid value for the boolean flag --prefix: "no"/,
     );
   });
 
-  it("rejects a single-dash flag instead of treating it as a key, as in del -prefix tmp/", () => {
+  it("rejects a single-dash flag instead of treating it as a key, as in del -prefix tmp/", async () => {
     for (const line of ["del -prefix tmp/", "del -p tmp/", "get a -p", "del -5 a", "put k -ignore-value"])
       assert.throws(() => parseOperation(line), /has no flag -\w/, line);
     for (const [line, key, value] of [
       ["put k -5", "k", "-5"],
       ["put - -", "-", "-"],
       ["put -- -k -v", "-k", "-v"],
-    ] as const) {
-      const put = parseOperation(line);
-      assert.deepEqual(put.kind === "put" && [put.key, put.value], [key, value]);
-    }
+    ] as const)
+      assert.deepEqual(await operationOf(line), op.put(key, value));
   });
 
   it("rejects operations and flags named after Object.prototype members", () => {
@@ -109,26 +106,20 @@ describe("transaction text parser", () => {
     assert.throws(() => parseOperation("del a --constructor b"), /no flag --constructor/);
   });
 
-  it("does not split words at a no-break space or a carriage return", () => {
+  it("does not split words at a no-break space or a carriage return", async () => {
     assert.deepEqual(splitWords("del a\u00a0b\tc\rd"), ["del", "a\u00a0b", "c\rd"]);
-    const { success } = parseTxnText("\ndel a\u00a0\n");
-    assert.equal(success[0]?.kind === "delete" && success[0].key, "a\u00a0");
-    assert.equal(parseCompare("ver(\u00a0a) = 1").key, "\u00a0a");
+    assert.deepEqual(await operationOf("del a\u00a0\n"), op.delete("a\u00a0"));
+    assert.deepEqual(parseCompare("ver(\u00a0a) = 1"), { key: "\u00a0a", op: "=", version: "1" });
   });
 
-  it("keeps the quotes inside an unquoted word, as etcdctl does, so that JSON values survive", () => {
-    const storedBy = (line: string): string | undefined => {
-      const operation = parseOperation(line);
-      return operation.kind === "put" ? operation.value : undefined;
-    };
+  it("keeps the quotes inside an unquoted word, as etcdctl does, so that JSON values survive", async () => {
     for (const text of ['{"a":1,"b":"x"}', '["a"]', `x='1'`, "{}"])
-      assert.equal(storedBy(`put k ${text}`), text);
-    assert.equal(parseCompare('value("k") = {"a":1}').operand, '{"a":1}');
-    const put = parseOperation('put k "a"\'b\' --lease="1f"');
-    assert.deepEqual(put.kind === "put" && [put.value, put.lease], ["ab", "1f"]);
-    assert.equal(storedBy('put k -- --x"y"'), '--x"y"');
-    assert.equal(storedBy('put k -- --name="y"'), '--name="y"');
-    assert.equal(parseCompare('value(k) = --name="y"').operand, '--name="y"');
+      assert.deepEqual(await operationOf(`put k ${text}`), op.put("k", text));
+    assert.deepEqual(parseCompare('value("k") = {"a":1}'), { key: "k", op: "=", value: '{"a":1}' });
+    assert.deepEqual(await operationOf('put k "a"\'b\' --lease="1f"'), op.put("k", "ab", { lease: 0x1fn }));
+    for (const text of ['--x"y"', '--name="y"'])
+      assert.deepEqual(await operationOf(`put k -- ${text}`), op.put("k", text));
+    assert.deepEqual(parseCompare('value(k) = --name="y"'), { key: "k", op: "=", value: '--name="y"' });
     assert.throws(() => parseOperation('put k {"a": 1}'), /wrong number of arguments/);
     assert.throws(() => parseOperation('del a/"b c"'), /unterminated quote/);
     assert.deepEqual(splitWords('put "a b"c d"e f"'), ["put", "a bc", "de f"]);
@@ -188,12 +179,23 @@ describe("transaction text parser", () => {
   });
 });
 
-describe("toTxnRequest", () => {
-  it("rejects an operation with conflicting range options, such as --prefix together with --from-key", () => {
-    for (const line of ["del a --prefix --from-key", "get a b --prefix", "del a b --from-key"]) {
-      const request = () => toTxnRequest(library, parseTxnText(`\n${line}`));
-      assert.throws(request, /conflicting options were given for the key range/, line);
-    }
+describe("parseTxn", () => {
+  it("rejects an operation with conflicting range options, such as --prefix together with --from-key", async () => {
+    for (const line of ["del a --prefix --from-key", "get a b --prefix", "del a b --from-key"])
+      await assert.rejects(operationOf(line), /more than one of prefix, fromKey and rangeEnd/, line);
+  });
+
+  it("accepts a line that deletes every key only if that is confirmed", async () => {
+    for (const line of [
+      'del "" --prefix',
+      'del "" --from-key',
+      'del "\\0" --from-key',
+      'del "\\0" "\\0" --range',
+    ])
+      for (const source of [`\n${line}`, `then: ['${line}']`]) {
+        await assert.rejects(parseTxn(source), { message: /would delete every key/, hint: /--yes/ }, source);
+        assert.deepEqual((await parseTxn(source, undefined, true)).success, [op.delete(allKeys)]);
+      }
   });
 });
 
@@ -211,29 +213,35 @@ describe("YAML and JSON transaction parser", () => {
   it("parses nested transactions", async () => {
     const spec = await parseTxn('{"then":[{"txn":{"then":["get a"]}}]}', "json");
     const [inner] = spec.success;
-    assert.equal(inner?.kind === "txn" && inner.txn.success.length, 1);
+    assert.equal(inner?.case === "txn" && inner.request.success.length, 1);
   });
 
   it("keeps numbers as they are written, such as 1.0 and 01234", async () => {
     const texts = ["1.0", "01234", "0x1F", "1e3", "-0", "123456789012345678901234567890"];
     const storedBy = async (source: string): Promise<string | undefined> => {
       const [put] = (await parseTxn(source, undefined)).success;
-      return put?.kind === "put" ? put.value : undefined;
+      return put?.case === "put" ? put.request.value : undefined;
     };
     for (const text of texts) assert.equal(await storedBy(`then: [{put: {key: k, value: ${text}}}]`), text);
     for (const text of texts.filter((each) => !/^0[x\d]/.test(each)))
       assert.equal(await storedBy(`{"then": [{"put": {"key": "\\"1.0", "value": ${text}}}]}`), text);
-    await assert.rejects(storedBy("then: [{put: {key: k, value: true}}]"), /value is not text/);
-    await assert.rejects(storedBy("then: [{put: {key: k, value: }}]"), /value is not text/);
+    await assert.rejects(
+      storedBy("then: [{put: {key: k, value: true}}]"),
+      /value": expected a string or a number/,
+    );
+    await assert.rejects(
+      storedBy("then: [{put: {key: k, value: }}]"),
+      /value": expected a string or a number/,
+    );
   });
 
   it("accepts revisions written with a trailing .0", async () => {
-    const { compare, success } = await parseTxn(
+    const request = await parseTxn(
       '{"if": [{"key": "k", "mod": 17.0}], "then": [{"get": {"key": "k", "revision": 3.0}}]}',
       undefined,
     );
-    assert.equal(compare[0]?.operand, "17");
-    assert.equal(success[0]?.kind === "get" && success[0].revision, "3");
+    assert.deepEqual(request.compare, [compare.modRevision("k").equals(17)]);
+    assert.deepEqual(request.success, [op.range("k", { revision: 3 })]);
   });
 
   it("rejects unpaired surrogates, which would make different keys equal", async () => {
@@ -247,20 +255,7 @@ describe("YAML and JSON transaction parser", () => {
     assert.equal(readTxnText(Buffer.from("\ufeff\ndel \u00e9")), "\ndel \u00e9");
   });
 
-  it("reports the path of an invalid field", async () => {
-    await assert.rejects(
-      parseTxn('{"then":[{"put":{"key":"a"}}]}', "json"),
-      /then\[0\]\.put\.value is missing/,
-    );
-    await assert.rejects(
-      parseTxn('{"then":[{"put":{},"get":{}}]}', "json"),
-      /then\[0\] must contain exactly one operation, but has 2/,
-    );
-    await assert.rejects(parseTxn('{"when":[]}', "json"), /unknown field when/);
-    await assert.rejects(
-      parseTxn('{"if":[{"key":"a"}]}', "json"),
-      /if\[0\] must have exactly one comparison target, but has 0/,
-    );
+  it("names the format in a syntax error", async () => {
     await assert.rejects(parseTxn("if: [", "yaml"), /not valid YAML/);
     await assert.rejects(parseTxn("{", "json"), /not valid JSON/);
   });

@@ -11,7 +11,7 @@ import { jsonBytesMax } from "../io/value-limit.ts";
 import { invalidRequest } from "./problem.ts";
 import type { RestRequest, RestServices, Route } from "./route.ts";
 
-const schemaHint = "see /v1/openapi.json for the options and fields of this route";
+export const schemaHint = "see /v1/openapi.json for the options and fields of this route";
 
 /** Returns a pattern that matches the paths of a route, with a named group for each parameter. */
 export function pathPattern(path: string): RegExp {
@@ -55,36 +55,27 @@ export function targetParser(route: Route): TargetParser {
 }
 
 /** Reads a request body within the size limits, parses it as JSON and validates it. */
-export async function readJson<Body>(
-  schema: z.ZodType<Body>,
+export async function readJson(
+  { body = z.unknown(), validatesBody }: Route,
   req: IncomingMessage,
   res: ServerResponse,
   { requestBytesMax, memory }: RestServices,
-): Promise<Body> {
+): Promise<unknown> {
   const bytes = await readBodyForParsing(req, res, jsonBytesMax(requestBytesMax), memory);
   try {
-    return validate(schema, bytes.length === 0 ? {} : parseBody(bytes), "request body");
+    const json = bytes.length === 0 ? {} : parseBody(bytes, validatesBody);
+    return validatesBody ? json : validate(body, json, "request body");
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
     throw invalidRequest(`invalid request body: ${error.message}`, "send one JSON object");
   }
 }
 
-/**
- * Returns the input as the schema converts it, or throws a 400 error that describes its first fault.
- *
- * @param parents - The position of `input` within `subject`, if it is only a part of it.
- */
-export function validate<T>(
-  schema: z.ZodType<T>,
-  input: unknown,
-  subject: string,
-  parents: readonly PropertyKey[] = [],
-): T {
+/** Returns the input as the schema converts it, or throws a 400 error that describes its first fault. */
+export function validate<T>(schema: z.ZodType<T>, input: unknown, subject: string): T {
   const result = schema.safeParse(input);
   if (result.success) return result.data;
-  const { path: inner = [], message = "" } = result.error.issues[0] ?? {};
-  const path = [...parents, ...inner];
+  const { path = [], message = "" } = result.error.issues[0] ?? {};
   const where = path.length === 0 ? subject : `${subject} "${z.core.toDotPath(path)}"`;
   throw invalidRequest(`invalid ${where}: ${message.replace(/^Invalid input: /, "")}`, schemaHint);
 }

@@ -36,7 +36,7 @@ export function routeExecutor(route: Route, services: RestServices): RouteExecut
     const { path = "", query = "" } = parseRequestTarget(url) ?? {};
     const input = parseTarget(path, query);
     call.audit?.setRequest(fieldsOf(input));
-    const body = route.body && (await readJson(route.body, req, res, { ...services, requestBytesMax }));
+    const body = route.body && (await readJson(route, req, res, { ...services, requestBytesMax }));
     if (route.audited !== undefined) call.audit?.setRequest(fieldsOf(input, route.audited(body)));
     return await route.handle({ ...services, ...input, body, req, res, call });
   };

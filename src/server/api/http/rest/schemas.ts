@@ -3,9 +3,8 @@
 import { isUtf8 } from "node:buffer";
 import { z } from "zod";
 import type { KeyValue as StoredKeyValue } from "../../../../codec/index.ts";
-import { type ByteString, fromBytes, fromUtf8, toBytes } from "../../../../lib/bytes.ts";
+import { type ByteString, toBytes } from "../../../../lib/bytes.ts";
 import type { JsonKey, JsonValue, KeyValue } from "../../../../lib/rest/types.ts";
-import { invalidRequest } from "./problem.ts";
 
 /** A query option that holds arbitrary bytes, such as a key. */
 export const bytesOption = z.string().transform((text) => text as ByteString);
@@ -72,24 +71,4 @@ export function jsonKeyValue(kv: StoredKeyValue, keysOnly = false): KeyValue {
     version: kv.version,
     ...(kv.lease === 0n ? {} : { lease: hexId(kv.lease) }),
   };
-}
-
-/**
- * Returns the bytes of the field `name` or `nameB64` of a request, or undefined if it has neither.
- *
- * @throws HttpError with status 400 if it has both, or if the text is not valid Unicode.
- */
-export function bytesField<Name extends string>(
-  fields: { readonly [Field in NoInfer<Name> | `${NoInfer<Name>}B64`]?: string | undefined },
-  name: Name,
-): ByteString | undefined {
-  const text: string | undefined = fields[name];
-  const base64: string | undefined = fields[`${name}B64`];
-  if (text === undefined) return base64 === undefined ? undefined : fromBytes(Buffer.from(base64, "base64"));
-  if (base64 !== undefined)
-    throw invalidRequest(`both ${name} and ${name}B64 are given`, "remove one of them");
-  // Encoding would replace a lone surrogate with U+FFFD, so that different keys could become equal.
-  if (/\p{Surrogate}/u.test(text))
-    throw invalidRequest(`${name} is not valid Unicode`, `send arbitrary bytes in base64 as ${name}B64`);
-  return fromUtf8(text);
 }

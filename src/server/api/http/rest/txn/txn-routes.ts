@@ -3,14 +3,17 @@
  * toward the same memory budgets as over gRPC.
  */
 
-import { encodeTxnRequest } from "../../../../../codec/index.ts";
+import { encodeTxnRequest, type TxnRequest } from "../../../../../codec/index.ts";
+import { toTxnRequest, txnSchema } from "../../../../../codec/json/txn-document.ts";
 import { assert } from "../../../../../lib/assert.ts";
+import { UsageError } from "../../../../../lib/errors.ts";
+import { limits } from "../../../../../lib/limits.ts";
 import { sendBody } from "../../errors.ts";
 import { sendLargeResponse } from "../../gateway/large-response.ts";
 import { LARGE_BYTES } from "../../io/chunked-json.ts";
-import { ProblemError } from "../problem.ts";
+import { schemaHint } from "../input.ts";
+import { invalidRequest, ProblemError } from "../problem.ts";
 import { defineRoute, type RestRequest, type Route } from "../route.ts";
-import { toTxnRequest, txnSchema } from "./txn-request.ts";
 import { readOutcome, txnJson, txnResultSchema } from "./txn-response.ts";
 
 const rpc = "/etcdserverpb.KV/Txn";
@@ -25,6 +28,7 @@ const runTxn = defineRoute({
     "Atomically checks the conditions in `if`, and runs the operations in `then` if all hold, or those in `else` otherwise. If a condition fails and `else` has no operations, nothing runs and the status is 412. The user needs the permissions for the conditions and for both branches.",
   rpc,
   body: txnSchema,
+  validatesBody: true,
   responses: { 200: { description: "The operations in `then` or in `else` ran.", schema: txnResultSchema } },
   errors: {
     400: "A get may read a revision that is compacted or in the future, or two operations may write the same key.",
@@ -34,7 +38,7 @@ const runTxn = defineRoute({
   },
   async handle(rest) {
     const { res, memory } = rest;
-    const request = toTxnRequest(rest.body);
+    const request = readRequest(rest.body);
     const message = await callTxn(rest, encodeTxnRequest(request));
     // The handler does not build a large response for a client that has left.
     if (message.length === 0) return void res.destroy();
@@ -46,6 +50,19 @@ const runTxn = defineRoute({
     return undefined;
   },
 });
+
+function readRequest(body: unknown): TxnRequest {
+  try {
+    return toTxnRequest(body, {
+      subject: "request body",
+      formatHint: schemaHint,
+      confirmationHint: 'to confirm, add "all": true',
+      itemsMax: limits.httpGatewayRequestEntriesMax,
+    });
+  } catch (error) {
+    throw error instanceof UsageError ? invalidRequest(error.message, error.hint) : error;
+  }
+}
 
 async function callTxn({ methods, call }: RestRequest, request: Buffer): Promise<Buffer> {
   const method = methods.get(rpc);

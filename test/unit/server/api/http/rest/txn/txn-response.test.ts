@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
+import { parseTxn } from "../../../../../../../src/cli/input/txn-file.ts";
 import { encodeTxnResponse } from "../../../../../../../src/codec/index.ts";
-import { toTxnRequest, txnSchema } from "../../../../../../../src/server/api/http/rest/txn/txn-request.ts";
 import {
   readOutcome,
   txnJson,
@@ -13,7 +13,7 @@ import { putRequest } from "../../../requests.ts";
 async function piecesOf(json: string): Promise<string[]> {
   const { kv } = await startTestNode();
   for (const key of ["a", "b"]) kv.put(putRequest(key, key.toUpperCase()));
-  const request = toTxnRequest(txnSchema.parse(JSON.parse(json)));
+  const request = await parseTxn(json);
   return [...txnJson(request, readOutcome(encodeTxnResponse(await kv.txn(request))))];
 }
 

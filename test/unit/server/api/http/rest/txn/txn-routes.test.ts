@@ -47,6 +47,27 @@ describe("POST /v1/txn", () => {
     assert.deepEqual(fixture.node.commands, []);
   });
 
+  it("stores a number as it is written", async () => {
+    const { json } = await post('{"then":[{"put":{"key":"k","value":1.0}},{"get":{"key":"k"}}]}');
+    assert.equal(json.results[1].get.kvs[0].value, "1.0");
+  });
+
+  it("deletes every key only with `all`", async () => {
+    const deletion = (more: string) => post(`{"then":[{"delete":{"keyB64":"AA==","fromKey":true${more}}}]}`);
+    const { status, json } = await deletion("");
+    assert.deepEqual([status, json.code, json.hint], [400, "invalid-request", 'to confirm, add "all": true']);
+    assert.equal((await deletion(',"all":true')).status, 200);
+  });
+
+  it("rejects a body whose lists together have more than limits.httpGatewayRequestEntriesMax items", async () => {
+    const half = Array(limits.httpGatewayRequestEntriesMax / 2).fill('{"txn":{}}');
+    const { status, json } = await post(`{"then":[${half}],"else":[{"txn":{"else":[${half}]}}]}`);
+    assert.deepEqual(
+      [status, json.detail],
+      [400, "the transaction has more than 30000 conditions and operations"],
+    );
+  });
+
   it("waits for the memory budget of unread responses before it builds a large result, then streams it", async () => {
     for (let i = 0; i < 300; i++) fixture.node.kv.put(putRequest(`k${i}`, "v".repeat(1_000)));
     const budget = fixture.memory.responses;
