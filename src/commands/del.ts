@@ -76,9 +76,11 @@ With --if-rev or --if-value, one key is deleted only if the condition holds. Oth
         "specify only one key, or omit --prefix, --from-key and --range-end",
       );
     }
-    if (isRange && keys[0] === "" && flags["range-end"] === undefined && !flags.yes && !flags["dry-run"]) {
+    // An argument cannot contain a zero byte, but a line of `batch` can.
+    const isEveryKey = flags["from-key"] ? keys[0]! <= "\0" : flags.prefix && keys[0] === "";
+    if (isEveryKey && !flags.yes && !flags["dry-run"]) {
       throw new UsageError(
-        "an empty KEY with --prefix or --from-key would delete every key in the store",
+        `${keys[0] === "" ? "an empty KEY with --prefix or" : "a zero byte with"} --from-key would delete every key in the store`,
         "add --yes to confirm",
       );
     }

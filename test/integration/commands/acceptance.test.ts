@@ -377,6 +377,13 @@ describe("CLI commands against a single server", function () {
     assert.equal(await client.kv.get("survivor"), undefined);
   });
 
+  it("del in a batch requires --yes to delete from the smallest key, a zero byte", async () => {
+    await client.kv.put("survivor", "1");
+    const { exitCode, stderr } = await run(["batch"], 'del "\\0" --from-key\n');
+    assert.equal(exitCode, 2, stderr);
+    assert.notEqual(await client.kv.get("survivor"), undefined);
+  });
+
   it("grants, shows, renews and revokes leases, and deletes their keys", async () => {
     const { id, ttl } = JSON.parse(await text(["lease", "grant", "60", "-o", "json"]));
     assert.equal(ttl, 60);
