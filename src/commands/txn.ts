@@ -46,6 +46,8 @@ In YAML or JSON, each item is either a line of the text format or a mapping.
 
 Conditions compare version, create, mod, value or lease with = != < >. The operations are put, get and del. In a mapping, del is spelled delete, and txn nests a transaction. The mappings are those of POST /v1/txn, so arbitrary bytes go in keyB64, valueB64 and rangeEndB64.
 
+In the text format, "del A B" deletes the range from A up to B, as in etcdctl. In YAML or JSON, such a line requires --range.
+
 A delete of all keys, such as an empty key with --prefix, requires --yes, or "all: true" in its mapping.
 
 Exits with code 6 if the conditions fail and there are no else operations. If the else operations run, the exit code is 0.`;

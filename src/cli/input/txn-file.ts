@@ -41,7 +41,7 @@ export async function parseTxn(
     formatHint: documentHint,
     confirmationHint: "add --yes to confirm",
     isConfirmed,
-    parseLine: (line, list) => (list === "if" ? parseCompare(line) : parseOperation(line)),
+    parseLine: (line, list) => (list === "if" ? parseCompare(line) : parseOperation(line, true)),
   });
 }
 

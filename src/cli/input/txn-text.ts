@@ -118,9 +118,10 @@ type OperationName = keyof typeof operationFlags;
 
 /**
  * Parses one operation, such as `put key "a value" --lease 1f`, `get key --prefix` or `del a c`.
+ * @param requiresRangeFlag - Rejects `del a c` without `--range`. The same words are two keys for `metastore del`.
  * @throws UsageError if the line is not a valid operation.
  */
-export function parseOperation(line: string): object {
+export function parseOperation(line: string, requiresRangeFlag = false): object {
   const [name, ...words] = splitWords(line, unquotedWord);
   if (name === undefined || !Object.hasOwn(operationFlags, name)) {
     throw new UsageError(`not an operation: ${line}`, 'start the line with "get", "put" or "del"');
@@ -143,6 +144,12 @@ export function parseOperation(line: string): object {
       ignoreLease: has("ignore-lease"),
     };
     return { put };
+  }
+  if (name === "del" && second && requiresRangeFlag && !has("range")) {
+    throw new UsageError(
+      `this would delete the range between the two keys: ${line}`,
+      "to delete two keys, write one del for each; to delete the range, add --range",
+    );
   }
   const range = { key, rangeEnd: second, prefix: has("prefix"), fromKey: has("from-key") };
   if (name === "del") return { delete: { ...range, previous: has("prev", "prev-kv") } };

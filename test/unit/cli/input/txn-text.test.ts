@@ -210,6 +210,14 @@ describe("YAML and JSON transaction parser", () => {
     assert.equal((await parseTxn("\nput a 7\n", undefined)).success.length, 1);
   });
 
+  it("rejects a del line with two keys unless it has --range, because metastore del would delete only those two", async () => {
+    await assert.rejects(parseTxn('then: ["del a z"]'), {
+      message: /would delete the range/,
+      hint: /--range/,
+    });
+    assert.deepEqual((await parseTxn('then: ["del a z --range"]')).success, [op.delete(between("a", "z"))]);
+  });
+
   it("parses nested transactions", async () => {
     const spec = await parseTxn('{"then":[{"txn":{"then":["get a"]}}]}', "json");
     const [inner] = spec.success;
