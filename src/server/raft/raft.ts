@@ -61,6 +61,8 @@ export class Raft {
       lastTerm: log.lastTerm(),
       commitIndex: log.committed,
       appliedIndex: log.applied,
+      voters: settings.confState.voters,
+      learners: settings.confState.learners,
     });
   }
 
@@ -249,7 +251,10 @@ export class Raft {
   /** Makes an applied configuration change take effect, and returns the resulting configuration. */
   applyConfChange(change: ConfChange | ConfChangeV2): ConfState {
     applyConfChange(this.state, change);
-    return this.state.tracker.confState();
+    const confState = this.state.tracker.confState();
+    const { voters, learners } = confState;
+    this.state.logger.info("applied a membership change to Raft", { voters, learners });
+    return confState;
   }
 
   /** Initializes an empty log with one committed configuration change per initial member. */

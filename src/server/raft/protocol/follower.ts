@@ -158,7 +158,13 @@ function restore(raft: RaftState, snapshot: Snapshot): boolean {
     log.commitTo(index);
     return false;
   }
-  logger.info("replacing the log with the leader's snapshot", { index, term, lastIndex: log.lastIndex() });
+  logger.info("replacing the log with the leader's snapshot", {
+    index,
+    term,
+    lastIndex: log.lastIndex(),
+    voters,
+    learners,
+  });
   log.restore(snapshot);
   switchMembership(raft, restoreMembership(confState, log.lastIndex(), raft.settings));
   return true;

@@ -13,7 +13,7 @@ import {
   leavesJoint,
 } from "../confchange/conf-change.ts";
 import type { RaftState } from "../state.ts";
-import { type Membership, votersOf } from "../tracker/tracker.ts";
+import type { Membership } from "../tracker/tracker.ts";
 import { NONE, role } from "../types.ts";
 import { broadcastAppend, maybeSendAppend } from "./replication.ts";
 import { becomeFollower } from "./roles.ts";
@@ -39,10 +39,6 @@ export function applyConfChange(raft: RaftState, change: ConfChange | ConfChange
 export function switchMembership(raft: RaftState, membership: Membership): void {
   const { tracker, settings } = raft;
   tracker.install(membership);
-  raft.logger.info("Raft is using a new membership", {
-    voters: votersOf(tracker.config),
-    learners: tracker.config.learners,
-  });
   if (raft.role !== role.leader) return;
   const own = tracker.get(raft.id);
   if (own === undefined || own.isLearner) {
