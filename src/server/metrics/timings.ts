@@ -5,25 +5,16 @@
 
 import { doublingBounds, type Metrics } from "../../lib/metrics/metrics.ts";
 import type { NodeObserver } from "../node/index.ts";
+import { type CommandKind, commandKinds } from "../state/index.ts";
 
-type CommandKind = Parameters<NodeObserver["applied"]>[0];
-
-/** Maps each kind of Raft command to its `op` label in the metric etcd_server_apply_duration_seconds. */
-const operationNames: Readonly<Record<CommandKind, string>> = {
-  put: "Put",
-  deleteRange: "DeleteRange",
-  txn: "Txn",
-  compaction: "Compaction",
-  leaseGrant: "LeaseGrant",
-  leaseRevoke: "LeaseRevoke",
-  leaseTick: "LeaseTick",
-  leaseFloat: "LeaseFloat",
-  alarm: "Alarm",
+/** The `op` labels of etcd_server_apply_duration_seconds that are not simply the capitalized kind of command. */
+const operationNames: Partial<Record<CommandKind, string>> = {
   memberAttributes: "ClusterMemberAttrSet",
-  auth: "Auth",
   clusterVersion: "ClusterVersionSet",
-  commitTime: "CommitTime",
 };
+
+const operationNameOf = (kind: CommandKind): string =>
+  operationNames[kind] ?? kind.charAt(0).toUpperCase() + kind.slice(1);
 
 /**
  * Registers the Prometheus metrics for the duration of server operations, and returns the callbacks that
@@ -39,11 +30,11 @@ export function registerTimings(registry: Metrics): NodeObserver {
     doublingBounds(0.0001, 20),
   );
   const applyCells = new Map(
-    Object.entries(operationNames).map(([kind, op]) => [
+    commandKinds.map((kind) => [
       kind,
       {
-        succeeded: apply({ version: "v3", op, success: "true" }),
-        failed: apply({ version: "v3", op, success: "false" }),
+        succeeded: apply({ version: "v3", op: operationNameOf(kind), success: "true" }),
+        failed: apply({ version: "v3", op: operationNameOf(kind), success: "false" }),
       },
     ]),
   );

@@ -3,6 +3,7 @@
  * from its row. A row is exported under the name of its kind. A kind without a row is a compile error.
  */
 
+import { proposedCommandTags } from "../../../codec/index.ts";
 import type { CommandKind, CommandOf } from "../command.ts";
 import * as auth from "./auth-command.ts";
 import * as cluster from "./cluster-commands.ts";
@@ -19,7 +20,8 @@ export type ApplyResults = {
 
 export const commandTable: { readonly [K in CommandKind]: CommandSpec<K, ApplyResults[K]> } = rows;
 
-export const commandKinds = Object.keys(commandTable) as readonly CommandKind[];
+/** All kinds of command, in the order of their fields in proto/metastore.proto. */
+export const commandKinds = Object.keys(proposedCommandTags).filter((name) => name in rows) as CommandKind[];
 
 /** Returns the row of a command. */
 export function specOf<K extends CommandKind>(
