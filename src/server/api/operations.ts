@@ -141,9 +141,7 @@ export class Operations {
   /** Checks a Put request and proposes it. */
   put(request: PutRequest, call: CallContext): ProposalResult<PutResponse> {
     const command = { kind: "put", request } as const;
-    const rejection = this.guard.rejectIfOverQuota(putCost(request), () =>
-      this.#authorizeCommand(command, call),
-    );
+    const rejection = this.rejectIfOverQuota(command, putCost(request), call);
     if (rejection !== undefined) return rejection;
     assertValidPut(request);
     return this.propose<"put">(command, call);
@@ -165,9 +163,7 @@ export class Operations {
     convert: (response: TxnResponse) => MaybePromise<T>,
   ): Pending<MaybePromise<T>> | MaybePromise<T> {
     const command = { kind: "txn", request } as const;
-    const rejection = this.guard.rejectIfOverQuota(txnCost(request), () =>
-      this.#authorizeCommand(command, call),
-    );
+    const rejection = this.rejectIfOverQuota(command, txnCost(request), call);
     if (rejection !== undefined) return rejection;
     assertValidTxn(request, this.#txnOpsMax);
     if (!isReadOnlyTxn(request)) {
@@ -222,12 +218,17 @@ export class Operations {
     ) as ProposalResult<ApplyResults[K]>;
   }
 
-  #authorizeCommand(command: Command, call: CallContext): MaybePromise<void> {
-    const { authorizer } = this.node;
-    return this.credentials.authorize(
-      call,
-      (caller) => authorizer.assertCommand(command, caller),
-      () => undefined,
+  /**
+   * Returns undefined if a command of `costBytes` bytes fits in the storage quota, and otherwise a promise that
+   * rejects. The NOSPACE alarm is raised only if the caller may run the command.
+   */
+  rejectIfOverQuota(command: Command, costBytes: number, call: CallContext): Promise<never> | undefined {
+    return this.guard.rejectIfOverQuota(costBytes, () =>
+      this.credentials.authorize(
+        call,
+        (caller) => this.node.authorizer.assertCommand(command, caller),
+        () => undefined,
+      ),
     );
   }
 
