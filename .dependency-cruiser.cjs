@@ -47,6 +47,7 @@ const modules = [
 const additionalEntryPoints = {
   codec: ["json/txn-document"],
   monitor: ["model/index"],
+  "server/storage": ["cluster-version"],
   "server/api": ["transport/transport", "http/index", "grpc/index", "services/index"],
 };
 

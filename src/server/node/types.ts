@@ -37,7 +37,7 @@ export interface ServerNode {
   /** The Raft commit index. */
   readonly raftIndex: number;
   readonly appliedIndex: number;
-  /** The cluster version that all members support (see state/cluster-version.ts). */
+  /** The cluster version that all members support (see storage/cluster-version.ts). */
   readonly clusterVersion: number;
   readonly kv: KvReader;
   readonly commitTimes: CommitTimeReader;

@@ -2,8 +2,9 @@
  * The replicated state machine. It applies the log deterministically to keys, leases, alarms, users and
  * members. See DESIGN.md.
  */
+
+export * from "../storage/cluster-version.ts";
 export type { Authorizer } from "./authorizer.ts";
-export * from "./cluster-version.ts";
 export * from "./command.ts";
 export * from "./command-codec.ts";
 export type { AppliedSequences, DedupVerdict } from "./command-dedup.ts";

@@ -19,6 +19,11 @@ import type { LeaseRecord, LeaseView, Lessor } from "../lease/index.ts";
 import { alarmCostBytes, leaseCostBytes, type Store } from "../mvcc/index.ts";
 import { type ConfChange, confChangeType, type SnapshotMetadata } from "../raft/index.ts";
 import {
+  assertClusterVersionKnown,
+  clusterVersionBaseline,
+  clusterVersionText,
+} from "../storage/cluster-version.ts";
+import {
   contentBytesOf,
   type EngineLoader,
   type EngineStats,
@@ -28,7 +33,6 @@ import {
 import { Alarms } from "./alarms.ts";
 import { Authorizer } from "./authorizer.ts";
 import { ClusterFingerprint } from "./cluster-fingerprint.ts";
-import { assertClusterVersionKnown, clusterVersionBaseline, clusterVersionText } from "./cluster-version.ts";
 import type { Command, CommandId } from "./command.ts";
 import { CommandDedup, type DedupVerdict } from "./command-dedup.ts";
 import type { CommandState } from "./commands/command-spec.ts";

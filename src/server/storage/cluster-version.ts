@@ -1,6 +1,7 @@
 /**
  * The cluster versions that this build supports. They let members with different builds apply the same log
- * identically during a rolling upgrade.
+ * identically during a rolling upgrade. They are defined below the state machine because each also has its own
+ * format of the data directory.
  */
 
 import { UsageError } from "../../lib/errors.ts";
@@ -17,7 +18,7 @@ export const clusterVersionBaseline = 3;
 
 /**
  * Maps the internal cluster version numbers, oldest first, to the etcd release that is reported to clients.
- * Several numbers may map to the same release. DESIGN.md explains how to add a version.
+ * Several numbers may map to the same release. state/DESIGN.md explains how to add a version.
  */
 export const clusterVersions: readonly string[] = ["3.7.0", "3.7.0"];
 

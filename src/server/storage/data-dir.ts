@@ -7,6 +7,7 @@ import { readWhole, syncAncestors, writeAtomically } from "../../lib/fs/file-ope
 import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs/fs.ts";
 import { crc32 } from "../../lib/hash/crc32.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { clusterVersionBaseline, clusterVersionKnown } from "./cluster-version.ts";
 import { finishTakeOver, holdsEtcd, holdsSuccessor, replaceEtcd, usedByEtcd } from "./etcd-files.ts";
 import { holdsForeignFiles, type MemberPaths, pathsIn } from "./member-paths.ts";
 import { recoveryHint } from "./recovery-hint.ts";
@@ -17,7 +18,7 @@ import { removeTempSnapshots } from "./snapshot/index.ts";
  * so that a build rejects a directory whose Raft log it would apply incorrectly. Formats 1 to 3 were used
  * only by unreleased builds.
  */
-export const dataDirFormats = { first: 4, last: 5 } as const;
+export const dataDirFormats = { first: clusterVersionBaseline + 1, last: clusterVersionKnown + 1 };
 
 /** Identifies the member that a data directory belongs to. */
 export interface MemberIdentity {

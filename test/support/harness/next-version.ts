@@ -15,14 +15,9 @@ export function buildNextVersion(folder: string): string {
   const root = join(folder, "next-version");
   copySources(root);
   replaceInFile(
-    join(root, "src/server/state/cluster-version.ts"),
+    join(root, "src/server/storage/cluster-version.ts"),
     /(?<=const clusterVersions\b.* = \[)[^\]]+/,
     (names) => `${names}, "${nextVersionText}"`,
-  );
-  replaceInFile(
-    join(root, "src/server/storage/data-dir.ts"),
-    /(?<=const dataDirFormats = .*last: )\d+/,
-    (last) => String(Number(last) + 1),
   );
   replaceInFile(
     join(root, "src/server/api/version.ts"),
