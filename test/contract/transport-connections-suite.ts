@@ -11,6 +11,7 @@ import { Client, credentials, status } from "@grpc/grpc-js";
 import { SystemClock } from "../../src/lib/clock.ts";
 import { limits } from "../../src/lib/limits.ts";
 import type { DuplexStream, TransportFactory } from "../../src/server/api/transport/transport.ts";
+import { defaultConfig } from "../../src/server/config/index.ts";
 import { skipIf } from "../support/harness/skip.ts";
 import {
   call,
@@ -215,7 +216,10 @@ export function describeConnections(name: string, create: TransportFactory): voi
       };
       const { client, port } = await start(
         { "/t.T/Echo": echo },
-        { clock, keepalive: { minTimeMs: 5_000, intervalMs: 7_200_000, timeoutMs: 200 } },
+        {
+          clock,
+          config: defaultConfig({ keepalive: { minTimeMs: 5_000, intervalMs: 7_200_000, timeoutMs: 200 } }),
+        },
       );
       await call(client, "/t.T/Echo", Buffer.from("warm"));
       const before = process.memoryUsage().rss;

@@ -16,6 +16,7 @@ import type {
   TransportFactory,
   TransportOptions,
 } from "../../src/server/api/transport/transport.ts";
+import { defaultConfig } from "../../src/server/config/index.ts";
 import { createMemory } from "../support/client-memory.ts";
 
 export const same = (message: Buffer): Buffer => message;
@@ -26,8 +27,7 @@ export const transportOptions: TransportOptions = {
   port: 0,
   messageBytesMax: MESSAGE_BYTES_MAX,
   headerBytesMax: 65_536,
-  concurrentStreamsMax: 1_000,
-  keepalive: { minTimeMs: 5_000, intervalMs: 7_200_000, timeoutMs: 20_000 },
+  config: defaultConfig({ concurrentStreamsMax: 1_000 }),
   tls: undefined,
   alsoListen: [],
   onHttp1: undefined,

@@ -3,8 +3,7 @@
  * DESIGN.md.
  */
 
-export type { AuthenticationSettings } from "./credentials/credentials.ts";
-export { assertJwtKeys } from "./credentials/jwt-tokens.ts";
+export { assertJwtKeys, type JwtSettings } from "./credentials/jwt-tokens.ts";
 export { AuditEntry, type AuditSink } from "./dispatch/audit-entry.ts";
 export { createMethodTable, type MethodTableOptions } from "./dispatch/method-table.ts";
 export type { CallObserver } from "./dispatch/observed-call.ts";

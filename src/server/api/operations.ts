@@ -31,6 +31,7 @@ import { RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 import { type Metrics, noMetrics } from "../../lib/metrics/metrics.ts";
 import { type Caller, type KeyRange, memberItself } from "../auth/index.ts";
+import type { Config } from "../config/index.ts";
 import {
   assertValidDeleteRange,
   assertValidPut,
@@ -45,7 +46,8 @@ import {
 } from "../mvcc/index.ts";
 import type { ApplyResults, MemberAdded, ServerNode } from "../node/index.ts";
 import type { Command } from "../state/index.ts";
-import { type AuthenticationSettings, Credentials } from "./credentials/credentials.ts";
+import { Credentials } from "./credentials/credentials.ts";
+import type { JwtSettings } from "./credentials/jwt-tokens.ts";
 import type { ClientMemory } from "./memory/client-memory.ts";
 import { parsePeerUrls } from "./peer-urls.ts";
 import { type GuardOptions, RequestGuard } from "./request-guard.ts";
@@ -72,11 +74,10 @@ export function mapResult<T, U>(
 const ROLELESS_QUOTA_SHARE = 1 / 10;
 
 export interface OperationsOptions extends GuardOptions {
-  readonly authentication: AuthenticationSettings;
+  /** The keys that --auth-token names. Undefined if simple tokens are used. */
+  readonly jwt: JwtSettings | undefined;
   readonly memory: ClientMemory;
   readonly metrics?: Metrics;
-  /** Maximum number of operations in each list of a transaction (--max-txn-ops). */
-  readonly txnOpsMax: number;
 }
 
 /**
@@ -93,7 +94,7 @@ export class Operations {
   readonly credentials: Credentials;
   /** The registry in which the services and the REST routes declare their metrics. */
   readonly metrics: Metrics;
-  readonly #txnOpsMax: number;
+  readonly #config: Config;
   readonly #clock: Clock;
 
   /**
@@ -103,9 +104,9 @@ export class Operations {
   constructor(node: ServerNode, options: OperationsOptions) {
     this.node = node;
     this.metrics = options.metrics ?? noMetrics;
-    this.credentials = Credentials.of(node, options.authentication, options.memory);
+    this.credentials = Credentials.of(node, options.config, options.jwt, options.memory);
     this.guard = new RequestGuard(node, this.credentials, options);
-    this.#txnOpsMax = options.txnOpsMax;
+    this.#config = options.config;
     this.#clock = options.clock;
   }
 
@@ -165,7 +166,7 @@ export class Operations {
     const command = { kind: "txn", request } as const;
     const rejection = this.rejectIfOverQuota(command, txnCost(request), call);
     if (rejection !== undefined) return rejection;
-    assertValidTxn(request, this.#txnOpsMax);
+    assertValidTxn(request, this.#config.txnOpsMax);
     if (!isReadOnlyTxn(request)) {
       const assertAffordable = () => this.node.kv.assertAffordable(request);
       return mapResult(this.propose<"txn">(command, call, assertAffordable), convert);

@@ -11,6 +11,7 @@ import { RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { type Caller, memberItself } from "../auth/index.ts";
+import type { Config } from "../config/index.ts";
 import type { ServerNode } from "../node/index.ts";
 import type { Credentials } from "./credentials/credentials.ts";
 import { LeaderMonitor } from "./leader-monitor.ts";
@@ -35,7 +36,7 @@ export interface CallPolicy {
 }
 
 export interface GuardOptions {
-  readonly electionTimeoutMs: number;
+  readonly config: Config;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -55,7 +56,7 @@ export class RequestGuard {
     this.#node = node;
     this.#credentials = credentials;
     this.#log = options.log;
-    this.#leaderMonitor = new LeaderMonitor(node, options.clock, options.electionTimeoutMs);
+    this.#leaderMonitor = new LeaderMonitor(node, options.clock, options.config.electionTimeoutMs);
   }
 
   /**

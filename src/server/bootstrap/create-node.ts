@@ -39,7 +39,7 @@ export function openNetwork(
     prng,
     log: log.forModule("peer"),
     tls: tls.peer,
-    listen: config.peers.listeners,
+    config,
     isIdFromFlags: newClusterOf(config.peers).identity.memberId === identity.memberId,
     markSuperseded: () =>
       writeDataLossMarker(fs, paths).catch((error: unknown) =>
@@ -48,8 +48,6 @@ export function openNetwork(
           { error },
         ),
       ),
-    ownUrls: config.peers.self.peerUrls,
-    hostWhitelist: config.hostWhitelist.includes("*") ? undefined : config.keyApiHosts,
     serverVersion: ETCD_API_VERSION,
     versionKnown: clusterVersionKnown,
     status: () => ({

@@ -62,7 +62,8 @@ export interface MemberStateOptions {
   readonly clock: Clock;
   readonly metrics?: Metrics;
   readonly compactionObserver?: CompactionObserver;
-  readonly compactionThrottle?: Pick<Config, "compactionBatchRecordsMax" | "compactionPauseMsMin">;
+  /** Undefined for a tool that opens the data without running a member. */
+  readonly config?: Config;
   /**
    * Maximum number of keys that a large delete removes before it yields to the event loop. Default: 1,000.
    */
@@ -201,8 +202,8 @@ export function createEmptyState(options: MemberStateOptions): StateMachine {
 }
 
 function createStateMachine(engine: Engine, options: MemberStateOptions): StateMachine {
-  const { clock, metrics, compactionObserver, compactionThrottle, deletesPerSliceMax } = options;
-  const pauseMsMin = Math.max(PAUSE_MS_MIN, compactionThrottle?.compactionPauseMsMin ?? 0);
+  const { clock, metrics, compactionObserver, config, deletesPerSliceMax } = options;
+  const pauseMsMin = Math.max(PAUSE_MS_MIN, config?.compactionPauseMsMin ?? 0);
   const lessor = new Lessor(metrics);
   const pause = (ms: number): Promise<void> => new Promise((resolve) => clock.after(ms, resolve));
   const pauseCompaction = (batchMs: number, isBehind: boolean): Promise<void> => {
@@ -214,7 +215,7 @@ function createStateMachine(engine: Engine, options: MemberStateOptions): StateM
     leases: lessor,
     yieldControl: () => yieldToEventLoop(clock),
     pauseCompaction,
-    compactionBatchRecordsMax: compactionThrottle?.compactionBatchRecordsMax,
+    compactionBatchRecordsMax: config?.compactionBatchRecordsMax,
     compactionObserver,
     clock,
     metrics,

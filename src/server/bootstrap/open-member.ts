@@ -90,7 +90,7 @@ export async function openMember(
     kind: engine,
     cacheSizeBytes,
     memoryBytes: config.memory.storeBytes,
-    compactionThrottle: config,
+    config,
     clock,
     compactionObserver,
     onRewriteSkipped: (error: Error) => log.warn(error.message),

@@ -4,6 +4,7 @@
  */
 
 import { UsageError } from "../../lib/errors.ts";
+import { limits } from "../../lib/limits.ts";
 import { flags, type Settings } from "./flags/flags.ts";
 import type { LogLevel } from "./flags/logging.ts";
 import { atLeastMs } from "./flags/parsers.ts";
@@ -35,6 +36,8 @@ export interface Config extends Settings, Topology, StorageLimits {
   readonly srvDiscovery: SrvDiscovery | undefined;
   readonly autoCompaction: AutoCompaction;
   readonly corruptionChecks: CorruptionChecks;
+  /** Maximum size of a gRPC request message: --max-request-bytes plus an allowance for overhead. */
+  readonly messageBytesMax: number;
   readonly keepalive: { readonly minTimeMs: number; readonly intervalMs: number; readonly timeoutMs: number };
   /** TLS settings for client connections. Undefined if no client or metrics listener uses TLS. */
   readonly tls: TlsConfig | undefined;
@@ -120,6 +123,7 @@ export function loadConfig(input: ConfigInput): Config {
     ...storageLimitsOf(values, memoryBudgetOf(input.memory ?? availableMemory())),
     autoCompaction: autoCompactionOf(values),
     corruptionChecks: corruptionChecksOf(values),
+    messageBytesMax: settings.requestSizeBytesMax + limits.grpcOverheadBytes,
     keepalive: keepaliveOf(values),
     tls: tlsOf(values, topology),
     keyApiCorsOrigins: values.isSet(flags.corsOrigins) ? settings.corsOrigins : [],

@@ -27,7 +27,7 @@ import type { PeerNetworkOptions } from "./types.ts";
 /** A PeerNetwork that is listening on sockets. */
 export interface SocketPeerNetwork extends PeerNetwork {
   /**
-   * The bound addresses, in the order of the `listen` option. Each is HOST:PORT, [IPv6]:PORT or the path of a
+   * The bound addresses, in the order of `config.peers.listeners`. Each is HOST:PORT, [IPv6]:PORT or the path of a
    * Unix socket.
    */
   readonly addresses: readonly string[];
@@ -106,10 +106,10 @@ class Network implements SocketPeerNetwork {
   }
 
   async listen(): Promise<void> {
-    const { listen } = this.#options;
-    this.ports = await this.#server.listen(listen);
+    const { listeners } = this.#options.config.peers;
+    this.ports = await this.#server.listen(listeners);
     this.#warnIfUnauthenticated();
-    this.addresses = listen.map(
+    this.addresses = listeners.map(
       ({ host, path }, i) => path ?? `${host.includes(":") ? `[${host}]` : host}:${this.ports[i]}`,
     );
   }
@@ -119,8 +119,8 @@ class Network implements SocketPeerNetwork {
    * then claim to be a member.
    */
   #warnIfUnauthenticated(): void {
-    const { listen, tls, log } = this.#options;
-    const open = listen.filter(
+    const { config, tls, log } = this.#options;
+    const open = config.peers.listeners.filter(
       ({ host, isTls }) => !isLoopbackHost(host) && !(isTls && tls?.rules.isClientCertRequired === true),
     );
     if (open.length === 0) return;

@@ -12,6 +12,7 @@ import { freeSocketPath } from "../../lib/fs/socket-path.ts";
 import { validateHostHeader } from "../../lib/host-whitelist.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../tls/index.ts";
+import type { Config, ListenAddress } from "../config/index.ts";
 import { clusterVersionText } from "../state/index.ts";
 import { encodeMembers } from "./admission/members-json.ts";
 import { DnsCache } from "./http/dns-cache.ts";
@@ -28,7 +29,7 @@ import {
 import { type BufferedResponse, jsonResponse, send, sendRaw, textResponse } from "./http/responses.ts";
 import type { PeerLimits } from "./limits.ts";
 import type { UpgradedSocket } from "./stream/connection.ts";
-import { channels, type PeerIdentity, type PeerListenAddress, type PeerStatus } from "./types.ts";
+import { channels, type PeerIdentity, type PeerStatus } from "./types.ts";
 
 /**
  * The decision on whether to accept a peer's HTTP request. If accepted, it holds the peer's member id and the
@@ -41,11 +42,7 @@ export type AdmissionResult =
 export interface PeerServerOptions {
   readonly identity: PeerIdentity;
   readonly tls: TlsSource | undefined;
-  /**
-   * Host names that are allowed in the Host header of a request without TLS (--host-whitelist). IP addresses
-   * are always allowed, and undefined allows every name. Requests that open a Raft stream are not checked.
-   */
-  readonly hostWhitelist?: readonly string[] | undefined;
+  readonly config: Config;
   readonly serverVersion: string;
   readonly status: () => PeerStatus;
   readonly clock: Clock;
@@ -84,7 +81,7 @@ export class PeerServer {
    * Binds all addresses and returns the bound ports. On failure, closes all listeners and rejects with the
    * system error, such as EADDRINUSE.
    */
-  async listen(addresses: readonly PeerListenAddress[]): Promise<number[]> {
+  async listen(addresses: readonly ListenAddress[]): Promise<number[]> {
     try {
       const ports: number[] = [];
       for (const address of addresses) ports.push(await this.#listenAt(address));
@@ -119,7 +116,7 @@ export class PeerServer {
     for (const socket of this.#sockets) socket.destroy();
   }
 
-  async #listenAt(address: PeerListenAddress): Promise<number> {
+  async #listenAt(address: ListenAddress): Promise<number> {
     const { port, path } = address;
     if (path !== undefined) await freeSocketPath(path);
     const host = path === undefined ? await new DnsCache().bindAddress(address.host) : "";
@@ -135,7 +132,7 @@ export class PeerServer {
     });
   }
 
-  #create(address: PeerListenAddress): Server {
+  #create(address: ListenAddress): Server {
     const { clock, limits, log, tls: source } = this.#options;
     const options = {
       maxHeaderSize: limits.headerBytesMax,
@@ -228,9 +225,9 @@ export class PeerServer {
    * stream, because a browser cannot send the headers of such a request.
    */
   #validateHost({ socket, headers }: IncomingMessage): string | undefined {
-    const { hostWhitelist } = this.#options;
-    if (hostWhitelist === undefined || socket instanceof TLSSocket) return undefined;
-    return validateHostHeader(headers.host, hostWhitelist, true);
+    const { hostWhitelist, keyApiHosts } = this.#options.config;
+    if (hostWhitelist.includes("*") || socket instanceof TLSSocket) return undefined;
+    return validateHostHeader(headers.host, keyApiHosts, true);
   }
 
   #onUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {

@@ -7,6 +7,7 @@ import type { Clock } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Prng } from "../../lib/prng.ts";
 import type { TlsSource } from "../../tls/index.ts";
+import type { Config } from "../config/index.ts";
 import type { IdentityInfo } from "../node/index.ts";
 import type { PeerLimits } from "./limits.ts";
 import type { PeerMetrics } from "./peer-metrics.ts";
@@ -14,17 +15,6 @@ import type { PeerMetrics } from "./peer-metrics.ts";
 export interface PeerIdentity {
   readonly memberId: bigint;
   readonly clusterId: bigint;
-}
-
-/** An address on which this member listens for peers (--listen-peer-urls). */
-export interface PeerListenAddress {
-  /** The IP address to listen on, or "localhost". */
-  readonly host: string;
-  /** TCP port, or 0 to use any free port. */
-  readonly port: number;
-  readonly isTls: boolean;
-  /** Path of a Unix socket to listen on instead of `host` and `port`. */
-  readonly path?: string;
 }
 
 /**
@@ -53,11 +43,7 @@ export interface PeerStatus {
 
 export interface PeerNetworkOptions {
   readonly identity: PeerIdentity;
-  /**
-   * Addresses to listen on. If the list is empty, this member accepts no connections but still dials its
-   * peers.
-   */
-  readonly listen: readonly PeerListenAddress[];
+  readonly config: Config;
   /**
    * True if this member's id is the one that its command-line flags would generate for a new cluster. If such
    * a member loses its disk and restarts, it gets the same id again, so its id alone does not reveal the
@@ -70,16 +56,6 @@ export interface PeerNetworkOptions {
    * rejects.
    */
   readonly markSuperseded?: () => Promise<void>;
-  /**
-   * The value of --initial-advertise-peer-urls. While this member is moving to a new address, it can differ
-   * from the peer URLs in the cluster's member list.
-   */
-  readonly ownUrls: readonly string[];
-  /**
-   * Host names that are allowed in the Host header of a request without TLS (--host-whitelist). IP addresses
-   * are always allowed, and undefined allows every name. Requests that open a Raft stream are not checked.
-   */
-  readonly hostWhitelist?: readonly string[] | undefined;
   /**
    * TLS settings for connections between members. Required if a peer listener uses TLS. If undefined,
    * outgoing https connections verify the peer against Node's default CAs.

@@ -3,19 +3,23 @@
  * REST API.
  */
 
-import { hostname } from "node:os";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { TlsSource } from "../../tls/index.ts";
-import { HttpServer, jsonBytesMax, lazyListener, loadHttpApp } from "../api/http/index.ts";
+import {
+  type HttpAppOptions,
+  HttpServer,
+  jsonBytesMax,
+  lazyListener,
+  loadHttpApp,
+} from "../api/http/index.ts";
 import {
   AuditEntry,
   type AuditSink,
   type ClientMemory,
   ConnectionLimiter,
-  ETCD_API_VERSION,
   type MethodTable,
   metricsConnectionsMax,
   type Operations,
@@ -88,7 +92,7 @@ export class HttpHandlers {
       // A gateway request in JSON can be larger than the same request in protobuf.
       bodyBytesMax:
         surface === "client"
-          ? jsonBytesMax(this.#messageBytesMax)
+          ? jsonBytesMax(config.messageBytesMax)
           : surface === "keys"
             ? config.requestSizeBytesMax - limits.httpWriteOverheadBytes
             : 0,
@@ -117,49 +121,12 @@ export class HttpHandlers {
     this.#loading?.cancel();
   }
 
-  get #messageBytesMax(): number {
-    return this.#options.config.requestSizeBytesMax + limits.grpcOverheadBytes;
-  }
-
-  #app(surface: HttpSurface) {
-    const { operations, methods, config, metrics, observer, auditLog, memory, clock, log } = this.#options;
-    const isCertificateUser = (): boolean =>
-      config.isCertificateUser && operations.node.authorizer.users.isEnabled;
-    const gateway = {
-      methods,
-      isCertificateUser,
-      observer,
-      memory,
-      log,
-      messageBytesMax: this.#messageBytesMax,
-      acceptsCertificateUser: config.isGatewayCertificateUser,
-    };
-    const isKeys = surface === "keys";
-    const rest = {
-      operations,
-      methods,
-      observer,
-      memory,
-      clock,
-      log,
-      acceptsCertificateUser: config.isGatewayCertificateUser,
-      corsOrigins: config.keyApiCorsOrigins,
-      hosts: [...config.keyApiHosts, hostname()],
-      audit: auditLog && ((method: string, peer: string) => new AuditEntry(method, peer, auditLog, clock)),
-      requestBytesMax: config.requestSizeBytesMax,
-    };
+  #app(surface: HttpSurface): HttpAppOptions {
+    const { auditLog, clock } = this.#options;
     return {
-      node: operations.node,
+      ...this.#options,
       surface,
-      metrics,
-      clock,
-      log,
-      hasConsole: config.hasConsole,
-      serverVersion: ETCD_API_VERSION,
-      corsOrigins: isKeys ? config.keyApiCorsOrigins : config.corsOrigins,
-      hostWhitelist: isKeys ? rest.hosts : config.hostWhitelist,
-      ...(surface === "metrics" ? {} : { rest }),
-      ...(surface === "client" && config.hasGateway ? { gateway } : {}),
+      audit: auditLog && ((method, peer) => new AuditEntry(method, peer, auditLog, clock)),
     };
   }
 }

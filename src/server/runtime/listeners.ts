@@ -33,7 +33,7 @@ import { type Config, clientUrlsOf, type ListenAddress } from "../config/index.t
 import { AuditLog } from "../logging/index.ts";
 import type { ServerMetrics } from "../metrics/index.ts";
 import type { ServerNode } from "../node/index.ts";
-import { readAuthentication } from "../secrets/index.ts";
+import { readJwtKeys } from "../secrets/index.ts";
 import type { Tracing } from "../tracing/index.ts";
 import { HttpHandlers, type HttpHandlersOptions, type HttpSurface } from "./http-handlers.ts";
 
@@ -108,35 +108,25 @@ async function createSharedServices(
   options: ListenersOptions,
 ): Promise<HttpHandlersOptions & { readonly auditLog: AuditLog | undefined }> {
   const { node, config, metrics, tls, tracer, fs, clock, log } = options;
-  const { electionTimeoutMs, txnOpsMax } = config;
-  const authentication = await readAuthentication(fs, config);
+  const jwt = await readJwtKeys(fs, config);
   const memory = new ClientMemory({
     bytesMax: config.memory.clientBytes,
-    messageBytesMax: config.requestSizeBytesMax + limits.grpcOverheadBytes,
+    messageBytesMax: config.messageBytesMax,
     isAuthEnabled: () => node.authorizer.users.isEnabled,
     metrics,
     clock,
     log,
   });
-  const operations = new Operations(node, {
-    electionTimeoutMs,
-    txnOpsMax,
-    authentication,
-    memory,
-    metrics,
-    clock,
-    log,
-  });
+  const operations = new Operations(node, { config, jwt, memory, metrics, clock, log });
   const connectionLimiter = new ConnectionLimiter(clientConnectionsMax(descriptorsMax()), clock, log);
   const auditLog = openAuditLog(options);
   const methods = createMethodTable(operations, {
-    txnOpsMax,
+    config,
     auditLog,
     tracer,
     memory,
     clock,
     log,
-    requestBytesMax: config.requestSizeBytesMax,
     spillFiles: new SpillFiles(fs, join(config.dataDir, "member", "backup"), freeBytesAt, log),
   });
   const traffic = new TransportMetrics(metrics, rpcTable, config.isMetricsExtensive);
@@ -246,10 +236,9 @@ function createTransport(
 ): Transport {
   return createGrpcServer(methods, {
     ...addressesOf(config, tls, earlyPorts),
-    messageBytesMax: config.requestSizeBytesMax + limits.grpcOverheadBytes,
+    messageBytesMax: config.messageBytesMax,
     headerBytesMax: limits.headerBytesMax,
-    concurrentStreamsMax: config.concurrentStreamsMax,
-    keepalive: config.keepalive,
+    config,
     onHead: config.isHeaderDebugged ? (head) => process.stderr.write(headerDebugText(head)) : undefined,
     onHttp1: sharedHttp === undefined ? undefined : (socket) => sharedHttp.serve(socket),
     observer,

@@ -9,7 +9,7 @@ import { freeSocketPath } from "../../lib/fs/socket-path.ts";
 import { addressOf, assertJwtKeys, bind } from "../api/index.ts";
 import type { StartContext } from "../bootstrap/index.ts";
 import { AuditLog } from "../logging/index.ts";
-import { readAuthentication } from "../secrets/index.ts";
+import { readJwtKeys } from "../secrets/index.ts";
 import { type EarlyPorts, separateHttpListeners } from "./listeners.ts";
 
 /**
@@ -19,7 +19,7 @@ import { type EarlyPorts, separateHttpListeners } from "./listeners.ts";
  */
 export async function assertCanServe(context: StartContext, earlyPorts: EarlyPorts): Promise<void> {
   const { config, fs, clock, log } = context;
-  const { jwt } = await readAuthentication(fs, config);
+  const jwt = await readJwtKeys(fs, config);
   if (jwt !== undefined) assertJwtKeys(jwt);
   for (const output of config.auditOutputs) {
     // A named pipe is not tried, because closing it would make its reader exit.

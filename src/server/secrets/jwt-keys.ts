@@ -3,22 +3,19 @@
 import { UsageError } from "../../lib/errors.ts";
 import { readWhole } from "../../lib/fs/file-operations.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
-import type { AuthenticationSettings } from "../api/index.ts";
+import type { JwtSettings } from "../api/index.ts";
 import type { Config } from "../config/index.ts";
 
 /**
- * Reads the key files named in --auth-token=jwt,... and returns the complete authentication settings. Throws
- * UsageError if a file is unreadable.
+ * Reads the key files named in --auth-token=jwt,... Returns undefined if simple tokens are used. Throws UsageError if
+ * a file is unreadable.
  */
-export async function readAuthentication(
-  fs: Fs,
-  { jwt, ...rest }: Pick<Config, keyof AuthenticationSettings>,
-): Promise<AuthenticationSettings> {
-  if (jwt === undefined) return { ...rest, jwt };
+export async function readJwtKeys(fs: Fs, { jwt }: Config): Promise<JwtSettings | undefined> {
+  if (jwt === undefined) return undefined;
   const { signMethod, ttlMs, publicKeyFile, privateKeyFile } = jwt;
   const publicKey = await readKey(fs, publicKeyFile);
   const privateKey = await readKey(fs, privateKeyFile);
-  return { ...rest, jwt: { signMethod, ttlMs, publicKey, privateKey } };
+  return { signMethod, ttlMs, publicKey, privateKey };
 }
 
 async function readKey(fs: Fs, path: string | undefined): Promise<Buffer | undefined> {

@@ -8,6 +8,7 @@
 import { SystemClock } from "../../../src/lib/clock.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { createGrpcServer, type MethodTable } from "../../../src/server/api/index.ts";
+import { defaultConfig } from "../../../src/server/config/index.ts";
 import { createGrpcTransport } from "../../protocol/grpc-js/index.ts";
 import { createMemory } from "../../support/client-memory.ts";
 import { Message } from "../../support/harness/index.ts";
@@ -26,8 +27,7 @@ const transport = createTransport(methods, {
   port: Number(process.argv[2]),
   messageBytesMax: 2_097_152,
   headerBytesMax: 16_384,
-  concurrentStreamsMax: 4_294_967_295,
-  keepalive: { minTimeMs: 5_000, intervalMs: 7_200_000, timeoutMs: 20_000 },
+  config: defaultConfig({ concurrentStreamsMax: 4_294_967_295 }),
   tls: undefined,
   alsoListen: [],
   onHttp1: undefined,

@@ -2,6 +2,7 @@
 // covers sending and receiving.
 //
 // Usage: `npx tsx test/bench/micro/peer-bench.ts [seconds per case]`
+
 import { SystemClock } from "../../../src/lib/clock.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { noMetrics } from "../../../src/lib/metrics/metrics.ts";
@@ -9,6 +10,7 @@ import { createPrng } from "../../../src/lib/prng.ts";
 import { type PeerHandler, unknownIdentityInfo } from "../../../src/server/node/index.ts";
 import { createPeerNetwork, PeerMetrics, type SocketPeerNetwork } from "../../../src/server/peer/index.ts";
 import { type Entry, emptyConfState, type Message, messageType } from "../../../src/server/raft/index.ts";
+import { peerConfig } from "../../support/peer-config.ts";
 
 const durationMs = Number(process.argv[2] ?? 3) * 1_000;
 const nothing = (): void => {};
@@ -38,9 +40,8 @@ class Receiver implements PeerHandler {
 async function member(id: bigint): Promise<{ network: SocketPeerNetwork; handler: Receiver }> {
   const network = await createPeerNetwork({
     identity: { memberId: id, clusterId: 1n },
-    listen: [{ host: "127.0.0.1", port: 0, isTls: false }],
+    config: peerConfig(),
     isIdFromFlags: true,
-    ownUrls: [],
     tls: undefined,
     clock: new SystemClock(),
     prng: createPrng(1),

@@ -3,6 +3,7 @@ import { connect as connectTcp } from "node:net";
 import { Duplex } from "node:stream";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import type { Transport, TransportFactory } from "../../../src/server/api/index.ts";
+import { defaultConfig } from "../../../src/server/config/index.ts";
 import { transportOptions } from "../../contract/transport-fixture.ts";
 import { CallRecords } from "../differential/call-records.ts";
 import { FastClock } from "../hostile/fast-clock.ts";
@@ -23,7 +24,7 @@ export class FuzzTarget {
       ...transportOptions,
       messageBytesMax: 4_096,
       headerBytesMax: 16_384,
-      concurrentStreamsMax: 100,
+      config: defaultConfig({ concurrentStreamsMax: 100 }),
       clock: new FastClock(SPEEDUP),
       log: silentLogger,
     });

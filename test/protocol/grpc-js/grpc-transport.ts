@@ -66,8 +66,8 @@ export class GrpcTransport implements Transport {
     this.#server = new Server({
       "grpc.max_receive_message_length": options.messageBytesMax,
       "grpc.max_send_message_length": -1,
-      "grpc.keepalive_time_ms": options.keepalive.intervalMs,
-      "grpc.keepalive_timeout_ms": options.keepalive.timeoutMs,
+      "grpc.keepalive_time_ms": options.config.keepalive.intervalMs,
+      "grpc.keepalive_timeout_ms": options.config.keepalive.timeoutMs,
       "grpc.enable_channelz": 0,
       interceptors: [(method, call) => this.#intercept(method, call)],
     });
@@ -80,12 +80,12 @@ export class GrpcTransport implements Transport {
       // bound their queues.
       maxSessionMemory: Number.MAX_SAFE_INTEGER,
       settings: {
-        maxConcurrentStreams: options.concurrentStreamsMax,
+        maxConcurrentStreams: options.config.concurrentStreamsMax,
         initialWindowSize: STREAM_WINDOW_BYTES,
         maxHeaderListSize: options.headerBytesMax,
       },
     });
-    this.#liveness = new SessionLiveness(options.clock, options.keepalive.timeoutMs);
+    this.#liveness = new SessionLiveness(options.clock, options.config.keepalive.timeoutMs);
     this.#watchHttp2();
     this.#listeners = new Listeners(options, (socket) => this.#seam.inject(socket));
   }
@@ -125,7 +125,8 @@ export class GrpcTransport implements Transport {
 
   #watchHttp2(): void {
     const { http2 } = this.#seam;
-    const { log, keepalive, clock } = this.#options;
+    const { log, config, clock } = this.#options;
+    const { keepalive } = config;
     http2.on("session", (session) => {
       session.setLocalWindowSize(CONNECTION_WINDOW_BYTES);
       this.#liveness.watch(session);

@@ -10,6 +10,7 @@ import { runInNewContext } from "node:vm";
 import { disableMarkingTasks, limitHeapGrowth } from "../../../src/lib/gc-tuning.ts";
 import { limits } from "../../../src/lib/limits.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
+import { defaultConfig } from "../../../src/server/config/index.ts";
 import { createMemory } from "../../support/client-memory.ts";
 import { syntheticMethods } from "../synthetic-methods.ts";
 import { transportNamed } from "../transports.ts";
@@ -44,8 +45,7 @@ const transport = transportNamed(process.argv[2] ?? "grpc-js")(syntheticMethods,
   port: 0,
   messageBytesMax: limits.requestSizeBytesMax + limits.grpcOverheadBytes,
   headerBytesMax: limits.headerBytesMax,
-  concurrentStreamsMax: 20_000,
-  keepalive: { minTimeMs: 5_000, intervalMs: 7_200_000, timeoutMs: 20_000 },
+  config: defaultConfig({ concurrentStreamsMax: 20_000 }),
   tls: undefined,
   alsoListen: [
     {

@@ -4,6 +4,7 @@ import type { Clock } from "../../../src/lib/clock.ts";
 import type { StopReason } from "../../../src/server/node/index.ts";
 import { Admission } from "../../../src/server/peer/admission/admission.ts";
 import { type PeerStatus, peerLimits } from "../../../src/server/peer/index.ts";
+import { peerConfig } from "../../support/peer-config.ts";
 
 /** Creates the production admission module for a simulated process, whose connections are never silent. */
 export function createAdmission(options: {
@@ -21,7 +22,7 @@ export function createAdmission(options: {
     identity: { memberId: id, clusterId },
     limits: peerLimits,
     serverVersion: "3.7.0",
-    ownUrls: [],
+    config: peerConfig(),
     hasPeerTls: false,
     isIdFromFlags: true,
     silenceMs: (peer) => (isConnected(peer) ? 0 : undefined),

@@ -8,6 +8,7 @@ import { EMPTY, fromBytes } from "../../../lib/bytes.ts";
 import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
 import { secretBytes } from "../../../lib/secure-random.ts";
 import { type AuthChange, authChange, type Caller, memberItself } from "../../auth/index.ts";
+import type { Config } from "../../config/index.ts";
 import type { ServerNode } from "../../node/index.ts";
 import type { ClientMemory } from "../memory/client-memory.ts";
 import type { CallContext } from "../transport/transport.ts";
@@ -19,30 +20,11 @@ import type { Tokens } from "./tokens.ts";
 const TOKEN_KEY_BYTES = 32;
 const QUEUED_NAME_LENGTH_MAX = 256;
 
-export interface AuthenticationSettings {
-  /** Settings for JSON Web Tokens. If undefined, simple tokens are used. */
-  readonly jwt: JwtSettings | undefined;
-  /**
-   * Lifetime of a simple token, in milliseconds. Using the token on a member restarts its lifetime on that
-   * member.
-   */
-  readonly tokenTtlMs: number;
-  readonly bcryptCost: number;
-  readonly passwordLengthMin: number;
-  readonly isCertificateUser: boolean;
-}
-
 interface CredentialsOptions {
   readonly node: Pick<ServerNode, "authorizer" | "readBarrier" | "propose" | "memberId" | "wallMsOf">;
   readonly tokens: Tokens;
   readonly passwords: Passwords;
-  /** Minimum length of a new password, in characters (--password-min-length). */
-  readonly passwordLengthMin: number;
-  /**
-   * Whether a gRPC client with a certificate and no token is authenticated as the certificate's common name
-   * (--client-cert-auth).
-   */
-  readonly isCertificateUser: boolean;
+  readonly config: Config;
 }
 
 /** Authenticates the client of a request by token or TLS certificate, and checks its permissions. */
@@ -59,14 +41,17 @@ export class Credentials {
    */
   static of(
     node: CredentialsOptions["node"],
-    { jwt, tokenTtlMs, bcryptCost, passwordLengthMin, isCertificateUser }: AuthenticationSettings,
+    config: Config,
+    jwt: JwtSettings | undefined,
     memory: ClientMemory,
   ): Credentials {
     const { users } = node.authorizer;
     const tokens =
-      jwt === undefined ? new SimpleTokens(users, memory, tokenTtlMs, node) : new JwtTokens(jwt, memory);
-    const passwords = new Passwords(bcryptCost, memory);
-    return new Credentials({ node, tokens, passwords, passwordLengthMin, isCertificateUser });
+      jwt === undefined
+        ? new SimpleTokens(users, memory, config.tokenTtlMs, node)
+        : new JwtTokens(jwt, memory);
+    const passwords = new Passwords(config.bcryptCost, memory);
+    return new Credentials({ node, tokens, passwords, config });
   }
 
   /**
@@ -90,11 +75,11 @@ export class Credentials {
   }
 
   #identify(call: Pick<CallContext, "metadata" | "commonName">): MaybePromise<Caller | undefined> {
-    const { node, tokens, isCertificateUser } = this.#options;
+    const { node, tokens, config } = this.#options;
     if (!node.authorizer.users.isEnabled) return undefined;
     const token = tokenOf(call.metadata);
     if (token === undefined) {
-      const name = isCertificateUser ? call.commonName : undefined;
+      const name = config.isCertificateUser ? call.commonName : undefined;
       // A certificate authenticates its user for as long as it is valid, even if the password changes.
       return name ? { user: name, checkedAt: Number.MAX_SAFE_INTEGER } : undefined;
     }
@@ -194,7 +179,8 @@ export class Credentials {
    * long, or if the call is cancelled.
    */
   async hash(password: string, call: PasswordCall): Promise<string> {
-    const { passwords, passwordLengthMin } = this.#options;
+    const { passwords, config } = this.#options;
+    const { passwordLengthMin } = config;
     // Only a prefix is counted, because the password can be a megabyte long. A character is at most two
     // UTF-16 code units.
     if ([...password.slice(0, 2 * passwordLengthMin)].length < passwordLengthMin) {

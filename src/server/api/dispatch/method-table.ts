@@ -27,10 +27,8 @@ import { type HandlerKinds, type Handlers, type RpcRow, rpcTable, type ServiceNa
 
 export type MethodTableOptions = Pick<
   ServiceContext,
-  "memory" | "clock" | "log" | "requestBytesMax" | "spillFiles"
+  "config" | "memory" | "clock" | "log" | "spillFiles"
 > & {
-  /** Maximum number of operations in each list of a transaction (--max-txn-ops). */
-  readonly txnOpsMax: number;
   /** Destination of the audit log (--audit-log). */
   readonly auditLog?: AuditSink | undefined;
   /**
@@ -50,7 +48,7 @@ export function createMethodTable(operations: Operations, options: MethodTableOp
     memory: options.memory,
     clock: options.clock,
     log: options.log,
-    requestBytesMax: options.requestBytesMax,
+    config: options.config,
     spillFiles: options.spillFiles,
   };
   const services: { readonly [Name in ServiceName]: Handlers<Name> } = {
@@ -66,7 +64,7 @@ export function createMethodTable(operations: Operations, options: MethodTableOp
     "grpc.health.v1.Health": createHealthService(),
   };
   const { auditLog, tracer } = options;
-  const decodeLimits = { opsMax: options.txnOpsMax, fieldsMax: limits.requestFieldsMax };
+  const decodeLimits = { opsMax: options.config.txnOpsMax, fieldsMax: limits.requestFieldsMax };
   return new Map(
     rpcTable.map((row) => {
       const serve = (services[row.service] as Record<string, unknown>)[row.method];

@@ -85,11 +85,11 @@ export class GrpcServer implements Transport, ConnectionHooks {
       socket.destroy();
       return;
     }
-    const { clock, keepalive } = this.#options;
+    const { clock, config } = this.#options;
     const number = ++this.#lastNumber;
     this.#connections.set(number, new Connection(number, socket, peer, this.#options, this));
     this.#sweepTimer ??= clock.every(
-      Math.min(limits.livenessCheckIntervalMsMax, keepalive.intervalMs),
+      Math.min(limits.livenessCheckIntervalMsMax, config.keepalive.intervalMs),
       () => {
         for (const connection of this.#connections.values())
           connection.boundary.run(() => connection.sweep());

@@ -4,14 +4,14 @@
  */
 
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
+import { hostname } from "node:os";
 import express, { type NextFunction, type Request, type Response } from "express";
-import type { Clock } from "../../../lib/clock.ts";
 import { grpcCode } from "../../../lib/errors.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { Metrics } from "../../../lib/metrics/metrics.ts";
-import type { ServerNode } from "../../node/index.ts";
 import { clusterVersionText } from "../../state/index.ts";
 import { YieldQueue } from "../memory/yield-queue.ts";
+import { ETCD_API_VERSION } from "../version.ts";
 import { createConsoleRouter, readConsoleFiles } from "./console.ts";
 import { corsHeaders, hostCheck } from "./cors-and-host-check.ts";
 import { debugVars } from "./debug-vars.ts";
@@ -22,7 +22,8 @@ import { parseRequestTarget } from "./io/request-target.ts";
 import { untilClosed } from "./io/stream-backpressure.ts";
 import { requestMemoryOf } from "./request-limit.ts";
 import { createAliases } from "./rest/aliases.ts";
-import { createRestApi, type RestOptions } from "./rest/rest-api.ts";
+import { createRestApi } from "./rest/rest-api.ts";
+import type { RestServices } from "./rest/route.ts";
 import { isStartPageRequest, startPage } from "./start-page.ts";
 
 /** The registry behind `/metrics`. `render` rejects if a metric cannot be collected. */
@@ -31,8 +32,7 @@ export interface MetricsPage extends Metrics {
   render(): Promise<string>;
 }
 
-export interface HttpAppOptions {
-  readonly node: ServerNode;
+export interface HttpAppOptions extends RestServices, GatewayOptions {
   /**
    * Selects the set of endpoints to serve.
    * - "client": the client port, which is shared with gRPC and includes the JSON gateway.
@@ -41,27 +41,6 @@ export interface HttpAppOptions {
    */
   readonly surface: "client" | "keys" | "metrics";
   readonly metrics: MetricsPage;
-  /** True if the web console is served at `/ui`. A metrics port never serves it. */
-  readonly hasConsole: boolean;
-  /** Version that GET /version reports, in the form "X.Y.Z". */
-  readonly serverVersion: string;
-  /** Allowed origins (`--cors`), or "*" for any. If the list is empty, no CORS headers are sent. */
-  readonly corsOrigins: readonly string[];
-  /**
-   * Host names that are allowed in the Host header (`--host-whitelist`), or "*" for any. Requests over TLS
-   * are exempt. On `--port`, the list includes the member's own host names, and IP
-   * addresses are also accepted.
-   */
-  readonly hostWhitelist: readonly string[];
-  /**
-   * Options of etcd's JSON gateway, which is served on the gRPC client port. Undefined if the gateway is
-   * disabled.
-   */
-  readonly gateway?: GatewayOptions;
-  /** Options of the REST API (`/v1`). Undefined on a metrics port. */
-  readonly rest?: RestOptions;
-  readonly clock: Clock;
-  readonly log: Logger;
 }
 
 function pointToGateway(_req: IncomingMessage, res: ServerResponse): void {
@@ -87,9 +66,9 @@ const consoleTarget = /^\/ui(?:[/?]|$)/;
 const statusTarget = /^\/(?:health|version|metrics|(?:livez|readyz)(?:\/[^/?]*)?)(?:\?|$)/;
 
 /** Returns the handler of `/v3/...`, or undefined if the port has none. */
-function gatewayOf({ surface, gateway, corsOrigins }: HttpAppOptions): GatewayHandler | undefined {
-  if (surface === "metrics") return undefined;
-  return surface === "keys" ? pointToGateway : gateway && createGateway(gateway, corsOrigins);
+function gatewayOf(options: HttpAppOptions): GatewayHandler | undefined {
+  if (options.surface === "keys") return pointToGateway;
+  return options.surface === "client" && options.config.hasGateway ? createGateway(options) : undefined;
 }
 
 /**
@@ -97,12 +76,15 @@ function gatewayOf({ surface, gateway, corsOrigins }: HttpAppOptions): GatewayHa
  * or a metrics port. The listener never throws; a malformed URL gets status 400.
  */
 export function createHttpApp(options: HttpAppOptions): RequestListener {
-  const checkHost = hostCheck(options.hostWhitelist, options.surface === "keys");
-  const applyCors = corsHeaders(options.corsOrigins);
+  const { surface, config } = options;
+  const isKeys = surface === "keys";
+  const hosts = [...config.keyApiHosts, hostname()];
+  const checkHost = hostCheck(isKeys ? hosts : config.hostWhitelist, isKeys);
+  const applyCors = corsHeaders(isKeys ? config.keyApiCorsOrigins : config.corsOrigins);
   const gateway = gatewayOf(options);
-  const rest = options.rest && createRestApi(options.rest);
-  const checkConsoleHost = options.rest && hostCheck(options.rest.hosts, true);
-  const aliases = options.surface === "keys" && options.rest ? createAliases(options.rest) : undefined;
+  const rest = surface === "metrics" ? undefined : createRestApi({ ...options, hosts });
+  const checkConsoleHost = surface === "metrics" ? undefined : hostCheck(hosts, true);
+  const aliases = isKeys ? createAliases(options) : undefined;
   const app = createExpressApp(options);
   return async (req, res) => {
     try {
@@ -130,7 +112,8 @@ export function createHttpApp(options: HttpAppOptions): RequestListener {
 
 /** Creates the Express application, which serves every endpoint except the JSON gateway and the REST API. */
 function createExpressApp(options: HttpAppOptions): RequestListener {
-  const { node, surface, metrics, serverVersion, clock, log } = options;
+  const { operations, surface, config, metrics, clock, log } = options;
+  const { node } = operations;
   const app = express();
   app.disable("x-powered-by");
   app.disable("etag");
@@ -171,11 +154,11 @@ function createExpressApp(options: HttpAppOptions): RequestListener {
     if (!res.destroyed) sendBody(res, metrics.contentType, page);
   });
   if (surface !== "metrics") {
-    app.use(startPage(surface, options.hasConsole));
-    app.use("/ui", createConsoleRouter(options.hasConsole ? readConsoleFiles : undefined));
+    app.use(startPage(surface, config.hasConsole));
+    app.use("/ui", createConsoleRouter(config.hasConsole ? readConsoleFiles : undefined));
     get("/version", async (_req, res) => {
       const cluster = clusterVersionText(node.clusterVersion);
-      const body = JSON.stringify({ etcdserver: serverVersion, etcdcluster: cluster, storage: cluster });
+      const body = JSON.stringify({ etcdserver: ETCD_API_VERSION, etcdcluster: cluster, storage: cluster });
       sendBody(res, "application/json", body);
     });
   }

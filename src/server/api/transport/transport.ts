@@ -15,6 +15,7 @@ import type { GrpcCode } from "../../../lib/errors.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { Metrics } from "../../../lib/metrics/metrics.ts";
 import type { TlsSource } from "../../../tls/index.ts";
+import type { Config } from "../../config/index.ts";
 import type { AuditEntry } from "../dispatch/audit-entry.ts";
 import type { ClientAccount } from "../memory/client-account.ts";
 import type { ClientMemory } from "../memory/client-memory.ts";
@@ -135,8 +136,7 @@ export type MethodTable = ReadonlyMap<string, MethodHandler>;
 export interface TransportOptions extends ListenAddress {
   readonly messageBytesMax: number;
   readonly headerBytesMax: number;
-  readonly concurrentStreamsMax: number;
-  readonly keepalive: { readonly minTimeMs: number; readonly intervalMs: number; readonly timeoutMs: number };
+  readonly config: Config;
   readonly tls: TlsSource | undefined;
   /** Additional addresses that serve the same methods (--listen-client-urls is a list). */
   readonly alsoListen: readonly ListenAddress[];

@@ -5,6 +5,7 @@
  */
 
 import type { Clock } from "../../../lib/clock.ts";
+import type { Config } from "../../config/index.ts";
 import type { StopReason } from "../../node/index.ts";
 import { clusterVersionText } from "../../state/index.ts";
 import { type Handshake, hexId } from "../http/headers.ts";
@@ -56,8 +57,7 @@ export interface AdmissionOptions {
   readonly process: string;
   readonly serverVersion: string;
   readonly versionKnown: number;
-  /** The value of --initial-advertise-peer-urls. */
-  readonly ownUrls: readonly string[];
+  readonly config: Config;
   readonly hasPeerTls: boolean;
   /**
    * True if this member's id is the one that its --initial-* flags would generate for a new cluster. If such
@@ -282,7 +282,7 @@ export class Admission {
    * the response to one. Pass `rejection` if the response rejects the peer.
    */
   handshakeFor(peer: bigint, rejection?: Rejection): Handshake {
-    const { identity, process, serverVersion, versionKnown, ownUrls } = this.#options;
+    const { identity, process, serverVersion, versionKnown, config } = this.#options;
     const { identityInfo, hasLeaderContact } = this.#options.status();
     const reportsProcess = rejection === undefined || rejection.rule === "duplicate-peer";
     // A report of a duplicate makes the receiver exit, so an unverified sender is never reported.
@@ -293,7 +293,8 @@ export class Admission {
       to: peer,
       serverVersion,
       versionKnown,
-      peerUrls: ownUrls,
+      // While this member moves to a new address, these differ from its URLs in the member list.
+      peerUrls: config.peers.self.peerUrls,
       process,
       hasLeaderContact,
       fingerprint: identityInfo.clusterFingerprint,

@@ -16,6 +16,7 @@ import { RequestError } from "../../../../src/lib/errors.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createHealthChecks } from "../../../../src/server/api/http/health.ts";
 import { Operations } from "../../../../src/server/api/index.ts";
+import { defaultConfig } from "../../../../src/server/config/index.ts";
 import { MetricsRegistry } from "../../../../src/server/metrics/registry.ts";
 import { assertExposed } from "../../../support/metrics.ts";
 import { startTestNode, type TestNode } from "../../../support/test-node.ts";
@@ -31,7 +32,7 @@ describe("The client API, when the store reads from disk asynchronously", () => 
 
   beforeEach(async () => {
     node = await startTestNode({ engine: createLoadingEngine().engine });
-    api = new FakeApi(node, { requestBytesMax: 1_000 });
+    api = new FakeApi(node, { config: defaultConfig({ requestSizeBytesMax: 1_000 }) });
   });
 
   const put = (key: string, value: string) => api.call(`${KV}/Put`, encodePutRequest(putRequest(key, value)));

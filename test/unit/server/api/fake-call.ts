@@ -15,20 +15,13 @@ import {
   type ServerStream,
   sendQueueLimits,
 } from "../../../../src/server/api/index.ts";
+import { defaultConfig } from "../../../../src/server/config/index.ts";
 import type { MemberNode } from "../../../../src/server/node/index.ts";
 import { createMemory } from "../../../support/client-memory.ts";
 
 export const tableOptions: MethodTableOptions & OperationsOptions = {
-  requestBytesMax: 1_572_864,
-  txnOpsMax: 128,
-  electionTimeoutMs: 1_000,
-  authentication: {
-    jwt: undefined,
-    tokenTtlMs: 300_000,
-    bcryptCost: 4,
-    passwordLengthMin: 0,
-    isCertificateUser: false,
-  },
+  config: defaultConfig({ bcryptCost: 4 }),
+  jwt: undefined,
   clock: new SystemClock(),
   memory: createMemory(),
   log: silentLogger,

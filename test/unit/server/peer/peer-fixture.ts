@@ -31,6 +31,7 @@ import {
   messageType,
 } from "../../../../src/server/raft/index.ts";
 import type { StateSnapshot } from "../../../../src/server/state/index.ts";
+import { type PeerFlags, peerConfig } from "../../../support/peer-config.ts";
 
 export const CLUSTER_ID = 0xfeed_0000_0000_0001n;
 
@@ -169,7 +170,7 @@ export interface TestMember {
 export class PeerFixture {
   readonly #open: SocketPeerNetwork[] = [];
 
-  async member(id: bigint, options: Partial<PeerNetworkOptions> = {}): Promise<TestMember> {
+  async member(id: bigint, options: Partial<PeerNetworkOptions> & PeerFlags = {}): Promise<TestMember> {
     const log = new RecordingLog();
     const metrics = new PeerMetrics(noMetrics, id, 100);
     const removedIds = new Set<bigint>();
@@ -177,9 +178,8 @@ export class PeerFixture {
     const member = { clusterVersion: 0, identityInfo: unknownIdentityInfo, hasLeaderContact: true };
     const network = await createPeerNetwork({
       identity: { memberId: id, clusterId: CLUSTER_ID },
-      listen: [{ host: "127.0.0.1", port: 0, isTls: false }],
+      config: peerConfig(options),
       isIdFromFlags: true,
-      ownUrls: [],
       tls: undefined,
       clock: new SystemClock(),
       prng: createPrng(Number(id % 1_000n)),
@@ -215,7 +215,7 @@ export class PeerFixture {
   }
 
   /** Creates members 1 to `count` and waits until they are all connected to each other. */
-  async cluster(count: number, options: Partial<PeerNetworkOptions> = {}): Promise<TestMember[]> {
+  async cluster(count: number, options: Partial<PeerNetworkOptions> & PeerFlags = {}): Promise<TestMember[]> {
     const members: TestMember[] = [];
     for (let id = 1; id <= count; id++) members.push(await this.member(BigInt(id), options));
     for (const member of members) startWithPeers(member, members);

@@ -10,6 +10,7 @@ import { type ConnectionBoundary, guardConnection } from "../../../../lib/except
 import { limits } from "../../../../lib/limits.ts";
 import type { Logger } from "../../../../lib/logger.ts";
 import { verifiedCommonName } from "../../../../tls/index.ts";
+import type { Config } from "../../../config/index.ts";
 import { type ClientAccount, type ConnectionProtocol, costBytes } from "../../memory/client-account.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
 import { HpackError } from "../hpack/hpack-error.ts";
@@ -42,9 +43,8 @@ const CONNECTION_WINDOW_BYTES = 4_194_304;
 
 export interface ConnectionOptions {
   readonly headerBytesMax: number;
-  readonly concurrentStreamsMax: number;
+  readonly config: Config;
   readonly memory: ClientMemory;
-  readonly keepalive: { readonly minTimeMs: number; readonly intervalMs: number; readonly timeoutMs: number };
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -150,13 +150,15 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
       output: this.#output,
       share: this.share,
       clock: options.clock,
-      pingIntervalMsMin: options.keepalive.minTimeMs,
+      pingIntervalMsMin: options.config.keepalive.minTimeMs,
     });
-    this.#liveness = new PeerLiveness(options.clock, options.keepalive.timeoutMs, () => this.destroy());
+    this.#liveness = new PeerLiveness(options.clock, options.config.keepalive.timeoutMs, () =>
+      this.destroy(),
+    );
     this.sender.settings(
       [
         setting.maxConcurrentStreams,
-        options.concurrentStreamsMax,
+        options.config.concurrentStreamsMax,
         setting.initialWindowSize,
         STREAM_WINDOW_BYTES,
         setting.maxHeaderListSize,

@@ -3,6 +3,7 @@
  * starts here.
  */
 
+import type { Config } from "../../../config/index.ts";
 import { costBytes, headerCostOf } from "../../memory/client-account.ts";
 import { HpackDecoder } from "../hpack/hpack-decoder.ts";
 import {
@@ -39,7 +40,7 @@ export interface StreamFactory {
 
 export interface HeaderFrameLimits {
   readonly headerBytesMax: number;
-  readonly concurrentStreamsMax: number;
+  readonly config: Config;
 }
 
 /**
@@ -177,7 +178,7 @@ export class HeaderFrames {
     if (isTooLarge) return http2Error.enhanceYourCalm;
     // A unary call that the client has reset counts until its handler finishes, so resetting such calls gains
     // the client no concurrency (CVE-2023-44487).
-    if (this.#streams.size + this.#host.abandonedCalls >= this.#options.concurrentStreamsMax)
+    if (this.#streams.size + this.#host.abandonedCalls >= this.#options.config.concurrentStreamsMax)
       return http2Error.refusedStream;
     return undefined;
   }

@@ -8,8 +8,10 @@ import { fromJson, httpRoutes, jsonChunks, toJson } from "../../../../codec/inde
 import { grpcCode, StatusError } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { Logger } from "../../../../lib/logger.ts";
+import type { Config } from "../../../config/index.ts";
 import { timeoutMsOf } from "../../grpc/index.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
+import type { Operations } from "../../operations.ts";
 import { deadlineExceeded } from "../../transport/status.ts";
 import type { MethodHandler, MethodTable, TransportObserver } from "../../transport/transport.ts";
 import { sendBody, sendPlainError } from "../errors.ts";
@@ -27,18 +29,8 @@ import { acceptWebSocket } from "./websocket.ts";
 
 export interface GatewayOptions {
   readonly methods: MethodTable;
-  /**
-   * The gRPC server's size limit for a request message, in bytes. The JSON gateway's limit for a JSON request
-   * is 1.5 times this value.
-   */
-  readonly messageBytesMax: number;
-  /** Returns whether the server currently identifies gRPC users by their client certificates. */
-  isCertificateUser(): boolean;
-  /**
-   * Whether the JSON gateway may identify a user by the client certificate (--gateway-cert-auth). It is off
-   * by default, because a certificate may belong to a proxy that serves many users.
-   */
-  readonly acceptsCertificateUser: boolean;
+  readonly operations: Operations;
+  readonly config: Config;
   /**
    * Records gateway calls in the metrics. It is shared with the gRPC server, so that both kinds of call
    * appear in the same metrics.
@@ -74,14 +66,17 @@ type StreamingMethod = Exclude<MethodHandler, { readonly kind: "unary" }>;
 
 /**
  * Creates etcd's JSON gateway, which serves RPCs as POST /v3/... by calling the gRPC handlers in this
- * process. Streaming RPCs are also served over WebSocket, to pages from the origins in `corsOrigins`.
+ * process. Streaming RPCs are also served over WebSocket, to pages from the origins in --cors.
  */
-export function createGateway(options: GatewayOptions, corsOrigins: readonly string[]): GatewayHandler {
-  const { methods, acceptsCertificateUser, observer, memory, log } = options;
-  const messageBytesMax = jsonBytesMax(options.messageBytesMax);
+export function createGateway(options: GatewayOptions): GatewayHandler {
+  const { methods, operations, config, observer, memory, log } = options;
+  // --gateway-cert-auth is off by default, because a certificate may belong to a proxy that serves many users.
+  const acceptsCertificateUser = config.isGatewayCertificateUser;
+  const messageBytesMax = jsonBytesMax(config.messageBytesMax);
 
   return (req, res) => {
-    if (!acceptsCertificateUser && options.isCertificateUser() && commonNameOf(req))
+    const isCertificateUser = config.isCertificateUser && operations.node.authorizer.users.isEnabled;
+    if (!acceptsCertificateUser && isCertificateUser && commonNameOf(req))
       return sendPlainError(res, 400, COMMON_NAME_IGNORED);
     const [path = "", requestType = "", responseType = ""] = httpRoutes[pathOf(req)] ?? [];
     const method = methods.get(path);
@@ -112,7 +107,7 @@ export function createGateway(options: GatewayOptions, corsOrigins: readonly str
       method.kind === "unary"
         ? serveUnary(routed, method)
         : isWebSocket
-          ? serveWebSocket(routed, method, corsOrigins)
+          ? serveWebSocket(routed, method, config.corsOrigins)
           : serveStream(routed, method);
     requestMemoryOf(res)?.holdUntil(served);
     return served;

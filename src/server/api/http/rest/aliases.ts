@@ -10,9 +10,9 @@ import { browserPolicy } from "./browser-policy.ts";
 import { tryAddMember, tryRemoveMember } from "./cluster/member-aliases.ts";
 import { deleteKeyRoute, getKeyRoute, keyRoutes, putKeyRoute } from "./keys/key-routes.ts";
 import { ProblemError } from "./problem.ts";
-import { type RestOptions, routeExecutor } from "./rest-api.ts";
+import { routeExecutor } from "./rest-api.ts";
 import { runCall } from "./rest-call.ts";
-import type { Reply } from "./route.ts";
+import type { Reply, RestServices } from "./route.ts";
 
 /** The rules for a method that has no key route. Adding a member checks for the root role itself. */
 const withoutRoute = { policy: { access: "user", servedBy: "voters" } } as const;
@@ -22,9 +22,9 @@ const withoutRoute = { policy: { access: "user", servedBy: "voters" } } as const
  * and the caller must send the error.
  */
 export function createAliases(
-  options: RestOptions,
+  options: RestServices,
 ): (req: IncomingMessage, res: ServerResponse) => Promise<void> {
-  const applyPolicy = browserPolicy(options.corsOrigins, keyRoutes);
+  const applyPolicy = browserPolicy(options.config.keyApiCorsOrigins, keyRoutes);
   const aliases = new Map(
     Object.entries({ GET: getKeyRoute, HEAD: getKeyRoute, PUT: putKeyRoute, DELETE: deleteKeyRoute }).map(
       ([method, route]) => [method, { route, execute: routeExecutor(route, options) }],

@@ -63,13 +63,13 @@ const getHistory = defineRoute({
   }),
   responses: { 200: { description: "One page of changes.", schema: historySchema } },
   async handle(request) {
-    const { operations, call, key, query, memory, requestBytesMax } = request;
+    const { operations, call, key, query, memory, config } = request;
     const { limit, before, keysOnly } = query;
     if (key === "")
       throw invalidRequest("the key is empty", "add the key to the path, as in /v1/history/KEY");
     const options = {
       memory,
-      valueBytesMax: requestBytesMax,
+      valueBytesMax: config.requestSizeBytesMax,
       waitForTurn: () => waitForResponseTurn(request),
     };
     const page = await readHistory(operations, { key, before, limit, keysOnly }, call, options);

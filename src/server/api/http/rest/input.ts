@@ -4,12 +4,13 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { z } from "zod";
 import { type ByteString, EMPTY } from "../../../../lib/bytes.ts";
 import { DecodeError } from "../../../../lib/errors.ts";
+import type { ClientMemory } from "../../memory/client-memory.ts";
 import { parseBody } from "../gateway/json-splitter.ts";
 import { readBodyForParsing } from "../io/body.ts";
 import { decodePercent, parseOptions } from "../io/request-target.ts";
 import { jsonBytesMax } from "../io/value-limit.ts";
 import { invalidRequest } from "./problem.ts";
-import type { RestRequest, RestServices, Route } from "./route.ts";
+import type { RestRequest, Route } from "./route.ts";
 
 export const schemaHint = "see /v1/openapi.json for the options and fields of this route";
 
@@ -59,7 +60,8 @@ export async function readJson(
   { body = z.unknown(), validatesBody }: Route,
   req: IncomingMessage,
   res: ServerResponse,
-  { requestBytesMax, memory }: RestServices,
+  requestBytesMax: number,
+  memory: ClientMemory,
 ): Promise<unknown> {
   const bytes = await readBodyForParsing(req, res, jsonBytesMax(requestBytesMax), memory);
   try {

@@ -14,8 +14,6 @@ import type { Reply, RestServices, Route } from "./route.ts";
 import { routes } from "./routes.ts";
 
 export interface RestOptions extends RestServices {
-  /** The origins that `--cors` lists explicitly. Its default, which allows all, does not apply to the REST API. */
-  readonly corsOrigins: readonly string[];
   /** The names that are accepted in the Host header besides IP addresses, or "*" for any. */
   readonly hosts: readonly string[];
 }
@@ -36,7 +34,7 @@ export function routeExecutor(route: Route, services: RestServices): RouteExecut
     const { path = "", query = "" } = parseRequestTarget(url) ?? {};
     const input = parseTarget(path, query);
     call.audit?.setRequest(fieldsOf(input));
-    const body = route.body && (await readJson(route, req, res, { ...services, requestBytesMax }));
+    const body = route.body && (await readJson(route, req, res, requestBytesMax, services.memory));
     if (route.audited !== undefined) call.audit?.setRequest(fieldsOf(input, route.audited(body)));
     return await route.handle({ ...services, ...input, body, req, res, call });
   };
@@ -58,7 +56,7 @@ export function createRestApi(options: RestOptions): RequestListener {
     const hint = "use the member's IP address, or add the name to --host-whitelist";
     next(message === undefined ? undefined : new ProblemError(421, "host-not-allowed", message, hint));
   });
-  router.use(browserPolicy(options.corsOrigins, routes));
+  router.use(browserPolicy(options.config.keyApiCorsOrigins, routes));
   for (const path of new Set(routes.map((route) => route.path))) {
     const handlers = new Map<string, RouteHandler>();
     for (const route of routes.filter((each) => each.path === path)) {

@@ -40,7 +40,8 @@ export async function runCall(
     timeoutMs: undefined,
     memory: services.memory,
     // A browser presents its certificate for any page, so a page of another origin must bring a token.
-    commonName: services.acceptsCertificateUser && !isCrossOrigin(req) ? commonNameOf(req) : undefined,
+    commonName:
+      services.config.isGatewayCertificateUser && !isCrossOrigin(req) ? commonNameOf(req) : undefined,
     observer: rpc === undefined ? unobserved : services.observer,
   });
   call.audit = services.audit?.(`${req.method} ${withoutSecrets(req.url ?? "")}`, call.peer);
@@ -51,8 +52,9 @@ export async function runCall(
     const { authorization } = req.headers;
     if (authorization !== undefined && services.operations.node.authorizer.users.isEnabled)
       metadata.set("token", await tokenOf(authorization, services, call));
-    const bytesMax = (await services.operations.guard.admit(policy, call)) ?? services.requestBytesMax;
-    const reply = await handle(call, Math.min(bytesMax, services.requestBytesMax));
+    const { requestSizeBytesMax } = services.config;
+    const bytesMax = (await services.operations.guard.admit(policy, call)) ?? requestSizeBytesMax;
+    const reply = await handle(call, Math.min(bytesMax, requestSizeBytesMax));
     call.finish(grpcCode.ok);
     if (reply !== undefined) sendReply(res, reply);
     call.audit?.finish({ status: res.statusCode });

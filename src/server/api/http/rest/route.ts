@@ -8,6 +8,7 @@ import type { z } from "zod";
 import type { ByteString } from "../../../../lib/bytes.ts";
 import type { Clock } from "../../../../lib/clock.ts";
 import type { Logger } from "../../../../lib/logger.ts";
+import type { Config } from "../../../config/index.ts";
 import type { AuditEntry } from "../../dispatch/audit-entry.ts";
 import type { RpcPath } from "../../dispatch/rpc-table.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
@@ -20,10 +21,7 @@ export interface RestServices {
   readonly operations: Operations;
   /** The gRPC method handlers, for the routes that call them directly. */
   readonly methods: MethodTable;
-  /** Maximum size of a request, in bytes (`--max-request-bytes`). */
-  readonly requestBytesMax: number;
-  /** Whether a client certificate may identify the user (`--gateway-cert-auth`). */
-  readonly acceptsCertificateUser: boolean;
+  readonly config: Config;
   /** Records each request in the gRPC metrics. */
   readonly observer: TransportObserver;
   /** Creates the audit record of a request. Undefined unless `--audit-log` is set. */

@@ -53,10 +53,10 @@ export class KvReads {
   readonly #complete = <T extends RangeResponse | TxnResponse>(response: T): T =>
     completeHeader(response, this.#node);
 
-  constructor({ node, requestBytesMax, memory }: ServiceContext, encoder: RangeEncoder) {
+  constructor({ node, config, memory }: ServiceContext, encoder: RangeEncoder) {
     this.#node = node;
     this.#memory = memory;
-    this.#valueBytesMax = requestBytesMax;
+    this.#valueBytesMax = config.requestSizeBytesMax;
     this.#encoder = encoder;
   }
 

@@ -58,7 +58,7 @@ async function sendChunks(
   context: ServiceContext,
   encoder: RangeEncoder,
 ): Promise<void> {
-  const { node, requestBytesMax, memory } = context;
+  const { node, config, memory } = context;
   const writable = createWritableWaiter(stream);
   const keysMax = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
   let chunkKeys = FIRST_CHUNK_KEYS;
@@ -102,8 +102,9 @@ async function sendChunks(
     const last = read.kvs.at(-1);
     assert(last !== undefined, "every RangeStream message except the last must contain keys");
     key = keyAfter(last.key);
-    if (message.length < requestBytesMax / 2) chunkKeys *= 2;
-    else if (message.length > requestBytesMax * 2) chunkKeys = Math.max(1, Math.floor(chunkKeys / 2));
+    if (message.length < config.requestSizeBytesMax / 2) chunkKeys *= 2;
+    else if (message.length > config.requestSizeBytesMax * 2)
+      chunkKeys = Math.max(1, Math.floor(chunkKeys / 2));
     // The wait starts here, because the stream may drain before the caller continues.
     if (!isWritable) drained = writable.untilWritable();
     return "more";
@@ -126,13 +127,13 @@ export function readChunk(
   request: RangeRequest,
   isCounted: boolean,
   call: Cancellable,
-  { node, requestBytesMax, memory }: Pick<ServiceContext, "node" | "requestBytesMax" | "memory">,
+  { node, config, memory }: Pick<ServiceContext, "node" | "config" | "memory">,
 ): MaybePromise<RangeResponse | undefined> {
   if (node.kv.isInMemory) return node.kv.range(request, isCounted);
   return readFromDisk(memory, {
     call,
     keyCount: unseenKeys(request),
-    valueBytesMax: requestBytesMax,
+    valueBytesMax: config.requestSizeBytesMax,
     // A single key is read whatever its size.
     read: (loadedBytesMax) =>
       node.kv.range(request, isCounted, request.limit === 1 ? undefined : loadedBytesMax),

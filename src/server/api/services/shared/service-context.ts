@@ -2,6 +2,7 @@
 
 import type { Clock } from "../../../../lib/clock.ts";
 import type { Logger } from "../../../../lib/logger.ts";
+import type { Config } from "../../../config/index.ts";
 import type { ServerNode } from "../../../node/index.ts";
 import type { Credentials } from "../../credentials/credentials.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
@@ -9,7 +10,7 @@ import type { Operations } from "../../operations.ts";
 import type { RequestGuard } from "../../request-guard.ts";
 import type { SpillFiles } from "./spill-files.ts";
 
-/** The dependencies and limits that all gRPC services share. */
+/** The dependencies and settings that all gRPC services share. */
 export interface ServiceContext {
   readonly node: ServerNode;
   readonly guard: RequestGuard;
@@ -18,8 +19,7 @@ export interface ServiceContext {
   readonly memory: ClientMemory;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Maximum size of a request, in bytes (`--max-request-bytes`). */
-  readonly requestBytesMax: number;
+  readonly config: Config;
   /**
    * Temporary files that buffer a backup when the client downloads it slowly. If undefined, the store is read
    * only as fast as the client downloads.

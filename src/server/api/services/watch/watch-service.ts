@@ -6,7 +6,6 @@
 import type { WatchCreateRequest, WatchRequest } from "../../../../codec/index.ts";
 import { type ByteString, EMPTY } from "../../../../lib/bytes.ts";
 import { codeNameOf, type ErrorName, grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";
-import { limits } from "../../../../lib/limits.ts";
 import type { Caller } from "../../../auth/index.ts";
 import type { WatchDelivery, WatchSink, WatchStream } from "../../../mvcc/index.ts";
 import type { Handlers } from "../../dispatch/rpc-table.ts";
@@ -21,7 +20,7 @@ const staleCredentialErrors: readonly ErrorName[] = ["userEmpty", "authTokenInva
 
 /** Creates the handler of the Watch service. */
 export function createWatchService(context: ServiceContext): Handlers<"etcdserverpb.Watch"> {
-  const encoder = new WatchResponseEncoder(context.node, context.requestBytesMax + limits.grpcOverheadBytes);
+  const encoder = new WatchResponseEncoder(context.node, context.config.messageBytesMax);
   const longResponses = new LongWatchResponseQueue(encoder, context.memory);
   const permissions = new WatchPermissions(context.node.authorizer.users, context.clock, context.log);
   return {

@@ -22,6 +22,7 @@ import type {
   ServerStream,
   TransportOptions,
 } from "../../../../../src/server/api/transport/transport.ts";
+import { defaultConfig } from "../../../../../src/server/config/index.ts";
 import { frame, settings, uint32 } from "../../../../protocol/http2-frames.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 import { createMemory } from "../../../../support/client-memory.ts";
@@ -64,8 +65,7 @@ export const defaults: TransportOptions = {
   port: 0,
   messageBytesMax: 4_194_304,
   headerBytesMax: 65_536,
-  concurrentStreamsMax: 1_000,
-  keepalive: { minTimeMs: 5_000, intervalMs: 7_200_000, timeoutMs: 20_000 },
+  config: defaultConfig({ concurrentStreamsMax: 1_000 }),
   tls: undefined,
   alsoListen: [],
   onHttp1: undefined,

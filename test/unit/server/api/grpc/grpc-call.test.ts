@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
 import { frameFlag } from "../../../../../src/server/api/grpc/http2/frames.ts";
+import { defaultConfig } from "../../../../../src/server/config/index.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 import { createMemory } from "../../../../support/client-memory.ts";
 import { until } from "../fake-call.ts";
@@ -20,7 +21,7 @@ describe("A gRPC call whose admission is pending", () => {
   });
 
   it("counts toward the connection's limit on streams after the client has reset it", async () => {
-    const peer = opened({ concurrentStreamsMax: 2 });
+    const peer = opened({ config: defaultConfig({ concurrentStreamsMax: 2 }) });
     for (const stream of [1, 3, 5]) peer.send(callOf(stream, "Checked", nothing), resetFrame(stream));
     assert.equal(peer.admissions.length, 2);
     for (const admit of peer.admissions) admit();

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { AssertionError } from "../../../../../src/lib/assert.ts";
+import { ETCD_API_VERSION } from "../../../../../src/server/api/index.ts";
 import { takeConnectionExceptions } from "../../../../support/harness/connection-exceptions.ts";
 import { failNextProposal } from "../../../../support/test-node.ts";
 import { HttpFixture } from "./http-fixture.ts";
@@ -20,7 +21,10 @@ describe("createHttpApp", () => {
     const response = await fixture.call("GET", "/version");
     assert.equal(response.status, 200);
     assert.equal(response.headers["content-type"], "application/json");
-    assert.equal(response.text, '{"etcdserver":"3.7.0","etcdcluster":"3.7.0","storage":"3.7.0"}');
+    assert.equal(
+      response.text,
+      `{"etcdserver":"${ETCD_API_VERSION}","etcdcluster":"3.7.0","storage":"3.7.0"}`,
+    );
     assert.equal((await fixture.call("PUT", "/version")).status, 405);
   });
 

@@ -79,52 +79,26 @@ export class HttpFixture {
     if (options.renderMetrics !== undefined) this.metrics.render = options.renderMetrics;
     const memory = createMemory(clock, { bytesMax: options.clientBytes ?? 1 << 30 });
     this.memory = memory;
-    const operations = new Operations(this.node, {
-      electionTimeoutMs: 1_000,
-      memory,
-      clock,
-      log,
-      txnOpsMax: 128,
-      authentication: tableOptions.authentication,
-    });
-    const table = { txnOpsMax: 128, requestBytesMax, memory, clock, log };
-    const methods = createMethodTable(operations, table);
-    const rest = {
-      operations,
-      methods,
-      requestBytesMax,
-      observer: this.observer,
-      memory,
-      clock,
-      log,
-      acceptsCertificateUser: false,
-      corsOrigins: options.corsOrigins ?? [],
-      hosts: options.hostWhitelist ?? ["*"],
+    const { corsOrigins = [], hostWhitelist = ["*"], hasConsole = true } = options;
+    const config = {
+      ...tableOptions.config,
+      requestSizeBytesMax: requestBytesMax,
+      messageBytesMax: requestBytesMax,
+      hasConsole,
+      corsOrigins,
+      keyApiCorsOrigins: corsOrigins,
+      hostWhitelist,
+      keyApiHosts: hostWhitelist,
     };
+    const shared = { config, memory, clock, log };
+    const operations = new Operations(this.node, { ...shared, jwt: undefined });
     const listener = createHttpApp({
-      node: this.node,
+      ...shared,
+      operations,
+      methods: createMethodTable(operations, shared),
+      observer: this.observer,
       surface: options.surface ?? "keys",
       metrics: this.metrics,
-      clock,
-      hasConsole: options.hasConsole ?? true,
-      serverVersion: "3.7.0",
-      corsOrigins: options.corsOrigins ?? [],
-      hostWhitelist: options.hostWhitelist ?? ["*"],
-      ...(options.surface === "metrics" ? {} : { rest }),
-      ...(options.surface === "client"
-        ? {
-            gateway: {
-              methods,
-              messageBytesMax: requestBytesMax,
-              isCertificateUser: () => false,
-              acceptsCertificateUser: false,
-              observer: this.observer,
-              memory,
-              log,
-            },
-          }
-        : {}),
-      log,
     });
     this.server = new HttpServer({
       hasWebSockets: true,

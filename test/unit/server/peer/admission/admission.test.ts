@@ -11,6 +11,7 @@ import {
 import type { Handshake } from "../../../../../src/server/peer/http/headers.ts";
 import { peerLimits } from "../../../../../src/server/peer/index.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
+import { peerConfig } from "../../../../support/peer-config.ts";
 
 const UNKNOWN = 9n;
 
@@ -49,7 +50,7 @@ function fixture(identity: Partial<IdentityInfo> = {}, options: Partial<Admissio
     process: "own",
     serverVersion: "3.7.0",
     versionKnown: 0,
-    ownUrls: [],
+    config: peerConfig(),
     hasPeerTls: false,
     isIdFromFlags: true,
     clock,

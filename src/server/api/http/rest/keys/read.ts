@@ -139,14 +139,14 @@ async function readPage(
 
 /** Reads the first keys of a range. It reads fewer than the limit if their values would need too much memory. */
 async function readBatch(
-  { operations, requestBytesMax, memory, call }: RestRequest,
+  { operations, config, memory, call }: RestRequest,
   range: RangeRequest,
   isCounted: boolean,
 ) {
   for (let { limit } = range; ; limit = Math.ceil(limit / PROBE_KEYS)) {
     const batch = await readChunk({ ...range, limit }, isCounted, call, {
       node: operations.node,
-      requestBytesMax,
+      config,
       memory,
     });
     if (batch !== undefined) return batch;

@@ -63,7 +63,7 @@ export async function putKey(request: RestRequest<PutOptions>): Promise<Reply> {
   const ttlSeconds = query.ttl === undefined ? undefined : Math.ceil(parseDuration(query.ttl) / 1_000);
   if (ttlSeconds === 0) throw invalidRequest("the ttl must be longer than zero", "for example, use ?ttl=30s");
   const conditions = conditionsOf(key, req.headers);
-  const bytesMax = valueBytesMax(request.requestBytesMax, key, conditions.length);
+  const bytesMax = valueBytesMax(request.config.requestSizeBytesMax, key, conditions.length);
   if (bytesMax < 0) throw new RequestError("requestTooLarge");
   const value = fromBytes(await readBody(req, res, bytesMax, memory));
   const put = async (lease: bigint): Promise<Reply> => {

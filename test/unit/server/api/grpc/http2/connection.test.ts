@@ -4,6 +4,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import fc from "fast-check";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { frameFlag, frameType, PREFACE } from "../../../../../../src/server/api/grpc/http2/frames.ts";
+import { defaultConfig } from "../../../../../../src/server/config/index.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { createMemory, requestCapacityOf } from "../../../../../support/client-memory.ts";
 import {
@@ -182,7 +183,7 @@ describe("HTTP/2 Connection", () => {
     });
 
     it("counts reset calls toward concurrentStreamsMax while their handlers run (CVE-2023-44487)", async () => {
-      const peer = opened({ concurrentStreamsMax: 2 });
+      const peer = opened({ config: defaultConfig({ concurrentStreamsMax: 2 }) });
       peer.send(callOf(1, "Late", nothing), resetFrame(1), callOf(3, "Never", nothing));
       assert.deepEqual(peer.send(callOf(5, "Echo", nothing)), ["RST_STREAM 5 REFUSED_STREAM"]);
       peer.late[0]?.(nothing);
@@ -202,7 +203,9 @@ describe("HTTP/2 Connection", () => {
     });
 
     it("stops reading from a client while the control frames queued for that client exceed http2ControlBytesMax", async () => {
-      const peer = opened({ keepalive: { minTimeMs: 0, intervalMs: 7_200_000, timeoutMs: 20_000 } });
+      const peer = opened({
+        config: defaultConfig({ keepalive: { minTimeMs: 0, intervalMs: 7_200_000, timeoutMs: 20_000 } }),
+      });
       peer.send(callOf(1, "Never", nothing));
       peer.socket.isStuck = true;
       const batch = timesOf(10_000, pingFrame());

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import type { Duplex } from "node:stream";
 import { frameFlag, frameType } from "../../../../../../src/server/api/grpc/http2/frames.ts";
+import { defaultConfig } from "../../../../../../src/server/config/index.ts";
 import {
   callOf,
   contentOf,
@@ -17,7 +18,7 @@ import { assertServes, echoed, nothing, opened } from "./connection-fixture.ts";
 describe("HTTP/2 HeaderFrames", () => {
   describe("rejects", () => {
     it("streams beyond concurrentStreamsMax until another stream closes", () => {
-      const peer = opened({ concurrentStreamsMax: 3 });
+      const peer = opened({ config: defaultConfig({ concurrentStreamsMax: 3 }) });
       for (const id of [1, 3, 5]) assert.deepEqual(peer.send(callOf(id, "Stream", nothing)), []);
       assert.deepEqual(peer.send(callOf(7, "Echo", nothing)), ["RST_STREAM 7 REFUSED_STREAM"]);
       assert.deepEqual(peer.send(resetFrame(3)), []);

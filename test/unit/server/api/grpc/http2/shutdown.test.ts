@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { frameFlag, frameType, http2Error } from "../../../../../../src/server/api/grpc/http2/frames.ts";
+import { defaultConfig } from "../../../../../../src/server/config/index.ts";
 import {
   callOf,
   contentOf,
@@ -89,7 +90,9 @@ describe("An HTTP/2 connection", () => {
   });
 
   it("closes if a silent client does not acknowledge a PING within timeoutMs", () => {
-    const peer = opened({ keepalive: { minTimeMs: 0, intervalMs: 1_000, timeoutMs: 500 } });
+    const peer = opened({
+      config: defaultConfig({ keepalive: { minTimeMs: 0, intervalMs: 1_000, timeoutMs: 500 } }),
+    });
     peer.clock.advance(1_000);
     assert.deepEqual(peer.read(), []);
     peer.clock.advance(1_000);
@@ -101,7 +104,9 @@ describe("An HTTP/2 connection", () => {
   });
 
   it("stays open while the client acknowledges PINGs", () => {
-    const peer = opened({ keepalive: { minTimeMs: 0, intervalMs: 1_000, timeoutMs: 500 } });
+    const peer = opened({
+      config: defaultConfig({ keepalive: { minTimeMs: 0, intervalMs: 1_000, timeoutMs: 500 } }),
+    });
     let pings = 0;
     for (let i = 0; i < 20; i++) {
       peer.clock.advance(1_000);

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { frameFlag } from "../../../../../../src/server/api/grpc/http2/frames.ts";
 import { ClosedStreams } from "../../../../../../src/server/api/grpc/http2/stream-table.ts";
+import { defaultConfig } from "../../../../../../src/server/config/index.ts";
 import {
   callOf,
   contentOf,
@@ -43,7 +44,7 @@ describe("The HTTP/2 server", () => {
     });
 
     it("is ignored if it is a DATA frame for a stream that the server refused, even after 1,000 refusals", () => {
-      const peer = opened({ concurrentStreamsMax: 1 });
+      const peer = opened({ config: defaultConfig({ concurrentStreamsMax: 1 }) });
       peer.send(callOf(1, "Never", nothing));
       const ids = Array.from({ length: 1_000 }, (_, i) => 3 + 2 * i);
       const refused = ids.map((id) => `RST_STREAM ${id} REFUSED_STREAM`);

@@ -203,12 +203,7 @@ describe("Lock service", () => {
       await change(authChange("userGrantRole", { name: "alice", role: "db" }));
       await change(authChange("enable", { tokenKey: fromUtf8("key") }));
       const { users } = node.authorizer;
-      const tokens = new SimpleTokens(
-        users,
-        createMemory(clock),
-        tableOptions.authentication.tokenTtlMs,
-        node,
-      );
+      const tokens = new SimpleTokens(users, createMemory(clock), tableOptions.config.tokenTtlMs, node);
       const token = await tokens.issue({ user: "alice", checkedAt: users.revision });
       const waiting = lock(0xb2n, new FakeContext({ token }));
       await until(() => node.watchHub.streamCount === 1);
@@ -217,7 +212,7 @@ describe("Lock service", () => {
 
     it("grants the lock to a waiter whose token has expired", async () => {
       const { waiting, token } = await startWaiter();
-      clock.advance(3 * tableOptions.authentication.tokenTtlMs);
+      clock.advance(3 * tableOptions.config.tokenTtlMs);
       await assert.rejects(lock(0xc3n, new FakeContext({ token })), { code: "authTokenInvalid" });
       await release();
       assert.equal((await waiting).key, "db/b2");

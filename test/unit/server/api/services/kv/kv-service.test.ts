@@ -17,6 +17,7 @@ import {
 import { EMPTY, fromUtf8, OPEN_END, toUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { DecodeError, RequestError } from "../../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
+import { defaultConfig } from "../../../../../../src/server/config/index.ts";
 import {
   failNextProposal,
   failReads,
@@ -187,7 +188,7 @@ describe("KV service", () => {
   });
 
   it("limits the operations of a transaction to txnOpsMax", async () => {
-    const small = new FakeApi(node, { txnOpsMax: 2 });
+    const small = new FakeApi(node, { config: defaultConfig({ txnOpsMax: 2 }) });
     const three: TxnRequest = txnRequest({
       success: ["a", "b", "c"].map((key) => ({ case: "put", request: putRequest(key, "") })),
     });

@@ -11,6 +11,7 @@ import {
 } from "../../../../../../src/codec/index.ts";
 import { EMPTY, fromUtf8, OPEN_END } from "../../../../../../src/lib/bytes.ts";
 import { RequestError } from "../../../../../../src/lib/errors.ts";
+import { defaultConfig } from "../../../../../../src/server/config/index.ts";
 import { failReads, startTestNode, type TestNode } from "../../../../../support/test-node.ts";
 import { FakeApi, type FakeStream, until } from "../../fake-call.ts";
 import { putRequest, rangeRequest } from "../../requests.ts";
@@ -23,7 +24,7 @@ describe("KV.RangeStream", () => {
 
   beforeEach(async () => {
     node = await startTestNode();
-    api = new FakeApi(node, { requestBytesMax: 1_000 });
+    api = new FakeApi(node, { config: defaultConfig({ requestSizeBytesMax: 1_000 }) });
   });
 
   function fill(count: number, valueBytes = 10): void {

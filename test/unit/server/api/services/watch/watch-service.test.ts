@@ -8,6 +8,7 @@ import {
 import { OPEN_END, toUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { DecodeError, RequestError } from "../../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
+import { defaultConfig } from "../../../../../../src/server/config/index.ts";
 import { startTestNode, stub, type TestNode } from "../../../../../support/test-node.ts";
 import { FakeApi, type FakeStream, until } from "../../fake-call.ts";
 import { putRequest, watchCreate } from "../../requests.ts";
@@ -82,7 +83,9 @@ describe("Watch service", () => {
   });
 
   it("fragments large responses only for watchers that requested it", () => {
-    const small = new FakeApi(node, { requestBytesMax: 1 });
+    const small = new FakeApi(node, {
+      config: defaultConfig({ messageBytesMax: 1 + limits.grpcOverheadBytes }),
+    });
     const stream = small.open(PATH);
     stream.receive(create("a", { rangeEnd: OPEN_END, fragment: true }));
     stream.receive(create("a", { rangeEnd: OPEN_END }));
