@@ -65,11 +65,26 @@ const entryPointRules = modules.map((folder) => ({
 /** The implementation file behind lib/fs/fs.ts. */
 const fsInternals = "file-lock";
 
+/** The modules whose components share a context: `MemberNode` and `StateMachine`. */
+const modulesWithContext = "^src/server/(node|state)/";
+
 module.exports = {
   forbidden: [
     ...layerRules,
     ...entryPointRules,
-    { name: "no-circular", severity: "error", from: {}, to: { circular: true } },
+    {
+      name: "no-circular",
+      severity: "error",
+      from: { pathNot: modulesWithContext },
+      to: { circular: true },
+    },
+    {
+      name: "no-circular-at-run-time",
+      comment: "A component may import the type of the context that creates it. Such an import loads no code.",
+      severity: "error",
+      from: { path: modulesWithContext },
+      to: { circular: true, viaOnly: { dependencyTypesNot: ["type-only"] } },
+    },
     {
       name: "server-entry-point",
       comment: "The server may be imported only through server/index.ts.",

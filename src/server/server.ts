@@ -205,11 +205,7 @@ async function serve(
 ): Promise<ServerAddresses> {
   const { config, metrics, tls, tracing, fs, clock, log, embedding } = context;
   const { markVersion, paths } = storage;
-  const versions = new ClusterVersionMonitor(node, {
-    clock,
-    log: log.forModule("node"),
-    recordVersion: markVersion,
-  });
+  const versions = new ClusterVersionMonitor(node, markVersion);
   const beforeClients = async (): Promise<void> => {
     const recheck = begin?.kind === "join" ? undefined : bootstrapCheck.repeatWhileWaiting(node, clock);
     await node.start().finally(() => recheck?.cancel());
@@ -217,7 +213,7 @@ async function serve(
     parts.versions = versions;
     versions.start();
     if (config.corruptionChecks.isAtStart)
-      await new CorruptionCheck(node, clock, log.forModule("corruption")).assertMatchesPeers();
+      await new CorruptionCheck(node, log.forModule("corruption")).assertMatchesPeers();
   };
   const shared = {
     node,

@@ -10,9 +10,10 @@ import { silentLogger } from "../../src/lib/logger.ts";
 import { type Metrics, noMetrics } from "../../src/lib/metrics/metrics.ts";
 import { createPrng } from "../../src/lib/prng.ts";
 import { createStatusReport } from "../../src/server/api/index.ts";
+import { defaultConfig } from "../../src/server/config/index.ts";
 import { Lessor } from "../../src/server/lease/index.ts";
 import { Store } from "../../src/server/mvcc/index.ts";
-import { MemberNode } from "../../src/server/node/index.ts";
+import { MemberNode, noPeers } from "../../src/server/node/index.ts";
 import { confChangeType } from "../../src/server/raft/index.ts";
 import {
   type Command,
@@ -59,41 +60,43 @@ export async function startTestNode(options: TestNodeOptions = {}): Promise<Test
   });
   store.onCommit(watchHub.notify);
   const noSnapshots = () => assert.fail("a test node takes no snapshots");
-  const node = new MemberNode({
-    memberId,
-    clusterId: 0x0123_4567_89ab_cdefn,
-    name: "test",
-    bootstrap: [
-      { type: confChangeType.addNode, nodeId: memberId, context: encodePeerUrls(["http://127.0.0.1:2380"]) },
-    ],
-    newMemberId: () => 0x4dn,
-    reconfiguration: { isStrict: true, learnersMax: 1 },
-    isPreVote: true,
-    isElectionTickAdvanced: true,
-    catchUpEntries: 0,
-    onRestored: () => {},
-    clock,
-    log: silentLogger,
-    prng: createPrng(1),
-    state,
-    watchHub,
-    wal: {
-      append: (_batch, done) => queueMicrotask(done),
-      appendSnapshotRecord: noSnapshots,
-      release: noSnapshots,
+  const context = encodePeerUrls(["http://127.0.0.1:2380"]);
+  const node = new MemberNode(
+    {
+      ...defaultConfig(),
+      name: "test",
+      requestSizeBytesMax: 64 * 1_048_576,
+      quotaBytes: Number.MAX_SAFE_INTEGER,
+      snapshotCount: Number.POSITIVE_INFINITY,
+      snapshotLogBytesMin: Number.POSITIVE_INFINITY,
     },
-    diskActivity: new DiskActivity(),
-    snapshots: { write: noSnapshots, open: noSnapshots, removeBefore: noSnapshots },
-    recovered: { hardState: { term: 0, vote: 0n, commit: 0 }, entries: [], snapshot: undefined },
-    heartbeatMs: 100,
-    electionMs: 1_000,
-    requestSizeBytesMax: 64 * 1_048_576,
-    quotaBytes: Number.MAX_SAFE_INTEGER,
-    snapshotEntriesMin: Number.POSITIVE_INFINITY,
-    snapshotLogBytesMin: Number.POSITIVE_INFINITY,
-    slowApplyMs: 1_000,
-    onFatal: (error) => assert.fail(error),
-  });
+    {
+      clock,
+      prng: createPrng(1),
+      log: silentLogger,
+      network: noPeers,
+      watchHub,
+      newMemberId: () => 0x4dn,
+      onFatal: (error) => assert.fail(error),
+    },
+    {
+      identity: { memberId, clusterId: 0x0123_4567_89ab_cdefn },
+      state,
+      durable: undefined,
+      wal: {
+        append: (_batch, done) => queueMicrotask(done),
+        appendSnapshotRecord: noSnapshots,
+        release: noSnapshots,
+      },
+      snapshots: { write: noSnapshots, open: noSnapshots, removeBefore: noSnapshots },
+      diskActivity: new DiskActivity(),
+    },
+    {
+      recovered: { hardState: { term: 0, vote: 0n, commit: 0 }, entries: [], snapshot: undefined },
+      bootstrap: [{ type: confChangeType.addNode, nodeId: memberId, context }],
+      initialPeers: [],
+    },
+  );
   node.createStatusReport = () => createStatusReport(node, async () => "");
   let isStarted = false;
   const started = node.start().finally(() => {
@@ -114,36 +117,36 @@ function withRecords(member: MemberNode, state: StateMachine): TestNode {
     if (command.kind !== "leaseTick" && command.kind !== "leaseFloat") node.commands.push(command);
     return apply(command, ...rest);
   };
-  const readBarrier = node.readBarrier.bind(node);
-  node.readBarrier = () => {
+  const waitForReadIndex = node.reads.waitForReadIndex.bind(node.reads);
+  node.reads.waitForReadIndex = () => {
     node.barriers++;
-    return readBarrier();
+    return waitForReadIndex();
   };
   return node;
 }
 
 /**
- * Replaces properties of the node, to show its callers a condition that a cluster of one cannot reach, such as having
- * no leader. Returns a function that undoes the change.
+ * Replaces properties of the node or of a component, to show its callers a condition that a cluster of one cannot
+ * reach, such as having no leader. Returns a function that undoes the change.
  */
-export function stub(node: MemberNode, values: Partial<MemberNode>): () => void {
-  const before = Object.getOwnPropertyDescriptors(node);
+export function stub<T extends object>(target: T, values: NoInfer<Partial<T>>): () => void {
+  const before = Object.getOwnPropertyDescriptors(target);
   for (const [name, value] of Object.entries(values)) {
-    Object.defineProperty(node, name, { value, configurable: true, writable: true });
+    Object.defineProperty(target, name, { value, configurable: true, writable: true });
   }
   return () => {
-    for (const name of Object.keys(values)) Reflect.deleteProperty(node, name);
+    for (const name of Object.keys(values)) Reflect.deleteProperty(target, name);
     for (const name of Object.keys(values)) {
       const descriptor = before[name];
-      if (descriptor !== undefined) Object.defineProperty(node, name, descriptor);
+      if (descriptor !== undefined) Object.defineProperty(target, name, descriptor);
     }
   };
 }
 
 /** Makes read barriers reject with `error`, until the returned function is called. */
 export function failReads(node: TestNode, error: Error): () => void {
-  return stub(node, {
-    readBarrier: () => {
+  return stub(node.reads, {
+    waitForReadIndex: () => {
       node.barriers++;
       return Promise.reject(error);
     },
@@ -156,7 +159,7 @@ export function failNextProposal(node: MemberNode, error: Error): void {
     restore();
     throw error;
   };
-  const restore = stub(node, { submitCommand: fail, propose: async () => fail() });
+  const restore = stub(node.proposer, { submitCommand: fail });
 }
 
 export async function raiseAlarm(node: MemberNode, memberId: bigint, alarm: number): Promise<void> {

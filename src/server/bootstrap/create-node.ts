@@ -17,12 +17,6 @@ import type { MemberStorage } from "./open-storage.ts";
 import type { StartContext } from "./start-context.ts";
 
 /**
- * Number of bytes by which the Raft log must normally grow before the next snapshot. A smaller log is quick
- * to replay. A member may take a snapshot sooner at startup, or if it has little memory.
- */
-const SNAPSHOT_LOG_BYTES_MIN = 16 * 1024 * 1024;
-
-/**
  * Starts listening for connections from other members. Rejects if an address cannot be bound.
  *
  * @param node - Returns this member's Raft node, or undefined if the node has not been created yet.
@@ -81,10 +75,8 @@ export function createNode(
   network: SocketPeerNetwork,
   onFatal: (error: Error) => void,
 ): MemberNode {
-  const { opened, identity, state, durable } = storage;
-  const { store } = state;
-  const { quotaBytes, memory } = config;
-  const { isStrictReconfig, learnersMax, isPreVote, isElectionTickAdvanced, snapshotCatchUpEntries } = config;
+  const { opened, snapshots, diskActivity } = storage;
+  const { store } = storage.state;
   const watchHub = new WatchHub({
     source: store.watchSource,
     metrics,
@@ -96,49 +88,31 @@ export function createNode(
   });
   if (failpointHooks !== undefined) store.onCommit(() => failpointHooks.revisionWritten());
   store.onCommit((revision, records) => watchHub.notify(revision, records));
-  const node = new MemberNode({
-    ...identity,
-    name: config.name,
-    clock,
-    prng,
-    log: log.forModule("node"),
-    network,
-    state,
-    watchHub,
-    ...(config.log.format === "console" ? { raftLog: demoteInfoToDebug(log.forModule("raft")) } : {}),
-    ...(durable === undefined ? {} : { durable }),
-    wal: failpointHooks?.log(opened.wal, storage.diskActivity) ?? opened.wal,
-    snapshots: failpointHooks?.snapshots(storage.snapshots) ?? storage.snapshots,
-    diskActivity: storage.diskActivity,
-    ...(failpointHooks === undefined
-      ? {}
-      : {
-          beforeApply: failpointHooks.beforeApply,
-          beforeDefragment: failpointHooks.beforeDefragment,
-          beforeReady: failpointHooks.beforeReady,
-          beforeRenewal: failpointHooks.beforeRenewal,
-        }),
-    recovered: { hardState, entries, snapshot: opened.snapshotRecord },
-    bootstrap: begin?.kind === "bootstrap" ? begin.changes : undefined,
-    initialPeers: begin === undefined || begin.kind === "restart" ? [] : begin.members,
-    newMemberId: memberIdGenerator(clock),
-    reconfiguration: { isStrict: isStrictReconfig, learnersMax },
-    isPreVote,
-    isElectionTickAdvanced,
-    catchUpEntries: snapshotCatchUpEntries,
-    onRestored: () => watchHub.storeReplaced(),
-    heartbeatMs: config.heartbeatIntervalMs,
-    electionMs: config.electionTimeoutMs,
-    requestSizeBytesMax: config.requestSizeBytesMax,
-    quotaBytes,
-    memory,
-    appliedLogBytesMax: memory.appliedLogBytes,
-    snapshotEntriesMin: config.snapshotCount,
-    snapshotLogBytesMin: SNAPSHOT_LOG_BYTES_MIN,
-    slowApplyMs: config.slowApplyMs,
-    observer: registerTimings(metrics),
-    onFatal,
-  });
+  const node = new MemberNode(
+    config,
+    {
+      clock,
+      prng,
+      log: log.forModule("node"),
+      raftLog: config.log.format === "console" ? demoteInfoToDebug(log.forModule("raft")) : undefined,
+      network,
+      watchHub,
+      newMemberId: memberIdGenerator(clock),
+      observer: registerTimings(metrics),
+      failpoints: failpointHooks,
+      onFatal,
+    },
+    {
+      ...storage,
+      wal: failpointHooks?.log(opened.wal, diskActivity) ?? opened.wal,
+      snapshots: failpointHooks?.snapshots(snapshots) ?? snapshots,
+    },
+    {
+      recovered: { hardState, entries, snapshot: opened.snapshotRecord },
+      bootstrap: begin?.kind === "bootstrap" ? begin.changes : undefined,
+      initialPeers: begin === undefined || begin.kind === "restart" ? [] : begin.members,
+    },
+  );
   registerNodeMetrics(metrics, node);
   node.createStatusReport = () => createStatusReport(node, (names) => metrics.renderFamilies(names));
   return node;

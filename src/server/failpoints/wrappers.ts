@@ -4,14 +4,11 @@
  * snapshot store, and supplies callbacks for the rest of the server.
  */
 
-import type { NodeOptions } from "../node/index.ts";
+import type { MemberWal, SnapshotStore } from "../node/index.ts";
 import { type Entry, entryType } from "../raft/index.ts";
+import type { DiskActivity } from "../storage/index.ts";
 import type { FailpointServer } from "./failpoint-server.ts";
 import type { FailpointName, Failpoints } from "./failpoints.ts";
-
-type MemberLog = NodeOptions["wal"];
-type DiskActivity = NodeOptions["diskActivity"];
-type MemberSnapshots = NodeOptions["snapshots"];
 
 /**
  * Lets a test inject a crash, a delay or an error at named places in the server (failpoints). The server
@@ -27,11 +24,11 @@ export class FailpointHooks {
     this.#server = server;
   }
 
-  log(log: MemberLog, activity: DiskActivity): MemberLog {
+  log(log: MemberWal, activity: DiskActivity): MemberWal {
     return failingLog(log, activity, this.#failpoints);
   }
 
-  snapshots(snapshots: MemberSnapshots): MemberSnapshots {
+  snapshots(snapshots: SnapshotStore): SnapshotStore {
     return failingSnapshots(snapshots, this.#failpoints);
   }
 
@@ -96,7 +93,7 @@ export class FailpointHooks {
  * Wraps the write-ahead log so that the failpoint `raftAfterSave` can simulate a stalled disk, or a crash
  * right after a write.
  */
-function failingLog(log: MemberLog, activity: DiskActivity, failpoints: Failpoints): MemberLog {
+function failingLog(log: MemberWal, activity: DiskActivity, failpoints: Failpoints): MemberWal {
   // If a failpoint delays the completion of one write, later writes wait too, because the WAL must report
   // completions in order.
   let before: Promise<void> | undefined;
@@ -120,7 +117,7 @@ function failingLog(log: MemberLog, activity: DiskActivity, failpoints: Failpoin
   };
 }
 
-function failingSnapshots(snapshots: MemberSnapshots, failpoints: Failpoints): MemberSnapshots {
+function failingSnapshots(snapshots: SnapshotStore, failpoints: Failpoints): SnapshotStore {
   return {
     async write(metadata, chunks, contentBytes) {
       // `contentBytes` is known in advance only for a snapshot that is received from a peer.

@@ -19,11 +19,10 @@ import {
   decodeMemberChange,
   type ProposedCommand,
   type StateMachine,
-  sequenceReader,
   specOf,
 } from "../state/index.ts";
 import type { EngineLoader, PrefetchRequest } from "../storage/index.ts";
-import type { NodeObserver } from "./types.ts";
+import type { MemberNode } from "./node.ts";
 
 /**
  * Limits the size of a batch of log commands whose keys are loaded from disk together. No more commands are
@@ -45,50 +44,8 @@ interface Batch {
   readonly prefetchEnds: readonly number[];
 }
 
-/**
- * Callbacks through which the code that applies log entries looks up pending proposals, and reports results
- * and changes to the rest of the member.
- */
-export interface ApplierSink {
-  /**
-   * Returns whether this member's pending proposal with that sequence number has exactly the bytes `data`.
-   */
-  matches(sequence: number, data: Uint8Array): boolean;
-  /**
-   * Returns the command that this member proposed with the given sequence number, so that its log entry need
-   * not be decoded. Returns undefined if the command is not cached.
-   */
-  cachedCommand(sequence: number): ProposedCommand | undefined;
-  /**
-   * Returns the cached command of a proposal that another member has forwarded, looked up by the bytes of its
-   * entry.
-   */
-  takeForwardedCommand(data: Uint8Array): ProposedCommand | undefined;
-  /** Completes this member's pending proposal with the result of applying it. */
-  resolve(sequence: number, result: unknown): void;
-  reject(sequence: number, error: Error): void;
-  /** Applies a membership change to Raft. The node id is 0 if the state machine rejected the change. */
-  confChange(change: ConfChange): void;
-  /** Called after the membership has changed. */
-  membersChanged(): void;
-  /**
-   * Called for an empty entry, which is the first entry of a term or a membership change that Raft rejected.
-   */
-  emptyEntry(entry: Entry): void;
-  leaseGranted(ttlSeconds: number): void;
-  leaseRevoked(id: bigint): void;
-  /**
-   * Called when a command that this process proposed is skipped because this member was removed from the
-   * cluster, or because a newer process seems to be running with the same member id. Not called for commands
-   * that are skipped as duplicates.
-   */
-  outdated(): void;
-  /**
-   * Called after each batch of commands has been applied. Only the disk engine, which prefetches keys, works
-   * in batches.
-   */
-  onBatchApplied(): void;
-}
+/** What an offline replay has instead of a running member. */
+type OfflineContext = Pick<MemberNode, "state" | "clock" | "log">;
 
 /**
  * Applies committed entries in log order.
@@ -100,43 +57,17 @@ export class Applier {
   readonly #state: StateMachine;
   readonly #clock: Clock;
   readonly #log: Logger;
-  #incarnation: Omit<CommandId, "sequence">;
-  /** Returns the sequence number of a log entry that this process has proposed, or 0 for any other entry. */
-  #ownSequence: (entry: Uint8Array) => number;
-  readonly #slowMs: number;
-  readonly #observer: NodeObserver | undefined;
-  readonly #sink: ApplierSink;
+  /** Undefined in an offline replay, in which nothing waits for a result. */
+  readonly #node: MemberNode | undefined;
   #isStopped = false;
-  /** Number of commands that took longer than `slowMs` to apply. */
+  /** Number of commands that took longer than `--warning-apply-duration` to apply. */
   slowTotal = 0;
 
-  constructor(options: {
-    readonly state: StateMachine;
-    readonly clock: Clock;
-    readonly log: Logger;
-    /**
-     * The ids of this member and of its current process, which mark the log commands that this process has
-     * proposed. Only those commands have a local caller waiting for the result.
-     */
-    readonly incarnation: Omit<CommandId, "sequence">;
-    readonly slowMs: number;
-    readonly observer: NodeObserver | undefined;
-    readonly sink: ApplierSink;
-  }) {
-    this.#state = options.state;
-    this.#clock = options.clock;
-    this.#log = options.log;
-    this.#incarnation = options.incarnation;
-    this.#ownSequence = sequenceReader(options.incarnation);
-    this.#slowMs = options.slowMs;
-    this.#observer = options.observer;
-    this.#sink = options.sink;
-  }
-
-  /** Sets the id that marks log commands as proposed by this run of the member's process. */
-  beginIncarnation(incarnation: Omit<CommandId, "sequence">): void {
-    this.#incarnation = incarnation;
-    this.#ownSequence = sequenceReader(incarnation);
+  constructor(context: MemberNode | OfflineContext) {
+    this.#state = context.state;
+    this.#clock = context.clock;
+    this.#log = context.log;
+    this.#node = "proposals" in context ? context : undefined;
   }
 
   /**
@@ -193,13 +124,14 @@ export class Applier {
       const batch = this.#batchFrom(entries, at);
       const startMs = this.#clock.nowMs();
       const loaded = await this.#prefetch(loader, batch);
-      if (batch.prefetches.length > 0) this.#observer?.loaded(this.#clock.nowMs() - startMs);
+      if (batch.prefetches.length > 0) this.#node?.observer?.loaded(this.#clock.nowMs() - startMs);
       if (this.#isStopped) return;
       // A single transaction may access more than fits in memory, and must still be applied.
       const count = Math.max(1, loaded);
       await this.#applyNow(entries.slice(at, at + count), batch.commands, loaded > 0);
       at += count;
-      this.#sink.onBatchApplied();
+      this.#node?.durable?.scheduleWrite();
+      this.#node?.reads.completeRoundIfApplied();
     }
   }
 
@@ -270,7 +202,7 @@ export class Applier {
     }
     const proposed = decoded ?? this.#commandOf(entry);
     if (proposed === undefined) {
-      if (entry.data.length === 0) this.#sink.emptyEntry(entry);
+      if (entry.data.length === 0) this.#node?.emptyEntryApplied(entry);
       else this.#logMalformed(entry);
       return this.#clock.nowMs();
     }
@@ -293,8 +225,8 @@ export class Applier {
    */
   #skipCommand(id: CommandId, verdict: Exclude<DedupVerdict, "first">): void {
     if (!this.#isOurs(id)) return;
-    if (verdict === "outdated") this.#sink.outdated();
-    else this.#sink.reject(id.sequence, new RequestError("timeoutLeaderFailed"));
+    if (verdict === "outdated") this.#node?.proposer.beginIncarnation();
+    else this.#node?.proposals.reject(id.sequence, new RequestError("timeoutLeaderFailed"));
   }
 
   /**
@@ -311,8 +243,8 @@ export class Applier {
 
   #recordApplied(entry: Entry, { kind }: Command, succeeded: boolean, startMs: number): number {
     const endMs = this.#clock.nowMs();
-    this.#observer?.applied(kind, succeeded, endMs - startMs);
-    if (endMs - startMs > this.#slowMs) {
+    this.#node?.observer?.applied(kind, succeeded, endMs - startMs);
+    if (this.#node !== undefined && endMs - startMs > this.#node.settings.slowApplyMs) {
       this.slowTotal++;
       this.#log.warn("apply request took too long", { kind, index: entry.index, tookMs: endMs - startMs });
     }
@@ -329,13 +261,14 @@ export class Applier {
       this.#state.applyConfChange(change);
     } catch (error) {
       if (!(error instanceof RequestError)) throw error;
-      this.#sink.confChange({ ...change, nodeId: 0n });
-      if (sequence > 0) this.#sink.reject(sequence, error);
+      // Raft ignores a change with node id 0, and then accepts the next change.
+      this.#node?.raft.applyConfChange({ ...change, nodeId: 0n });
+      if (sequence > 0) this.#node?.proposals.reject(sequence, error);
       return;
     }
-    this.#sink.confChange(change);
-    this.#sink.membersChanged();
-    if (sequence > 0) this.#sink.resolve(sequence, this.#state.membership.list());
+    this.#node?.raft.applyConfChange(change);
+    this.#node?.membersChanged();
+    if (sequence > 0) this.#node?.proposals.resolve(sequence, this.#state.membership.list());
   }
 
   /**
@@ -344,9 +277,11 @@ export class Applier {
    */
   #commandOf({ type, data }: Entry): ProposedCommand | undefined {
     if (type !== entryType.normal || data.length === 0) return undefined;
-    const sequence = this.#ownSequence(data);
-    const isPending = sequence > 0 && this.#sink.matches(sequence, data);
-    const cached = isPending ? this.#sink.cachedCommand(sequence) : this.#sink.takeForwardedCommand(data);
+    if (this.#node === undefined) return decodeCommandEntry(data);
+    const { proposer, proposals, forwarded } = this.#node;
+    const sequence = proposer.sequenceOf(data);
+    const isPending = sequence > 0 && proposals.matches(sequence, data);
+    const cached = isPending ? proposals.cachedCommand(sequence) : forwarded.take(data);
     return cached ?? decodeCommandEntry(data);
   }
 
@@ -380,14 +315,14 @@ export class Applier {
    */
   #rejectProposal(sequence: number, error: unknown): false {
     if (!(error instanceof RequestError) || error.kind !== "request") throw error;
-    if (sequence > 0) this.#sink.reject(sequence, error);
+    if (sequence > 0) this.#node?.proposals.reject(sequence, error);
     return false;
   }
 
   #resolveProposal(command: Command, sequence: number, result: unknown): true {
-    if (command.kind === "leaseRevoke") this.#sink.leaseRevoked(command.request.id);
-    else if (command.kind === "leaseGrant") this.#sink.leaseGranted(command.ttl);
-    if (sequence > 0) this.#sink.resolve(sequence, result);
+    if (command.kind === "leaseRevoke") this.#node?.leaseManager.revokeApplied(command.request.id);
+    else if (command.kind === "leaseGrant") this.#node?.leaseManager.grantApplied(command.ttl);
+    if (sequence > 0) this.#node?.proposals.resolve(sequence, result);
     return true;
   }
 
@@ -397,10 +332,10 @@ export class Applier {
    * virtual machine is rolled back.
    */
   #pendingSequence(id: CommandId, data: Uint8Array): number {
-    return this.#isOurs(id) && this.#sink.matches(id.sequence, data) ? id.sequence : 0;
+    return this.#isOurs(id) && this.#node?.proposals.matches(id.sequence, data) ? id.sequence : 0;
   }
 
   #isOurs(id: CommandId): boolean {
-    return id.incarnationId === this.#incarnation.incarnationId && id.proposer === this.#incarnation.proposer;
+    return this.#node?.proposer.isOwn(id) ?? false;
   }
 }

@@ -5,13 +5,13 @@
 
 export { DurableState } from "./durable-state.ts";
 export { replayLog } from "./log-replay.ts";
-export { type AutoCompactionPolicy, AutoCompactor } from "./maintenance/auto-compactor.ts";
+export { AutoCompactor } from "./maintenance/auto-compactor.ts";
 export { CorruptionCheck } from "./maintenance/corruption-check.ts";
 export { QuotaMonitor } from "./maintenance/quota-monitor.ts";
 export { ClusterVersionMonitor } from "./membership/cluster-version-monitor.ts";
 export { dataLostError, supersededError } from "./membership/fatal-errors.ts";
+export type { MemberAdded } from "./membership/member-changes.ts";
 export { MemberNode } from "./node.ts";
-export type { NodeOptions } from "./node-options.ts";
 export * from "./peer-network.ts";
 export type { SnapshotLog, SnapshotStore } from "./snapshots/snapshotter.ts";
 export { isPristineRaftState } from "./startup.ts";

@@ -7,25 +7,10 @@ import type { Clock } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Entry } from "../raft/index.ts";
 import type { StateMachine } from "../state/index.ts";
-import { Applier, type ApplierSink } from "./applier.ts";
+import { Applier } from "./applier.ts";
 
 /** Number of log entries that an offline replay applies at a time. */
 const BATCH_ENTRIES = 1_000;
-
-const noopSink: ApplierSink = {
-  matches: () => false,
-  cachedCommand: () => undefined,
-  takeForwardedCommand: () => undefined,
-  resolve() {},
-  reject() {},
-  confChange() {},
-  membersChanged() {},
-  emptyEntry() {},
-  leaseGranted() {},
-  leaseRevoked() {},
-  outdated() {},
-  onBatchApplied() {},
-};
 
 /**
  * Applies Raft log entries to the state machine while the member is not running. Entries that were already
@@ -39,16 +24,7 @@ export async function replayLog(options: {
   readonly log: Logger;
 }): Promise<void> {
   const { state, clock, log } = options;
-  const applier = new Applier({
-    state,
-    clock,
-    log,
-    // No member has this id.
-    incarnation: { proposer: 0n, incarnationId: clock.wallMs() },
-    slowMs: Number.POSITIVE_INFINITY,
-    observer: undefined,
-    sink: noopSink,
-  });
+  const applier = new Applier({ state, clock, log });
   const entries = options.entries.filter(({ index }) => index > state.appliedIndex);
   for (let at = 0; at < entries.length; at += BATCH_ENTRIES) {
     await applier.applyEntries(entries.slice(at, at + BATCH_ENTRIES));

@@ -1,66 +1,141 @@
 /**
- * A running cluster member. `MemberNode` is what the API services and the server's lifecycle code call. It delegates to
- * the components that `node-parts.ts` creates, and reacts to changes of leader and membership. See DESIGN.md.
+ * A running cluster member. `MemberNode` creates the components and is the one context that they share. It also starts
+ * and stops them, and handles the events that concern several of them. See DESIGN.md.
  */
 
 import type { AlarmMember, LeaseGrantResponse, LeaseTimeToLiveResponse, Member } from "../../codec/index.ts";
 import { AssertionError } from "../../lib/assert.ts";
+import { andThen, type MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { Pending } from "../../lib/async/pending.ts";
 import { type Clock, type Timer, yieldToEventLoop } from "../../lib/clock.ts";
 import { type ErrorName, RequestError } from "../../lib/errors.ts";
 import { stopOnException } from "../../lib/exceptions/fatal-origin.ts";
+import { limits } from "../../lib/limits.ts";
 import type { Logger } from "../../lib/logger.ts";
+import type { Prng } from "../../lib/prng.ts";
 import type { Caller } from "../auth/index.ts";
-import type { ContentHash, KvReader, WatchHubContract } from "../mvcc/index.ts";
-import type { Entry, RawNode } from "../raft/index.ts";
+import type { KvReader } from "../mvcc/index.ts";
+import { type Entry, type HardState, MemoryLog, RawNode } from "../raft/index.ts";
 import type { Authorizer, Command, CommitTimeReader, StateMachine } from "../state/index.ts";
-import { hashOf, statusReportOf, wallClockOf } from "./leader/peer-rpc.ts";
+import type { DiskActivity } from "../storage/index.ts";
+import type { WatchHub } from "../watch/index.ts";
+import { Applier } from "./applier.ts";
+import { DiskFailover } from "./disk/disk-failover.ts";
+import { DiskProgress } from "./disk/disk-progress.ts";
+import type { DurableState } from "./durable-state.ts";
+import { CommitTimeProposer } from "./leader/commit-time-proposer.ts";
+import { FastElection } from "./leader/fast-election.ts";
+import { LeaderForwarding } from "./leader/leader-forwarding.ts";
+import { LeaderTransfer } from "./leader/leader-transfer.ts";
+import { LeaseManager } from "./leader/lease-manager.ts";
+import { NoQuorumWarning } from "./leader/no-quorum-warning.ts";
+import { PeerRpc } from "./leader/peer-rpc.ts";
+import type { QuotaMonitor } from "./maintenance/quota-monitor.ts";
+import { ClusterVersionUpgrade } from "./membership/cluster-version-upgrade.ts";
 import { removedError } from "./membership/fatal-errors.ts";
-import type { IdentityChecks } from "./membership/identity-checks.ts";
-import type { NodeOptions } from "./node-options.ts";
-import { type NodeHost, NodeParts } from "./node-parts.ts";
+import { IdentityChecks } from "./membership/identity-checks.ts";
+import { LearnerAutoPromotion } from "./membership/learner-auto-promotion.ts";
+import { type MemberAdded, MemberChanges } from "./membership/member-changes.ts";
 import { createPeerHandler } from "./peer-handler.ts";
-import { isPristineRaftState, Startup } from "./startup.ts";
-import type { ApplyResults, ClientCall, DiskStall, MemberAdded, NodeStats, ServerNode } from "./types.ts";
+import type { PeerNetwork } from "./peer-network.ts";
+import { ForwardedProposals } from "./proposals/forwarded-proposals.ts";
+import { incarnationIdAt } from "./proposals/incarnation-id.ts";
+import { PendingProposals } from "./proposals/pending-proposals.ts";
+import { Proposer } from "./proposals/proposer.ts";
+import { RaftLoop } from "./raft-loop.ts";
+import { ReadIndexQueue } from "./read-index.ts";
+import { SnapshotTransfer } from "./snapshots/snapshot-transfer.ts";
+import { type SnapshotStore, Snapshotter } from "./snapshots/snapshotter.ts";
+import { catchUp, isPristineRaftState, publishAttributes } from "./startup.ts";
+import { waitForCapacity } from "./store-capacity.ts";
+import type {
+  ApplyResults,
+  ClientCall,
+  DiskStall,
+  MemberWal,
+  NodeEnvironment,
+  NodeFailpoints,
+  NodeObserver,
+  NodeSettings,
+  NodeStart,
+  NodeStats,
+  NodeStorage,
+  ServerNode,
+} from "./types.ts";
 
+const APPLY_BYTES_MAX = 1_048_576;
+const APPEND_BYTES_MAX = 1_048_576;
+const INFLIGHT_BYTES_MAX = 64 * 1_048_576;
 /** Interval between scans for proposals that have timed out or were lost. */
 const PENDING_SCAN_MS = 250;
 
 /** The methods of the store that run on the stack of a connection. */
 const storeReads = ["range", "readTxn", "lastChange", "changeAt", "hashKv"] as const;
 
-/** One member of a cluster. The code of this class runs on a single thread. */
+/**
+ * One member of a cluster. Each component holds the node, and calls its siblings through it. A component's constructor
+ * must not use a sibling that is created after it.
+ */
 export class MemberNode implements ServerNode {
   readonly memberId: bigint;
   readonly clusterId: bigint;
-  readonly name: string;
-  readonly watchHub: WatchHubContract;
-  readonly quotaBytes: number;
-  /**
-   * Information about this member's data, which members compare when they connect in order to detect lost or foreign
-   * data.
-   */
+  readonly settings: NodeSettings;
+  readonly electionTicks: number;
+  /** Timeout for proposals, linearizable reads and requests that only the leader can execute. */
+  readonly requestTimeoutMs: number;
+
+  readonly clock: Clock;
+  readonly prng: Prng;
+  readonly log: Logger;
+  readonly network: PeerNetwork;
+  readonly watchHub: WatchHub;
+  readonly newMemberId: NodeEnvironment["newMemberId"];
+  readonly observer: NodeObserver | undefined;
+  readonly failpoints: NodeFailpoints | undefined;
+
+  readonly state: StateMachine;
+  readonly durable: DurableState | undefined;
+  readonly wal: MemberWal;
+  readonly snapshots: SnapshotStore;
+  readonly diskActivity: DiskActivity;
+
+  /** The durable part of the Raft log that is kept in memory. */
+  readonly stableLog: MemoryLog;
+  readonly raft: RawNode;
+  readonly raftLoop: RaftLoop;
+  readonly proposer: Proposer;
+  readonly proposals: PendingProposals;
+  readonly forwarded = new ForwardedProposals(this);
+  readonly applier: Applier;
+  readonly reads: ReadIndexQueue;
+  readonly leaseManager: LeaseManager;
+  readonly memberChanges = new MemberChanges(this);
+  readonly leaderTransfer = new LeaderTransfer(this);
+  readonly forwarding = new LeaderForwarding(this);
+  readonly peerRpc = new PeerRpc(this);
+  readonly commitTimeProposer = new CommitTimeProposer(this);
+  readonly fastElection = new FastElection(this);
+  readonly versionUpgrade = new ClusterVersionUpgrade(this);
   readonly identityInfo: IdentityChecks;
+  readonly snapshotter: Snapshotter;
+  readonly snapshotTransfer = new SnapshotTransfer(this);
+  readonly diskProgress: DiskProgress;
+  readonly diskFailover = new DiskFailover(this);
+  readonly #autoPromotion = new LearnerAutoPromotion(this);
+  readonly #noQuorumWarning: NoQuorumWarning;
+  /** Set once the member's background tasks have started. */
+  quotaMonitor: QuotaMonitor | undefined;
+
+  /** Number of requests that were rejected because they did not fit in the storage quota. */
   quotaRejections = 0;
-  /** Called each time that a request does not fit in the storage quota (see `fitsQuota`). */
-  onQuotaRejected: () => void = () => {};
-  /** Called after applying entries that made the store larger. */
-  onGrown: () => void = () => {};
   /** Creates this member's status report. The report includes metrics, which the node does not have itself. */
   createStatusReport: () => Promise<Uint8Array> = async () => new Uint8Array(0);
 
-  readonly #options: Omit<NodeOptions, "recovered">;
-  /** Whether the member started with neither log entries nor a snapshot. */
-  readonly #isNew: boolean;
+  readonly #onFatal: (error: Error) => void;
+  readonly #bootstrap: NodeStart["bootstrap"];
+  readonly #initialPeers: NodeStart["initialPeers"];
   /** Whether the member started from a snapshot. */
   readonly #isRestored: boolean;
-  readonly #state: StateMachine;
-  readonly #clock: Clock;
-  readonly #log: Logger;
-  readonly #host: NodeHost;
-  readonly #parts: NodeParts;
-  readonly #raw: RawNode;
-  readonly #startup: Startup;
   #timers: Timer[] = [];
   #leaderId = 0n;
   #leaderSinceMs = 0;
@@ -70,83 +145,135 @@ export class MemberNode implements ServerNode {
   #leaderChanges = 0;
   #defragmentations = 0;
 
-  constructor(given: NodeOptions) {
-    // `options` lives as long as the member, so it must not include the megabytes of recovered log entries.
-    const { recovered, ...options } = given;
-    this.#isRestored = recovered.snapshot !== undefined;
-    this.#isNew = !this.#isRestored && recovered.entries.length === 0;
-    this.#options = options;
-    this.memberId = options.memberId;
-    this.clusterId = options.clusterId;
-    this.name = options.name;
-    this.watchHub = options.watchHub;
-    this.quotaBytes = options.quotaBytes;
-    this.#state = options.state;
-    this.#clock = options.clock;
-    this.#log = options.log;
-    this.#host = this.#newHost();
-    this.#parts = new NodeParts(options, recovered, this.#host);
-    this.#raw = this.#parts.raw;
-    this.identityInfo = this.#parts.identityInfo;
-    this.#startup = new Startup(options, this.#parts, this.#host);
-    // A failed assertion means that the stored state is inconsistent, even if it is a connection that finds it.
-    const isAssertion = (error: Error): boolean => error instanceof AssertionError;
-    stopOnException(this.#state.store, this.#host.fail, isAssertion, storeReads);
-    stopOnException(this.#parts.snapshotTransfer, this.#host.fail, isAssertion, ["receive"]);
+  constructor(settings: NodeSettings, environment: NodeEnvironment, storage: NodeStorage, start: NodeStart) {
+    const { memberId, clusterId } = storage.identity;
+    const { hardState, snapshot, entries } = start.recovered;
+    this.memberId = memberId;
+    this.clusterId = clusterId;
+    this.settings = settings;
+    this.electionTicks = Math.max(2, Math.floor(settings.electionTimeoutMs / settings.heartbeatIntervalMs));
+    this.requestTimeoutMs = 5_000 + 2 * settings.electionTimeoutMs;
+    this.clock = environment.clock;
+    this.prng = environment.prng;
+    this.log = environment.log;
+    this.network = environment.network;
+    this.watchHub = environment.watchHub;
+    this.newMemberId = environment.newMemberId;
+    this.observer = environment.observer;
+    this.failpoints = environment.failpoints;
+    this.#onFatal = environment.onFatal;
+    this.state = storage.state;
+    this.durable = storage.durable;
+    this.wal = storage.wal;
+    this.snapshots = storage.snapshots;
+    this.diskActivity = storage.diskActivity;
+    this.#isRestored = snapshot !== undefined;
+    this.#bootstrap = this.#isRestored || entries.length > 0 ? undefined : start.bootstrap;
+    this.#initialPeers = start.initialPeers;
+
+    this.reads = new ReadIndexQueue(this);
+    this.stableLog = this.#createStableLog();
+    if (snapshot !== undefined) this.stableLog.reset(snapshot.index, snapshot.term);
+    this.stableLog.append(entries);
+    this.identityInfo = new IdentityChecks(this, start.recovered);
+    this.raft = this.#createRaft(hardState, environment.raftLog ?? this.log);
+    this.raftLoop = new RaftLoop(this, start.recovered);
+    const earlier = { memberId, applied: this.state.incarnationOf(memberId), entries };
+    this.proposer = new Proposer(this, incarnationIdAt(this.clock.wallMs(), earlier));
+    this.proposals = new PendingProposals(this.clock, {
+      timeoutMs: this.requestTimeoutMs,
+      retryAfterMs: settings.electionTimeoutMs / 2,
+      countMax: limits.proposalsInFlightMax,
+      sizeBytesMax: settings.memory.proposalBytes,
+    });
+    this.applier = new Applier(this);
+    this.leaseManager = new LeaseManager(this);
+    this.snapshotter = new Snapshotter(this);
+    this.diskProgress = new DiskProgress(this);
+    this.#noQuorumWarning = new NoQuorumWarning(this);
+    this.#stopOnExceptions();
   }
 
-  #newHost(): NodeHost {
-    return {
-      propose: (command, caller, call) => this.propose(command, caller, call),
-      proposeAsLeader: (command, caller, call) => this.#proposeAsLeader(command, caller, call),
-      readBarrier: () => this.readBarrier(),
-      isEnded: () => this.#isEnded,
-      isSuspended: () => this.#isSuspended,
-      fail: (error) => this.fail(error),
-      leaderChanged: () => this.#leaderChanged(),
-      membersChanged: () => this.#membersChanged(),
-      emptyEntryApplied: (entry) => this.#emptyEntryApplied(entry),
-      snapshotInstalled: () => this.#snapshotInstalled(),
-      storeGrown: () => this.onGrown(),
-    };
+  #createStableLog(): MemoryLog {
+    // Raft needs only a snapshot's metadata. `SnapshotTransfer` sends the data.
+    return new MemoryLog(() => ({ metadata: this.state.position, data: new Uint8Array(0) }));
+  }
+
+  #createRaft(hardState: HardState, log: Logger): RawNode {
+    const { index: appliedIndex, confState } = this.state.position;
+    return new RawNode({
+      id: this.memberId,
+      electionTicks: this.electionTicks,
+      stableLog: this.stableLog,
+      // The disk engine may have applied entries beyond the last commit index that reached the WAL.
+      hardState: { ...hardState, commit: Math.max(hardState.commit, appliedIndex) },
+      confState,
+      applied: appliedIndex,
+      applyBytesMax: APPLY_BYTES_MAX,
+      uncommittedBytesMax: limits.proposalBytesInFlightMax,
+      maxSizePerMessage: this.settings.appendBytesMax ?? APPEND_BYTES_MAX,
+      inflightBytesMax: INFLIGHT_BYTES_MAX,
+      preVote: this.settings.isPreVote,
+      checkQuorum: true,
+      prng: this.prng,
+      log,
+    });
+  }
+
+  /** Connections call Raft and the store from their own stack, where an exception would only close the connection. */
+  #stopOnExceptions(): void {
+    const fail = (error: Error): void => this.fail(error);
+    stopOnException(this.raft, fail, () => true);
+    // A failed assertion means that the stored state is inconsistent.
+    const isAssertion = (error: Error): boolean => error instanceof AssertionError;
+    stopOnException(this.state.store, fail, isAssertion, storeReads);
+    stopOnException(this.snapshotTransfer, fail, isAssertion, ["receive"]);
+  }
+
+  get name(): string {
+    return this.settings.name;
+  }
+
+  get quotaBytes(): number {
+    return this.settings.quotaBytes;
   }
 
   get term(): number {
-    return this.#raw.term;
+    return this.raft.term;
   }
 
   get leaderId(): bigint {
-    return this.#raw.leader;
+    return this.raft.leader;
   }
 
   /** The voters in the current Raft configuration. */
   get voters(): readonly bigint[] {
-    return this.#raw.confState.voters;
+    return this.raft.confState.voters;
   }
 
   get isLearner(): boolean {
-    return this.#state.membership.get(this.memberId)?.isLearner ?? false;
+    return this.state.membership.get(this.memberId)?.isLearner ?? false;
   }
 
   get diskStall(): DiskStall | undefined {
-    return this.#parts.diskProgress.stall;
+    return this.diskProgress.stall;
   }
 
   get raftIndex(): number {
-    return this.#raw.committed;
+    return this.raft.committed;
   }
 
   get appliedIndex(): number {
-    return this.#state.appliedIndex;
+    return this.state.appliedIndex;
   }
 
   get usedBytes(): number {
-    return this.#state.sizeBytes;
+    return this.state.sizeBytes;
   }
 
   get quotaUsedRatio(): number {
-    const storeBytes = this.#options.memory?.storeBytes ?? Number.POSITIVE_INFINITY;
-    return Math.max(this.chargedBytes / this.quotaBytes, this.#state.leaseBytes / storeBytes);
+    const { storeBytes } = this.settings.memory;
+    return Math.max(this.chargedBytes / this.quotaBytes, this.state.leaseBytes / storeBytes);
   }
 
   /**
@@ -156,26 +283,26 @@ export class MemberNode implements ServerNode {
    * They cannot be removed until another write succeeds, so counting them could block writes forever.
    */
   get chargedBytes(): number {
-    const { store } = this.#state;
+    const { store } = this.state;
     if (store.finishedCompactRevision < store.currentRevision) return this.usedBytes;
     const { sizeBytes, sizeInUseBytes } = store.stats();
     return this.usedBytes - (sizeBytes - sizeInUseBytes);
   }
 
   get clusterVersion(): number {
-    return this.#state.clusterVersion;
+    return this.state.clusterVersion;
   }
 
   get kv(): KvReader {
-    return this.#state.store;
+    return this.state.store;
   }
 
   get commitTimes(): CommitTimeReader {
-    return this.#state.commitTimes;
+    return this.state.commitTimes;
   }
 
   get authorizer(): Authorizer {
-    return this.#state.authorizer;
+    return this.state.authorizer;
   }
 
   /**
@@ -192,7 +319,7 @@ export class MemberNode implements ServerNode {
    * member fails or stops.
    */
   async publish(clientUrls: readonly string[]): Promise<void> {
-    await this.#preferFatalError(this.#startup.publish(clientUrls));
+    await this.#preferFatalError(publishAttributes(this, clientUrls));
   }
 
   /**
@@ -209,24 +336,21 @@ export class MemberNode implements ServerNode {
 
   async #startAndCatchUp(): Promise<void> {
     // If the member was stopped while its storage was being opened, nothing would cancel the timers.
-    if (this.#isEnded) throw new RequestError("stopped");
-    const { bootstrap, heartbeatMs, initialPeers } = this.#options;
-    if (bootstrap !== undefined && this.#isNew) this.#raw.bootstrap(bootstrap);
-    this.#parts.network.setPeers(initialPeers ?? []);
-    if (this.#state.membership.size > 0) this.#membersChanged();
-    const suspend = (durationMs: number): void => this.#suspend(durationMs);
-    const host = { ...this.#host, suspend, statusReport: () => this.createStatusReport() };
-    this.#parts.network.start(createPeerHandler(this.#options, this.#parts, host));
+    if (this.isEnded) throw new RequestError("stopped");
+    if (this.#bootstrap !== undefined) this.raft.bootstrap(this.#bootstrap);
+    this.network.setPeers(this.#initialPeers);
+    if (this.state.membership.size > 0) this.membersChanged();
+    this.network.start(createPeerHandler(this));
     this.#timers = [
-      this.#clock.every(heartbeatMs, () => this.#tick()),
-      this.#clock.every(PENDING_SCAN_MS, () => this.#scanPendingProposals()),
+      this.clock.every(this.settings.heartbeatIntervalMs, () => this.#tick()),
+      this.clock.every(PENDING_SCAN_MS, () => this.#scanPendingProposals()),
     ];
-    await this.#startup.catchUp();
+    await catchUp(this);
   }
 
   /** Whether this member leads, or has heard from its leader within the election timeout. */
   get hasLeaderContact(): boolean {
-    return this.#raw.isInLease;
+    return this.raft.isInLease;
   }
 
   /**
@@ -234,25 +358,25 @@ export class MemberNode implements ServerNode {
    * the data directory of such a member loses nothing.
    */
   get isPristine(): boolean {
-    return isPristineRaftState(this.#isRestored, this.#raw.term);
+    return isPristineRaftState(this.#isRestored, this.raft.term);
   }
 
   /**
    * Transfers leadership if this member leads and another voter is connected. Call this before stopping. Never rejects.
    */
   async resign(timeoutMs: number): Promise<void> {
-    if (this.#isEnded) return;
+    if (this.isEnded) return;
     try {
-      await this.#parts.leaderOperations.transferAway(timeoutMs);
+      await this.leaderTransfer.transferAway(timeoutMs);
     } catch (error) {
-      this.#log.warn("failed to transfer leadership", { error });
+      this.log.warn("failed to transfer leadership", { error });
     }
   }
 
   /** Resolves once all pending proposals have completed and their responses are produced, or after `msMax`. */
   async drainProposals(msMax: number): Promise<void> {
-    await this.#parts.proposals.drain(msMax);
-    await yieldToEventLoop(this.#clock);
+    await this.proposals.drain(msMax);
+    await yieldToEventLoop(this.clock);
   }
 
   /**
@@ -263,14 +387,14 @@ export class MemberNode implements ServerNode {
     if (this.#isStopped) return;
     this.#isStopped = true;
     for (const timer of this.#timers) timer.cancel();
-    this.#parts.fastElection?.stop();
-    this.#parts.leaderOperations.leases.stop();
-    this.#parts.reads.stop();
-    this.#parts.proposals.rejectAll(new RequestError("stopped"));
-    this.#parts.raftLoop.stop();
-    this.#parts.applier.stop();
-    await this.#parts.raftLoop.settled();
-    await this.#parts.snapshotter.stop();
+    this.fastElection.stop();
+    this.leaseManager.stop();
+    this.reads.stop();
+    this.proposals.rejectAll(new RequestError("stopped"));
+    this.raftLoop.stop();
+    this.applier.stop();
+    await this.raftLoop.settled();
+    await this.snapshotter.stop();
   }
 
   propose<K extends Command["kind"]>(
@@ -278,7 +402,7 @@ export class MemberNode implements ServerNode {
     caller?: Caller,
     call?: ClientCall,
   ): Promise<ApplyResults[K]> {
-    return this.#parts.proposer.propose(command, false, caller, call) as Promise<ApplyResults[K]>;
+    return this.proposer.propose<K>(command, caller, call);
   }
 
   submitCommand<K extends Command["kind"]>(
@@ -286,13 +410,11 @@ export class MemberNode implements ServerNode {
     caller?: Caller,
     call?: ClientCall,
   ): Pending<ApplyResults[K]> {
-    return this.#parts.proposer.submitCommand(command, false, caller, call) as Pending<ApplyResults[K]>;
+    return this.proposer.submitCommand<K>(command, caller, call);
   }
 
   readBarrier(): Promise<void> {
-    return this.#isSuspended
-      ? Promise.reject(new RequestError("noLeader"))
-      : this.#parts.reads.waitForReadIndex();
+    return this.reads.waitForReadIndex();
   }
 
   fitsQuota(costBytes: number): boolean {
@@ -300,102 +422,92 @@ export class MemberNode implements ServerNode {
     const isAdmitted = this.chargedBytes + costBytes < this.quotaBytes && this.quotaUsedRatio < 1;
     if (!isAdmitted) {
       this.quotaRejections++;
-      this.onQuotaRejected();
+      this.quotaMonitor?.onQuotaRejected();
     }
     return isAdmitted;
   }
 
   alarms(): AlarmMember[] {
-    return this.#state.alarms.list();
+    return this.state.alarms.list();
   }
 
   members(): Member[] {
-    return this.#state.membership.list();
+    return this.state.membership.list();
   }
 
   /** Returns whether the id belongs to a removed member. */
   isRemoved(id: bigint): boolean {
-    return this.#state.membership.isRemoved(id);
+    return this.state.membership.isRemoved(id);
   }
 
   /** Proposes a newer cluster version if this member leads and all members support it. */
   raiseClusterVersion(): void {
-    this.#parts.versionUpgrade.proposeIfSupported();
+    this.versionUpgrade.proposeIfSupported();
   }
 
   memberAdd(peerUrls: readonly string[], isLearner: boolean, call?: ClientCall): Promise<MemberAdded> {
-    return this.#parts.leaderOperations.add(peerUrls, isLearner, call);
+    return this.memberChanges.add(peerUrls, isLearner, call);
   }
 
   memberRemove(id: bigint, call?: ClientCall): Promise<Member[]> {
-    return this.#parts.leaderOperations.remove(id, call);
+    return this.memberChanges.remove(id, call);
   }
 
   memberUpdate(id: bigint, peerUrls: readonly string[], call?: ClientCall): Promise<Member[]> {
-    return this.#parts.leaderOperations.update(id, peerUrls, call);
+    return this.memberChanges.update(id, peerUrls, call);
   }
 
   memberPromote(id: bigint, call?: ClientCall): Promise<Member[]> {
-    return this.#parts.leaderOperations.promote(id, call);
+    return this.memberChanges.promote(id, call);
   }
 
   moveLeader(target: bigint): Promise<void> {
-    return this.#parts.leaderOperations.moveTo(target);
+    return this.leaderTransfer.transferTo(target);
   }
 
   leaseGrant(id: bigint, ttl: number, caller?: Caller, call?: ClientCall): Promise<LeaseGrantResponse> {
-    return this.#parts.leaderOperations.leases.grant(id, ttl, caller, call);
+    return this.leaseManager.grant(id, ttl, caller, call);
   }
 
   leaseRenew(id: bigint): Promise<number> {
-    return this.#parts.leaderOperations.renewLease(id);
+    return this.leaseManager.renew(id);
   }
 
   leaseTimeToLive(id: bigint, keys: boolean): Promise<LeaseTimeToLiveResponse> {
-    return this.#parts.leaderOperations.leaseTimeToLive(id, keys);
+    return this.leaseManager.timeToLive(id, keys);
   }
 
   leases(): Promise<bigint[]> {
-    return this.#parts.leaderOperations.leases.leases();
+    return this.leaseManager.list();
   }
 
   /** Moves lease time forward on the leader, for tests (see `LeaseManager.skipTime`). */
   skipLeaseTime(durationMs: number): Promise<void> {
-    return this.#parts.leaderOperations.leases.skipTime(durationMs);
+    return this.leaseManager.skipTime(durationMs);
   }
 
   get leaseCount(): number {
-    return this.#state.lessor.size;
-  }
-
-  /**
-   * Fetches another member's HashKV result, computed after it has applied everything that is committed now.
-   * Rejects if that member returns an error, or if the call fails or times out.
-   */
-  hashOf(member: bigint, revision: number, timeoutMs: number): Promise<ContentHash> {
-    return hashOf(this.#parts.network, member, revision, timeoutMs);
+    return this.state.lessor.size;
   }
 
   statusReportOf(member: bigint, timeoutMs: number): Promise<Uint8Array> {
-    return member === this.memberId
-      ? this.createStatusReport()
-      : statusReportOf(this.#parts.network, member, timeoutMs);
+    return this.peerRpc.statusReportOf(member, timeoutMs);
   }
 
   wallMsOf(member: bigint, timeoutMs: number): Promise<number> {
-    return wallClockOf(this.#parts.network, member, timeoutMs);
+    return this.peerRpc.wallMsOf(member, timeoutMs);
   }
 
   isConnectedTo(peer: bigint): boolean {
-    return this.#parts.network.connectedSinceMs(peer) !== undefined;
+    return this.network.connectedSinceMs(peer) !== undefined;
   }
 
   compactionFinished(): Promise<void> {
-    return this.#state.store.compactionFinished();
+    return this.state.store.compactionFinished();
   }
 
   openView() {
-    return { metadata: this.#state.position, state: this.#state.openView() };
+    return { metadata: this.state.position, state: this.state.openView() };
   }
 
   /**
@@ -403,33 +515,33 @@ export class MemberNode implements ServerNode {
    * for the compaction.
    */
   async defragment(): Promise<void> {
-    const startMs = this.#clock.nowMs();
+    const startMs = this.clock.nowMs();
     this.#defragmentations++;
     try {
-      await this.#options.beforeDefragment?.();
-      await this.#state.store.compactionFinished();
-      await this.#options.durable?.defragment();
+      await this.failpoints?.beforeDefragment?.();
+      await this.state.store.compactionFinished();
+      await this.durable?.defragment();
     } finally {
       this.#defragmentations--;
     }
-    this.#options.observer?.defragmented(this.#clock.nowMs() - startMs);
+    this.observer?.defragmented(this.clock.nowMs() - startMs);
   }
 
   stats(): NodeStats {
     return {
-      proposalsPending: this.#parts.proposals.pending,
-      proposalsFailed: this.#parts.proposals.failedTotal,
-      readIndexesFailed: this.#parts.reads.failedTotal,
-      readIndexesSlow: this.#parts.reads.slowTotal,
+      proposalsPending: this.proposals.pending,
+      proposalsFailed: this.proposals.failedTotal,
+      readIndexesFailed: this.reads.failedTotal,
+      readIndexesSlow: this.reads.slowTotal,
       leaderChanges: this.#leaderChanges,
-      slowApplies: this.#parts.applier.slowTotal,
-      leasesGranted: this.#parts.leasesGrantedTotal,
-      leasesRenewed: this.#parts.leaderOperations.leases.renewedTotal,
-      leasesRevoked: this.#parts.leasesRevokedTotal,
-      leasesExpired: this.#parts.leaderOperations.leases.expiredTotal,
-      learnersPromoted: this.#parts.leaderOperations.promotedTotal,
+      slowApplies: this.applier.slowTotal,
+      leasesGranted: this.leaseManager.grantedTotal,
+      leasesRenewed: this.leaseManager.renewedTotal,
+      leasesRevoked: this.leaseManager.revokedTotal,
+      leasesExpired: this.leaseManager.expiredTotal,
+      learnersPromoted: this.memberChanges.promotedTotal,
       isDefragmenting: this.#defragmentations > 0,
-      isInstallingSnapshot: this.#parts.raftLoop.isInstalling,
+      isInstallingSnapshot: this.raftLoop.isInstalling,
     };
   }
 
@@ -440,52 +552,45 @@ export class MemberNode implements ServerNode {
   fail(error: Error): void {
     if (this.#failure !== undefined) return;
     this.#failure = error;
-    this.#parts.raftLoop.stop();
-    this.#parts.applier.stop();
-    this.#parts.proposals.rejectAll(new RequestError("stopped"));
-    this.#parts.reads.stop();
-    this.#options.onFatal(error);
+    this.raftLoop.stop();
+    this.applier.stop();
+    this.proposals.rejectAll(new RequestError("stopped"));
+    this.reads.stop();
+    this.#onFatal(error);
   }
 
-  get #isEnded(): boolean {
+  /** Whether the member has stopped or failed. */
+  get isEnded(): boolean {
     return this.#isStopped || this.#failure !== undefined;
   }
 
-  get #isSuspended(): boolean {
-    return this.#clock.nowMs() < this.#suspendedUntilMs;
+  get isSuspended(): boolean {
+    return this.clock.nowMs() < this.#suspendedUntilMs;
   }
 
   /**
    * Makes this member reject proposals and linearizable reads for the given time, or until it restarts. It is
    * called as a precaution when an unknown peer reports that this member's data is outdated.
    */
-  #suspend(durationMs: number): void {
-    if (!this.#isSuspended) {
-      this.#log.error(
+  suspend(durationMs: number): void {
+    if (!this.isSuspended) {
+      this.log.error(
         "rejecting requests because this member's data may be outdated: an unknown peer reports cluster members that are missing from this member's Raft log. " +
           "If the data directory was lost or rolled back, stop this member and replace it. Otherwise stop or block that peer",
       );
     }
-    this.#suspendedUntilMs = this.#clock.nowMs() + durationMs;
-  }
-
-  #proposeAsLeader<K extends Command["kind"]>(
-    command: Extract<Command, { kind: K }>,
-    caller?: Caller,
-    call?: ClientCall,
-  ): Promise<ApplyResults[K]> {
-    return this.#parts.proposer.propose(command, true, caller, call) as Promise<ApplyResults[K]>;
+    this.#suspendedUntilMs = this.clock.nowMs() + durationMs;
   }
 
   #tick(): void {
-    this.#parts.raftLoop.tick();
-    this.#parts.noQuorumWarning.tick();
-    this.#parts.leaderOperations.tick();
-    this.#parts.commitTimeProposer.tick();
-    if (this.#parts.proposals.hasQueued) this.#parts.raftLoop.wake();
-    if (this.#isEnded) return;
-    this.#parts.diskProgress.tick();
-    this.#parts.diskFailover.tick();
+    this.raftLoop.tick();
+    this.#noQuorumWarning.tick();
+    this.#autoPromotion.promoteCaughtUp();
+    this.commitTimeProposer.tick();
+    if (this.proposals.hasQueued) this.raftLoop.wake();
+    if (this.isEnded) return;
+    this.diskProgress.tick();
+    this.diskFailover.tick();
   }
 
   /**
@@ -493,10 +598,37 @@ export class MemberNode implements ServerNode {
    * have reached the leader.
    */
   #scanPendingProposals(): void {
-    this.#parts.proposals.expire((sinceMs) => this.#timeoutReason(sinceMs));
-    if (this.#raw.leader === 0n || this.#raw.isLeader) return;
-    this.#parts.proposals.requeueLost(this.#raw.term);
-    if (this.#parts.proposals.hasQueued) this.#parts.raftLoop.wake();
+    this.proposals.expire((sinceMs) => this.#timeoutReason(sinceMs));
+    if (this.raft.leader === 0n || this.raft.isLeader) return;
+    this.proposals.requeueLost(this.raft.term);
+    if (this.proposals.hasQueued) this.raftLoop.wake();
+  }
+
+  /**
+   * Applies committed entries. If this returns a promise, the Raft loop waits for it before the next call.
+   */
+  applyCommitted(entries: readonly Entry[]): MaybePromise<void> {
+    const held = this.failpoints?.beforeApply?.(entries);
+    return held === undefined
+      ? this.#applyWithinCapacity(entries)
+      : held.then(() => this.#applyWithinCapacity(entries));
+  }
+
+  #applyWithinCapacity(entries: readonly Entry[]): MaybePromise<void> {
+    if (this.durable !== undefined) return this.#apply(entries);
+    return andThen(waitForCapacity(this.state, this.settings.memory), () =>
+      this.isEnded ? undefined : this.#apply(entries),
+    );
+  }
+
+  #apply(entries: readonly Entry[]): MaybePromise<void> {
+    const bytesBefore = this.state.sizeBytes;
+    return andThen(this.applier.applyEntries(entries), () => {
+      this.reads.completeRoundIfApplied();
+      this.snapshotter.onEntriesApplied(entries);
+      this.commitTimeProposer.afterApply();
+      if (this.state.sizeBytes > bytesBefore) this.quotaMonitor?.onGrown();
+    });
   }
 
   /**
@@ -505,58 +637,60 @@ export class MemberNode implements ServerNode {
    * for expiring leases. In any role, the member resends its pending proposals from earlier terms if that is
    * safe.
    */
-  #emptyEntryApplied(entry: Entry): void {
-    if (entry.term !== this.#raw.term) return;
-    if (this.#raw.isLeader) this.#parts.leaderOperations.leases.promote(entry.term);
+  emptyEntryApplied(entry: Entry): void {
+    if (entry.term !== this.raft.term) return;
+    if (this.raft.isLeader) this.leaseManager.promote(entry.term);
     this.#requeueFromEarlierTerms();
   }
 
   #requeueFromEarlierTerms(): void {
-    this.#parts.proposals.requeueFromEarlierTerms(this.#raw.term);
-    if (this.#parts.proposals.hasQueued) this.#parts.raftLoop.wake();
+    this.proposals.requeueFromEarlierTerms(this.raft.term);
+    if (this.proposals.hasQueued) this.raftLoop.wake();
   }
 
-  #membersChanged(): void {
-    const members = this.#state.membership.list();
-    this.#parts.network.setPeers(members.filter(({ id }) => id !== this.memberId));
-    if (this.#state.membership.isRemoved(this.memberId)) {
+  membersChanged(): void {
+    const members = this.state.membership.list();
+    this.network.setPeers(members.filter(({ id }) => id !== this.memberId));
+    if (this.state.membership.isRemoved(this.memberId)) {
       // Delay the exit. This member may have been the leader, and the others must learn that the change is committed.
-      this.#clock.after(this.#options.electionMs, () => this.#removed());
+      this.clock.after(this.settings.electionTimeoutMs, () => this.#removed());
     }
   }
 
   #removed(): void {
-    if (!this.#isEnded) this.fail(removedError());
+    if (!this.isEnded) this.fail(removedError());
   }
 
-  #snapshotInstalled(): void {
-    this.#options.durable?.scheduleWrite();
-    this.#membersChanged();
-    this.#options.onRestored();
-    this.#parts.reads.completeRoundIfApplied();
-    // A snapshot of the current term contains the first entry of that term (see #emptyEntryApplied).
-    if (this.#state.position.term === this.#raw.term) this.#requeueFromEarlierTerms();
+  /** Called synchronously after a snapshot from the leader has replaced the state. */
+  snapshotInstalled(): void {
+    this.durable?.scheduleWrite();
+    this.membersChanged();
+    this.watchHub.storeReplaced();
+    this.reads.completeRoundIfApplied();
+    // A snapshot of the current term contains the first entry of that term (see emptyEntryApplied).
+    if (this.state.position.term === this.raft.term) this.#requeueFromEarlierTerms();
   }
 
-  #leaderChanged(): void {
+  /** Called when this member's Raft role or its leader has changed. */
+  leaderChanged(): void {
     // Lease deadlines that were kept in memory are void even if this member wins the next election.
-    if (!this.#raw.isLeader) this.#parts.leaderOperations.leases.demote();
-    if (this.#raw.leader === this.#leaderId) return;
-    this.#leaderId = this.#raw.leader;
-    if (this.#leaderId === 0n) this.#log.info("lost the leader");
+    if (!this.raft.isLeader) this.leaseManager.demote();
+    if (this.raft.leader === this.#leaderId) return;
+    this.#leaderId = this.raft.leader;
+    if (this.#leaderId === 0n) this.log.info("lost the leader");
     else {
       this.#leaderChanges++;
-      this.#leaderSinceMs = this.#clock.nowMs();
-      this.#log.info("leader elected", { name: this.#nameOf(this.#leaderId), term: this.#raw.term });
+      this.#leaderSinceMs = this.clock.nowMs();
+      this.log.info("leader elected", { name: this.#nameOf(this.#leaderId), term: this.raft.term });
     }
-    this.#parts.reads.leaderChanged();
-    this.#parts.leaderOperations.leaderChanged();
+    this.reads.leaderChanged();
+    this.forwarding.leaderChanged();
   }
 
   /** Returns a member's name, or its id if it has not published a name yet. */
   #nameOf(id: bigint): string {
-    if (id === this.memberId) return this.#options.name;
-    return this.#state.membership.get(id)?.name || id.toString(16);
+    if (id === this.memberId) return this.name;
+    return this.state.membership.get(id)?.name || id.toString(16);
   }
 
   /**
@@ -564,13 +698,13 @@ export class MemberNode implements ServerNode {
    * failure, a lost connection and a plain timeout.
    */
   #timeoutReason(sinceMs: number): ErrorName {
-    const lostMs = this.#leaderSinceMs - 2 * this.#options.electionMs;
+    const lostMs = this.#leaderSinceMs - 2 * this.settings.electionTimeoutMs;
     if (this.#leaderChanges > 1 && sinceMs > lostMs && sinceMs < this.#leaderSinceMs)
       return "timeoutLeaderFailed";
-    const leader = this.#raw.leader;
+    const leader = this.raft.leader;
     if (leader === 0n) return "timeoutConnectionLost";
     if (leader === this.memberId) return "timeout";
-    const connectedMs = this.#parts.network.connectedSinceMs(leader);
+    const connectedMs = this.network.connectedSinceMs(leader);
     return connectedMs === undefined || connectedMs > sinceMs ? "timeoutConnectionLost" : "timeout";
   }
 }

@@ -4,23 +4,21 @@
  * and hands the committed entries over to be applied to the state machine.
  */
 
-import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
-import type { Clock } from "../../lib/clock.ts";
 import {
   type Entry,
   entryType,
   type HardState,
   LOCAL_APPEND,
   LOCAL_APPLY,
-  type MemoryLog,
   type Message,
   messageType,
   type RawNode,
-  type ReadState,
   type SnapshotMetadata,
 } from "../raft/index.ts";
 import { WriteWaits } from "./disk/write-waits.ts";
+import type { MemberNode } from "./node.ts";
 import { LogRetention } from "./snapshots/log-retention.ts";
+import type { RecoveredState } from "./types.ts";
 
 /**
  * The interface through which the Raft loop appends to the write-ahead log. Each append's `done` callback
@@ -38,38 +36,6 @@ export interface LogWriter {
   ): void;
 }
 
-/**
- * The callbacks through which the Raft loop reaches the rest of the member. The loop calls them
- * synchronously.
- */
-export interface RaftLoopSink {
-  /**
-   * Applies committed Raft entries to the state machine, in log order and at most once each. If this callback
-   * returns a promise, the Raft loop waits for the promise to settle before the next call.
-   */
-  applyCommitted(entries: readonly Entry[]): MaybePromise<void>;
-  readIndexConfirmed(states: readonly ReadState[]): void;
-  leaderChanged(): void;
-  /**
-   * Called at the start of each cycle of the Raft loop, so that proposals and reads that have accumulated are
-   * passed to Raft together.
-   */
-  beforeCycle(): void;
-  /**
-   * A fault-injection hook that runs before each Raft Ready is processed. If the hook returns a promise, the
-   * Raft loop pauses and ignores Raft ticks until the promise resolves.
-   */
-  readonly beforeReady?: (() => Promise<void> | undefined) | undefined;
-  /** Called before a proposal that another member has forwarded is passed to Raft. */
-  readonly beforeForwarded?: () => void;
-  /** Sends messages to other members. */
-  send(messages: readonly Message[]): void;
-  /** Sends a snapshot to a member that needs entries which are no longer in the log. */
-  sendSnapshot(message: Message): void;
-  /** Makes a received snapshot durable and replaces this member's state with it. */
-  install(metadata: SnapshotMetadata): Promise<void>;
-}
-
 /** Time after which a cycle of the Raft loop yields to the event loop, so that pending I/O is handled. */
 const CYCLE_BUDGET_MS = 8;
 
@@ -80,16 +46,9 @@ const CYCLE_BUDGET_MS = 8;
  */
 export class RaftLoop {
   readonly writeWaits = new WriteWaits();
-  readonly #raw: RawNode;
-  readonly #stable: MemoryLog;
-  readonly #writer: LogWriter;
-  readonly #clock: Clock;
-  readonly #sink: RaftLoopSink;
-  readonly #memberId: bigint;
-  readonly #entriesKept: () => number;
-  readonly #appliedLogBytesMax: number;
+  readonly #node: MemberNode;
+  readonly #raft: RawNode;
   readonly #retention: LogRetention;
-  readonly #onFailure: (error: Error) => void;
   #isWoken = false;
   #isInCycle = false;
   #isStopped = false;
@@ -129,49 +88,12 @@ export class RaftLoop {
   #applying: Promise<void> | undefined;
   #appliesWaiting: Message[] = [];
 
-  constructor(options: {
-    readonly raw: RawNode;
-    readonly stable: MemoryLog;
-    readonly writer: LogWriter;
-    readonly clock: Clock;
-    readonly sink: RaftLoopSink;
-    readonly memberId: bigint;
-    /** The commit index recovered from disk. */
-    readonly durableCommit: number;
-    /** Index of the last membership change in the recovered log, or 0. */
-    readonly changeIndex: number;
-    /** Returns the number of applied entries to keep in memory for followers that lag slightly. */
-    readonly entriesKept: () => number;
-    /**
-     * Size of the in-memory log, in bytes, above which applied entries are dropped, unless a follower needs
-     * them after a snapshot.
-     */
-    readonly appliedLogBytesMax: number;
-    /** Maximum size of the log that is retained for followers that catch up from a snapshot. Unlimited by default. */
-    readonly catchUpLogBytesMax?: number | undefined;
-    /**
-     * Called if the Raft loop fails, for example while it processes a message or applies entries. The loop
-     * has stopped, and the member's state can no longer be trusted.
-     */
-    readonly onFailure: (error: Error) => void;
-  }) {
-    this.#raw = options.raw;
-    this.#stable = options.stable;
-    this.#writer = options.writer;
-    this.#clock = options.clock;
-    this.#sink = options.sink;
-    this.#memberId = options.memberId;
-    this.#durableCommit = options.durableCommit;
-    this.#changeIndex = options.changeIndex;
-    this.#entriesKept = options.entriesKept;
-    this.#appliedLogBytesMax = options.appliedLogBytesMax;
-    this.#onFailure = options.onFailure;
-    this.#retention = new LogRetention({
-      clock: options.clock,
-      log: options.stable,
-      bytesMax: options.catchUpLogBytesMax ?? Number.POSITIVE_INFINITY,
-      matchIndexOf: (peer) => this.#raw.matchIndexOf(peer),
-    });
+  constructor(node: MemberNode, { hardState, entries }: Pick<RecoveredState, "hardState" | "entries">) {
+    this.#node = node;
+    this.#raft = node.raft;
+    this.#retention = new LogRetention(node);
+    this.#durableCommit = hardState.commit;
+    this.#changeIndex = entries.findLast(({ type }) => type !== entryType.normal)?.index ?? 0;
   }
 
   /** Whether entries are being applied asynchronously, or a snapshot is being installed. */
@@ -187,8 +109,8 @@ export class RaftLoop {
   tick(): void {
     if (this.#isStopped || this.#failpoint === "holding") return;
     this.writeWaits.tick();
-    this.#raw.tick();
-    if (this.#raw.hasReady()) this.wake();
+    this.#raft.tick();
+    if (this.#raft.hasReady()) this.wake();
   }
 
   /** Passes a peer's messages to Raft. */
@@ -196,8 +118,8 @@ export class RaftLoop {
     if (this.#isStopped) return;
     try {
       for (const message of messages) {
-        if (message.type === messageType.prop) this.#sink.beforeForwarded?.();
-        this.#raw.receive(message);
+        if (message.type === messageType.prop) this.#node.commitTimeProposer.beforeWrite();
+        this.#raft.receive(message);
       }
     } catch (error) {
       this.#fail(error);
@@ -210,7 +132,7 @@ export class RaftLoop {
   wake(): void {
     if (this.#isWoken || this.#isStopped) return;
     this.#isWoken = true;
-    this.#clock.defer(() => this.runCycle());
+    this.#node.clock.defer(() => this.runCycle());
   }
 
   stop(): void {
@@ -226,15 +148,17 @@ export class RaftLoop {
     if (this.#isStopped || this.#isInCycle) return;
     this.#isInCycle = true;
     try {
-      this.#sink.beforeCycle();
-      const endMs = this.#clock.nowMs() + CYCLE_BUDGET_MS;
-      while (this.#raw.hasReady() && !this.#isPausedByFailpoint()) {
-        const ready = this.#raw.ready();
-        if (ready.softState !== undefined) this.#sink.leaderChanged();
+      // The proposals and reads that have accumulated are passed to Raft together.
+      this.#node.proposer.proposeQueued();
+      this.#node.reads.startNextRound();
+      const endMs = this.#node.clock.nowMs() + CYCLE_BUDGET_MS;
+      while (this.#raft.hasReady() && !this.#isPausedByFailpoint()) {
+        const ready = this.#raft.ready();
+        if (ready.softState !== undefined) this.#node.leaderChanged();
         this.#handleReadyMessages(ready.messages);
-        if (ready.readStates.length > 0) this.#sink.readIndexConfirmed(ready.readStates);
-        if (this.#clock.nowMs() >= endMs) {
-          if (this.#raw.hasReady()) this.wake();
+        if (ready.readStates.length > 0) this.#node.reads.onReadIndexConfirmed(ready.readStates);
+        if (this.#node.clock.nowMs() >= endMs) {
+          if (this.#raft.hasReady()) this.wake();
           break;
         }
       }
@@ -247,7 +171,7 @@ export class RaftLoop {
 
   #isPausedByFailpoint(): boolean {
     if (this.#failpoint === "holding") return true;
-    const held = this.#failpoint === "ahead" ? this.#sink.beforeReady?.() : undefined;
+    const held = this.#failpoint === "ahead" ? this.#node.failpoints?.beforeReady?.() : undefined;
     this.#failpoint = held === undefined ? "ahead" : "holding";
     void held?.then(() => {
       this.#failpoint = "passed";
@@ -258,7 +182,7 @@ export class RaftLoop {
 
   #fail(error: unknown): void {
     this.#isStopped = true;
-    this.#onFailure(error instanceof Error ? error : new Error(String(error)));
+    this.#node.fail(error instanceof Error ? error : new Error(String(error)));
   }
 
   /**
@@ -287,7 +211,7 @@ export class RaftLoop {
       else if (outgoing === undefined) outgoing = [message];
       else outgoing.push(message);
     }
-    if (outgoing !== undefined) this.#sink.send(this.#raw.outgoing(outgoing));
+    if (outgoing !== undefined) this.#node.network.send(this.#raft.outgoing(outgoing));
     for (const message of messages) {
       if (message.to !== LOCAL_APPEND) continue;
       const responses =
@@ -300,7 +224,7 @@ export class RaftLoop {
 
   #sendSnapshot(message: Message): void {
     this.#retention.begin(message.to, message.snapshot?.metadata.index ?? 0);
-    this.#sink.sendSnapshot(message);
+    this.#node.snapshotTransfer.send(message);
   }
 
   #trackAppend({ hardState, entries }: Message): void {
@@ -336,7 +260,7 @@ export class RaftLoop {
     const applies = this.#appliesHeld;
     this.#messagesHeld = [];
     this.#appliesHeld = [];
-    if (messages.length > 0) this.#sink.send(this.#raw.outgoing(messages));
+    if (messages.length > 0) this.#node.network.send(this.#raft.outgoing(messages));
     for (const message of applies) this.#applyOrHold(message);
   }
 
@@ -356,13 +280,13 @@ export class RaftLoop {
       this.#appliesWaiting.push(message);
       return;
     }
-    const applying = this.#sink.applyCommitted(message.entries);
+    const applying = this.#node.applyCommitted(message.entries);
     if (applying instanceof Promise) this.#applying = this.#whenApplied(applying, message);
     else this.#finishApply(message);
   }
 
   #finishApply(message: Message): void {
-    for (const response of message.responses) this.#raw.step(response);
+    for (const response of message.responses) this.#raft.step(response);
     this.#compactLog(message.entries[message.entries.length - 1]!.index);
   }
 
@@ -417,7 +341,7 @@ export class RaftLoop {
     }
     this.#hardStateWaiting = undefined;
     this.#appendToWal({ hardState, entries: message.entries }, () => {
-      this.#stable.append(message.entries);
+      this.#node.stableLog.append(message.entries);
       this.#deliverResponses(message.responses);
     });
   }
@@ -428,7 +352,7 @@ export class RaftLoop {
    */
   #appendToWal(batch: Parameters<LogWriter["append"]>[0], done: () => void): void {
     this.writeWaits.started();
-    this.#writer.append(batch, () => {
+    this.#node.wal.append(batch, () => {
       this.writeWaits.completed(batch.entries.length > 0);
       if (this.#isStopped) return;
       try {
@@ -457,16 +381,18 @@ export class RaftLoop {
     this.#appliesWaiting = [];
     this.#appliesHeld = [];
     const installing =
-      this.#applying === undefined ? this.#sink.install(metadata) : this.#installLater(metadata);
+      this.#applying === undefined
+        ? this.#node.snapshotTransfer.install(metadata)
+        : this.#installLater(metadata);
     installing.then(
       () => {
         if (this.#isStopped) return;
         try {
-          this.#stable.reset(metadata.index, metadata.term);
+          this.#node.stableLog.reset(metadata.index, metadata.term);
           this.#durableCommit = Math.max(this.#durableCommit, metadata.index);
           const behind = this.#writesAfterSnapshot ?? [];
           this.#writesAfterSnapshot = undefined;
-          for (const { responses } of replaced) for (const response of responses) this.#raw.step(response);
+          for (const { responses } of replaced) for (const response of responses) this.#raft.step(response);
           this.#persistEntries({ ...message, snapshot: undefined });
           for (const next of behind) this.#persistEntries(next);
           if (this.#isChangeCommitVolatile()) this.#persistCommitIndex();
@@ -486,7 +412,7 @@ export class RaftLoop {
    */
   async #installLater(metadata: SnapshotMetadata): Promise<void> {
     await this.settled();
-    if (!this.#isStopped) await this.#sink.install(metadata);
+    if (!this.#isStopped) await this.#node.snapshotTransfer.install(metadata);
   }
 
   /**
@@ -495,11 +421,11 @@ export class RaftLoop {
   #deliverResponses(responses: readonly Message[]): void {
     let outgoing: Message[] | undefined;
     for (const response of responses) {
-      if (response.to === this.#memberId) this.#raw.step(response);
+      if (response.to === this.#node.memberId) this.#raft.step(response);
       else if (outgoing === undefined) outgoing = [response];
       else outgoing.push(response);
     }
-    if (outgoing !== undefined) this.#sink.send(outgoing);
+    if (outgoing !== undefined) this.#node.network.send(outgoing);
   }
 
   /**
@@ -507,14 +433,15 @@ export class RaftLoop {
    * unless the log exceeds its size limit.
    */
   #compactLog(applied: number): void {
-    const kept = this.#entriesKept();
-    const held = applied - this.#stable.firstIndex();
+    const { stableLog, state, settings } = this.#node;
+    const kept = state.membership.size > 1 ? settings.snapshotCatchUpEntries : 0;
+    const held = applied - stableLog.firstIndex();
     if (kept > 0 ? held >= 2 * kept : held > COMPACT_ENTRIES_MIN) {
-      this.#stable.compact(this.#retention.droppable(applied - kept));
+      stableLog.compact(this.#retention.droppable(applied - kept));
     }
-    if (this.#stable.sizeBytes > this.#appliedLogBytesMax) {
-      this.#stable.trim(this.#appliedLogBytesMax, this.#retention.droppable(applied));
-    }
+    const { appliedLogBytes } = settings.memory;
+    if (stableLog.sizeBytes > appliedLogBytes)
+      stableLog.trim(appliedLogBytes, this.#retention.droppable(applied));
   }
 }
 

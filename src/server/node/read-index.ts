@@ -4,20 +4,19 @@
  */
 
 import { createDeferred, type Deferred } from "../../lib/async/deferred.ts";
-import type { Clock, Timer } from "../../lib/clock.ts";
+import type { Timer } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
+import type { ReadState } from "../raft/index.ts";
+import type { MemberNode } from "./node.ts";
 
 /**
  * Raft's response to a ReadIndex request. The reads that wait under `context` are linearizable once `index`
  * is applied.
  */
-export interface ConfirmedRead {
+interface ConfirmedRead {
   readonly index: number;
   readonly context: number;
 }
-
-/** Sends a ReadIndex request to Raft. Returns false if no leader is known. */
-export type RequestReadIndex = (context: number) => boolean;
 
 interface Round {
   readonly done: Deferred<void>;
@@ -35,6 +34,7 @@ interface Round {
 }
 
 const RETRY_MS = 500;
+const CONTEXT_BYTES = 12;
 
 /**
  * Implements linearizable reads with ReadIndex (Raft dissertation, section 6.4).
@@ -44,11 +44,9 @@ const RETRY_MS = 500;
  * id, so a late response is never mistaken for a newer one.
  */
 export class ReadIndexQueue {
-  readonly #clock: Clock;
-  readonly #requestReadIndex: RequestReadIndex;
-  readonly #appliedIndex: () => number;
-  readonly #wake: () => void;
-  readonly #timeoutMs: number;
+  readonly #node: MemberNode;
+  /** Random number that distinguishes this process's requests from those that the member sent before a restart. */
+  readonly #nonce: number;
   #current: Round | undefined;
   #next: Round | undefined;
   #contextLast = 0;
@@ -58,39 +56,27 @@ export class ReadIndexQueue {
   failedTotal = 0;
   slowTotal = 0;
 
-  constructor(options: {
-    readonly clock: Clock;
-    readonly requestReadIndex: RequestReadIndex;
-    readonly appliedIndex: () => number;
-    /**
-     * Tells the member that linearizable reads are waiting. The member must then call `startNextRound` soon,
-     * to send their ReadIndex request.
-     */
-    readonly wake: () => void;
-    readonly timeoutMs: number;
-  }) {
-    this.#clock = options.clock;
-    this.#requestReadIndex = options.requestReadIndex;
-    this.#appliedIndex = options.appliedIndex;
-    this.#wake = options.wake;
-    this.#timeoutMs = options.timeoutMs;
+  constructor(node: MemberNode) {
+    this.#node = node;
+    this.#nonce = node.prng.below(0x1_0000_0000);
   }
 
   /**
-   * Resolves once the local state has reached a read index that was obtained after this call. Rejects with
-   * `timeout`, `leaderChanged` or `stopped`.
+   * Resolves once the local state has reached a read index that was obtained after this call. A local read
+   * is then linearizable. Rejects with `noLeader`, `timeout`, `leaderChanged` or `stopped`.
    */
   waitForReadIndex(): Promise<void> {
+    if (this.#node.isSuspended) return Promise.reject(new RequestError("noLeader"));
     if (this.#isStopped) return Promise.reject(new RequestError("stopped"));
     if (this.#next === undefined) {
       this.#next = {
         done: createDeferred<void>(),
         contexts: new Set(),
-        deadlineMs: this.#clock.nowMs() + this.#timeoutMs,
+        deadlineMs: this.#node.clock.nowMs() + this.#node.requestTimeoutMs,
         isRequested: false,
         index: undefined,
       };
-      this.#wake();
+      this.#node.raftLoop.wake();
     }
     return this.#next.done.promise;
   }
@@ -106,10 +92,10 @@ export class ReadIndexQueue {
   }
 
   /** Handles Raft's responses to ReadIndex requests. */
-  onReadIndexConfirmed(reads: readonly ConfirmedRead[]): void {
+  onReadIndexConfirmed(states: readonly ReadState[]): void {
     const round = this.#current;
     if (round === undefined || round.index !== undefined) return;
-    for (const read of reads) {
+    for (const read of decodeOwnReads(this.#nonce, states)) {
       if (round.contexts.has(read.context)) {
         round.index = read.index;
         this.completeRoundIfApplied();
@@ -124,7 +110,7 @@ export class ReadIndexQueue {
    */
   completeRoundIfApplied(): void {
     const round = this.#current;
-    if (round?.index === undefined || this.#appliedIndex() < round.index) return;
+    if (round?.index === undefined || this.#node.state.appliedIndex < round.index) return;
     this.#finish(round);
     round.done.resolve();
   }
@@ -159,14 +145,14 @@ export class ReadIndexQueue {
   #attempt(round: Round): void {
     const context = ++this.#contextLast;
     round.contexts.add(context);
-    round.isRequested = this.#requestReadIndex(context);
-    this.#retry = this.#clock.after(RETRY_MS, () => this.#overdue(round));
+    round.isRequested = this.#node.raft.readIndex(encodeReadContext(this.#nonce, context));
+    this.#retry = this.#node.clock.after(RETRY_MS, () => this.#overdue(round));
   }
 
   #overdue(round: Round): void {
     if (this.#current !== round) return;
     this.slowTotal++;
-    if (this.#clock.nowMs() >= round.deadlineMs) {
+    if (this.#node.clock.nowMs() >= round.deadlineMs) {
       this.#finish(round);
       this.failedTotal++;
       round.done.reject(new RequestError("timeout"));
@@ -179,6 +165,33 @@ export class ReadIndexQueue {
     if (this.#current === round) this.#current = undefined;
     this.#retry?.cancel();
     this.#retry = undefined;
-    if (this.#next !== undefined) this.#wake();
+    if (this.#next !== undefined) this.#node.raftLoop.wake();
   }
+}
+
+/**
+ * Encodes the context of a ReadIndex request from the process's random nonce (4 bytes) and the number of the
+ * request (8 bytes).
+ */
+export function encodeReadContext(nonce: number, context: number): Uint8Array {
+  const bytes = new Uint8Array(CONTEXT_BYTES);
+  const view = new DataView(bytes.buffer);
+  view.setUint32(0, nonce);
+  view.setFloat64(4, context);
+  return bytes;
+}
+
+/**
+ * Returns the ReadIndex responses that belong to requests from this process. Each request carries a random
+ * per-process nonce, so responses to requests from before a restart are recognized and dropped.
+ */
+export function decodeOwnReads(nonce: number, states: readonly ReadState[]): ConfirmedRead[] {
+  const reads: ConfirmedRead[] = [];
+  for (const { index, context } of states) {
+    // The bytes come from another member and may be malformed.
+    if (context.length !== CONTEXT_BYTES) continue;
+    const view = new DataView(context.buffer, context.byteOffset, context.byteLength);
+    if (view.getUint32(0) === nonce) reads.push({ index, context: view.getFloat64(4) });
+  }
+  return reads;
 }

@@ -1,13 +1,103 @@
-/** The interfaces through which the API layer and the metrics use a running member. */
+/**
+ * What a `MemberNode` is built from, and the types that it shares with its callers. The clock, the disk and the
+ * network are passed in, so that tests can simulate them.
+ */
 
 import type { AlarmMember, LeaseGrantResponse, LeaseTimeToLiveResponse, Member } from "../../codec/index.ts";
 import type { Pending } from "../../lib/async/pending.ts";
+import type { Clock } from "../../lib/clock.ts";
+import type { Logger } from "../../lib/logger.ts";
+import type { Prng } from "../../lib/prng.ts";
 import type { Caller } from "../auth/index.ts";
+import type { Config } from "../config/index.ts";
 import type { KvReader, WatchHubContract } from "../mvcc/index.ts";
-import type { SnapshotMetadata } from "../raft/index.ts";
-import type { ApplyResults, Authorizer, Command, CommitTimeReader, StateView } from "../state/index.ts";
+import type { ConfChange, Entry, HardState, SnapshotMetadata } from "../raft/index.ts";
+import type {
+  ApplyResults,
+  Authorizer,
+  Command,
+  CommitTimeReader,
+  StateMachine,
+  StateView,
+} from "../state/index.ts";
+import type { DiskActivity, MemberIdentity } from "../storage/index.ts";
+import type { WatchHub } from "../watch/index.ts";
+import type { DurableState } from "./durable-state.ts";
+import type { MemberAdded } from "./membership/member-changes.ts";
+import type { Peer, PeerNetwork } from "./peer-network.ts";
+import type { LogWriter } from "./raft-loop.ts";
+import type { SnapshotLog, SnapshotStore } from "./snapshots/snapshotter.ts";
 
 export type { ApplyResults };
+
+/** The server's whole configuration, and two sizes that have no flag and that only tests change. */
+export interface NodeSettings extends Config {
+  /** Number of bytes by which the Raft log must normally grow before the next snapshot. */
+  readonly snapshotLogBytesMin?: number;
+  /** Maximum size of the entries in one Raft append message, in bytes. A single larger entry is still sent. */
+  readonly appendBytesMax?: number;
+}
+
+/** The process around a member. */
+export interface NodeEnvironment {
+  readonly clock: Clock;
+  readonly prng: Prng;
+  readonly log: Logger;
+  /** The logger for Raft's own messages, such as the steps of an election. Defaults to `log`. */
+  readonly raftLog?: Logger | undefined;
+  readonly network: PeerNetwork;
+  readonly watchHub: WatchHub;
+  readonly newMemberId: (peerUrls: readonly string[]) => bigint;
+  readonly observer?: NodeObserver;
+  readonly failpoints?: NodeFailpoints | undefined;
+  /** Called once after a fatal error, such as a bug or a failed disk write. The process must then exit. */
+  readonly onFatal: (error: Error) => void;
+}
+
+/** Fault injection for tests (see `failpoints/`). Each function can delay the step that follows it. */
+export interface NodeFailpoints {
+  readonly beforeApply?: (entries: readonly Entry[]) => Promise<void> | undefined;
+  /** While the returned promise is pending, the Raft loop also ignores ticks. */
+  readonly beforeReady?: () => Promise<void> | undefined;
+  readonly beforeDefragment?: () => Promise<void>;
+  readonly beforeRenewal?: () => Promise<void>;
+}
+
+/** The write-ahead log, as a member uses it. */
+export type MemberWal = LogWriter & SnapshotLog;
+
+/** A member's opened data directory. */
+export interface NodeStorage {
+  readonly identity: MemberIdentity;
+  readonly state: StateMachine;
+  /** Saves the state machine to RocksDB. Undefined with the memory engine. */
+  readonly durable: DurableState | undefined;
+  readonly wal: MemberWal;
+  readonly snapshots: SnapshotStore;
+  /** The operations in flight on the WAL, the snapshot files and the database. */
+  readonly diskActivity: DiskActivity;
+}
+
+/** The Raft state on disk at startup. The node must not keep it, because it holds megabytes of entries. */
+export interface RecoveredState {
+  readonly hardState: HardState;
+  /** The newest snapshot that the WAL records, or undefined if there is none. */
+  readonly snapshot: SnapshotMetadata | undefined;
+  /** The log entries after that snapshot. */
+  readonly entries: readonly Entry[];
+}
+
+/** The point from which a member starts. */
+export interface NodeStart {
+  readonly recovered: RecoveredState;
+  /**
+   * The first entries of a new cluster's log, identical on all its members. Undefined when joining a cluster,
+   * and ignored if the member already has a log entry or a snapshot.
+   */
+  readonly bootstrap: readonly ConfChange[] | undefined;
+  /** The peers to contact until the Raft log provides the membership. */
+  readonly initialPeers: readonly Peer[];
+}
 
 /** Lets the member check whether the client that requested a write is still waiting for the response. */
 export interface ClientCall {
@@ -16,11 +106,6 @@ export interface ClientCall {
    * does not propose the client's write to Raft, not even as a retry.
    */
   readonly isAbandoned: boolean;
-}
-
-export interface MemberAdded {
-  readonly member: Member;
-  readonly members: Member[];
 }
 
 /** The member as the API services see it. Its methods report expected failures as RequestError. */

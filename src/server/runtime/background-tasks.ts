@@ -16,32 +16,24 @@ export interface BackgroundTasks {
  * that, defragments the store if defragmentation at startup is enabled and would free enough space.
  */
 export async function startBackgroundTasks(
-  { config, clock, fs, log }: StartContext,
+  { config, fs, log }: StartContext,
   node: MemberNode,
   { paths }: Pick<MemberStorage, "paths">,
 ): Promise<BackgroundTasks> {
-  const { autoCompaction, startDefragBytesMin } = config;
+  const { startDefragBytesMin } = config;
   if (startDefragBytesMin !== undefined) await defragmentAtStart(node, startDefragBytesMin, log);
   const quotaLog = log.forModule("quota");
   const quotaMarker = await QuotaMarker.open(fs, paths.quotaMarker, quotaLog);
-  const compactor =
-    autoCompaction.kind === "off"
-      ? undefined
-      : new AutoCompactor(node, autoCompaction, clock, log.forModule("compactor"));
-  const quota = new QuotaMonitor(node, {
-    clock,
-    log: quotaLog,
-    memory: quotaMarker,
-    isClearing: config.isQuotaAlarmClearing,
-  });
-  const corruptionCheck = new CorruptionCheck(node, clock, log.forModule("corruption"));
-  corruptionCheck.start(config.corruptionChecks);
-  compactor?.start();
+  const compactor = new AutoCompactor(node, log.forModule("compactor"));
+  const quota = new QuotaMonitor(node, quotaLog, quotaMarker);
+  const corruptionCheck = new CorruptionCheck(node, log.forModule("corruption"));
+  corruptionCheck.start();
+  compactor.start();
   quota.start();
   return {
     stop: async () => {
       corruptionCheck.stop();
-      compactor?.stop();
+      compactor.stop();
       quota.stop();
       await quotaMarker.close();
     },

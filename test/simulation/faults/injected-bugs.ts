@@ -5,9 +5,9 @@
 
 import type { Fs, FsFile } from "../../../src/lib/fs/fs.ts";
 import { Lessor } from "../../../src/server/lease/index.ts";
-import type { PeerHandler, PeerNetwork } from "../../../src/server/node/index.ts";
+import type { MemberWal, PeerHandler, PeerNetwork } from "../../../src/server/node/index.ts";
 import { type Message, messageType } from "../../../src/server/raft/index.ts";
-import type { ClientSide, MemberLog, Seams } from "../members/seams.ts";
+import type { ClientSide, Seams } from "../members/seams.ts";
 import type { FaultKind } from "../settings.ts";
 
 /** A bug that is injected by wrapping a production component (see `Seams`). */
@@ -168,19 +168,19 @@ class EarlyExpiryLessor extends Lessor {
   }
 }
 
-class EarlyAckLog implements MemberLog {
-  readonly #inner: MemberLog;
+class EarlyAckLog implements MemberWal {
+  readonly #inner: MemberWal;
 
-  constructor(inner: MemberLog) {
+  constructor(inner: MemberWal) {
     this.#inner = inner;
   }
 
-  append(batch: Parameters<MemberLog["append"]>[0], done: () => void): void {
+  append(batch: Parameters<MemberWal["append"]>[0], done: () => void): void {
     this.#inner.append(batch, () => {});
     queueMicrotask(done);
   }
 
-  appendSnapshotRecord(metadata: Parameters<MemberLog["appendSnapshotRecord"]>[0]): Promise<void> {
+  appendSnapshotRecord(metadata: Parameters<MemberWal["appendSnapshotRecord"]>[0]): Promise<void> {
     return this.#inner.appendSnapshotRecord(metadata);
   }
 

@@ -13,6 +13,7 @@ import {
   type MemberStorage,
   openMemberStorage,
 } from "../../../src/server/bootstrap/open-storage.ts";
+import { defaultConfig } from "../../../src/server/config/index.ts";
 import type { InitialMembers } from "../../../src/server/config/sections/members.ts";
 import { Lessor } from "../../../src/server/lease/index.ts";
 import { Store } from "../../../src/server/mvcc/index.ts";
@@ -21,7 +22,8 @@ import {
   CorruptionCheck,
   DurableState,
   type IdentityInfo,
-  MemberNode,
+  type MemberNode,
+  type NodeSettings,
   unknownIdentityInfo,
 } from "../../../src/server/node/index.ts";
 import type { ClusterMembers } from "../../../src/server/peer/index.ts";
@@ -54,7 +56,7 @@ import type { SimulationSettings } from "../settings.ts";
 import { ClientConnections } from "../workload/client-connections.ts";
 import { ObservedLog, ObservedState, type Observers } from "./observers.ts";
 import type { ClientSide, Seams } from "./seams.ts";
-import { inMemory } from "./state-member.ts";
+import { createSimNode, inMemory } from "./state-member.ts";
 
 /** Cache size of the disk engine. It is small so that most reads go to the database. */
 const DISK_CACHE_BYTES = 4_096;
@@ -108,7 +110,6 @@ const LATE_LOG_BYTES_MAX = 20_000_000;
  * far lower than in the server.
  */
 export const TXN_KEYS_MAX = 1_000;
-const COMPARISON_TIMES = { contentMs: 1_900, compactionMs: 700 };
 
 /** One incarnation of a production member, instrumented for the invariant checks. */
 export class FullMember {
@@ -213,7 +214,7 @@ export class FullMember {
       segmentBytes: settings.segmentBytes,
       onFailure,
     });
-    const { opened, snapshots, identity, durable } = storage;
+    const { opened, identity } = storage;
     // A member of a different cluster must not be checked against this cluster's history.
     if (identity.clusterId !== CLUSTER_ID) this.#observers = this.#ofOtherCluster();
     const state = storage.state as ObservedState;
@@ -275,58 +276,58 @@ export class FullMember {
         hasLeaderContact: () => node?.hasLeaderContact ?? false,
       },
     );
-    node = new MemberNode({
-      ...identity,
-      name: flags.self.name,
+    const storeReplaced = watchHub.storeReplaced.bind(watchHub);
+    watchHub.storeReplaced = () => {
+      this.restores++;
+      violationRecorder.guard(() => invariants.installed(id, observedLog.lastSnapshot!));
+      state.startAt(observedLog.lastSnapshot!.index);
+      storeReplaced();
+    };
+    node = createSimNode(storage, {
+      settings: this.#nodeSettings(),
       bootstrap: begin?.kind === "bootstrap" ? begin.changes : undefined,
       network: seams.network?.(plainNetwork, id) ?? plainNetwork,
       initialPeers: begin === undefined || begin.kind === "restart" ? [] : begin.members,
       newMemberId: idAt,
-      reconfiguration: { isStrict: settings.isStrictReconfiguration, learnersMax: settings.learnersMax },
-      isPreVote: settings.isPreVote,
-      isElectionTickAdvanced: settings.isElectionTickAdvanced,
-      catchUpEntries: settings.catchUpEntries,
-      appendBytesMax: settings.appendBytesMax,
       clock,
       log,
       prng: random,
-      state,
-      ...(durable === undefined ? {} : { durable }),
       watchHub,
-      onRestored: () => {
-        this.restores++;
-        violationRecorder.guard(() => invariants.installed(id, observedLog.lastSnapshot!));
-        state.startAt(observedLog.lastSnapshot!.index);
-        watchHub.storeReplaced();
-      },
       wal: log2,
-      diskActivity: storage.diskActivity,
-      snapshots,
       recovered,
-      heartbeatMs: settings.heartbeatMs,
-      electionMs: settings.electionMs,
-      requestSizeBytesMax: 1_572_864,
-      quotaBytes: Number.MAX_SAFE_INTEGER,
-      snapshotEntriesMin: settings.snapshotEntriesMin,
-      snapshotLogBytesMin: settings.snapshotLogBytesMin,
-      ...(this.#hasGreedyClient ? { appliedLogBytesMax: APPLIED_LOG_BYTES_MAX } : {}),
-      slowApplyMs: 1_000,
       onFatal: this.#options.onFatal,
     });
-    const versions = new ClusterVersionMonitor(node, {
-      clock,
-      log,
-      recordVersion: (version) => storage.markVersion(version),
-    });
+    const versions = new ClusterVersionMonitor(node, (version) => storage.markVersion(version));
     const differ = (text: string, fields?: LogFields): void =>
       violationRecorder.fail("the corruption check finds no mismatch", `${text} ${JSON.stringify(fields)}`);
-    const comparison = new CorruptionCheck(node, clock, { ...log, error: differ });
+    const comparison = new CorruptionCheck(node, { ...log, error: differ });
     this.#running = { node, client: seams.client?.(node) ?? node, state, storage, versions, comparison };
     await node.start();
     if (versionKnown === clusterVersionKnown) versions.start();
-    if (settings.isCompared) comparison.start(COMPARISON_TIMES);
+    if (settings.isCompared) comparison.start();
     this.#isServing = true;
     await node.publish([`http://m${id}:2379`]);
+  }
+
+  #nodeSettings(): Partial<NodeSettings> {
+    const { settings, flags } = this.#options;
+    const { memory } = defaultConfig();
+    return {
+      name: flags.self.name,
+      isStrictReconfig: settings.isStrictReconfiguration,
+      learnersMax: settings.learnersMax,
+      isPreVote: settings.isPreVote,
+      isElectionTickAdvanced: settings.isElectionTickAdvanced,
+      snapshotCatchUpEntries: settings.catchUpEntries,
+      appendBytesMax: settings.appendBytesMax,
+      heartbeatIntervalMs: settings.heartbeatMs,
+      electionTimeoutMs: settings.electionMs,
+      snapshotCount: settings.snapshotEntriesMin,
+      snapshotLogBytesMin: settings.snapshotLogBytesMin,
+      memory: this.#hasGreedyClient ? { ...memory, appliedLogBytes: APPLIED_LOG_BYTES_MAX } : memory,
+      slowApplyMs: 1_000,
+      corruptionChecks: { isAtStart: false, contentMs: 1_900, compactionMs: 700 },
+    };
   }
 
   readonly #fetchMembers = async (urls: readonly string[]): Promise<ClusterMembers> => {

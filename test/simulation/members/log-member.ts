@@ -1,14 +1,14 @@
 /** The apply path of a member without Raft or a WAL, for tests that feed it log entries directly. */
 
-import { silentLogger } from "../../../src/lib/logger.ts";
 import { Lessor } from "../../../src/server/lease/index.ts";
 import { Store } from "../../../src/server/mvcc/index.ts";
 import { Applier } from "../../../src/server/node/applier.ts";
-import { DurableState } from "../../../src/server/node/index.ts";
+import { DurableState, type MemberNode } from "../../../src/server/node/index.ts";
+import { Proposer } from "../../../src/server/node/proposals/proposer.ts";
 import type { Entry, SnapshotMetadata } from "../../../src/server/raft/index.ts";
 import { type CommandId, StateMachine } from "../../../src/server/state/index.ts";
 import { DiskEngine } from "../../../src/server/storage/index.ts";
-import { SimClock } from "../environment/clock.ts";
+import { type NodeParts, partialNode } from "../../support/partial-node.ts";
 import type { SimDiskDatabase } from "../environment/disk-database.ts";
 import { createState } from "./state-member.ts";
 
@@ -32,10 +32,49 @@ export interface LogSnapshot {
 
 export const yieldControl = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
+/**
+ * Returns the context of an `Applier` for which every command of the incarnation `run` is pending. `onResult` gets
+ * each command's result, or the message of its error.
+ */
+export function applyingNode(
+  state: StateMachine,
+  run: Run,
+  onResult: (result: LogResult) => void,
+  parts: NodeParts = {},
+): MemberNode {
+  const none = (): void => {};
+  return partialNode({
+    state,
+    proposer: proposerOf(run),
+    forwarded: { take: () => undefined },
+    raft: { applyConfChange: () => state.position.confState },
+    reads: { completeRoundIfApplied: none },
+    leaseManager: { grantApplied: none, revokeApplied: none },
+    membersChanged: none,
+    emptyEntryApplied: none,
+    ...parts,
+    proposals: {
+      matches: () => true,
+      cachedCommand: () => undefined,
+      resolve: (sequence, result) => onResult([sequence, result]),
+      reject: (sequence, error) => onResult([sequence, error.message]),
+      ...parts.proposals,
+    },
+  });
+}
+
+/** Returns a proposer that stays in the incarnation `run`. */
+function proposerOf(run: Run): Proposer {
+  const proposer = new Proposer(partialNode({ memberId: run.proposer }), run.incarnationId);
+  proposer.beginIncarnation = () => {};
+  return proposer;
+}
+
 /** Applies log entries to a state machine through the production `Applier`, and collects the results. */
 export class LogMember {
   readonly state: StateMachine;
   readonly durable: DurableState | undefined;
+  readonly #node: MemberNode;
   readonly #applier: Applier;
   /** Results collected since the last `takeResults()`. */
   #results: LogResult[] = [];
@@ -43,29 +82,8 @@ export class LogMember {
   private constructor(state: StateMachine, run: Run, durable?: DurableState) {
     this.state = state;
     this.durable = durable;
-    const none = (): void => {};
-    this.#applier = new Applier({
-      state,
-      clock: new SimClock(),
-      log: silentLogger,
-      incarnation: run,
-      slowMs: 1_000,
-      observer: undefined,
-      sink: {
-        matches: () => true,
-        cachedCommand: () => undefined,
-        takeForwardedCommand: () => undefined,
-        resolve: (sequence, result) => this.#results.push([sequence, result]),
-        reject: (sequence, error) => this.#results.push([sequence, error.message]),
-        confChange: none,
-        membersChanged: none,
-        emptyEntry: none,
-        leaseGranted: none,
-        leaseRevoked: none,
-        outdated: none,
-        onBatchApplied: () => durable?.scheduleWrite(),
-      },
-    });
+    this.#node = applyingNode(state, run, (result) => this.#results.push(result), { durable });
+    this.#applier = new Applier(this.#node);
   }
 
   static inMemory(run: Run): LogMember {
@@ -95,7 +113,7 @@ export class LogMember {
   }
 
   beginIncarnation(run: Run): void {
-    this.#applier.beginIncarnation(run);
+    Object.assign(this.#node, { proposer: proposerOf(run) });
   }
 
   /** Stops applying entries, as if the process had exited. */

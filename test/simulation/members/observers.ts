@@ -3,6 +3,7 @@
 import { RequestError } from "../../../src/lib/errors.ts";
 import type { Lessor } from "../../../src/server/lease/index.ts";
 import type { Store } from "../../../src/server/mvcc/index.ts";
+import type { MemberWal } from "../../../src/server/node/index.ts";
 import type { SnapshotMetadata } from "../../../src/server/raft/index.ts";
 import {
   type Command,
@@ -17,7 +18,6 @@ import { readDuringRestore } from "../invariants/overtaken-reads.ts";
 import type { RaftInvariants } from "../invariants/raft-invariants.ts";
 import type { ViolationRecorder } from "../invariants/violation.ts";
 import { hashText, hashValue } from "../random.ts";
-import type { MemberLog } from "./seams.ts";
 
 export interface Observers {
   readonly invariants: RaftInvariants;
@@ -26,19 +26,19 @@ export interface Observers {
 }
 
 /** Wraps the WAL and reports submitted and durable writes to the invariant checks. */
-export class ObservedLog implements MemberLog {
-  readonly #inner: MemberLog;
+export class ObservedLog implements MemberWal {
+  readonly #inner: MemberWal;
   readonly #id: bigint;
   readonly #observers: Observers;
   lastSnapshot: SnapshotMetadata | undefined;
 
-  constructor(inner: MemberLog, id: bigint, observers: Observers) {
+  constructor(inner: MemberWal, id: bigint, observers: Observers) {
     this.#inner = inner;
     this.#id = id;
     this.#observers = observers;
   }
 
-  append(batch: Parameters<MemberLog["append"]>[0], done: () => void): void {
+  append(batch: Parameters<MemberWal["append"]>[0], done: () => void): void {
     const { invariants, violationRecorder } = this.#observers;
     violationRecorder.guard(() => invariants.writes(this.#id, batch));
     this.#inner.append(batch, () => {

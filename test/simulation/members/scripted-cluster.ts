@@ -9,12 +9,7 @@ import { RequestError } from "../../../src/lib/errors.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
 import { type MemberStorage, openMemberStorage } from "../../../src/server/bootstrap/open-storage.ts";
-import {
-  MemberNode,
-  type NodeOptions,
-  type PeerHandler,
-  type PeerNetwork,
-} from "../../../src/server/node/index.ts";
+import type { MemberNode, MemberWal, PeerHandler, PeerNetwork } from "../../../src/server/node/index.ts";
 import type { Admission } from "../../../src/server/peer/admission/admission.ts";
 import { confChangeType, type Message } from "../../../src/server/raft/index.ts";
 import {
@@ -27,17 +22,15 @@ import { SimClock } from "../environment/clock.ts";
 import { type CrashMode, SimFs } from "../environment/disk.ts";
 import { SimDiskDatabase } from "../environment/disk-database.ts";
 import { createAdmission, shakeHands } from "../environment/handshake.ts";
-import { memberStateOver } from "./state-member.ts";
+import { createSimNode, memberStateOver, type NodeChanges } from "./state-member.ts";
 
 const CLUSTER_ID = 0xc1n;
 const MESSAGE_MS = 1;
 
-export type MemberLog = NodeOptions["wal"];
-
 /** Overrides for one start of a member. */
 export interface StartChanges {
-  readonly node?: Partial<NodeOptions>;
-  readonly log?: (log: MemberLog) => MemberLog;
+  readonly node?: NodeChanges;
+  readonly log?: (log: MemberWal) => MemberWal;
 }
 
 /** A member of a scripted cluster. Its disk persists across restarts. */
@@ -228,7 +221,7 @@ export class ScriptedCluster {
     member.failures = [];
     const clock = this.#clockOf(member, run);
     const storage = await this.#openStorage(member, clock);
-    const node = new MemberNode({ ...this.#nodeOptions(member, clock, storage, changes), ...changes.node });
+    const node = this.#createNode(member, clock, storage, changes);
     member.began({ node, storage });
     const started = member;
     node.start().then(
@@ -257,20 +250,18 @@ export class ScriptedCluster {
     });
   }
 
-  #nodeOptions(
+  #createNode(
     member: ScriptedMember,
     clock: Clock,
-    { opened, snapshots, state, durable, diskActivity }: MemberStorage,
-    { log = (same) => same }: StartChanges,
-  ): NodeOptions {
+    storage: MemberStorage,
+    { log, node: changed }: StartChanges,
+  ): MemberNode {
+    const { opened } = storage;
     const { id } = member;
     const isNew = opened.snapshotRecord === undefined && opened.entries.length === 0;
     const isFounder = this.#founders.includes(id);
     const known = isFounder ? this.#founders : this.members.map((each) => each.id);
-    return {
-      memberId: id,
-      clusterId: CLUSTER_ID,
-      name: `m${id}`,
+    return createSimNode(storage, {
       bootstrap:
         isNew && isFounder
           ? this.#founders.map((nodeId) => ({
@@ -284,34 +275,22 @@ export class ScriptedCluster {
         .filter((peer) => peer !== id)
         .map((peer) => ({ id: peer, peerUrls: [urlOf(peer)] })),
       newMemberId: ([url = ""]) => BigInt(Number(new URL(url).port) - 2380),
-      reconfiguration: { isStrict: false, learnersMax: 5 },
-      isPreVote: true,
-      isElectionTickAdvanced: false,
-      catchUpEntries: 5_000,
       clock,
-      log: silentLogger,
       prng: createPrng(Number(id) * 100 + member.run),
-      state,
-      ...(durable === undefined ? {} : { durable }),
-      watchHub: {
-        openStream: () => {
-          throw new Error("scripted clusters do not support watches");
-        },
-      },
-      onRestored: () => {},
-      wal: log(opened.wal),
-      diskActivity,
-      snapshots,
-      recovered: { hardState: opened.hardState, entries: opened.entries, snapshot: opened.snapshotRecord },
-      heartbeatMs: 100,
-      electionMs: 1_000,
-      requestSizeBytesMax: 1_572_864,
-      quotaBytes: Number.MAX_SAFE_INTEGER,
-      snapshotEntriesMin: 1e9,
-      snapshotLogBytesMin: 1e12,
-      slowApplyMs: 1e9,
+      wal: log?.(opened.wal) ?? opened.wal,
       onFatal: (error) => member.failures.push(error),
-    };
+      ...changed,
+      settings: {
+        name: `m${id}`,
+        isStrictReconfig: false,
+        learnersMax: 5,
+        isElectionTickAdvanced: false,
+        snapshotCount: 1e9,
+        snapshotLogBytesMin: 1e12,
+        slowApplyMs: 1e9,
+        ...changed?.settings,
+      },
+    });
   }
 
   /** Returns a clock whose timers stop firing when this incarnation ends. */

@@ -4,11 +4,15 @@ import type { Fs } from "../../../src/lib/fs/fs.ts";
 import type { InitialMember } from "../../../src/server/config/sections/members.ts";
 import type { Lessor } from "../../../src/server/lease/index.ts";
 import type { CommitListener } from "../../../src/server/mvcc/index.ts";
-import type { IdentityInfo, NodeOptions, PeerNetwork, ServerNode } from "../../../src/server/node/index.ts";
+import type {
+  IdentityInfo,
+  MemberWal,
+  PeerNetwork,
+  RecoveredState,
+  ServerNode,
+} from "../../../src/server/node/index.ts";
 import type { FetchMembers } from "../../../src/server/peer/index.ts";
 import type { StateMachine } from "../../../src/server/state/index.ts";
-
-export type MemberLog = NodeOptions["wal"];
 
 /** The part of a member's API that simulated clients use. */
 export type ClientSide = Pick<
@@ -36,8 +40,8 @@ export type ClientSide = Pick<
  */
 export interface Seams {
   readonly fs?: (fs: Fs) => Fs;
-  readonly log?: (log: MemberLog) => MemberLog;
-  readonly recovered?: (recovered: NodeOptions["recovered"]) => NodeOptions["recovered"];
+  readonly log?: (log: MemberWal) => MemberWal;
+  readonly recovered?: (recovered: RecoveredState) => RecoveredState;
   readonly network?: (network: PeerNetwork, memberId: bigint) => PeerNetwork;
   readonly identityInfo?: (identityInfo: IdentityInfo) => IdentityInfo;
   /** Changes the name and peer URLs that are checked against the data directory. */

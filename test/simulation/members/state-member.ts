@@ -8,13 +8,26 @@ import type { Fs } from "../../../src/lib/fs/fs.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
 import { openDurableState } from "../../../src/server/bootstrap/create-state.ts";
-import { type MemberState, openMemberStorage } from "../../../src/server/bootstrap/open-storage.ts";
+import {
+  type MemberState,
+  type MemberStorage,
+  openMemberStorage,
+} from "../../../src/server/bootstrap/open-storage.ts";
+import { defaultConfig } from "../../../src/server/config/index.ts";
 import { Lessor } from "../../../src/server/lease/index.ts";
 import { Store, type StoreOptions } from "../../../src/server/mvcc/index.ts";
-import { MemberNode, type NodeOptions } from "../../../src/server/node/index.ts";
+import {
+  MemberNode,
+  type NodeEnvironment,
+  type NodeSettings,
+  type NodeStart,
+  type NodeStorage,
+  noPeers,
+} from "../../../src/server/node/index.ts";
 import { confChangeType } from "../../../src/server/raft/index.ts";
 import { type Command, encodePeerUrls, StateMachine } from "../../../src/server/state/index.ts";
 import { type DiskDatabase, MemoryEngine } from "../../../src/server/storage/index.ts";
+import { WatchHub, watchCatchUpLimits } from "../../../src/server/watch/index.ts";
 
 export const simIdentity = { clusterId: 0xc1n, memberId: 0x51n };
 
@@ -57,6 +70,42 @@ export async function memberStateOver(
   });
 }
 
+/** The ways in which a test's node may differ from the default. */
+export interface NodeChanges
+  extends Partial<NodeEnvironment & NodeStart & Pick<NodeStorage, "wal" | "snapshots">> {
+  readonly settings?: Partial<NodeSettings>;
+}
+
+/** Creates a node on opened storage. By default it has no quota and no peers, and its watch hub gets no events. */
+export function createSimNode(
+  storage: MemberStorage,
+  given: NodeChanges & Pick<NodeEnvironment, "clock" | "prng" | "newMemberId" | "onFatal">,
+): MemberNode {
+  const { opened, state } = storage;
+  const { clock, prng, wal = opened.wal, snapshots = storage.snapshots } = given;
+  const settings = { ...defaultConfig({ quotaBytes: Number.MAX_SAFE_INTEGER }), ...given.settings };
+  const watchHub =
+    given.watchHub ??
+    new WatchHub({
+      source: state.store.watchSource,
+      clock,
+      prng,
+      progressIntervalMs: settings.watchProgressIntervalMs,
+      catchUp: watchCatchUpLimits,
+    });
+  const recovered = { hardState: opened.hardState, entries: opened.entries, snapshot: opened.snapshotRecord };
+  const all = {
+    log: silentLogger,
+    network: noPeers,
+    recovered,
+    bootstrap: undefined,
+    initialPeers: [],
+    ...given,
+    watchHub,
+  };
+  return new MemberNode(settings, all, { ...storage, wal, snapshots }, all);
+}
+
 export interface SimMember {
   readonly node: MemberNode;
   readonly state: StateMachine;
@@ -66,13 +115,13 @@ export interface SimMember {
 
 /**
  * Starts a single-member cluster on a simulated disk and clock, with the production data directory, WAL,
- * snapshots, Raft and state machine. `changed` overrides the default node options.
+ * snapshots, Raft and state machine. `changed` overrides the defaults.
  */
 export async function startMember(
   fs: Fs,
   clock: Clock,
   seed: number,
-  changed: Partial<NodeOptions> = {},
+  changed: NodeChanges = {},
   database?: DiskDatabase,
 ): Promise<SimMember> {
   const failures: Error[] = [];
@@ -88,10 +137,8 @@ export async function startMember(
     segmentBytes: 16_384,
     onFailure: (failure) => node?.fail(failure),
   });
-  const { opened, identity, snapshots, state, durable, close: closeStorage } = storage;
-  node = new MemberNode({
-    ...identity,
-    name: "sim",
+  const { identity, state, close: closeStorage } = storage;
+  node = createSimNode(storage, {
     bootstrap: [
       {
         type: confChangeType.addNode,
@@ -100,34 +147,17 @@ export async function startMember(
       },
     ],
     newMemberId: () => BigInt(createPrng(seed).below(0x1_0000_0000)) + 1n,
-    reconfiguration: { isStrict: true, learnersMax: 1 },
-    isPreVote: true,
-    isElectionTickAdvanced: true,
-    catchUpEntries: 5_000,
-    onRestored: () => {},
     clock,
-    log: silentLogger,
     prng: createPrng(seed),
-    state,
-    ...(durable === undefined ? {} : { durable }),
-    watchHub: {
-      openStream: () => {
-        throw new Error("this member does not support watches");
-      },
-    },
-    wal: opened.wal,
-    diskActivity: storage.diskActivity,
-    snapshots,
-    recovered: { hardState: opened.hardState, entries: opened.entries, snapshot: opened.snapshotRecord },
-    heartbeatMs: 100,
-    electionMs: 1000,
-    requestSizeBytesMax: 1_572_864,
-    quotaBytes: Number.MAX_SAFE_INTEGER,
-    snapshotEntriesMin: 50,
-    snapshotLogBytesMin: 40_000,
-    slowApplyMs: 1_000,
     onFatal: (error) => failures.push(error),
     ...changed,
+    settings: {
+      name: "sim",
+      snapshotCount: 50,
+      snapshotLogBytesMin: 40_000,
+      slowApplyMs: 1_000,
+      ...changed.settings,
+    },
   });
   const running = node;
   await running.start();

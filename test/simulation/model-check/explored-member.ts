@@ -21,6 +21,7 @@ import {
   type Snapshot,
   type SnapshotMetadata,
 } from "../../../src/server/raft/index.ts";
+import { partialNode } from "../../support/partial-node.ts";
 import type { RaftInvariants } from "../invariants/raft-invariants.ts";
 import { hashText } from "../random.ts";
 
@@ -158,29 +159,30 @@ export class ExploredMember {
       every: never,
       defer: (fn) => this.#deferred.push(fn),
     };
-    return new RaftLoop({
-      raw: this.raw,
-      stable,
-      clock,
+    const none = (): void => {};
+    const node = partialNode({
       memberId: this.id,
-      writer: { append: (batch, done) => this.#write(batch, done) },
-      durableCommit: this.disk.hardState.commit,
-      changeIndex: this.disk.entries.findLast(({ type }) => type !== entryType.normal)?.index ?? 0,
-      entriesKept: () => 0,
-      appliedLogBytesMax: Number.POSITIVE_INFINITY,
-      sink: {
-        applyCommitted: (entries) => this.#begin(entries),
-        readIndexConfirmed: () => {},
-        leaderChanged: () => {},
-        beforeCycle: () => {},
-        send: (messages) => this.#checkAndSend(messages),
-        sendSnapshot: (message) => this.#checkAndSend([message]),
+      clock,
+      raft: this.raw,
+      stableLog: stable,
+      // Like a cluster of one, the loop keeps no applied entries for followers that lag.
+      state: { membership: { size: 1 } },
+      wal: { append: (batch, done) => this.#write(batch, done) },
+      network: { send: (messages) => this.#checkAndSend(messages) },
+      snapshotTransfer: {
+        send: (message) => this.#checkAndSend([message]),
         install: (metadata) => this.#install(metadata),
       },
-      onFailure: (error) => {
+      proposer: { proposeQueued: none },
+      reads: { startNextRound: none, onReadIndexConfirmed: none },
+      commitTimeProposer: { beforeWrite: none },
+      applyCommitted: (entries) => this.#begin(entries),
+      leaderChanged: none,
+      fail: (error) => {
         this.failure ??= error;
       },
     });
+    return new RaftLoop(node, this.disk);
   }
 
   /** Whether promises may be pending in addition to the loop's deferred callbacks. */

@@ -14,7 +14,7 @@ describe("A snapshot that starts during a large range deletion", () => {
     let snapshotsDuringDelete = 0;
     // Only member 3 takes snapshots, after each batch of entries.
     const cluster = new ScriptedCluster([1n, 2n, 3n], (id) =>
-      id === 3n ? { node: { snapshotEntriesMin: 1, snapshotLogBytesMin: 1 } } : {},
+      id === 3n ? { node: { settings: { snapshotCount: 1, snapshotLogBytesMin: 1 } } } : {},
     );
     await cluster.begin();
     const { leader } = cluster;
@@ -46,7 +46,7 @@ describe("A snapshot that starts during a large range deletion", () => {
     assert.equal(new Set(await digests(cluster)).size, 1, "before the restart");
     assert.equal(snapshotsDuringDelete, 1, "expected one snapshot to start during the deletion");
     cluster.kill(member.id, "clean");
-    await cluster.start(member.id, { node: { snapshotEntriesMin: 1e9 } });
+    await cluster.start(member.id, { node: { settings: { snapshotCount: 1e9 } } });
     await cluster.until(() => member.isServing);
     await cluster.pass(1_000);
     assert.equal(new Set(cluster.members.map(({ node }) => node.appliedIndex)).size, 1);
@@ -59,7 +59,9 @@ describe("A snapshot that starts during a large range deletion", () => {
   });
 
   it("leaves a follower that installs the snapshot with the same data as the other members", async () => {
-    const cluster = new ScriptedCluster([1n, 2n, 3n], () => ({ node: { catchUpEntries: 1 } }));
+    const cluster = new ScriptedCluster([1n, 2n, 3n], () => ({
+      node: { settings: { snapshotCatchUpEntries: 1 } },
+    }));
     await cluster.begin();
     await cluster.pass(500);
     const { leader } = cluster;
@@ -165,9 +167,11 @@ describe("A member whose wall clock shows the same time at every start", () => {
 });
 
 describe("A write that never reached the old leader", () => {
-  for (const catchUpEntries of [5_000, 1]) {
-    it(`is forwarded to the new leader after the member ${catchUpEntries === 1 ? "installs a snapshot" : "catches up from the log"}`, async () => {
-      const cluster = new ScriptedCluster([1n, 2n, 3n], () => ({ node: { catchUpEntries } }));
+  for (const snapshotCatchUpEntries of [5_000, 1]) {
+    it(`is forwarded to the new leader after the member ${snapshotCatchUpEntries === 1 ? "installs a snapshot" : "catches up from the log"}`, async () => {
+      const cluster = new ScriptedCluster([1n, 2n, 3n], () => ({
+        node: { settings: { snapshotCatchUpEntries } },
+      }));
       await cluster.begin();
       const { leader } = cluster;
       await cluster.pass(200);

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import type { RequestError } from "../../../src/lib/errors.ts";
+import type { MemberWal } from "../../../src/server/node/index.ts";
 import { type Entry, entryType, type Message, messageType } from "../../../src/server/raft/index.ts";
 import { type MessageFields, makeMessage } from "../../../src/server/raft/messages.ts";
 import {
   chunksOf,
   later,
-  type MemberLog,
   put,
   ScriptedCluster,
   type ScriptedMember,
@@ -48,7 +48,7 @@ describe("A Raft term", () => {
     await cluster.pass(20);
     cluster.kill(next.id, "dropped");
     cluster.passes = () => true;
-    await cluster.start(next.id, { node: { isElectionTickAdvanced: true } });
+    await cluster.start(next.id, { node: { settings: { isElectionTickAdvanced: true } } });
     await cluster.until(() => next.isServing);
     await cluster.settle(put(cluster.leader, "y", "second life"));
     await cluster.pass(1_000);
@@ -60,10 +60,10 @@ describe("A Raft term", () => {
 /** A WAL wrapper that lets `left` operations through, in order, and queues the rest. */
 class SlowLog {
   left = Number.POSITIVE_INFINITY;
-  readonly #log: MemberLog;
+  readonly #log: MemberWal;
   readonly #waiting: (() => void)[] = [];
 
-  constructor(log: MemberLog) {
+  constructor(log: MemberWal) {
     this.#log = log;
   }
 
@@ -79,7 +79,7 @@ class SlowLog {
     }
   }
 
-  readonly asLog: MemberLog = {
+  readonly asLog: MemberWal = {
     append: (batch, done) => this.#do(() => this.#log.append(batch, done)),
     appendSnapshotRecord: (metadata) =>
       new Promise((resolve, reject) =>

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { defaultConfig } from "../../../src/server/config/index.ts";
 import { put, ScriptedCluster, urlOf } from "../members/scripted-cluster.ts";
 
 const SLOW = 3n;
@@ -8,9 +9,11 @@ describe("A member that receives a snapshot while it is still applying older mem
     let gate: Promise<void> | undefined;
     const cluster = new ScriptedCluster([1n, 2n, SLOW], (id) => ({
       node: {
-        catchUpEntries: 5,
-        appliedLogBytesMax: 20_000,
-        ...(id === SLOW ? { beforeApply: () => gate } : {}),
+        settings: {
+          snapshotCatchUpEntries: 5,
+          memory: { ...defaultConfig().memory, appliedLogBytes: 20_000 },
+        },
+        failpoints: id === SLOW ? { beforeApply: () => gate } : undefined,
       },
     }));
     await cluster.begin();

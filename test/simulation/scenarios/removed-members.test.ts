@@ -36,7 +36,7 @@ describe("The leader of a two-member cluster", () => {
 });
 
 describe("A membership change that would break the quorum", () => {
-  const strict = { node: { reconfiguration: { isStrict: true, learnersMax: 1 } } };
+  const strict = { node: { settings: { isStrictReconfig: true, learnersMax: 1 } } };
 
   it("is rejected even by a member that has not yet learned of the previous change", async () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n, 4n], () => strict);

@@ -3,10 +3,8 @@
  * sends heartbeats, so Raft alone would not replace it (see "Stalled disks" in ../DESIGN.md).
  */
 
-import type { Logger } from "../../../lib/logger.ts";
-import type { RawNode } from "../../raft/index.ts";
 import type { DiskCheck } from "../leader/peer-rpc.ts";
-import type { DiskProgress } from "./disk-progress.ts";
+import type { MemberNode } from "../node.ts";
 
 /**
  * Factor by which the disks of the successor and its voters must be faster than the leader's. Among equally slow
@@ -19,24 +17,6 @@ const FASTER_FACTOR = 4;
  */
 const LEADERLESS_TIMEOUTS_MAX = 5;
 
-export interface DiskFailoverOptions {
-  readonly memberId: bigint;
-  readonly raw: Pick<
-    RawNode,
-    "isLeader" | "leader" | "confState" | "committed" | "status" | "isCampaignBlocked"
-  >;
-  readonly progress: Pick<DiskProgress, "isBlocked" | "waitMs" | "latencyMs" | "writeLatencyMs">;
-  readonly log: Logger;
-  readonly heartbeatMs: number;
-  readonly electionMs: number;
-  /**
-   * Calls `isDiskFast` on another member. Returns undefined if that member's build lacks the call. Rejects if that member
-   * does not respond in time.
-   */
-  readonly ask: (member: bigint, question: DiskCheck, timeoutMs: number) => Promise<boolean | undefined>;
-  readonly transferTo: (member: bigint) => Promise<void>;
-}
-
 /**
  * Transfers leadership once the leader has waited an election timeout for its disk, provided that another member
  * can take over.
@@ -45,23 +25,25 @@ export interface DiskFailoverOptions {
  * slow, or if the other members cannot reach each other and it is their only link.
  */
 export class DiskFailover {
-  readonly #options: DiskFailoverOptions;
+  readonly #node: MemberNode;
   #leaderlessMs = 0;
   #isTransferring = false;
 
-  constructor(options: DiskFailoverOptions) {
-    this.#options = options;
+  constructor(node: MemberNode) {
+    this.#node = node;
   }
 
   /** Call this once per Raft tick, after `DiskProgress.tick`. */
   tick(): void {
-    const { raw, progress, heartbeatMs, electionMs } = this.#options;
-    this.#leaderlessMs = raw.leader === 0n ? this.#leaderlessMs + heartbeatMs : 0;
-    raw.isCampaignBlocked =
-      progress.isBlocked &&
-      this.#leaderlessMs < LEADERLESS_TIMEOUTS_MAX * electionMs &&
+    const { raft, diskProgress } = this.#node;
+    const { heartbeatIntervalMs, electionTimeoutMs } = this.#node.settings;
+    this.#leaderlessMs = raft.leader === 0n ? this.#leaderlessMs + heartbeatIntervalMs : 0;
+    raft.isCampaignBlocked =
+      diskProgress.isBlocked &&
+      this.#leaderlessMs < LEADERLESS_TIMEOUTS_MAX * electionTimeoutMs &&
       this.#otherVoters().length > 0;
-    if (raw.isLeader && progress.waitMs >= electionMs && !this.#isTransferring) void this.#transfer();
+    if (raft.isLeader && diskProgress.waitMs >= electionTimeoutMs && !this.#isTransferring)
+      void this.#transfer();
   }
 
   /**
@@ -69,35 +51,36 @@ export class DiskFailover {
    * As a successor, it must also apply quickly, and reach enough such voters to win an election.
    */
   async isDiskFast({ role, latencyMsMax }: DiskCheck): Promise<boolean> {
-    const { progress, electionMs, ask } = this.#options;
-    if (role === "voter") return progress.writeLatencyMs <= latencyMsMax;
-    if (progress.isBlocked || progress.latencyMs > latencyMsMax) return false;
+    const { diskProgress, peerRpc, settings } = this.#node;
+    if (role === "voter") return diskProgress.writeLatencyMs <= latencyMsMax;
+    if (diskProgress.isBlocked || diskProgress.latencyMs > latencyMsMax) return false;
     const votesNeeded = Math.floor((this.#otherVoters().length + 1) / 2);
     const canVote = async (member: bigint): Promise<boolean> =>
-      (await ask(member, { role: "voter", latencyMsMax }, electionMs / 2)) ?? true;
+      (await peerRpc.isDiskFast(member, { role: "voter", latencyMsMax }, settings.electionTimeoutMs / 2)) ??
+      true;
     const voters = await firstToAgree(this.#otherVoters(), votesNeeded, canVote);
     return voters.length >= votesNeeded;
   }
 
   /** Looks for a successor and transfers leadership to it. Never rejects. */
   async #transfer(): Promise<void> {
-    const { raw, progress, log, electionMs, ask, transferTo } = this.#options;
-    const { waitMs } = progress;
+    const { raft, diskProgress, peerRpc, leaderTransfer, log, settings } = this.#node;
+    const { waitMs } = diskProgress;
     this.#isTransferring = true;
     try {
       const question = { role: "successor", latencyMsMax: waitMs / FASTER_FACTOR } as const;
       // The disk of an older build may be just as slow, which is worth the risk only if this member is blocked.
       const canLead = async (member: bigint): Promise<boolean> =>
-        (await ask(member, question, electionMs)) ?? progress.isBlocked;
+        (await peerRpc.isDiskFast(member, question, settings.electionTimeoutMs)) ?? diskProgress.isBlocked;
       const [successor] = await firstToAgree(this.#upToDateVoters(), 1, canLead);
-      if (successor === undefined || !raw.isLeader) return;
+      if (successor === undefined || !raft.isLeader) return;
       log.warn("the disk is slow or has stalled: transferring leadership to another member", {
         to: successor.toString(16),
         durationMs: waitMs,
       });
-      await transferTo(successor);
+      await leaderTransfer.transferTo(successor);
     } catch (error) {
-      if (raw.isLeader) log.warn("failed to transfer leadership", { error });
+      if (raft.isLeader) log.warn("failed to transfer leadership", { error });
     } finally {
       this.#isTransferring = false;
     }
@@ -105,15 +88,15 @@ export class DiskFailover {
 
   /** Returns the other voters that have all committed entries. The rest would not catch up in time for a transfer. */
   #upToDateVoters(): bigint[] {
-    const { raw } = this.#options;
-    const { peers } = raw.status();
+    const { raft } = this.#node;
+    const { peers } = raft.status();
     return this.#otherVoters().filter((voter) =>
-      peers.some(({ id, match }) => id === voter && match >= raw.committed),
+      peers.some(({ id, match }) => id === voter && match >= raft.committed),
     );
   }
 
   #otherVoters(): bigint[] {
-    return this.#options.raw.confState.voters.filter((id) => id !== this.#options.memberId);
+    return this.#node.raft.confState.voters.filter((id) => id !== this.#node.memberId);
   }
 }
 

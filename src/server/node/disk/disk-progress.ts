@@ -5,9 +5,7 @@
  */
 
 import { basename } from "node:path";
-import type { Logger } from "../../../lib/logger.ts";
-import type { DiskActivity } from "../../storage/index.ts";
-import type { RaftLoop } from "../raft-loop.ts";
+import type { MemberNode } from "../node.ts";
 import type { DiskStall } from "../types.ts";
 
 /** Number of election timeouts without progress after which a member reports that its disk has stalled. */
@@ -21,18 +19,9 @@ const REPORT_MS_MIN = 3_000;
 const BACKGROUND_FACTOR = 10;
 const LOG_INTERVAL_MS = 30_000;
 
-export interface DiskProgressOptions {
-  readonly raftLoop: Pick<RaftLoop, "writeWaits" | "isApplying">;
-  readonly activity: DiskActivity;
-  readonly appliedIndex: () => number;
-  readonly log: Logger;
-  readonly heartbeatMs: number;
-  readonly electionMs: number;
-}
-
 /** Measures for how long a member has been waiting for its disk. All times are multiples of a Raft tick. */
 export class DiskProgress {
-  readonly #options: DiskProgressOptions;
+  readonly #node: MemberNode;
   readonly #reportMs: number;
   #appliedIndex = 0;
   /** Time for which the member has been applying entries or a snapshot without reaching a new index. */
@@ -44,9 +33,9 @@ export class DiskProgress {
   #stall: DiskStall | undefined;
   #nextLogMs = 0;
 
-  constructor(options: DiskProgressOptions) {
-    this.#options = options;
-    this.#reportMs = Math.max(REPORT_MS_MIN, REPORT_TIMEOUTS * options.electionMs);
+  constructor(node: MemberNode) {
+    this.#node = node;
+    this.#reportMs = Math.max(REPORT_MS_MIN, REPORT_TIMEOUTS * node.settings.electionTimeoutMs);
   }
 
   /** The stall that this member reports in its health checks, status and metrics, if there is one. */
@@ -56,21 +45,21 @@ export class DiskProgress {
 
   /** Whether the WAL or the apply loop has made no progress for an election timeout. */
   get isBlocked(): boolean {
-    return this.#blockedMs >= this.#options.electionMs;
+    return this.#blockedMs >= this.#node.settings.electionTimeoutMs;
   }
 
   /** Time for which the oldest unfinished work has waited for the disk. It also grows on a disk that is only slow. */
   get waitMs(): number {
-    const { raftLoop, activity } = this.#options;
+    const { raftLoop, diskActivity } = this.#node;
     // A write normally waits for two operations at most, the previous write and its own. A change of WAL segment
     // adds several, which does not make the disk any slower.
-    const writeWaitMs = this.#toMs(Math.min(raftLoop.writeWaits.oldestTicks, 2 * activity.oldestTicks));
+    const writeWaitMs = this.#toMs(Math.min(raftLoop.writeWaits.oldestTicks, 2 * diskActivity.oldestTicks));
     return Math.max(writeWaitMs, this.#applyWaitMs, this.#stall?.durationMs ?? 0);
   }
 
   /** Time that a WAL write currently takes, which is also the time that this member needs to cast a vote. */
   get writeLatencyMs(): number {
-    const { oldestTicks, lastTicks } = this.#options.raftLoop.writeWaits;
+    const { oldestTicks, lastTicks } = this.#node.raftLoop.writeWaits;
     return this.#toMs(Math.max(oldestTicks, lastTicks));
   }
 
@@ -81,16 +70,16 @@ export class DiskProgress {
 
   /** Updates the measure. Call this once per Raft tick. */
   tick(): void {
-    const { raftLoop, activity, heartbeatMs } = this.#options;
-    activity.tick();
-    const appliedIndex = this.#options.appliedIndex();
+    const { raftLoop, diskActivity, settings } = this.#node;
+    diskActivity.tick();
+    const { appliedIndex } = this.#node.state;
     const isWaiting = raftLoop.isApplying && appliedIndex === this.#appliedIndex;
     this.#appliedIndex = appliedIndex;
-    this.#withoutApplyMs = isWaiting ? this.#withoutApplyMs + heartbeatMs : 0;
-    const operationMs = this.#toMs(activity.oldestTicks);
+    this.#withoutApplyMs = isWaiting ? this.#withoutApplyMs + settings.heartbeatIntervalMs : 0;
+    const operationMs = this.#toMs(diskActivity.oldestTicks);
     this.#applyWaitMs = Math.min(this.#withoutApplyMs, operationMs);
     this.#applyWaitMsPeak = raftLoop.isApplying
-      ? Math.max(this.#applyWaitMs, this.#applyWaitMsPeak - heartbeatMs)
+      ? Math.max(this.#applyWaitMs, this.#applyWaitMsPeak - settings.heartbeatIntervalMs)
       : 0;
     if (this.#blockedMs >= this.#reportMs) this.#reportStall(this.#blockedMs);
     else if (operationMs >= BACKGROUND_FACTOR * this.#reportMs) this.#reportStall(operationMs);
@@ -99,14 +88,14 @@ export class DiskProgress {
 
   /** Time for which the WAL or the apply loop has waited while the same disk operation was in flight. */
   get #blockedMs(): number {
-    const { raftLoop, activity } = this.#options;
-    const writeBlockedMs = this.#toMs(Math.min(raftLoop.writeWaits.oldestTicks, activity.oldestTicks));
+    const { raftLoop, diskActivity } = this.#node;
+    const writeBlockedMs = this.#toMs(Math.min(raftLoop.writeWaits.oldestTicks, diskActivity.oldestTicks));
     return Math.max(writeBlockedMs, this.#applyWaitMs);
   }
 
   #reportStall(durationMs: number): void {
-    const { activity, log } = this.#options;
-    const { operation, path } = activity.oldest!;
+    const { diskActivity, log } = this.#node;
+    const { operation, path } = diskActivity.oldest!;
     this.#stall = { durationMs, operation: `${operation} of ${basename(path)}` };
     if (durationMs < this.#nextLogMs) return;
     this.#nextLogMs = durationMs + LOG_INTERVAL_MS;
@@ -119,12 +108,12 @@ export class DiskProgress {
 
   #endStall(): void {
     if (this.#stall === undefined) return;
-    this.#options.log.info("the disk responds again", { durationMs: this.#stall.durationMs });
+    this.#node.log.info("the disk responds again", { durationMs: this.#stall.durationMs });
     this.#stall = undefined;
     this.#nextLogMs = 0;
   }
 
   #toMs(ticks: number): number {
-    return ticks * this.#options.heartbeatMs;
+    return ticks * this.#node.settings.heartbeatIntervalMs;
   }
 }

@@ -3,9 +3,8 @@
  * See `docs/internals/adr/0012-commit-times.md`.
  */
 
-import type { Clock } from "../../../lib/clock.ts";
-import type { RawNode } from "../../raft/index.ts";
-import { clusterVersionCommitTimes, encodeCommand, type StateMachine } from "../../state/index.ts";
+import { clusterVersionCommitTimes, encodeCommand } from "../../state/index.ts";
+import type { MemberNode } from "../node.ts";
 
 /** Interval between two readings of a peer's clock. */
 const POLL_INTERVAL_MS = 10_000;
@@ -22,17 +21,6 @@ const SKEW_MS_MAX = 2_000;
  * are never retried and no caller waits for their result.
  */
 const noId = { proposer: 0n, incarnationId: 0, sequence: 0 };
-
-export interface CommitTimeProposerOptions {
-  readonly memberId: bigint;
-  readonly clock: Pick<Clock, "nowMs" | "wallMs">;
-  readonly raw: Pick<RawNode, "isLeader" | "term" | "propose" | "confState">;
-  readonly state: Pick<StateMachine, "clusterVersion" | "isBeforeFirstCommand" | "commitTimes">;
-  /** Fetches a peer's wall-clock time, in milliseconds since the Unix epoch. */
-  readonly wallClockOf: (peer: bigint, timeoutMs: number) => Promise<number>;
-  /** Wakes the Raft loop, so that it persists and sends a new entry. */
-  readonly wake: () => void;
-}
 
 interface PeerClock {
   /**
@@ -52,7 +40,7 @@ interface PeerClock {
  * its own clock as soon as it is elected.
  */
 export class CommitTimeProposer {
-  readonly #options: CommitTimeProposerOptions;
+  readonly #node: MemberNode;
   readonly #peers = new Map<bigint, PeerClock>();
   /**
    * The difference between this member's wall clock and its monotonic clock when last checked, in milliseconds. A
@@ -68,8 +56,8 @@ export class CommitTimeProposer {
   #term = 0;
   #second = 0;
 
-  constructor(options: CommitTimeProposerOptions) {
-    this.#options = options;
+  constructor(node: MemberNode) {
+    this.#node = node;
   }
 
   /**
@@ -77,18 +65,19 @@ export class CommitTimeProposer {
    * before passing a write to Raft, so that the write's revision gets a timestamp.
    */
   beforeWrite(): void {
-    const { raw, clock, state, wake } = this.#options;
-    if (!raw.isLeader) return;
+    const { raft, clock, state, raftLoop } = this.#node;
+    if (!raft.isLeader) return;
     const wallMs = clock.wallMs();
     if (this.#isRecorded(wallMs + this.#correctionMs)) return;
     // The cluster fingerprint is derived from the id of the first command, and a `commitTime` command has none.
     if (state.clusterVersion < clusterVersionCommitTimes || state.isBeforeFirstCommand) return;
     const timeMs = Math.max(1, Math.floor(this.#agreedTimeMs(wallMs)));
     this.#correctionMs = timeMs - wallMs;
-    if (this.#isRecorded(timeMs) || !raw.propose(encodeCommand(noId, { kind: "commitTime", timeMs }))) return;
-    this.#term = raw.term;
+    if (this.#isRecorded(timeMs) || !raft.propose(encodeCommand(noId, { kind: "commitTime", timeMs })))
+      return;
+    this.#term = raft.term;
     this.#second = Math.floor(timeMs / 1_000);
-    wake();
+    raftLoop.wake();
   }
 
   /**
@@ -96,7 +85,7 @@ export class CommitTimeProposer {
    * then read keys as of a point in time without waiting for the next write.
    */
   afterApply(): void {
-    if (this.#options.state.commitTimes.size === 0) this.beforeWrite();
+    if (this.#node.state.commitTimes.size === 0) this.beforeWrite();
   }
 
   /**
@@ -104,8 +93,8 @@ export class CommitTimeProposer {
    * of its own clock. Does not ask if there are fewer than three voters.
    */
   tick(): void {
-    const { memberId, clock, raw, state } = this.#options;
-    const { voters } = raw.confState;
+    const { memberId, clock, raft, state } = this.#node;
+    const { voters } = raft.confState;
     for (const id of this.#peers.keys()) if (!voters.includes(id)) this.#peers.delete(id);
     if (voters.length < 3 || state.clusterVersion < clusterVersionCommitTimes) return;
     const nowMs = clock.nowMs();
@@ -122,9 +111,9 @@ export class CommitTimeProposer {
   }
 
   #poll(id: bigint, peer: PeerClock, startMs: number): void {
-    const { clock, wallClockOf } = this.#options;
+    const { clock, peerRpc } = this.#node;
     peer.dueMs = startMs + POLL_TIMEOUT_MS;
-    wallClockOf(id, POLL_TIMEOUT_MS).then(
+    peerRpc.wallMsOf(id, POLL_TIMEOUT_MS).then(
       (wallMs) => {
         const endMs = clock.nowMs();
         // A response that was delayed, for example by a pause of this process, does not give the peer's time.
@@ -138,7 +127,7 @@ export class CommitTimeProposer {
   }
 
   #isRecorded(timeMs: number): boolean {
-    return Math.floor(timeMs / 1_000) === this.#second && this.#options.raw.term === this.#term;
+    return Math.floor(timeMs / 1_000) === this.#second && this.#node.raft.term === this.#term;
   }
 
   /**
@@ -147,7 +136,7 @@ export class CommitTimeProposer {
    * is then used instead.
    */
   #agreedTimeMs(wallMs: number): number {
-    const nowMs = this.#options.clock.nowMs();
+    const nowMs = this.#node.clock.nowMs();
     const timesMs = [wallMs];
     for (const { offsetMs } of this.#peers.values())
       if (offsetMs !== undefined) timesMs.push(nowMs + offsetMs);

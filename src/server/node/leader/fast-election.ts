@@ -1,25 +1,14 @@
 /** Shortens the time for which the cluster has no leader after the leader's process exits or crashes. */
 
-import type { Clock, Timer } from "../../../lib/clock.ts";
-import { type RawNode, role } from "../../raft/index.ts";
+import type { Timer } from "../../../lib/clock.ts";
+import { role } from "../../raft/index.ts";
+import type { MemberNode } from "../node.ts";
 
 /**
  * When the leader's process exits, each voter starts elections without waiting for the election timeout. This
  * is the maximum number of such attempts per voter.
  */
 const ROUNDS_MAX = 3;
-
-export interface FastElectionOptions {
-  readonly memberId: bigint;
-  readonly raw: RawNode;
-  readonly clock: Clock;
-  readonly wake: () => void;
-  /**
-   * Delay between one voter's election attempt and the next voter's, after the leader's process has exited.
-   * The delay is one heartbeat interval, normally enough time to complete an election.
-   */
-  readonly slotMs: number;
-}
 
 /**
  * Starts an election as soon as the leader's process appears to have exited, without waiting for the election
@@ -30,12 +19,12 @@ export interface FastElectionOptions {
  * this member follows it again after its next heartbeat.
  */
 export class FastElection {
-  readonly #options: FastElectionOptions;
+  readonly #node: MemberNode;
   #timer: Timer | undefined;
   #roundsLeft = 0;
 
-  constructor(options: FastElectionOptions) {
-    this.#options = options;
+  constructor(node: MemberNode) {
+    this.#node = node;
   }
 
   /**
@@ -43,16 +32,20 @@ export class FastElection {
    * forgets the leader and, if it is a voter, schedules a campaign.
    */
   onPeerGone(peer: bigint): void {
-    const { raw, clock, wake, memberId, slotMs } = this.#options;
-    if (raw.leader !== peer || peer === memberId) return;
-    raw.forgetLeader();
-    wake();
-    const { voters, votersOutgoing } = raw.confState;
+    const { raft, clock, raftLoop, memberId, settings } = this.#node;
+    // Without pre-vote, a false report would depose a healthy leader.
+    if (!settings.isPreVote) return;
+    if (raft.leader !== peer || peer === memberId) return;
+    raft.forgetLeader();
+    raftLoop.wake();
+    const { voters, votersOutgoing } = raft.confState;
     const others = [...new Set([...voters, ...votersOutgoing])].filter((id) => id !== peer).sort(byId);
     const slot = others.indexOf(memberId);
     if (slot < 0) return;
     this.stop();
     this.#roundsLeft = ROUNDS_MAX;
+    // One heartbeat interval is normally enough time to complete an election.
+    const slotMs = settings.heartbeatIntervalMs;
     this.#timer = clock.after(slot * slotMs, () => this.#campaign(others.length * slotMs));
   }
 
@@ -62,12 +55,12 @@ export class FastElection {
   }
 
   #campaign(roundMs: number): void {
-    const { raw, clock, wake } = this.#options;
+    const { raft, clock, raftLoop } = this.#node;
     this.#timer = undefined;
-    if (raw.leader !== 0n) return;
+    if (raft.leader !== 0n) return;
     // A candidate does not campaign again, because a new term would discard the votes that it is collecting.
-    if (raw.role === role.follower || raw.role === role.preCandidate) raw.campaign();
-    wake();
+    if (raft.role === role.follower || raft.role === role.preCandidate) raft.campaign();
+    raftLoop.wake();
     this.#roundsLeft--;
     if (this.#roundsLeft > 0) this.#timer = clock.after(roundMs, () => this.#campaign(roundMs));
   }

@@ -1,34 +1,23 @@
 /** Lets a client send a leader-only request, such as a lease renewal, to any member of the cluster. */
 
-import type { Clock } from "../../../lib/clock.ts";
 import { type ErrorName, RequestError } from "../../../lib/errors.ts";
-import type { RawNode } from "../../raft/index.ts";
+import type { MemberNode } from "../node.ts";
 import type { ClientCall } from "../types.ts";
-
-export interface LeaderForwardingOptions {
-  readonly raw: Pick<RawNode, "isLeader" | "leader">;
-  readonly clock: Clock;
-  /** Total time for which an operation that must run on the leader is retried, in milliseconds. */
-  readonly timeoutMs: number;
-  readonly retryMs: number;
-  /** Returns whether this member has stopped or failed. */
-  readonly isEnded: () => boolean;
-}
 
 /**
  * Runs an operation on the leader: locally if this member leads, otherwise by a call to the leader. Retries
  * for a limited time while leadership changes.
  */
 export class LeaderForwarding {
-  readonly #options: LeaderForwardingOptions;
+  readonly #node: MemberNode;
   /**
    * The idempotent requests that this member has forwarded to a leader and that still await a response. Maps
    * the function that aborts a request to the id of that leader.
    */
   readonly #inFlight = new Map<() => void, bigint>();
 
-  constructor(options: LeaderForwardingOptions) {
-    this.#options = options;
+  constructor(node: MemberNode) {
+    this.#node = node;
   }
 
   /**
@@ -42,19 +31,19 @@ export class LeaderForwarding {
     remote: (leader: bigint) => Promise<T>,
     call?: ClientCall,
   ): Promise<T> {
-    const { raw, clock, timeoutMs, retryMs, isEnded } = this.#options;
-    const endMs = clock.nowMs() + timeoutMs;
+    const { raft, clock, requestTimeoutMs, settings } = this.#node;
+    const endMs = clock.nowMs() + requestTimeoutMs;
     for (;;) {
-      if (isEnded()) throw new RequestError("stopped");
+      if (this.#node.isEnded) throw new RequestError("stopped");
       if (call?.isAbandoned) throw new RequestError("timeout");
       try {
-        if (raw.isLeader) return await runLocally();
-        if (raw.leader !== 0n) return await remote(raw.leader);
+        if (raft.isLeader) return await runLocally();
+        if (raft.leader !== 0n) return await remote(raft.leader);
       } catch (error) {
         if (!(error instanceof RequestError) || !isLeadershipError(error.code)) throw error;
       }
       if (clock.nowMs() >= endMs) throw new RequestError("timeout");
-      await new Promise<void>((resolve) => clock.after(retryMs, resolve));
+      await new Promise<void>((resolve) => clock.after(settings.heartbeatIntervalMs, resolve));
     }
   }
 
@@ -79,7 +68,7 @@ export class LeaderForwarding {
    * retried. Call this whenever the leader changes or is lost.
    */
   leaderChanged(): void {
-    const { leader } = this.#options.raw;
+    const { leader } = this.#node.raft;
     for (const [abort, target] of this.#inFlight) if (target !== leader) abort();
   }
 
@@ -109,7 +98,7 @@ export class LeaderForwarding {
    * Runs an operation that a peer has forwarded. Rejects with `notLeader` if this member is not the leader.
    */
   async runLocally<T>(work: () => Promise<T>): Promise<T> {
-    if (!this.#options.raw.isLeader) throw new RequestError("notLeader");
+    if (!this.#node.raft.isLeader) throw new RequestError("notLeader");
     return await work();
   }
 }

@@ -3,41 +3,19 @@
  * await.
  */
 
-import type { Clock } from "../../../lib/clock.ts";
 import { RequestError } from "../../../lib/errors.ts";
-import { NONE, type RawNode } from "../../raft/index.ts";
-import type { Membership } from "../../state/index.ts";
+import { NONE } from "../../raft/index.ts";
+import type { MemberNode } from "../node.ts";
 
 /**
  * Transfers leadership to another member and waits for the outcome (Raft dissertation, section 3.10). Used
  * for MoveLeader requests, when the leader's disk stalls, and before the leader stops or is removed.
  */
 export class LeaderTransfer {
-  readonly #memberId: bigint;
-  readonly #raw: RawNode;
-  readonly #membership: Membership;
-  readonly #clock: Clock;
-  readonly #wake: () => void;
-  readonly #connectedSinceMs: (member: bigint) => number | undefined;
-  readonly #pollMs: number;
+  readonly #node: MemberNode;
 
-  constructor(options: {
-    readonly memberId: bigint;
-    readonly raw: RawNode;
-    readonly membership: Membership;
-    readonly clock: Clock;
-    readonly wake: () => void;
-    readonly connectedSinceMs: (member: bigint) => number | undefined;
-    /** Interval between checks of whether a leadership transfer has finished. */
-    readonly pollMs: number;
-  }) {
-    this.#memberId = options.memberId;
-    this.#raw = options.raw;
-    this.#membership = options.membership;
-    this.#clock = options.clock;
-    this.#wake = options.wake;
-    this.#connectedSinceMs = options.connectedSinceMs;
-    this.#pollMs = options.pollMs;
+  constructor(node: MemberNode) {
+    this.#node = node;
   }
 
   /**
@@ -45,17 +23,18 @@ export class LeaderTransfer {
    * @throws RequestError `notLeader`, `badLeaderTransferee`, or `leaderTransferTimeout`. The last is thrown
    *   after `timeoutMs`, or as soon as Raft aborts the transfer or a third member leads.
    */
-  async transferTo(target: bigint, timeoutMs: number): Promise<void> {
-    if (!this.#raw.isLeader) throw new RequestError("notLeader");
-    if (this.#membership.get(target)?.isLearner !== false) throw new RequestError("badLeaderTransferee");
-    if (target === this.#memberId) return;
-    this.#raw.transferLeader(target);
-    this.#wake();
-    const endMs = this.#clock.nowMs() + timeoutMs;
-    while (this.#raw.leader !== target) {
-      if (this.#clock.nowMs() >= endMs || this.#hasFailed(target))
-        throw new RequestError("leaderTransferTimeout");
-      await new Promise<void>((resolve) => this.#clock.after(this.#pollMs, resolve));
+  async transferTo(target: bigint, timeoutMs = this.#node.requestTimeoutMs): Promise<void> {
+    const { raft, raftLoop, clock, state, memberId, settings } = this.#node;
+    if (!raft.isLeader) throw new RequestError("notLeader");
+    if (state.membership.get(target)?.isLearner !== false) throw new RequestError("badLeaderTransferee");
+    if (target === memberId) return;
+    raft.transferLeader(target);
+    raftLoop.wake();
+    const endMs = clock.nowMs() + timeoutMs;
+    const pollMs = Math.max(1, Math.floor(settings.heartbeatIntervalMs / 10));
+    while (raft.leader !== target) {
+      if (clock.nowMs() >= endMs || this.#hasFailed(target)) throw new RequestError("leaderTransferTimeout");
+      await new Promise<void>((resolve) => clock.after(pollMs, resolve));
     }
   }
 
@@ -64,8 +43,8 @@ export class LeaderTransfer {
    * timeout, and a third member may win the election.
    */
   #hasFailed(target: bigint): boolean {
-    const { leader, isLeader } = this.#raw;
-    return isLeader ? this.#raw.status().leadTransferee !== target : leader !== NONE;
+    const { raft } = this.#node;
+    return raft.isLeader ? raft.status().leadTransferee !== target : raft.leader !== NONE;
   }
 
   /**
@@ -73,13 +52,13 @@ export class LeaderTransfer {
    * member leads. Does nothing if this member is not the leader or no other voter is connected.
    * @throws RequestError if the attempt ends and no other member is known to lead.
    */
-  async transferAway(timeoutMs: number): Promise<void> {
-    if (!this.#raw.isLeader) return;
-    const candidates = this.#raw
+  async transferAway(timeoutMs = this.#node.requestTimeoutMs): Promise<void> {
+    const { raft, network, memberId } = this.#node;
+    if (!raft.isLeader) return;
+    const candidates = raft
       .status()
       .peers.filter(
-        ({ id, isLearner }) =>
-          id !== this.#memberId && !isLearner && this.#connectedSinceMs(id) !== undefined,
+        ({ id, isLearner }) => id !== memberId && !isLearner && network.connectedSinceMs(id) !== undefined,
       )
       .sort((left, right) => right.match - left.match);
     const best = candidates[0];
@@ -88,7 +67,7 @@ export class LeaderTransfer {
       await this.transferTo(best.id, timeoutMs);
     } catch (error) {
       // The transfer has served its purpose if any other member leads now.
-      if (this.#raw.isLeader || this.#raw.leader === NONE) throw error;
+      if (raft.isLeader || raft.leader === NONE) throw error;
     }
   }
 }

@@ -9,11 +9,11 @@ import { runSliced } from "../../../lib/async/time-slicing.ts";
 import { type Clock, type Timer, yieldToEventLoop } from "../../../lib/clock.ts";
 import { type ErrorName, RequestError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
-import type { Logger } from "../../../lib/logger.ts";
 import { type Caller, memberItself } from "../../auth/index.ts";
-import { LEASE_TIME_UNKNOWN, type Lessor, type RenewOutcome } from "../../lease/index.ts";
-import type { ClientCall, ServerNode } from "../types.ts";
-import { PendingRevocations, type UnappliedLog } from "./pending-revocations.ts";
+import { LEASE_TIME_UNKNOWN, type Lessor, minTtlSeconds, type RenewOutcome } from "../../lease/index.ts";
+import type { MemberNode } from "../node.ts";
+import type { ClientCall } from "../types.ts";
+import { PendingRevocations } from "./pending-revocations.ts";
 
 const EXPIRY_SCAN_MS = 500;
 const TICK_MS = 1_000;
@@ -61,30 +61,22 @@ interface LeadershipEpoch {
   readonly pendingRevocations: PendingRevocations;
 }
 
-function newEpoch(log: UnappliedLog): LeadershipEpoch {
-  return { revokesInFlight: 0, due: [], isTicking: false, pendingRevocations: new PendingRevocations(log) };
+function newEpoch(node: MemberNode): LeadershipEpoch {
+  return { revokesInFlight: 0, due: [], isTicking: false, pendingRevocations: new PendingRevocations(node) };
 }
 
 /**
  * Serves lease requests (see `lease/DESIGN.md`).
  *
  * On the leader, it also handles renewals, revokes expired leases, and periodically replicates the time
- * against which lease deadlines are measured. Followers use it only to grant and list leases.
+ * against which lease deadlines are measured. A follower forwards renewals and queries to the leader.
  */
 export class LeaseManager {
+  readonly #node: MemberNode;
   readonly #lessor: Lessor;
   readonly #clock: Clock;
-  readonly #log: Logger;
-  readonly #propose: ServerNode["propose"];
-  readonly #proposeAsLeader: ServerNode["propose"];
-  readonly #readBarrier: () => Promise<void>;
-  readonly #beforeRenewal: (() => Promise<void>) | undefined;
-  readonly #isDiskBlocked: () => boolean;
-  readonly #isLeaderOf: (term: number) => boolean;
-  readonly #unappliedLog: UnappliedLog;
   readonly #idPrefix: bigint;
   readonly #minTtlSeconds: number;
-  readonly #timeoutMs: number;
   readonly #leasesPerCommandMax: number;
   #timers: Timer[] = [];
   /** The Raft term in which this member, as leader, last became responsible for expiring leases. */
@@ -117,56 +109,22 @@ export class LeaseManager {
   expiredTotal = 0;
   /** Number of lease renewals that this member has completed as leader, for metrics. */
   renewedTotal = 0;
+  /** Numbers of applied grants and revocations, for metrics. */
+  grantedTotal = 0;
+  revokedTotal = 0;
 
-  constructor(options: {
-    readonly lessor: Lessor;
-    readonly clock: Clock;
-    readonly log: Logger;
-    readonly propose: ServerNode["propose"];
-    /**
-     * Appends a command to the log synchronously if this member is the leader. Otherwise rejects with
-     * `notLeader`.
-     */
-    readonly proposeAsLeader: ServerNode["propose"];
-    /**
-     * Resolves when a quorum has confirmed the current leader through Raft's ReadIndex protocol (see
-     * `ServerNode.readBarrier`).
-     */
-    readonly readBarrier: () => Promise<void>;
-    /** Failpoint that delays the renewal of an existing lease (see `NodeOptions.beforeRenewal`). */
-    readonly beforeRenewal?: (() => Promise<void>) | undefined;
-    /** Returns whether this member's disk makes no progress (see `DiskProgress.isBlocked`). */
-    readonly isDiskBlocked: () => boolean;
-    /** Returns whether this member is currently the leader, and in the given term. */
-    readonly isLeaderOf: (term: number) => boolean;
-    readonly unappliedLog: UnappliedLog;
-    readonly memberId: bigint;
-    readonly minTtlSeconds: number;
-    /**
-     * Maximum time for which the renewal of an expired lease waits for the revocation. Also the minimum delay
-     * before a failed revocation is retried.
-     */
-    readonly timeoutMs: number;
-    readonly requestSizeBytesMax: number;
-  }) {
-    this.#lessor = options.lessor;
-    this.#clock = options.clock;
-    this.#log = options.log;
-    this.#propose = options.propose;
-    this.#proposeAsLeader = options.proposeAsLeader;
-    this.#readBarrier = options.readBarrier;
-    this.#beforeRenewal = options.beforeRenewal;
-    this.#isDiskBlocked = options.isDiskBlocked;
-    this.#isLeaderOf = options.isLeaderOf;
-    this.#unappliedLog = options.unappliedLog;
-    this.#epoch = newEpoch(options.unappliedLog);
-    this.#idPrefix = (options.memberId & 0x7fffn) << 48n;
-    this.#idCount = (BigInt(Math.floor(options.clock.wallMs())) << 8n) & ID_COUNT_MASK;
-    this.#minTtlSeconds = options.minTtlSeconds;
-    this.#timeoutMs = options.timeoutMs;
+  constructor(node: MemberNode) {
+    const { heartbeatIntervalMs, requestSizeBytesMax } = node.settings;
+    this.#node = node;
+    this.#lessor = node.state.lessor;
+    this.#clock = node.clock;
+    this.#epoch = newEpoch(node);
+    this.#idPrefix = (node.memberId & 0x7fffn) << 48n;
+    this.#idCount = (BigInt(Math.floor(node.clock.wallMs())) << 8n) & ID_COUNT_MASK;
+    this.#minTtlSeconds = minTtlSeconds({ electionTicks: node.electionTicks, heartbeatIntervalMs });
     this.#leasesPerCommandMax = Math.min(
       limits.leasesPerCommandMax,
-      Math.floor(options.requestSizeBytesMax / LEASE_IN_COMMAND_BYTES),
+      Math.floor(requestSizeBytesMax / LEASE_IN_COMMAND_BYTES),
     );
   }
 
@@ -177,7 +135,7 @@ export class LeaseManager {
   promote(term: number): void {
     if (this.#lessor.isPrimary && this.#term === term) return;
     this.#term = term;
-    this.#epoch = newEpoch(this.#unappliedLog);
+    this.#epoch = newEpoch(this.#node);
     this.#lessor.promote(this.#nowMs());
     this.#takeOver(this.#epoch);
     this.stop();
@@ -193,7 +151,7 @@ export class LeaseManager {
    */
   demote(): void {
     this.stop();
-    this.#epoch = newEpoch(this.#unappliedLog);
+    this.#epoch = newEpoch(this.#node);
     this.#lessor.demote();
     const waiting = [...this.#floating, ...this.#expiring.values()];
     this.#floating.clear();
@@ -209,7 +167,7 @@ export class LeaseManager {
   /**
    * Grants a lease. Works on any member. If `id` is 0, an id is generated. A TTL below the minimum is raised
    * to the minimum.
-   * @throws RequestError `leaseTtlTooLarge`, `leaseExists`, or any error of `ServerNode.propose`.
+   * @throws RequestError `leaseTtlTooLarge`, `leaseExists`, or any error of `Proposer.propose`.
    */
   async grant(
     id: bigint,
@@ -226,25 +184,32 @@ export class LeaseManager {
     const leaseTimeMs = this.#lessor.proposalLeaseTimeMs(this.#nowMs());
     if (leaseTimeMs !== LEASE_TIME_UNKNOWN) {
       try {
-        return await this.#proposeAsLeader({ ...grant, leaseTimeMs }, caller, call);
+        return await this.#node.proposer.proposeAsLeader({ ...grant, leaseTimeMs }, caller, call);
       } catch (error) {
         if (!(error instanceof RequestError) || error.code !== "notLeader") throw error;
       }
     }
     // The grant carries no lease time, because this member's reading would shift the lease clock of another
     // leader.
-    return await this.#propose({ ...grant, leaseTimeMs: LEASE_TIME_UNKNOWN }, caller, call);
+    return await this.#node.proposer.propose({ ...grant, leaseTimeMs: LEASE_TIME_UNKNOWN }, caller, call);
+  }
+
+  /** Renews a lease and returns its TTL in seconds, or 0 if the lease does not exist. Works on any member. */
+  renew(id: bigint): Promise<number> {
+    return this.#node.forwarding.runIdempotent(
+      () => this.renewAsLeader(id),
+      (leader) => this.#node.peerRpc.leaseRenew(leader, id),
+    );
   }
 
   /**
-   * Renews a lease and returns its TTL in seconds, or 0 if the lease does not exist. If the lease has just
-   * expired, first waits for its revocation.
+   * Renews a lease on the leader. If the lease has just expired, first waits for its revocation.
    *
    * A renewal succeeds only after a quorum has confirmed this member's leadership, because a newer leader
    * would not know about the renewal.
    * @throws RequestError, for example `notPrimaryLessor`, `leaderChanged` or `timeout`.
    */
-  async renew(id: bigint): Promise<number> {
+  async renewAsLeader(id: bigint): Promise<number> {
     this.#renewing.set(id, (this.#renewing.get(id) ?? 0) + 1);
     try {
       return await this.#renew(id);
@@ -261,7 +226,8 @@ export class LeaseManager {
       const outcome = this.#lessor.renew(id, nowMs);
       switch (outcome.kind) {
         case "renewed": {
-          if (this.#beforeRenewal !== undefined) await this.#beforeRenewal();
+          const { failpoints } = this.#node;
+          if (failpoints?.beforeRenewal !== undefined) await failpoints.beforeRenewal();
           await this.#confirmLeadership();
           // Every write that was acknowledged before the leadership check is now applied here, and one of
           // them may have revoked the lease.
@@ -299,12 +265,19 @@ export class LeaseManager {
     return this.#lessor.renew(id, this.#nowMs());
   }
 
+  /** Returns the remaining time of a lease, or a TTL of -1 if the lease does not exist. Works on any member. */
+  timeToLive(id: bigint, withKeys: boolean): Promise<LeaseTimeToLiveResponse> {
+    return this.#node.forwarding.runIdempotent(
+      () => this.timeToLiveAsLeader(id, withKeys),
+      (leader) => this.#node.peerRpc.leaseTimeToLive(leader, id, withKeys),
+    );
+  }
+
   /**
-   * Returns the remaining time of a lease, or a TTL of -1 if the lease does not exist. Works only on the
-   * leader. The result reflects every write that was acknowledged before the call.
+   * Reads the remaining time on the leader. The result reflects every write that was acknowledged before the call.
    * @throws RequestError `notPrimaryLessor`, `leaderChanged`, `noLeader`, `stopped` or `timeout`.
    */
-  async timeToLive(id: bigint, withKeys: boolean): Promise<LeaseTimeToLiveResponse> {
+  async timeToLiveAsLeader(id: bigint, withKeys: boolean): Promise<LeaseTimeToLiveResponse> {
     await this.#confirmLeadership();
     const found = this.#lessor.timeToLive(id, this.#nowMs(), withKeys);
     if (found === undefined) return { header: undefined, id, ttl: -1, grantedTtl: 0, keys: [] };
@@ -322,7 +295,7 @@ export class LeaseManager {
    * Calls made in the meantime wait, and all receive the next list.
    * @throws RequestError `leaderChanged` if a snapshot replaces the leases while the list is built.
    */
-  leases(): Promise<bigint[]> {
+  list(): Promise<bigint[]> {
     if (this.#nextListing === undefined) {
       const listing = this.#listed.then(() => {
         this.#nextListing = undefined;
@@ -362,11 +335,17 @@ export class LeaseManager {
     return this.#clock.nowMs() + this.#lessor.skippedMs;
   }
 
+  grantApplied(ttlSeconds: number): void {
+    this.grantedTotal++;
+    this.#node.observer?.leaseGranted(ttlSeconds);
+  }
+
   /**
    * Completes the renewals that wait for this lease's revocation. Call this after applying a leaseRevoke
    * command.
    */
   revokeApplied(id: bigint): void {
+    this.revokedTotal++;
     const waiting = this.#expiring.get(id);
     if (waiting === undefined) return;
     this.#expiring.delete(id);
@@ -380,8 +359,9 @@ export class LeaseManager {
   async #confirmLeadership(): Promise<void> {
     const term = this.#term;
     if (!this.#lessor.isPrimary) throw new RequestError("notPrimaryLessor");
-    await this.#readBarrier();
-    if (this.#term !== term || !this.#isLeaderOf(term)) throw new RequestError("leaderChanged");
+    await this.#node.reads.waitForReadIndex();
+    const { raft } = this.#node;
+    if (this.#term !== term || !raft.isLeader || raft.term !== term) throw new RequestError("leaderChanged");
   }
 
   /**
@@ -412,7 +392,8 @@ export class LeaseManager {
       this.#clock.defer(() => {
         if (this.#floatBatch === batch) this.#floatBatch = undefined;
         this.#floating.add(batch.done);
-        this.#proposeAsLeader({ kind: "leaseFloat", ids: [...batch.ids] })
+        this.#node.proposer
+          .proposeAsLeader({ kind: "leaseFloat", ids: [...batch.ids] })
           .then(
             () => batch.done.resolve(),
             (error: Error) => batch.done.reject(error),
@@ -430,7 +411,7 @@ export class LeaseManager {
       const created = createDeferred<void>();
       waiting = created;
       this.#expiring.set(id, created);
-      this.#clock.after(this.#timeoutMs, () => {
+      this.#clock.after(this.#node.requestTimeoutMs, () => {
         if (this.#expiring.get(id) !== created) return;
         this.#expiring.delete(id);
         created.reject(new RequestError("timeout"));
@@ -444,7 +425,7 @@ export class LeaseManager {
     // A client that waits for a response cannot renew again, so its lease must last until this member responds.
     for (const id of this.#renewing.keys()) this.#lessor.renew(id, this.#nowMs());
     // The followers would commit a revocation even though this member cannot serve the lease's client.
-    if (this.#isDiskBlocked()) return;
+    if (this.#node.diskProgress.isBlocked) return;
     const { due } = this.#epoch;
     const capacity = limits.leaseRevokesPerScanMax - due.length;
     if (capacity > 0) due.push(...this.#lessor.dueForRevoke(this.#nowMs(), capacity));
@@ -462,7 +443,8 @@ export class LeaseManager {
         continue;
       }
       epoch.revokesInFlight++;
-      this.#proposeAsLeader({ kind: "leaseRevoke", request: { id } }, memberItself)
+      this.#node.proposer
+        .proposeAsLeader({ kind: "leaseRevoke", request: { id } }, memberItself)
         .then(
           () => {
             this.expiredTotal++;
@@ -481,11 +463,11 @@ export class LeaseManager {
     // it.
     if (error instanceof RequestError && error.code === "leaseNotFound") return;
     if (epoch !== this.#epoch) return;
-    this.#log.warn("failed to revoke an expired lease; will retry", {
+    this.#node.log.warn("failed to revoke an expired lease; will retry", {
       lease: id.toString(16),
       error: error.message,
     });
-    this.#clock.after(this.#timeoutMs, () => {
+    this.#clock.after(this.#node.requestTimeoutMs, () => {
       if (epoch === this.#epoch) this.#lessor.revokeFailed(id);
     });
   }
@@ -500,7 +482,8 @@ export class LeaseManager {
     this.#lessor.tickFailed({ ...next, fixed: next.fixed.filter(isRevoking) });
     const tick = { ...next, fixed: next.fixed.filter((lease) => !isRevoking(lease)) };
     epoch.isTicking = true;
-    this.#proposeAsLeader({ kind: "leaseTick", ...tick })
+    this.#node.proposer
+      .proposeAsLeader({ kind: "leaseTick", ...tick })
       .catch((error: Error) => {
         // Only a definite rejection proves that the tick will never be applied. After a timeout it still may
         // be.
@@ -508,7 +491,7 @@ export class LeaseManager {
         if (error instanceof RequestError && DEFINITE_REJECTIONS.has(error.code))
           this.#lessor.tickFailed(tick);
         else
-          this.#log.warn("failed to replicate the leases' remaining TTLs to the other members", {
+          this.#node.log.warn("failed to replicate the leases' remaining TTLs to the other members", {
             error: error.message,
           });
       })

@@ -3,9 +3,7 @@
  * unreachable.
  */
 
-import type { Member } from "../../../codec/index.ts";
-import type { Clock } from "../../../lib/clock.ts";
-import type { Logger } from "../../../lib/logger.ts";
+import type { MemberNode } from "../node.ts";
 
 /**
  * Time without a leader before the first "no quorum" warning, and between warnings. Elections and restarts
@@ -13,42 +11,33 @@ import type { Logger } from "../../../lib/logger.ts";
  */
 const WARNING_INTERVAL_MS = 10_000;
 
-export interface NoQuorumWarningOptions {
-  readonly memberId: bigint;
-  readonly clock: Pick<Clock, "nowMs">;
-  readonly log: Logger;
-  readonly members: () => readonly Member[];
-  readonly hasLeader: () => boolean;
-  readonly isConnected: (member: bigint) => boolean;
-}
-
 /**
  * Logs a warning every ten seconds while this member has no leader and cannot reach a quorum. The warning
  * lists the unreachable voters and the recovery options, because the operator otherwise only sees a process
  * that runs but does not respond.
  */
 export class NoQuorumWarning {
-  readonly #options: NoQuorumWarningOptions;
+  readonly #node: MemberNode;
   /**
    * Time from which the delay until the next "no quorum" warning is measured. It is set to the current time
    * whenever this member has a leader or the delay has elapsed.
    */
   #sinceMs: number;
 
-  constructor(options: NoQuorumWarningOptions) {
-    this.#options = options;
-    this.#sinceMs = options.clock.nowMs();
+  constructor(node: MemberNode) {
+    this.#node = node;
+    this.#sinceMs = node.clock.nowMs();
   }
 
   /** Logs the "no quorum" warning if it is due. Call this once per heartbeat interval. */
   tick(): void {
-    const { clock, log, members, hasLeader, isConnected, memberId } = this.#options;
+    const { clock, log, raft, state, network, memberId } = this.#node;
     const nowMs = clock.nowMs();
-    if (hasLeader()) this.#sinceMs = nowMs;
+    if (raft.leader !== 0n) this.#sinceMs = nowMs;
     if (nowMs - this.#sinceMs < WARNING_INTERVAL_MS) return;
     this.#sinceMs = nowMs;
-    const voters = members().filter(({ isLearner }) => !isLearner);
-    const missing = voters.filter(({ id }) => id !== memberId && !isConnected(id));
+    const voters = state.membership.list().filter(({ isLearner }) => !isLearner);
+    const missing = voters.filter(({ id }) => id !== memberId && network.connectedSinceMs(id) === undefined);
     const needed = Math.floor(voters.length / 2) + 1;
     const reached = voters.length - missing.length;
     if (reached >= needed) return;

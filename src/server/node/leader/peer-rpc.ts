@@ -25,42 +25,14 @@ import {
 import { DecodeError, RequestError } from "../../../lib/errors.ts";
 import type { ContentHash } from "../../mvcc/index.ts";
 import { type ConfChange, decodeConfChange, encodeConfChange } from "../../raft/index.ts";
-import type { PeerNetwork } from "../peer-network.ts";
-
-/** Handlers for the calls from other members that only the leader can serve. */
-export interface LeaderRpcHandlers {
-  leaseRenew(id: bigint): Promise<number>;
-  leaseTimeToLive(id: bigint, keys: boolean): Promise<LeaseTimeToLiveResponse>;
-  memberPromote(id: bigint): Promise<Member[]>;
-  /**
-   * Runs on the leader, and proposes a membership change that another member has validated and forwarded. The
-   * leader assigns the proposal's id.
-   */
-  memberChange(change: ConfChange): Promise<Member[]>;
-  /** Tries to transfer leadership to another voting member, if one is connected. */
-  leaderResign(): Promise<void>;
-}
+import { decodeForwardedChange } from "../../state/index.ts";
+import type { MemberNode } from "../node.ts";
 
 /** Asks whether a member's disk is fast enough for it to replace the leader, or to vote for the replacement. */
 export interface DiskCheck {
   readonly role: "successor" | "voter";
   /** The longest acceptable wait for the disk. */
   readonly latencyMsMax: number;
-}
-
-/** Handlers for all calls that peers make to this member. */
-export interface PeerRpcHandlers extends LeaderRpcHandlers {
-  /**
-   * Returns a hash of this member's key-value data, as etcd's HashKV call does. First waits until all entries
-   * committed before the call are applied.
-   */
-  hashKv(revision: number): Promise<ContentHash>;
-  /** Returns this member's wall-clock time, in milliseconds since the Unix epoch. */
-  wallMs(): number;
-  /** Returns this member's encoded status report (see `ServerNode.statusReportOf`). */
-  statusReport(): Promise<Uint8Array>;
-  /** Returns whether this member's disk is fast enough (see `DiskFailover.isDiskFast`). */
-  isDiskFast(question: DiskCheck): Promise<boolean>;
 }
 
 const methods = {
@@ -77,16 +49,14 @@ const methods = {
 } as const;
 
 /**
- * Client for the calls that only the leader can serve. Its methods reject with the leader's RequestError, or
- * with an error of `PeerNetwork.callPeer` such as a timeout.
+ * Makes and serves the calls. A call rejects with the peer's RequestError, or with an error of
+ * `PeerNetwork.callPeer` such as a timeout.
  */
-export class RemoteLeader {
-  readonly #network: PeerNetwork;
-  readonly #timeoutMs: number;
+export class PeerRpc {
+  readonly #node: MemberNode;
 
-  constructor(network: PeerNetwork, timeoutMs: number) {
-    this.#network = network;
-    this.#timeoutMs = timeoutMs;
+  constructor(node: MemberNode) {
+    this.#node = node;
   }
 
   async leaseRenew(leader: bigint, id: bigint): Promise<number> {
@@ -113,112 +83,105 @@ export class RemoteLeader {
     await this.#call(leader, methods.leaderResign, new Uint8Array(0));
   }
 
-  #call(leader: bigint, method: string, body: Uint8Array): Promise<Uint8Array> {
-    return this.#network.callPeer(leader, method, body, this.#timeoutMs);
+  /** Fetches another member's HashKV result, computed after it has applied everything that is committed now. */
+  async hashOf(member: bigint, revision: number, timeoutMs: number): Promise<ContentHash> {
+    const request = encodeHashKvRequest({ revision });
+    return decodeHashKvResponse(await this.#call(member, methods.hashKv, request, timeoutMs));
   }
-}
 
-/**
- * Fetches the HashKV result of another member. Rejects if that member returns an error, does not support the
- * call or does not respond in time.
- */
-export async function hashOf(
-  network: PeerNetwork,
-  member: bigint,
-  revision: number,
-  timeoutMs: number,
-): Promise<ContentHash> {
-  const request = encodeHashKvRequest({ revision });
-  return decodeHashKvResponse(await network.callPeer(member, methods.hashKv, request, timeoutMs));
-}
-
-/**
- * Fetches another member's wall-clock time, in milliseconds since the Unix epoch. Rejects if the response is not a
- * valid time, or if that member does not respond in time.
- */
-export async function wallClockOf(network: PeerNetwork, member: bigint, timeoutMs: number): Promise<number> {
-  const bytes = await network.callPeer(member, methods.wallClock, new Uint8Array(0), timeoutMs);
-  const wallMs = new Date(Number.parseFloat(Buffer.from(bytes).toString("latin1"))).getTime();
-  if (Number.isNaN(wallMs))
-    throw new DecodeError("a peer was asked for its current time and responded with an invalid timestamp");
-  return wallMs;
-}
-
-/** Fetches another member's encoded status report. Rejects with an error of `PeerNetwork.callPeer`. */
-export function statusReportOf(network: PeerNetwork, member: bigint, timeoutMs: number): Promise<Uint8Array> {
-  return network.callPeer(member, methods.statusReport, new Uint8Array(0), timeoutMs);
-}
-
-/**
- * Asks another member whether its disk is fast enough. Returns undefined if that member runs a build without this
- * call. Rejects with an error of `PeerNetwork.callPeer`.
- */
-export async function isDiskFastOn(
-  network: PeerNetwork,
-  member: bigint,
-  { role, latencyMsMax }: DiskCheck,
-  timeoutMs: number,
-): Promise<boolean | undefined> {
-  const request = Buffer.from(String(latencyMsMax), "latin1");
-  try {
-    return (await network.callPeer(member, methods[role], request, timeoutMs))[0] === 1;
-  } catch (error) {
-    // A peer rejects an unknown method with the error that a missing connection also causes.
-    const isNotExecuted = error instanceof RequestError && error.code === "timeoutConnectionLost";
-    if (isNotExecuted && network.connectedSinceMs(member) !== undefined) return undefined;
-    throw error;
+  /** Fetches another member's wall-clock time, in milliseconds since the Unix epoch. */
+  async wallMsOf(member: bigint, timeoutMs: number): Promise<number> {
+    const bytes = await this.#call(member, methods.wallClock, new Uint8Array(0), timeoutMs);
+    const wallMs = new Date(Number.parseFloat(Buffer.from(bytes).toString("latin1"))).getTime();
+    if (Number.isNaN(wallMs))
+      throw new DecodeError("a peer was asked for its current time and responded with an invalid timestamp");
+    return wallMs;
   }
-}
 
-/**
- * Decodes a peer's call, runs its handler and returns the encoded response.
- * @throws DecodeError if the method is unknown or the body is malformed, or the handler's own error.
- */
-export async function handlePeerCall(
-  handlers: PeerRpcHandlers,
-  method: string,
-  body: Uint8Array,
-): Promise<Uint8Array> {
-  switch (method) {
-    case methods.leaseRenew: {
-      const { id } = decodeLeaseKeepAliveRequest(body);
-      return encodeLeaseKeepAliveResponse({ header: undefined, id, ttl: await handlers.leaseRenew(id) });
+  /** Fetches the encoded status and metrics of a member, which may be this member. No leader is needed. */
+  statusReportOf(member: bigint, timeoutMs: number): Promise<Uint8Array> {
+    return member === this.#node.memberId
+      ? this.#node.createStatusReport()
+      : this.#call(member, methods.statusReport, new Uint8Array(0), timeoutMs);
+  }
+
+  /** Asks another member whether its disk is fast enough. Returns undefined if its build lacks this call. */
+  async isDiskFast(
+    member: bigint,
+    { role, latencyMsMax }: DiskCheck,
+    timeoutMs: number,
+  ): Promise<boolean | undefined> {
+    const request = Buffer.from(String(latencyMsMax), "latin1");
+    try {
+      return (await this.#call(member, methods[role], request, timeoutMs))[0] === 1;
+    } catch (error) {
+      // A peer rejects an unknown method with the error that a missing connection also causes.
+      const isNotExecuted = error instanceof RequestError && error.code === "timeoutConnectionLost";
+      if (isNotExecuted && this.#node.network.connectedSinceMs(member) !== undefined) return undefined;
+      throw error;
     }
-    case methods.leaseTimeToLive: {
-      const { id, keys } = decodeLeaseTimeToLiveRequest(body);
-      return encodeLeaseTimeToLiveResponse(await handlers.leaseTimeToLive(id, keys));
+  }
+
+  #call(
+    peer: bigint,
+    method: string,
+    body: Uint8Array,
+    timeoutMs = this.#node.requestTimeoutMs,
+  ): Promise<Uint8Array> {
+    return this.#node.network.callPeer(peer, method, body, timeoutMs);
+  }
+
+  /**
+   * Decodes a peer's call, executes it and returns the encoded response.
+   * @throws DecodeError if the method is unknown or the body is malformed, or the operation's own error.
+   */
+  async handleCall(method: string, body: Uint8Array): Promise<Uint8Array> {
+    const node = this.#node;
+    const { forwarding, leaseManager, memberChanges } = node;
+    switch (method) {
+      case methods.leaseRenew: {
+        const { id } = decodeLeaseKeepAliveRequest(body);
+        const ttl = await forwarding.runLocally(() => leaseManager.renewAsLeader(id));
+        return encodeLeaseKeepAliveResponse({ header: undefined, id, ttl });
+      }
+      case methods.leaseTimeToLive: {
+        const { id, keys } = decodeLeaseTimeToLiveRequest(body);
+        const response = await forwarding.runLocally(() => leaseManager.timeToLiveAsLeader(id, keys));
+        return encodeLeaseTimeToLiveResponse(response);
+      }
+      case methods.memberPromote: {
+        const id = BigInt.asUintN(64, decodeLeaseKeepAliveRequest(body).id);
+        const changed = await forwarding.runLocally(() => memberChanges.promoteAsLeader(id));
+        return encodeMemberListResponse({ header: undefined, members: changed });
+      }
+      case methods.memberChange: {
+        const change = decodeConfChange(body);
+        const changed = await forwarding.runLocally(() =>
+          memberChanges.proposeAsLeader(change.type, change.nodeId, decodeForwardedChange(change)),
+        );
+        return encodeMemberListResponse({ header: undefined, members: changed });
+      }
+      case methods.leaderResign:
+        await forwarding.runLocally(() => node.leaderTransfer.transferAway());
+        return new Uint8Array(0);
+      case methods.hashKv: {
+        const { revision } = decodeHashKvRequest(body);
+        await node.reads.waitForReadIndex();
+        return encodeHashKvResponse({ header: undefined, ...(await node.state.store.hashKv(revision)) });
+      }
+      case methods.wallClock:
+        return Buffer.from(String(node.clock.wallMs()), "latin1");
+      case methods.statusReport:
+        return await node.createStatusReport();
+      case methods.successor:
+      case methods.voter: {
+        const role = method === methods.voter ? "voter" : "successor";
+        const latencyMsMax = Number.parseFloat(Buffer.from(body).toString("latin1"));
+        if (Number.isNaN(latencyMsMax)) throw new DecodeError(`the peer call ${method} has no valid latency`);
+        return Uint8Array.of((await node.diskFailover.isDiskFast({ role, latencyMsMax })) ? 1 : 0);
+      }
+      default:
+        throw new DecodeError(`unknown peer RPC method: ${method}`);
     }
-    case methods.memberPromote: {
-      const { id } = decodeLeaseKeepAliveRequest(body);
-      return encodeMemberListResponse({
-        header: undefined,
-        members: await handlers.memberPromote(BigInt.asUintN(64, id)),
-      });
-    }
-    case methods.memberChange:
-      return encodeMemberListResponse({
-        header: undefined,
-        members: await handlers.memberChange(decodeConfChange(body)),
-      });
-    case methods.leaderResign:
-      await handlers.leaderResign();
-      return new Uint8Array(0);
-    case methods.hashKv: {
-      const { revision } = decodeHashKvRequest(body);
-      return encodeHashKvResponse({ header: undefined, ...(await handlers.hashKv(revision)) });
-    }
-    case methods.wallClock:
-      return Buffer.from(String(handlers.wallMs()), "latin1");
-    case methods.statusReport:
-      return await handlers.statusReport();
-    case methods.successor:
-    case methods.voter: {
-      const role = method === methods.voter ? "voter" : "successor";
-      const latencyMsMax = Number.parseFloat(Buffer.from(body).toString("latin1"));
-      if (Number.isNaN(latencyMsMax)) throw new DecodeError(`the peer call ${method} has no valid latency`);
-      return Uint8Array.of((await handlers.isDiskFast({ role, latencyMsMax })) ? 1 : 0);
-    }
-    default:
-      throw new DecodeError(`unknown peer RPC method: ${method}`);
   }
 }

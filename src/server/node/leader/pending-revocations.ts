@@ -6,38 +6,34 @@
  * a new lease only through a revocation, so a command reaches the intended lease if no revocation is pending.
  */
 
-import { type Entry, entryType } from "../../raft/index.ts";
+import { entryType } from "../../raft/index.ts";
 import { decodeCommandEntry, hasCommandKind } from "../../state/index.ts";
-
-/** The part of the leader's log that is not applied yet. */
-export interface UnappliedLog {
-  appliedIndex(): number;
-  /** Returns the entries after `index`, including those that are neither durable nor committed. */
-  entriesAfter(index: number): readonly Entry[];
-}
+import type { MemberNode } from "../node.ts";
 
 /**
  * Reads each log entry at most once, and only on demand. An instance is valid for one term as leader, during
  * which the log only grows.
  */
 export class PendingRevocations {
-  readonly #log: UnappliedLog;
+  readonly #node: MemberNode;
   /** The index of each lease's last revocation, by lease id, in ascending order of index. */
   readonly #indexes = new Map<bigint, number>();
   #scannedIndex = 0;
 
-  constructor(log: UnappliedLog) {
-    this.#log = log;
+  constructor(node: MemberNode) {
+    this.#node = node;
   }
 
   /** Returns whether a revocation of the lease is pending. The result is valid until the log grows. */
   has(id: bigint): boolean {
-    const appliedIndex = this.#log.appliedIndex();
+    const { appliedIndex } = this.#node.state;
     for (const [lease, index] of this.#indexes) {
       if (index > appliedIndex) break;
       this.#indexes.delete(lease);
     }
-    for (const { type, index, data } of this.#log.entriesAfter(Math.max(appliedIndex, this.#scannedIndex))) {
+    for (const { type, index, data } of this.#node.raft.entriesAfter(
+      Math.max(appliedIndex, this.#scannedIndex),
+    )) {
       this.#scannedIndex = index;
       if (type !== entryType.normal || !hasCommandKind(data, "leaseRevoke")) continue;
       const command = decodeCommandEntry(data)?.command;

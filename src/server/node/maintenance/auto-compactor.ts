@@ -3,18 +3,11 @@
  * does not grow without limit.
  */
 
-import type { Clock, Timer } from "../../../lib/clock.ts";
+import type { Timer } from "../../../lib/clock.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { memberItself } from "../../auth/index.ts";
-import type { ServerNode } from "../types.ts";
-
-/**
- * How much history automatic compaction retains (`--auto-compaction-mode` and `--auto-compaction-retention`).
- */
-export type AutoCompactionPolicy =
-  | { readonly kind: "periodic"; readonly retentionMs: number }
-  | { readonly kind: "revision"; readonly retentionRevisions: number };
+import type { MemberNode } from "../node.ts";
 
 const HOUR_MS = 3_600_000;
 /**
@@ -33,10 +26,6 @@ const EARLY_QUOTA_RATIO = 0.5;
 const REVISIONS_BEYOND_MIN = 10_000;
 const REVISION_POLL_MS = 1_000;
 
-type CompactedNode = Pick<ServerNode, "memberId" | "leaderId" | "propose" | "quotaUsedRatio"> & {
-  readonly kv: { readonly currentRevision: number; readonly compactRevision: number };
-};
-
 /**
  * Compacts the key history automatically. Only the leader proposes compactions.
  *
@@ -48,10 +37,8 @@ type CompactedNode = Pick<ServerNode, "memberId" | "leaderId" | "propose" | "quo
  *   that time.
  */
 export class AutoCompactor {
-  readonly #node: CompactedNode;
-  readonly #clock: Clock;
+  readonly #node: MemberNode;
   readonly #log: Logger;
-  readonly #policy: AutoCompactionPolicy;
   #timer: Timer | undefined;
   /**
    * The store's revision, recorded at regular intervals, oldest first. Periodic compaction uses it to find
@@ -61,24 +48,25 @@ export class AutoCompactor {
   #lastCompactMs: number;
   #lastRevision = 0;
 
-  constructor(node: CompactedNode, policy: AutoCompactionPolicy, clock: Clock, log: Logger) {
+  constructor(node: MemberNode, log: Logger) {
     this.#node = node;
-    this.#policy = policy;
-    this.#clock = clock;
     this.#log = log;
-    this.#lastCompactMs = clock.nowMs();
+    this.#lastCompactMs = node.clock.nowMs();
   }
 
   start(): void {
-    const policy = this.#policy;
+    const policy = this.#node.settings.autoCompaction;
+    if (policy.kind === "off") return;
     if (policy.kind === "revision") {
-      this.#timer = this.#clock.every(REVISION_POLL_MS, () => this.#compactIfDue(policy.retentionRevisions));
+      this.#timer = this.#node.clock.every(REVISION_POLL_MS, () =>
+        this.#compactIfDue(policy.retentionRevisions),
+      );
       return;
     }
     const everyMs = Math.min(policy.retentionMs, HOUR_MS) / COMPACTIONS_PER_RETENTION;
     const intervals = Math.ceil(policy.retentionMs / everyMs);
     this.#samples = [this.#node.kv.currentRevision];
-    this.#timer = this.#clock.every(everyMs, () => this.#sample(intervals));
+    this.#timer = this.#node.clock.every(everyMs, () => this.#sample(intervals));
   }
 
   stop(): void {
@@ -102,7 +90,7 @@ export class AutoCompactor {
     const { currentRevision, compactRevision } = this.#node.kv;
     const revision = currentRevision - retentionRevisions;
     const beyondMax = Math.max(retentionRevisions / COMPACTIONS_PER_RETENTION, REVISIONS_BEYOND_MIN);
-    const nowMs = this.#clock.nowMs();
+    const nowMs = this.#node.clock.nowMs();
     const { quotaUsedRatio } = this.#node;
     if (nowMs - this.#lastCompactMs < REVISION_COMPACT_MS) {
       if (quotaUsedRatio < EARLY_QUOTA_RATIO || revision - compactRevision < beyondMax) return;
@@ -118,10 +106,10 @@ export class AutoCompactor {
   #compact(revision: number): void {
     if (this.#node.leaderId !== this.#node.memberId) return;
     if (revision <= 0 || revision === this.#lastRevision) return;
-    const mode = this.#policy.kind;
+    const mode = this.#node.settings.autoCompaction.kind;
     this.#log.info(`starting auto ${mode} compaction`, { revision });
     const request = { revision, physical: false };
-    this.#node.propose({ kind: "compaction", request }, memberItself).then(
+    this.#node.proposer.propose({ kind: "compaction", request }, memberItself).then(
       () => {
         this.#lastRevision = revision;
         this.#log.info(`completed auto ${mode} compaction`, { revision });

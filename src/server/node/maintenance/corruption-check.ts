@@ -1,12 +1,12 @@
 /** The background task that verifies that the members of the cluster hold the same key-value data. */
 
 import { alarmAction, alarmType } from "../../../codec/index.ts";
-import type { Clock, Timer } from "../../../lib/clock.ts";
+import type { Timer } from "../../../lib/clock.ts";
 import { RequestError, StorageFailure } from "../../../lib/errors.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { memberItself } from "../../auth/index.ts";
 import type { ContentHash } from "../../mvcc/index.ts";
-import type { ServerNode } from "../types.ts";
+import type { MemberNode } from "../node.ts";
 
 /**
  * Time that a peer may take to hash its data for a corruption check. A peer that takes longer is left out of
@@ -16,17 +16,6 @@ const HASH_MS_MAX = 300_000;
 /** Time that a peer may take to hash its data during the corruption check at this member's startup. */
 const START_HASH_MS_MAX = 10_000;
 const RETRY_MS = 100;
-
-type ComparedNode = Pick<
-  ServerNode,
-  "memberId" | "leaderId" | "kv" | "alarms" | "members" | "readBarrier" | "propose"
-> & {
-  /**
-   * Fetches another member's HashKV result, computed after it has applied everything committed at the time of
-   * the call.
-   */
-  hashOf(member: bigint, revision: number, timeoutMs: number): Promise<ContentHash>;
-};
 
 interface Compared {
   readonly member: bigint;
@@ -42,27 +31,26 @@ interface Compared {
  * has a majority, the alarm is raised for the whole cluster (member id 0), as in etcd.
  */
 export class CorruptionCheck {
-  readonly #node: ComparedNode;
-  readonly #clock: Clock;
+  readonly #node: MemberNode;
   readonly #log: Logger;
   #timers: Timer[] = [];
   #isComparing = false;
   /** The last compaction revision at which the members' hashes were compared with a conclusive result. */
   #checkedCompaction = 0;
 
-  constructor(node: ComparedNode, clock: Clock, log: Logger) {
+  constructor(node: MemberNode, log: Logger) {
     this.#node = node;
-    this.#clock = clock;
     this.#log = log;
   }
 
   /**
    * Starts the two periodic corruption checks, at the current revision and at the last compaction revision.
-   * The intervals are in milliseconds, and 0 disables a check.
+   * An interval of 0 disables a check.
    */
-  start({ contentMs, compactionMs }: { readonly contentMs: number; readonly compactionMs: number }): void {
+  start(): void {
+    const { contentMs, compactionMs } = this.#node.settings.corruptionChecks;
     const every = (ms: number, check: () => Promise<void>): void => {
-      if (ms > 0) this.#timers.push(this.#clock.every(ms, () => void this.#runExclusively(check)));
+      if (ms > 0) this.#timers.push(this.#node.clock.every(ms, () => void this.#runExclusively(check)));
     };
     every(contentMs, () => this.compareContent());
     every(compactionMs, () => this.compareCompaction());
@@ -90,7 +78,7 @@ export class CorruptionCheck {
 
   /** Compares the members' data at the current revision. */
   async compareContent(): Promise<void> {
-    await this.#node.readBarrier();
+    await this.#node.reads.waitForReadIndex();
     await this.#compare(this.#node.kv.currentRevision);
     this.#log.info("finished peer corruption check");
   }
@@ -114,7 +102,7 @@ export class CorruptionCheck {
   async assertMatchesPeers(): Promise<void> {
     const { memberId, kv } = this.#node;
     const { revision, compared, memberCount } = await this.#retryUntilDone(async () => {
-      await this.#node.readBarrier();
+      await this.#node.reads.waitForReadIndex();
       const { currentRevision } = kv;
       return { revision: currentRevision, ...(await this.#hashes(currentRevision, START_HASH_MS_MAX)) };
     });
@@ -136,7 +124,7 @@ export class CorruptionCheck {
         return await work();
       } catch (error) {
         if (!(error instanceof RequestError) || error.code === "stopped") throw error;
-        await new Promise<void>((resolve) => this.#clock.after(RETRY_MS, resolve));
+        await new Promise<void>((resolve) => this.#node.clock.after(RETRY_MS, resolve));
       }
     }
   }
@@ -161,10 +149,10 @@ export class CorruptionCheck {
     const { memberId, kv } = this.#node;
     const compactRevision = kv.compactRevision;
     const own = await kv.hashKv(revision);
-    const others = this.#node.members().filter(({ id }) => id !== memberId);
+    const others = this.#node.state.membership.list().filter(({ id }) => id !== memberId);
     const responses = await Promise.all(others.map(({ id }) => this.#hashOf(id, own, timeoutMs)));
     // After the barrier, every compaction that a peer had applied is also applied here.
-    await this.#node.readBarrier();
+    await this.#node.reads.waitForReadIndex();
     const isOvertaken = kv.compactRevision !== compactRevision && kv.compactRevision >= own.hashRevision;
     const comparable = isOvertaken ? [] : responses.flatMap((response) => response ?? []);
     const compared = [{ member: memberId, hash: own.hash }, ...comparable];
@@ -176,7 +164,7 @@ export class CorruptionCheck {
    */
   async #hashOf(member: bigint, own: ContentHash, timeoutMs: number): Promise<Compared | undefined> {
     try {
-      const { hash, compactRevision } = await this.#node.hashOf(member, own.hashRevision, timeoutMs);
+      const { hash, compactRevision } = await this.#node.peerRpc.hashOf(member, own.hashRevision, timeoutMs);
       if (compactRevision === own.compactRevision) return { member, hash };
       this.#log.info("skipped a member in the corruption check: its compaction revision differs", {
         member: member.toString(16),
@@ -192,9 +180,11 @@ export class CorruptionCheck {
 
   async #raise(memberId: bigint, revision: number, compared: readonly Compared[]): Promise<void> {
     const alarm = alarmType.corrupt;
-    const isRaised = this.#node.alarms().some((each) => each.alarm === alarm && each.memberId === memberId);
+    const isRaised = this.#node.state.alarms
+      .list()
+      .some((each) => each.alarm === alarm && each.memberId === memberId);
     // A member that was removed during the comparison must not leave an alarm behind.
-    const isGone = memberId !== 0n && !this.#node.members().some(({ id }) => id === memberId);
+    const isGone = memberId !== 0n && !this.#node.state.membership.list().some(({ id }) => id === memberId);
     if (isRaised || isGone) return;
     const hashes = Object.fromEntries(compared.map(({ member, hash }) => [member.toString(16), hash]));
     const problem =
@@ -209,7 +199,7 @@ export class CorruptionCheck {
         hashes,
       },
     );
-    await this.#node.propose(
+    await this.#node.proposer.propose(
       { kind: "alarm", request: { action: alarmAction.activate, memberId, alarm } },
       memberItself,
     );

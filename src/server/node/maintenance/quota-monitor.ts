@@ -4,10 +4,10 @@
  */
 
 import { alarmAction, alarmType } from "../../../codec/index.ts";
-import type { Clock, Timer } from "../../../lib/clock.ts";
+import type { Timer } from "../../../lib/clock.ts";
 import type { LogFields, Logger } from "../../../lib/logger.ts";
 import { memberItself } from "../../auth/index.ts";
-import type { ServerNode } from "../types.ts";
+import type { MemberNode } from "../node.ts";
 
 const CHECK_MS = 1_000;
 /**
@@ -24,18 +24,6 @@ const CHECKS_AWAITING_ALARM = 60;
 const WARNED_SHARE = 0.8;
 /** Used share of the storage quota below which `--quota-auto-clear` may clear the NOSPACE alarm. */
 const CLEARED_SHARE = 0.9;
-
-type MonitoredNode = Pick<
-  ServerNode,
-  | "memberId"
-  | "leaderId"
-  | "quotaBytes"
-  | "usedBytes"
-  | "quotaUsedRatio"
-  | "quotaRejections"
-  | "alarms"
-  | "propose"
-> & { onQuotaRejected: () => void; onGrown: () => void; isRemoved(id: bigint): boolean };
 
 /**
  * Remembers across restarts whether this member's storage quota was full or nearly full. A NOSPACE alarm is cleared
@@ -55,11 +43,8 @@ export interface QuotaMemory {
  * of removed members.
  */
 export class QuotaMonitor {
-  readonly #node: MonitoredNode;
-  readonly #clock: Clock;
+  readonly #node: MemberNode;
   readonly #log: Logger;
-  /** Whether NOSPACE alarms are cleared automatically (`--quota-auto-clear`). */
-  readonly #isClearing: boolean;
   readonly #memory: QuotaMemory;
   #timer: Timer | undefined;
   #wasFull: boolean;
@@ -81,35 +66,30 @@ export class QuotaMonitor {
   #isProposing = false;
   #isRaising = false;
 
-  constructor(
-    node: MonitoredNode,
-    options: {
-      readonly clock: Clock;
-      readonly log: Logger;
-      readonly isClearing: boolean;
-      readonly memory: QuotaMemory;
-    },
-  ) {
+  constructor(node: MemberNode, log: Logger, memory: QuotaMemory) {
     this.#node = node;
-    this.#clock = options.clock;
-    this.#log = options.log;
-    this.#isClearing = options.isClearing;
-    this.#memory = options.memory;
-    this.#wasFull = options.memory.wasSet;
+    this.#log = log;
+    this.#memory = memory;
+    this.#wasFull = memory.wasSet;
   }
 
   start(): void {
-    // Persist the flag immediately. The alarm is raised now, and the process may be killed before the next
-    // check.
-    this.#node.onQuotaRejected = () => this.#persistFull(true);
-    this.#node.onGrown = () => {
-      if (this.#node.quotaUsedRatio >= 1) void this.#raise();
-    };
-    this.#timer = this.#clock.every(CHECK_MS, () => this.#check());
+    this.#node.quotaMonitor = this;
+    this.#timer = this.#node.clock.every(CHECK_MS, () => this.#check());
   }
 
   stop(): void {
     this.#timer?.cancel();
+  }
+
+  /** Persists the flag immediately. The alarm is raised now, and the process may be killed before the next check. */
+  onQuotaRejected(): void {
+    this.#persistFull(true);
+  }
+
+  /** Call this after applying entries that made the store larger. */
+  onGrown(): void {
+    if (this.#node.quotaUsedRatio >= 1) void this.#raise();
   }
 
   #check(): void {
@@ -127,9 +107,9 @@ export class QuotaMonitor {
     const isRejecting = quotaRejections > this.#rejectionsSeen;
     if (share >= CLEARED_SHARE || isRejecting) this.#persistFull(true);
     this.#rejectionsSeen = quotaRejections;
-    if (this.#isClearing) this.#clearOfRemoved();
+    if (this.#node.settings.isQuotaAlarmClearing) this.#clearOfRemoved();
     const isRaised = this.#fullMembers().includes(memberId);
-    const mayClear = share < CLEARED_SHARE && this.#wasFull && this.#isClearing;
+    const mayClear = share < CLEARED_SHARE && this.#wasFull && this.#node.settings.isQuotaAlarmClearing;
     this.#checksBelowThreshold = mayClear && isRaised ? this.#checksBelowThreshold + 1 : 0;
     this.#checksAwaitingAlarm = mayClear && !isRaised && !isRejecting ? this.#checksAwaitingAlarm + 1 : 0;
     if (this.#checksBelowThreshold >= CHECKS_BEFORE_CLEAR)
@@ -149,7 +129,7 @@ export class QuotaMonitor {
     this.#persistFull(true);
     const request = { action: alarmAction.activate, memberId, alarm: alarmType.noSpace };
     try {
-      await this.#node.propose({ kind: "alarm", request }, memberItself);
+      await this.#node.proposer.propose({ kind: "alarm", request }, memberItself);
       this.#log.warn("the storage quota is used up: raised the NOSPACE alarm", { quotaBytes, usedBytes });
     } catch (error) {
       this.#log.warn("failed to raise the NOSPACE alarm; will retry on the next write", { error });
@@ -160,8 +140,8 @@ export class QuotaMonitor {
 
   /** Returns the ids of the members that have a NOSPACE alarm. */
   #fullMembers(): bigint[] {
-    return this.#node
-      .alarms()
+    return this.#node.state.alarms
+      .list()
       .filter(({ alarm }) => alarm === alarmType.noSpace)
       .map(({ memberId }) => memberId);
   }
@@ -170,7 +150,7 @@ export class QuotaMonitor {
   #clearOfRemoved(): void {
     const { memberId, leaderId } = this.#node;
     if (leaderId !== memberId) return;
-    const removed = this.#fullMembers().find((id) => this.#node.isRemoved(id));
+    const removed = this.#fullMembers().find((id) => this.#node.state.membership.isRemoved(id));
     if (removed !== undefined) void this.#clear(removed, { removedMember: removed.toString(16) });
   }
 
@@ -186,7 +166,7 @@ export class QuotaMonitor {
     this.#isProposing = true;
     const request = { action: alarmAction.deactivate, memberId, alarm: alarmType.noSpace };
     try {
-      await this.#node.propose({ kind: "alarm", request }, memberItself);
+      await this.#node.proposer.propose({ kind: "alarm", request }, memberItself);
       // A write that was rejected in the meantime may have raised the alarm again, so the flag must then stay
       // set.
       const isOwn = memberId === this.#node.memberId;

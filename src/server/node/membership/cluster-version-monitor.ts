@@ -3,32 +3,19 @@
  * members may use. cluster-version-upgrade.ts decides when the version can rise.
  */
 
-import type { Clock, Timer } from "../../../lib/clock.ts";
-import type { Logger } from "../../../lib/logger.ts";
+import type { Timer } from "../../../lib/clock.ts";
 import { clusterVersionText } from "../../state/index.ts";
-import type { ServerNode } from "../types.ts";
+import type { MemberNode } from "../node.ts";
 
 const POLL_INTERVAL_MS = 100;
-
-export interface ClusterVersionMonitorOptions {
-  readonly clock: Clock;
-  readonly log: Logger;
-  /**
-   * Records the cluster version in the data directory, so that a MetaStore release that is too old for that
-   * version refuses to open the directory.
-   */
-  readonly recordVersion: (version: number) => Promise<void>;
-}
-
-type MonitoredNode = Pick<ServerNode, "clusterVersion"> & { raiseClusterVersion(): void };
 
 /**
  * Periodically tries to raise the cluster version, which determines the features and data formats that all
  * members may use. Logs each new version and records it in the data directory.
  */
 export class ClusterVersionMonitor {
-  readonly #node: MonitoredNode;
-  readonly #options: ClusterVersionMonitorOptions;
+  readonly #node: MemberNode;
+  readonly #recordVersion: (version: number) => Promise<void>;
   #timer: Timer | undefined;
   #recordedVersion = 0;
   /**
@@ -37,9 +24,10 @@ export class ClusterVersionMonitor {
    */
   #recorded: Promise<void> = Promise.resolve();
 
-  constructor(node: MonitoredNode, options: ClusterVersionMonitorOptions) {
+  /** `recordVersion` writes the version to the data directory, so that a release that is too old refuses to open it. */
+  constructor(node: MemberNode, recordVersion: (version: number) => Promise<void>) {
     this.#node = node;
-    this.#options = options;
+    this.#recordVersion = recordVersion;
   }
 
   /**
@@ -48,7 +36,7 @@ export class ClusterVersionMonitor {
    */
   start(): void {
     this.#poll();
-    this.#timer = this.#options.clock.every(POLL_INTERVAL_MS, () => this.#poll());
+    this.#timer = this.#node.clock.every(POLL_INTERVAL_MS, () => this.#poll());
   }
 
   /**
@@ -66,17 +54,17 @@ export class ClusterVersionMonitor {
   }
 
   #poll(): void {
-    this.#node.raiseClusterVersion();
+    this.#node.versionUpgrade.proposeIfSupported();
     this.#recordIfChanged();
   }
 
   #recordIfChanged(): void {
-    const version = this.#node.clusterVersion;
+    const version = this.#node.state.clusterVersion;
     if (version === this.#recordedVersion) return;
     this.#recordedVersion = version;
-    const { log, recordVersion } = this.#options;
+    const { log } = this.#node;
     log.info("cluster version is set", { clusterVersion: clusterVersionText(version) });
-    this.#recorded = recordVersion(version).catch((error: unknown) =>
+    this.#recorded = this.#recordVersion(version).catch((error: unknown) =>
       // The next start tries again. Until then, an older build would find the version in the log and exit.
       log.warn("failed to record the cluster version in the data directory", { error }),
     );

@@ -3,25 +3,8 @@
  * and formats members may use, so it is raised only when all members support the new version.
  */
 
-import type { RawNode } from "../../raft/index.ts";
-import { clusterVersionKnown, hasStarted, type StateMachine } from "../../state/index.ts";
-
-export interface ClusterVersionUpgradeOptions {
-  readonly memberId: bigint;
-  readonly raw: Pick<RawNode, "isLeader" | "hasPendingConfChange">;
-  readonly state: Pick<StateMachine, "clusterVersion" | "membership">;
-  /**
-   * Returns the highest cluster version that the given member's software supports, or undefined if that
-   * member is not connected. The cluster version is a number that determines which features and data formats
-   * all members may use.
-   */
-  readonly versionKnown: (member: bigint) => number | undefined;
-  /**
-   * Proposes a new cluster version to Raft. This works only on the leader, because a follower does not
-   * forward the proposal.
-   */
-  readonly propose: (version: number) => Promise<void>;
-}
+import { clusterVersionKnown, hasStarted } from "../../state/index.ts";
+import type { MemberNode } from "../node.ts";
 
 /**
  * Runs on the leader and raises the cluster version once every member, including learners, supports a newer
@@ -31,11 +14,11 @@ export interface ClusterVersionUpgradeOptions {
  * initial member would keep a new cluster at an old version.
  */
 export class ClusterVersionUpgrade {
-  readonly #options: ClusterVersionUpgradeOptions;
+  readonly #node: MemberNode;
   #isProposing = false;
 
-  constructor(options: ClusterVersionUpgradeOptions) {
-    this.#options = options;
+  constructor(node: MemberNode) {
+    this.#node = node;
   }
 
   /**
@@ -46,9 +29,9 @@ export class ClusterVersionUpgrade {
    * old.
    */
   proposeIfSupported(): void {
-    const { raw, state, propose } = this.#options;
+    const { raft, state, proposer } = this.#node;
     if (state.clusterVersion >= clusterVersionKnown || this.#isProposing) return;
-    if (!raw.isLeader || raw.hasPendingConfChange) return;
+    if (!raft.isLeader || raft.hasPendingConfChange) return;
     const version = this.#supportedByAll();
     if (version <= state.clusterVersion) return;
     this.#isProposing = true;
@@ -56,15 +39,15 @@ export class ClusterVersionUpgrade {
       this.#isProposing = false;
     };
     // A failure can be ignored, because the leader repeats this check periodically.
-    propose(version).then(settled, settled);
+    proposer.proposeAsLeader({ kind: "clusterVersion", version }).then(settled, settled);
   }
 
   #supportedByAll(): number {
-    const { memberId, state, versionKnown } = this.#options;
+    const { memberId, state, network } = this.#node;
     const others = state.membership.list().filter(({ id }) => id !== memberId);
     const versions = others.map(
       (member) =>
-        versionKnown(member.id) ?? (hasStarted(member) ? state.clusterVersion : clusterVersionKnown),
+        network.versionKnown(member.id) ?? (hasStarted(member) ? state.clusterVersion : clusterVersionKnown),
     );
     return Math.min(clusterVersionKnown, ...versions);
   }

@@ -4,28 +4,16 @@
  */
 
 import type { Member } from "../../../codec/index.ts";
-import type { Entry, MemoryLog } from "../../raft/index.ts";
 import {
   firstFingerprintIn,
   hasStarted,
   type Membership,
   membershipInLog,
   recoverMembership,
-  type StateMachine,
 } from "../../state/index.ts";
+import type { MemberNode } from "../node.ts";
 import type { IdentityInfo } from "../peer-network.ts";
-
-export interface IdentityChecksOptions {
-  readonly memberId: bigint;
-  readonly state: StateMachine;
-  /** The part of the Raft log that is durable on this member's disk. */
-  readonly log: Pick<MemoryLog, "firstIndex" | "lastIndex" | "entries">;
-  readonly recovered: {
-    readonly hardState: { readonly commit: number };
-    readonly entries: readonly Entry[];
-    readonly snapshot: { readonly index: number } | undefined;
-  };
-}
+import type { RecoveredState } from "../types.ts";
 
 /**
  * Provides facts about this member's log and state for the handshake with a peer
@@ -35,7 +23,7 @@ export interface IdentityChecksOptions {
  * Such a member must be stopped before it votes or accepts log entries.
  */
 export class IdentityChecks implements IdentityInfo {
-  readonly #options: Omit<IdentityChecksOptions, "recovered">;
+  readonly #node: MemberNode;
   readonly #snapshotIndex: number;
   /**
    * The value that distinguishes this cluster from others with the same ids, as computed at startup from the first
@@ -49,10 +37,9 @@ export class IdentityChecks implements IdentityInfo {
    */
   readonly #recoveredCommit: number;
 
-  constructor({ recovered, ...options }: IdentityChecksOptions) {
-    this.#options = options;
-    const { hardState, entries, snapshot } = recovered;
-    const { members, clusterFingerprint } = recoverMembership(options.state, entries, hardState.commit);
+  constructor(node: MemberNode, { hardState, entries, snapshot }: RecoveredState) {
+    this.#node = node;
+    const { members, clusterFingerprint } = recoverMembership(node.state, entries, hardState.commit);
     this.#snapshotIndex = snapshot?.index ?? 0;
     this.#recoveredFingerprint = clusterFingerprint;
     this.#recoveredCommit = hardState.commit;
@@ -60,22 +47,24 @@ export class IdentityChecks implements IdentityInfo {
   }
 
   get clusterFingerprint(): string {
-    const { state } = this.#options;
+    const { state } = this.#node;
     return state.isBeforeFirstCommand ? this.#recoveredFingerprint : state.clusterFingerprint;
   }
 
   get fingerprintOnDisk(): string | undefined {
-    const { state, log } = this.#options;
+    const { state, stableLog } = this.#node;
     if (!state.isBeforeFirstCommand) return state.clusterFingerprint;
-    return firstFingerprintIn(log.entries(log.firstIndex(), log.lastIndex() + 1, Number.POSITIVE_INFINITY));
+    return firstFingerprintIn(
+      stableLog.entries(stableLog.firstIndex(), stableLog.lastIndex() + 1, Number.POSITIVE_INFINITY),
+    );
   }
 
   get lastIndex(): number {
-    return this.#options.log.lastIndex();
+    return this.#node.stableLog.lastIndex();
   }
 
   get isRestored(): boolean {
-    return this.#options.state.isBeforeFirstCommand && this.#snapshotIndex > 0;
+    return this.#node.state.isBeforeFirstCommand && this.#snapshotIndex > 0;
   }
 
   /**
@@ -84,19 +73,21 @@ export class IdentityChecks implements IdentityInfo {
    * peer may have sent them as leader.
    */
   hasStarted(peer: bigint): boolean {
-    const { state, log } = this.#options;
+    const { state, stableLog } = this.#node;
     const isNamed = (member: Member | undefined): boolean => member !== undefined && hasStarted(member);
     // This runs on every call to a peer, so the log is scanned only if the peer is not yet known to have run
     // as a member.
     if (this.#startedInLog.has(peer) || isNamed(state.membership.get(peer))) return true;
     const from = Math.max(state.appliedIndex, this.#recoveredCommit) + 1;
-    const last = log.lastIndex();
+    const last = stableLog.lastIndex();
     if (from > last) return false;
-    return isNamed(membershipInLog(state, log.entries(from, last + 1, Number.POSITIVE_INFINITY)).get(peer));
+    return isNamed(
+      membershipInLog(state, stableLog.entries(from, last + 1, Number.POSITIVE_INFINITY)).get(peer),
+    );
   }
 
   get isReplayed(): boolean {
-    return this.#options.state.appliedIndex >= this.#recoveredCommit;
+    return this.#node.state.appliedIndex >= this.#recoveredCommit;
   }
 
   get hasRemovedMembers(): boolean {
@@ -104,15 +95,15 @@ export class IdentityChecks implements IdentityInfo {
   }
 
   get isEmpty(): boolean {
-    const { state, log } = this.#options;
-    return state.appliedIndex >= log.lastIndex() && state.store.currentRevision <= 1;
+    const { state, stableLog } = this.#node;
+    return state.appliedIndex >= stableLog.lastIndex() && state.store.currentRevision <= 1;
   }
 
   isOnlyVoterWithout(peer: bigint): boolean {
-    const { state, log, memberId } = this.#options;
+    const { state, stableLog, memberId } = this.#node;
     // While a snapshot is being installed, the state machine's applied index is below the first index of the
     // log.
-    if (state.appliedIndex + 1 < log.firstIndex()) return false;
+    if (state.appliedIndex + 1 < stableLog.firstIndex()) return false;
     const membership = this.#membershipInLog();
     const { voters } = membership.confState();
     const isOnlyVoter = voters.length === 1 && voters[0] === memberId;
@@ -123,8 +114,11 @@ export class IdentityChecks implements IdentityInfo {
    * Returns the cluster's membership as it will be once all entries in this member's Raft log are applied.
    */
   #membershipInLog(): Membership {
-    const { state, log } = this.#options;
-    const [from, last] = [state.appliedIndex + 1, log.lastIndex()];
-    return membershipInLog(state, from > last ? [] : log.entries(from, last + 1, Number.POSITIVE_INFINITY));
+    const { state, stableLog } = this.#node;
+    const [from, last] = [state.appliedIndex + 1, stableLog.lastIndex()];
+    return membershipInLog(
+      state,
+      from > last ? [] : stableLog.entries(from, last + 1, Number.POSITIVE_INFINITY),
+    );
   }
 }

@@ -3,17 +3,7 @@
  * it has caught up.
  */
 
-import type { Logger } from "../../../lib/logger.ts";
-import type { RaftStatus, RawNode } from "../../raft/index.ts";
-import type { Membership } from "../../state/index.ts";
-
-export interface LearnerAutoPromotionOptions {
-  readonly raw: Pick<RawNode, "isLeader" | "hasPendingConfChange" | "committed"> & { status(): RaftStatus };
-  readonly membership: Membership;
-  readonly isConnected: (member: bigint) => boolean;
-  readonly promote: (member: bigint) => Promise<unknown>;
-  readonly log: Logger;
-}
+import type { MemberNode } from "../node.ts";
 
 /**
  * Promotes the second member of a cluster from learner to voter once it has caught up. Runs on the leader.
@@ -24,21 +14,21 @@ export interface LearnerAutoPromotionOptions {
  * was committed at the previous check.
  */
 export class LearnerAutoPromotion {
-  readonly #options: LearnerAutoPromotionOptions;
+  readonly #node: MemberNode;
   #committedBefore = Number.POSITIVE_INFINITY;
   #isPromoting = false;
 
-  constructor(options: LearnerAutoPromotionOptions) {
-    this.#options = options;
+  constructor(node: MemberNode) {
+    this.#node = node;
   }
 
   promoteCaughtUp(): void {
-    const { raw, membership } = this.#options;
-    const waiting = membership.pendingVoters;
+    const { raft, state } = this.#node;
+    const waiting = state.membership.pendingVoters;
     const requiredIndex = this.#committedBefore;
-    this.#committedBefore = waiting.length > 0 && raw.isLeader ? raw.committed : Number.POSITIVE_INFINITY;
-    if (waiting.length === 0 || !raw.isLeader || raw.hasPendingConfChange || this.#isPromoting) return;
-    const { peers } = raw.status();
+    this.#committedBefore = waiting.length > 0 && raft.isLeader ? raft.committed : Number.POSITIVE_INFINITY;
+    if (waiting.length === 0 || !raft.isLeader || raft.hasPendingConfChange || this.#isPromoting) return;
+    const { peers } = raft.status();
     const ready = waiting.find((id) => {
       const match = peers.find((peer) => peer.id === id)?.match ?? 0;
       return match >= requiredIndex && this.#isServing(id);
@@ -51,15 +41,15 @@ export class LearnerAutoPromotion {
    * publishing its name to the cluster once clients can reach it.
    */
   #isServing(id: bigint): boolean {
-    const { membership, isConnected } = this.#options;
-    return membership.get(id)?.name !== "" && isConnected(id);
+    const { state, network } = this.#node;
+    return state.membership.get(id)?.name !== "" && network.connectedSinceMs(id) !== undefined;
   }
 
   async #promote(id: bigint): Promise<void> {
-    const { promote, log } = this.#options;
+    const { memberChanges, log } = this.#node;
     this.#isPromoting = true;
     try {
-      await promote(id);
+      await memberChanges.promoteAsLeader(id);
       log.info(
         "promoted a new member to voter; it was a learner only until it had caught up with the leader",
         { peer: id.toString(16) },

@@ -5,8 +5,9 @@
 
 import type { Member } from "../../../codec/index.ts";
 import { RequestError } from "../../../lib/errors.ts";
-import { type ConfChangeType, confChangeType, type RaftStatus } from "../../raft/index.ts";
-import type { MemberChange, Membership } from "../../state/index.ts";
+import { type ConfChangeType, confChangeType } from "../../raft/index.ts";
+import { encodeProposedChange, type MemberChange } from "../../state/index.ts";
+import type { MemberNode } from "../node.ts";
 import type { ClientCall } from "../types.ts";
 
 /**
@@ -19,30 +20,9 @@ const HEALTHY_MS = 5_000;
  */
 const LEARNER_READY_SHARE = 0.9;
 
-export interface MemberChangesOptions {
-  readonly memberId: bigint;
-  readonly membership: Membership;
-  /** Whether to reject changes that would cause a loss of quorum (`--strict-reconfig-check`). */
-  readonly isStrict: boolean;
-  readonly learnersMax: number;
-  /** Generates the id for a new member. */
-  readonly newMemberId: (peerUrls: readonly string[]) => bigint;
-  /**
-   * Returns how long this member has been continuously connected to another, in milliseconds, or undefined if
-   * it is not connected.
-   */
-  readonly connectedForMs: (member: bigint) => number | undefined;
-  readonly raftStatus: () => RaftStatus;
-  /**
-   * Proposes a membership change and resolves with the member list once the leader has applied it. Rejects if
-   * the state machine rejects the change.
-   */
-  readonly propose: (
-    type: ConfChangeType,
-    id: bigint,
-    change: Omit<MemberChange, "id">,
-    call?: ClientCall,
-  ) => Promise<Member[]>;
+export interface MemberAdded {
+  readonly member: Member;
+  readonly members: Member[];
 }
 
 /**
@@ -53,12 +33,12 @@ export interface MemberChangesOptions {
  * quorum and health checks like etcd's. Every change is also validated when it is applied.
  */
 export class MemberChanges {
-  readonly #options: MemberChangesOptions;
+  readonly #node: MemberNode;
   /** Number of learners that this member has promoted, for metrics. */
   promotedTotal = 0;
 
-  constructor(options: MemberChangesOptions) {
-    this.#options = options;
+  constructor(node: MemberNode) {
+    this.#node = node;
   }
 
   /**
@@ -66,61 +46,68 @@ export class MemberChanges {
    * @throws RequestError `memberNotEnoughStarted`, `unhealthy`, or an error of `Membership.check` or of the
    *   proposal.
    */
-  async add(
-    peerUrls: readonly string[],
-    isLearner: boolean,
-    call?: ClientCall,
-  ): Promise<{ member: Member; members: Member[] }> {
-    const { newMemberId, learnersMax, membership } = this.#options;
+  async add(peerUrls: readonly string[], isLearner: boolean, call?: ClientCall): Promise<MemberAdded> {
+    const { learnersMax } = this.#node.settings;
     // In the log, a maximum of 0 stands for no limit, so --max-learners=0 is enforced here.
     if (isLearner && learnersMax === 0) throw new RequestError("learnerTooMany");
-    if (this.#options.isStrict) this.#assertSafeToAdd(isLearner);
+    if (this.#node.settings.isStrictReconfig) this.#assertSafeToAdd(isLearner);
     const sorted = [...peerUrls].sort();
-    const id = newMemberId(sorted);
+    const id = this.#node.newMemberId(sorted);
     const type = isLearner ? confChangeType.addLearnerNode : confChangeType.addNode;
     const members = await this.#change(type, id, { ...emptyChange, peerUrls: sorted, learnersMax }, call);
-    const member = members.find((each) => each.id === id) ?? membership.get(id);
+    const member = members.find((each) => each.id === id) ?? this.#node.state.membership.get(id);
     return { member: member ?? { id, name: "", peerUrls: sorted, clientUrls: [], isLearner }, members };
   }
 
   /**
-   * Validates a membership change on the leader and returns the change to propose to Raft. The member that
-   * forwarded the change may have checked it against an outdated member list.
+   * Validates a membership change on the leader and proposes it. The member that forwarded the change may have
+   * checked it against an outdated member list.
    *
    * If the cluster has only one voter, a new voter is added as a learner first and is promoted automatically
    * later.
    */
-  prepareOnLeader<Change extends Omit<MemberChange, "id">>(
-    type: ConfChangeType,
-    id: bigint,
-    change: Change,
-  ): { readonly type: ConfChangeType; readonly change: Change } {
-    if (type === confChangeType.removeNode) this.assertRemovable(id);
+  proposeAsLeader(type: ConfChangeType, id: bigint, change: Omit<MemberChange, "id">): Promise<Member[]> {
+    const { raft, proposer } = this.#node;
+    // A new leader does not know the current membership yet. LeaderForwarding retries on this error.
+    if (raft.isApplyingEarlierTerms) return Promise.reject(new RequestError("leaderChanged"));
+    if (type === confChangeType.removeNode) this.#assertRemovable(id);
     const isAdded = type !== confChangeType.removeNode && type !== confChangeType.updateNode;
-    if (isAdded && !change.isPromotion && this.#options.isStrict) {
+    if (isAdded && !change.isPromotion && this.#node.settings.isStrictReconfig) {
       this.#assertSafeToAdd(type === confChangeType.addLearnerNode);
     }
     const isVoter = type === confChangeType.addNode && !change.isPromotion;
-    if (!isVoter || this.#voters().length !== 1) return { type, change };
-    return {
-      type: confChangeType.addLearnerNode,
-      change: { ...change, isPendingVoter: true, learnersMax: 0 },
-    };
+    if (!isVoter || this.#voters().length !== 1) return proposer.proposeChange(type, id, change);
+    const pendingVoter = { ...change, isPendingVoter: true, learnersMax: 0 };
+    return proposer.proposeChange(confChangeType.addLearnerNode, id, pendingVoter);
   }
 
   /**
    * Throws RequestError if the member is unknown or is the last voter. With `--strict-reconfig-check`, also
    * throws if removing the member could cost the cluster its quorum.
    */
-  assertRemovable(id: bigint): void {
-    const { membership, isStrict } = this.#options;
+  #assertRemovable(id: bigint): void {
+    const { membership } = this.#node.state;
     const member = membership.get(id);
-    if (isStrict && member?.isLearner === false) this.#assertSafeToRemove(member);
+    if (this.#node.settings.isStrictReconfig && member?.isLearner === false) this.#assertSafeToRemove(member);
     membership.check(confChangeType.removeNode, id, { ...emptyChange, id: noCommandId });
   }
 
+  /**
+   * Removes a member. If that member is the leader, it first tries to transfer leadership. Otherwise it might
+   * exit before the others learn that its removal is committed, and in a cluster of two the remaining member
+   * could not elect itself.
+   */
   async remove(id: bigint, call?: ClientCall): Promise<Member[]> {
-    this.assertRemovable(id);
+    const { raft, forwarding, leaderTransfer, peerRpc } = this.#node;
+    this.#assertRemovable(id);
+    if (id === raft.leader) {
+      await forwarding.run(
+        () => leaderTransfer.transferAway(),
+        (leader) => peerRpc.leaderResign(leader),
+        call,
+      );
+      this.#assertRemovable(id);
+    }
     return await this.#change(confChangeType.removeNode, id, emptyChange, call);
   }
 
@@ -133,29 +120,34 @@ export class MemberChanges {
     );
   }
 
-  /**
-   * Promotes a learner to a voter. Must run on the leader, because only the leader knows the learner's
-   * progress.
-   */
-  async promote(id: bigint, call?: ClientCall): Promise<Member[]> {
-    const { membership, isStrict, raftStatus, memberId, connectedForMs } = this.#options;
+  /** Has the leader promote a learner to a voter. Only the leader knows the learner's progress. */
+  promote(id: bigint, call?: ClientCall): Promise<Member[]> {
+    return this.#node.forwarding.runAtMostOnce(
+      () => this.promoteAsLeader(id, call),
+      (leader) => this.#node.peerRpc.memberPromote(leader, id),
+      call,
+    );
+  }
+
+  async promoteAsLeader(id: bigint, call?: ClientCall): Promise<Member[]> {
+    const { state, raft, settings } = this.#node;
     const change = { ...emptyChange, isPromotion: true };
-    membership.check(confChangeType.addNode, id, { ...change, id: noCommandId });
-    const { peers } = raftStatus();
-    const leader = peers.find((peer) => peer.id === memberId);
+    state.membership.check(confChangeType.addNode, id, { ...change, id: noCommandId });
+    const { peers } = raft.status();
+    const leader = peers.find((peer) => peer.id === this.#node.memberId);
     const learner = peers.find((peer) => peer.id === id);
     if (leader === undefined) throw new RequestError("notLeader");
     if (learner === undefined) throw new RequestError("memberNotFound");
     if (learner.match < leader.match * LEARNER_READY_SHARE) throw new RequestError("learnerNotReady");
-    if (isStrict) {
+    if (settings.isStrictReconfig) {
       const voters = this.#voters();
       const started = voters.filter(isStarted).length + 1;
       if (started < quorum(voters.length + 1)) throw new RequestError("memberNotEnoughStarted");
       // A learner that was in sync but is now disconnected would raise the quorum without helping to reach
       // it.
-      const isConnected = (member: bigint): boolean =>
-        member === memberId || connectedForMs(member) !== undefined;
-      const connected = [...voters.map((voter) => voter.id), id].filter(isConnected).length;
+      const connected = [...voters.map((voter) => voter.id), id].filter((each) =>
+        this.#isConnected(each),
+      ).length;
       if (connected < quorum(voters.length + 1)) throw new RequestError("learnerNotReady");
     }
     const members = await this.#change(confChangeType.addNode, id, change, call);
@@ -164,8 +156,8 @@ export class MemberChanges {
   }
 
   /**
-   * Validates a membership change against the current member list and then proposes it to Raft. A change that
-   * fails this check never enters the log.
+   * Validates a membership change against the current member list and then passes it to the leader. Only the
+   * leader knows whether another change is in progress.
    */
   async #change(
     type: ConfChangeType,
@@ -173,8 +165,13 @@ export class MemberChanges {
     change: Omit<MemberChange, "id">,
     call?: ClientCall,
   ): Promise<Member[]> {
-    this.#options.membership.check(type, id, { ...change, id: noCommandId });
-    return await this.#options.propose(type, id, change, call);
+    this.#node.state.membership.check(type, id, { ...change, id: noCommandId });
+    return await this.#node.forwarding.runAtMostOnce(
+      () => this.proposeAsLeader(type, id, change),
+      (leader) =>
+        this.#node.peerRpc.memberChange(leader, { type, nodeId: id, context: encodeProposedChange(change) }),
+      call,
+    );
   }
 
   /**
@@ -182,7 +179,7 @@ export class MemberChanges {
    * to reach it. Learners that await automatic promotion count as voters.
    */
   #assertSafeToAdd(isLearner: boolean): void {
-    const { membership } = this.#options;
+    const { membership } = this.#node.state;
     const voters = membership
       .list()
       .filter(({ id, isLearner }) => !isLearner || membership.isPendingVoter(id));
@@ -204,11 +201,10 @@ export class MemberChanges {
     const voters = this.#voters();
     const left = voters.filter(({ id }) => id !== member.id);
     if (left.filter(isStarted).length < quorum(left.length)) throw new RequestError("memberNotEnoughStarted");
-    const { memberId, connectedForMs } = this.#options;
-    if (member.id !== memberId && connectedForMs(member.id) === undefined) {
+    if (!this.#isConnected(member.id)) {
       // The member to be removed may reconnect at any moment, and its acknowledgement would then commit its
       // own removal.
-      const connected = left.filter(({ id }) => id === memberId || connectedForMs(id) !== undefined).length;
+      const connected = left.filter(({ id }) => this.#isConnected(id)).length;
       if (connected < quorum(left.length)) throw new RequestError("unhealthy");
       return;
     }
@@ -216,12 +212,18 @@ export class MemberChanges {
   }
 
   #voters(): Member[] {
-    return this.#options.membership.list().filter(({ isLearner }) => !isLearner);
+    return this.#node.state.membership.list().filter(({ isLearner }) => !isLearner);
+  }
+
+  #isConnected(id: bigint): boolean {
+    return id === this.#node.memberId || this.#node.network.connectedSinceMs(id) !== undefined;
   }
 
   #countHealthy(voters: readonly Member[]): number {
-    const { memberId, connectedForMs } = this.#options;
-    return voters.filter(({ id }) => id === memberId || (connectedForMs(id) ?? 0) >= HEALTHY_MS).length;
+    const { memberId, network, clock } = this.#node;
+    const nowMs = clock.nowMs();
+    const isHealthy = (id: bigint): boolean => nowMs - (network.connectedSinceMs(id) ?? nowMs) >= HEALTHY_MS;
+    return voters.filter(({ id }) => id === memberId || isHealthy(id)).length;
   }
 }
 

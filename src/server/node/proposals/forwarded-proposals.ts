@@ -3,9 +3,7 @@
  * leader, and this check runs before they can enter the log.
  */
 
-import type { Clock } from "../../../lib/clock.ts";
 import { DecodeError, RequestError } from "../../../lib/errors.ts";
-import type { Logger } from "../../../lib/logger.ts";
 import { type Entry, entryType, type Message, messageType } from "../../raft/index.ts";
 import {
   type CommandId,
@@ -15,6 +13,7 @@ import {
   type ProposedCommand,
   specOf,
 } from "../../state/index.ts";
+import type { MemberNode } from "../node.ts";
 
 /** Minimum interval between log messages about invalid proposals that other members have forwarded. */
 const LOG_INTERVAL_MS = 10_000;
@@ -45,25 +44,6 @@ const INCARNATION_AHEAD_MS_MAX = 2 ** 42;
  */
 export const INCARNATION_JUMP_MAX = 1_000_000;
 
-export interface ForwardedProposalsOptions {
-  readonly memberId: bigint;
-  readonly clock: Clock;
-  readonly log: Logger;
-  readonly isLeader: () => boolean;
-  /** Returns whether the id belongs to a member of the cluster, according to the applied log. */
-  readonly isMember: (id: bigint) => boolean;
-  /**
-   * Returns the id of the process that proposed the given member's latest applied command. A member's process takes a
-   * new id, normally its start time, at every restart.
-   */
-  readonly incarnationOf: (member: bigint) => number;
-  /**
-   * Returns whether this member has a pending proposal with that id. A former leader may forward such a
-   * proposal back.
-   */
-  readonly isPending: (id: CommandId) => boolean;
-}
-
 /**
  * Validates the proposals that other members forward to this one.
  *
@@ -71,7 +51,7 @@ export interface ForwardedProposalsOptions {
  * itself are accepted. Invalid entries are logged and dropped, and the rest of the message is processed.
  */
 export class ForwardedProposals {
-  readonly #options: ForwardedProposalsOptions;
+  readonly #node: MemberNode;
   /**
    * Caches the forwarded commands that were decoded for validation, so that they need not be decoded again
    * when they are applied. The map's key is the data buffer of the log entry.
@@ -81,8 +61,8 @@ export class ForwardedProposals {
   #rejectedTotal = 0;
   #loggedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(options: ForwardedProposalsOptions) {
-    this.#options = options;
+  constructor(node: MemberNode) {
+    this.#node = node;
   }
 
   /**
@@ -127,7 +107,7 @@ export class ForwardedProposals {
       if (proposed === undefined) return "the forwarded Raft entry is not a valid command";
       const { id, command } = proposed;
       const reason = this.#validateId(id) ?? specOf(command).validateForwarded(command);
-      if (reason === undefined && this.#options.isLeader()) this.#cache(data, proposed);
+      if (reason === undefined && this.#node.raft.isLeader) this.#cache(data, proposed);
       return reason;
     } catch (error) {
       if (error instanceof DecodeError || error instanceof RequestError) return error.message;
@@ -144,16 +124,18 @@ export class ForwardedProposals {
    * once.
    */
   #validateId(id: CommandId): string | undefined {
-    const { memberId, clock, isMember, incarnationOf, isPending } = this.#options;
+    const { memberId, clock, state } = this.#node;
     const { proposer, incarnationId } = id;
-    if (!isMember(proposer)) return "the proposer of the forwarded command is not a member of the cluster";
+    if (state.membership.get(proposer) === undefined)
+      return "the proposer of the forwarded command is not a member of the cluster";
+    // A former leader may forward this member's own proposal back.
     if (proposer === memberId)
-      return isPending(id)
+      return this.#node.proposer.isPending(id)
         ? undefined
         : "the forwarded command claims to come from this member, which has no such pending proposal";
     const isPossible =
       incarnationId <= clock.wallMs() + INCARNATION_AHEAD_MS_MAX ||
-      incarnationId <= incarnationOf(proposer) + INCARNATION_JUMP_MAX;
+      incarnationId <= state.incarnationOf(proposer) + INCARNATION_JUMP_MAX;
     return isPossible
       ? undefined
       : "the forwarded command claims that its proposer started at a time too far in the future; check that member's clock";
@@ -170,10 +152,10 @@ export class ForwardedProposals {
 
   #logRejection(from: bigint, { type, data }: Entry, reason: string): void {
     this.#rejectedTotal++;
-    const nowMs = this.#options.clock.nowMs();
+    const nowMs = this.#node.clock.nowMs();
     if (nowMs - this.#loggedMs < LOG_INTERVAL_MS) return;
     this.#loggedMs = nowMs;
-    this.#options.log.error("rejected a forwarded proposal", {
+    this.#node.log.error("rejected a forwarded proposal", {
       peer: from.toString(16),
       reason,
       type,

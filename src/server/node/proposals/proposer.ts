@@ -8,64 +8,27 @@ import type { Pending } from "../../../lib/async/pending.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Caller } from "../../auth/index.ts";
-import { type ConfChangeType, encodeConfChange, type RawNode } from "../../raft/index.ts";
+import { type ConfChangeType, encodeConfChange } from "../../raft/index.ts";
 import {
+  type ApplyResults,
   type Command,
   type CommandId,
   encodeMemberChange,
   encodeProposed,
   type MemberChange,
   type ProposedCommand,
+  sequenceReader,
   specOf,
 } from "../../state/index.ts";
+import type { MemberNode } from "../node.ts";
 import type { ClientCall } from "../types.ts";
-import type { PendingProposals } from "./pending-proposals.ts";
+import { INCARNATION_JUMP_MAX } from "./forwarded-proposals.ts";
 
 /**
  * Allowance in bytes for the metadata (command id and kind) that is added to a client request when it becomes
  * a Raft log entry.
  */
 const COMMAND_OVERHEAD_BYTES = 64;
-
-export interface ProposerOptions {
-  readonly raw: Pick<
-    RawNode,
-    | "isLeader"
-    | "term"
-    | "leader"
-    | "committed"
-    | "propose"
-    | "proposeConfChange"
-    | "hasPendingConfChange"
-    | "status"
-  >;
-  readonly proposals: PendingProposals;
-  /**
-   * The member id and an id for the current run of this member's process. Every command that the member
-   * proposes carries both.
-   */
-  readonly incarnation: Omit<CommandId, "sequence">;
-  readonly requestSizeBytesMax: number;
-  readonly appliedIndex: () => number;
-  /**
-   * Returns the sequence number of the last applied command that the given process has proposed. Returns 0 if there is
-   * none, if a command from a later process of that member has been applied, or if the member was removed.
-   */
-  readonly lastAppliedSequence: (incarnation: Omit<CommandId, "sequence">) => number;
-  /** Returns whether authentication is enabled. Commands then carry the user who issued them. */
-  readonly isAuthenticated: () => boolean;
-  /** Called before a command that may create a revision is passed to Raft. */
-  readonly beforeWrite: () => void;
-  /** Wakes the loop that drives Raft (`RaftLoop.wake`), so that it persists and sends new proposals. */
-  readonly wake: () => void;
-  /** Returns whether this member has stopped or failed. */
-  readonly isEnded: () => boolean;
-  /**
-   * Returns whether this member must reject proposals because a peer has claimed that this member's data is
-   * an outdated copy. See "Superseded members" in `peer/DESIGN.md`.
-   */
-  readonly isSuspended: () => boolean;
-}
 
 /**
  * Turns this member's commands and membership changes into Raft proposals.
@@ -74,49 +37,53 @@ export interface ProposerOptions {
  * `Applier.applyEntries` applies the entry and delivers the result to the waiting caller.
  */
 export class Proposer {
-  readonly #options: ProposerOptions;
+  readonly #node: MemberNode;
+  /** The ids of this member and of its current process. Every command that the member proposes carries both. */
   #incarnation: Omit<CommandId, "sequence">;
+  #sequenceOf: (entry: Uint8Array) => number;
 
-  constructor(options: ProposerOptions) {
-    this.#options = options;
-    this.#incarnation = options.incarnation;
+  constructor(node: MemberNode, incarnationId: number) {
+    this.#node = node;
+    this.#incarnation = { proposer: node.memberId, incarnationId };
+    this.#sequenceOf = sequenceReader(this.#incarnation);
   }
 
   /**
    * Proposes a command and returns its pending result. That is the apply result or an error, such as the
    * state machine's rejection or a timeout if the outcome is unknown. If there is no leader, a command that
    * may be forwarded is queued until there is one.
+   * @param caller - The user whose permissions are checked when the command is applied.
    * @param isForLeaderOnly - Whether the command must not be forwarded to another member.
    * @throws RequestError `stopped`, `noLeader`, `requestTooLarge`, `notLeader` or `tooManyRequests`, or
    *   `timeout` if `call` is already abandoned.
    */
-  submitCommand(
-    command: Command,
-    isForLeaderOnly: boolean,
+  submitCommand<K extends Command["kind"]>(
+    command: Extract<Command, { kind: K }>,
     caller?: Caller,
     call?: ClientCall,
-  ): Pending<unknown> {
-    const { raw, proposals, requestSizeBytesMax, appliedIndex, wake, isEnded } = this.#options;
+    isForLeaderOnly = false,
+  ): Pending<ApplyResults[K]> {
+    const { raft, proposals, state, settings } = this.#node;
     const incarnation = this.#incarnation;
-    if (isEnded()) throw new RequestError("stopped");
-    if (this.#options.isSuspended()) throw new RequestError("noLeader");
+    if (this.#node.isEnded) throw new RequestError("stopped");
+    if (this.#node.isSuspended) throw new RequestError("noLeader");
     if (call?.isAbandoned) throw new RequestError("timeout");
     const sequence = this.#nextSequence();
     const id = { proposer: incarnation.proposer, incarnationId: incarnation.incarnationId, sequence };
-    const proposed = this.#options.isAuthenticated() ? { id, command, caller } : { id, command };
+    const proposed = state.authorizer.users.isEnabled ? { id, command, caller } : { id, command };
     const data = encodeProposed(proposed);
-    if (data.length > requestSizeBytesMax + COMMAND_OVERHEAD_BYTES) {
+    if (data.length > settings.requestSizeBytesMax + COMMAND_OVERHEAD_BYTES) {
       throw new RequestError("requestTooLarge");
     }
     proposals.assertCapacity(data.length);
     // On a follower, Raft would forward the command to the leader.
-    if (isForLeaderOnly && !raw.isLeader) throw new RequestError("notLeader");
-    const isBehind = raw.committed - appliedIndex() > limits.applyLagEntriesMax;
-    const mustQueue = raw.leader === 0n || proposals.hasQueued;
-    const spec = specOf(command);
-    let { term } = raw;
-    if (!isBehind && !mustQueue && spec.mayCreateRevision) this.#options.beforeWrite();
-    if (isBehind || mustQueue || !raw.propose(data)) {
+    if (isForLeaderOnly && !raft.isLeader) throw new RequestError("notLeader");
+    const isBehind = raft.committed - state.appliedIndex > limits.applyLagEntriesMax;
+    const mustQueue = raft.leader === 0n || proposals.hasQueued;
+    const spec = specOf<Command["kind"]>(command);
+    let { term } = raft;
+    if (!isBehind && !mustQueue && spec.mayCreateRevision) this.#node.commitTimeProposer.beforeWrite();
+    if (isBehind || mustQueue || !raft.propose(data)) {
       if (isBehind || !this.#isLeaderAwaited()) {
         proposals.failedTotal++;
         throw new RequestError("tooManyRequests");
@@ -133,20 +100,34 @@ export class Proposer {
       term,
       call,
     });
-    wake();
-    return pending;
+    this.#node.raftLoop.wake();
+    return pending as Pending<ApplyResults[K]>;
   }
 
   /**
    * Proposes a command to Raft and resolves with the result of applying it. All errors are reported by
    * rejecting the promise.
    */
-  propose(command: Command, isForLeaderOnly: boolean, caller?: Caller, call?: ClientCall): Promise<unknown> {
+  propose<K extends Command["kind"]>(
+    command: Extract<Command, { kind: K }>,
+    caller?: Caller,
+    call?: ClientCall,
+    isForLeaderOnly = false,
+  ): Promise<ApplyResults[K]> {
     try {
-      return this.submitCommand(command, isForLeaderOnly, caller, call).promise();
+      return this.submitCommand<K>(command, caller, call, isForLeaderOnly).promise();
     } catch (error) {
       return Promise.reject(error);
     }
+  }
+
+  /** Appends a command to the log synchronously if this member is the leader. Otherwise rejects with `notLeader`. */
+  proposeAsLeader<K extends Command["kind"]>(
+    command: Extract<Command, { kind: K }>,
+    caller?: Caller,
+    call?: ClientCall,
+  ): Promise<ApplyResults[K]> {
+    return this.propose<K>(command, caller, call, true);
   }
 
   /**
@@ -154,41 +135,55 @@ export class Proposer {
    * times out, or with `stopped`, `noLeader`, `leaderChanged` or `memberChangeUnderWay`.
    */
   proposeChange(type: ConfChangeType, id: bigint, change: Omit<MemberChange, "id">): Promise<Member[]> {
-    const { raw, proposals, wake, isEnded } = this.#options;
-    if (isEnded()) return Promise.reject(new RequestError("stopped"));
-    if (this.#options.isSuspended()) return Promise.reject(new RequestError("noLeader"));
-    if (raw.hasPendingConfChange) return Promise.reject(new RequestError("memberChangeUnderWay"));
+    const { raft, proposals } = this.#node;
+    if (this.#node.isEnded) return Promise.reject(new RequestError("stopped"));
+    if (this.#node.isSuspended) return Promise.reject(new RequestError("noLeader"));
+    if (raft.hasPendingConfChange) return Promise.reject(new RequestError("memberChangeUnderWay"));
     const sequence = this.#nextSequence();
     const context = encodeMemberChange({ ...change, id: { ...this.#incarnation, sequence } });
     const confChange = { type, nodeId: id, context };
-    if (!raw.proposeConfChange(confChange)) return Promise.reject(new RequestError("noLeader"));
-    const pending = proposals.register(sequence, encodeConfChange(confChange), { term: raw.term });
-    wake();
+    if (!raft.proposeConfChange(confChange)) return Promise.reject(new RequestError("noLeader"));
+    const pending = proposals.register(sequence, encodeConfChange(confChange), { term: raft.term });
+    this.#node.raftLoop.wake();
     return pending.promise() as Promise<Member[]>;
   }
 
+  /** Returns whether this process has proposed the command. */
+  isOwn(id: CommandId): boolean {
+    return id.incarnationId === this.#incarnation.incarnationId && id.proposer === this.#incarnation.proposer;
+  }
+
   /** Returns whether this process has proposed the command and still awaits its result. */
-  isPending({ proposer, incarnationId, sequence }: CommandId): boolean {
-    const isOfIncarnation =
-      proposer === this.#incarnation.proposer && incarnationId === this.#incarnation.incarnationId;
-    return isOfIncarnation && this.#options.proposals.isPending(sequence);
+  isPending(id: CommandId): boolean {
+    return this.isOwn(id) && this.#node.proposals.isPending(id.sequence);
+  }
+
+  /** Returns the sequence number of a log entry that this process has proposed, or 0 for any other entry. */
+  sequenceOf(entry: Uint8Array): number {
+    return this.#sequenceOf(entry);
   }
 
   /** Passes the queued proposals to Raft if there is a leader. */
   proposeQueued(): void {
-    const { raw, proposals } = this.#options;
-    if (!proposals.hasQueued || raw.leader === 0n) return;
-    this.#options.beforeWrite();
-    proposals.flushQueued(raw.term, (data) => raw.propose(data));
+    const { raft, proposals } = this.#node;
+    if (!proposals.hasQueued || raft.leader === 0n) return;
+    this.#node.commitTimeProposer.beforeWrite();
+    proposals.flushQueued(raft.term, (data) => raft.propose(data));
   }
 
   /**
-   * Switches to a new process id for this member's proposals, because the state machine skips commands with the old
-   * id as outdated. All pending proposals carry the old id and are therefore rejected.
+   * Switches to a higher incarnation id, after the state machine has skipped a command of this process as outdated.
+   * All pending proposals carry the old id and are therefore rejected.
+   *
+   * The id is normally the process's start time, so it can be too low if the system clock was set back. A random
+   * offset keeps the next restart from picking the same id.
    */
-  beginIncarnation(incarnation: Omit<CommandId, "sequence">): void {
-    this.#incarnation = incarnation;
-    this.#options.proposals.rejectAll(new RequestError("leaderChanged"));
+  beginIncarnation(): void {
+    const { memberId, state, prng } = this.#node;
+    const incarnationId = state.incarnationOf(memberId) + 1 + prng.below(INCARNATION_JUMP_MAX);
+    this.#incarnation = { proposer: memberId, incarnationId };
+    this.#sequenceOf = sequenceReader(this.#incarnation);
+    this.#node.proposals.rejectAll(new RequestError("leaderChanged"));
   }
 
   /**
@@ -197,8 +192,8 @@ export class Proposer {
    * process could otherwise reuse numbers, and its commands would be dropped as duplicates.
    */
   #nextSequence(): number {
-    const { proposals, lastAppliedSequence } = this.#options;
-    return Math.max(proposals.nextSequence, lastAppliedSequence(this.#incarnation) + 1);
+    const { proposals, state } = this.#node;
+    return Math.max(proposals.nextSequence, state.lastSequenceOf(this.#incarnation) + 1);
   }
 
   /**
@@ -206,8 +201,8 @@ export class Proposer {
    * earlier commands are still queued.
    */
   #isLeaderAwaited(): boolean {
-    const { raw, proposals } = this.#options;
-    return proposals.hasQueued || raw.leader === 0n || raw.status().leadTransferee !== 0n;
+    const { raft, proposals } = this.#node;
+    return proposals.hasQueued || raft.leader === 0n || raft.status().leadTransferee !== 0n;
   }
 }
 

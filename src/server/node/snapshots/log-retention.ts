@@ -1,6 +1,6 @@
 /** Delays the truncation of the leader's Raft log while a follower is catching up from a snapshot. */
 
-import type { Clock } from "../../../lib/clock.ts";
+import type { MemberNode } from "../node.ts";
 
 /** Maximum time for which the leader retains log entries for a follower that catches up from a snapshot. */
 export const LOG_RETENTION_MS_MAX = 600_000;
@@ -13,35 +13,21 @@ interface RetainedSnapshot {
   readonly beganMs: number;
 }
 
-export interface LogRetentionOptions {
-  readonly clock: Pick<Clock, "nowMs">;
-  readonly log: { readonly sizeBytes: number; firstIndex(): number; lastIndex(): number };
-  /**
-   * Memory limit for the leader's Raft log, in bytes. Above it, the leader stops keeping old entries for
-   * followers that are catching up from a snapshot, one follower at a time.
-   */
-  readonly bytesMax: number;
-  /**
-   * Returns the last log index that the peer is known to have, or undefined if this member is not its leader.
-   */
-  readonly matchIndexOf: (peer: bigint) => number | undefined;
-}
-
 /**
  * Keeps the log entries that follow a snapshot sent to a follower, until that follower has caught up or a
  * time or memory limit is reached. Otherwise the leader could drop them during a slow transfer, and the
  * follower would need one snapshot after another.
  */
 export class LogRetention {
-  readonly #options: LogRetentionOptions;
+  readonly #node: MemberNode;
   /**
    * Maps the id of each follower that is catching up from a snapshot to that snapshot's index and the time
    * when its transfer began. The oldest transfer comes first.
    */
   readonly #retained = new Map<bigint, RetainedSnapshot>();
 
-  constructor(options: LogRetentionOptions) {
-    this.#options = options;
+  constructor(node: MemberNode) {
+    this.#node = node;
   }
 
   /**
@@ -49,7 +35,7 @@ export class LogRetention {
    */
   begin(peer: bigint, index: number): void {
     this.#retained.delete(peer);
-    this.#retained.set(peer, { index, beganMs: this.#options.clock.nowMs() });
+    this.#retained.set(peer, { index, beganMs: this.#node.clock.nowMs() });
   }
 
   /**
@@ -59,12 +45,12 @@ export class LogRetention {
    * for the follower whose transfer began first.
    */
   droppable(index: number): number {
-    const { clock, log, bytesMax, matchIndexOf } = this.#options;
-    const entries = log.lastIndex() - log.firstIndex() + 1;
-    let isTooLarge = log.sizeBytes + entries * ENTRY_OVERHEAD_BYTES > bytesMax;
+    const { clock, stableLog, raft, settings } = this.#node;
+    const entries = stableLog.lastIndex() - stableLog.firstIndex() + 1;
+    let isTooLarge = stableLog.sizeBytes + entries * ENTRY_OVERHEAD_BYTES > settings.memory.catchUpLogBytes;
     let droppable = index;
     for (const [peer, retained] of this.#retained) {
-      const matchIndex = matchIndexOf(peer);
+      const matchIndex = raft.matchIndexOf(peer);
       const isNeeded = matchIndex !== undefined && matchIndex < Math.max(index, retained.index);
       if (isNeeded && !isTooLarge && clock.nowMs() - retained.beganMs <= LOG_RETENTION_MS_MAX) {
         droppable = Math.min(droppable, Math.max(retained.index, matchIndex));

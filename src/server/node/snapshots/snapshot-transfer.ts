@@ -5,13 +5,10 @@
 
 import { AssertionError } from "../../../lib/assert.ts";
 import { DecodeError } from "../../../lib/errors.ts";
-import type { Logger } from "../../../lib/logger.ts";
 import type { Message, SnapshotMetadata } from "../../raft/index.ts";
-import type { StateMachine } from "../../state/index.ts";
-import type { PeerNetwork } from "../peer-network.ts";
-import { snapshotSizeCheck } from "../store-capacity.ts";
+import type { MemberNode } from "../node.ts";
+import { assertReceivable, snapshotSizeCheck } from "../store-capacity.ts";
 import { IncomingSnapshot } from "./incoming-snapshot.ts";
-import type { OpenState, SnapshotLog, SnapshotStore, Snapshotter } from "./snapshotter.ts";
 import { validateChunks } from "./validate-chunks.ts";
 
 /**
@@ -23,66 +20,11 @@ import { validateChunks } from "./validate-chunks.ts";
  * other old snapshots.
  */
 export class SnapshotTransfer {
-  readonly #log: Logger;
-  readonly #network: PeerNetwork;
-  readonly #state: StateMachine;
-  readonly #store: SnapshotStore;
-  readonly #wal: SnapshotLog;
-  readonly #snapshotter: Snapshotter;
-  readonly #open: () => OpenState;
-  readonly #committed: () => number;
-  readonly #term: () => number;
-  readonly #validateMessage: (message: Message) => string | undefined;
-  readonly #step: (message: Message) => void;
-  readonly #onRestored: () => void;
-  readonly #sync: () => Promise<void>;
-  readonly #checkSize: (sizeBytes: number) => void;
+  readonly #node: MemberNode;
   #incoming: IncomingSnapshot | undefined;
 
-  constructor(options: {
-    readonly log: Logger;
-    readonly network: PeerNetwork;
-    readonly state: StateMachine;
-    readonly store: SnapshotStore;
-    readonly wal: SnapshotLog;
-    readonly snapshotter: Snapshotter;
-    /**
-     * Opens a point-in-time view of the state machine, to be sent as a snapshot. Also returns the index and
-     * term of the last applied entry.
-     */
-    readonly open: () => OpenState;
-    /** Returns Raft's commit index. An incoming snapshot is ignored unless its index is higher. */
-    readonly committed: () => number;
-    /** Returns the current Raft term. */
-    readonly term: () => number;
-    /** Returns the reason why Raft would reject the message, or undefined if it is valid. */
-    readonly validateMessage: (message: Message) => string | undefined;
-    /** Passes a message to Raft. */
-    readonly step: (message: Message) => void;
-    /** Called synchronously after the state has been replaced by a snapshot. */
-    readonly onRestored: () => void;
-    /**
-     * Waits until a newly installed snapshot is durable in the on-disk database. Resolves immediately if the
-     * member keeps its data in memory.
-     */
-    readonly sync: () => Promise<void>;
-    /** Throws if this many bytes of an incoming snapshot's data do not fit in memory. */
-    readonly checkSize?: (sizeBytes: number) => void;
-  }) {
-    this.#log = options.log;
-    this.#network = options.network;
-    this.#state = options.state;
-    this.#store = options.store;
-    this.#wal = options.wal;
-    this.#snapshotter = options.snapshotter;
-    this.#open = options.open;
-    this.#committed = options.committed;
-    this.#term = options.term;
-    this.#validateMessage = options.validateMessage;
-    this.#step = options.step;
-    this.#onRestored = options.onRestored;
-    this.#sync = options.sync;
-    this.#checkSize = options.checkSize ?? (() => {});
+  constructor(node: MemberNode) {
+    this.#node = node;
   }
 
   /**
@@ -90,10 +32,12 @@ export class SnapshotTransfer {
    * than the one that Raft asked to send.
    */
   send(message: Message): void {
-    const { metadata, state } = this.#open();
-    this.#log.info("sending a snapshot", { to: message.to.toString(16), index: metadata.index });
+    const { state, log, network } = this.#node;
+    const metadata = state.position;
+    const snapshot = state.openSnapshot();
+    log.info("sending a snapshot", { to: message.to.toString(16), index: metadata.index });
     const sent = { ...message, snapshot: { metadata, data: new Uint8Array(0) } };
-    this.#network.sendSnapshot(sent, state, this.#state.contentBytes);
+    network.sendSnapshot(sent, snapshot, state.contentBytes);
   }
 
   /**
@@ -102,17 +46,19 @@ export class SnapshotTransfer {
    * invalid or a needed snapshot cannot be saved.
    */
   async receive(message: Message, chunks: AsyncIterable<Uint8Array>, contentBytes = 0): Promise<void> {
+    const { raft, raftLoop, snapshots, log } = this.#node;
     const metadata = message.snapshot?.metadata;
     if (metadata === undefined) throw new Error("snapshot message has no snapshot metadata");
-    const reason = this.#validateMessage(message);
+    const reason = raft.validateMessage(message);
     if (reason !== undefined) throw new DecodeError(`invalid snapshot message: ${reason}`);
-    const isNeeded = (): boolean => metadata.index > this.#committed() && message.term >= this.#term();
+    const isNeeded = (): boolean => metadata.index > raft.committed && message.term >= raft.term;
     if (isNeeded()) {
       const incoming = await this.#beginReceiving(message.term, isNeeded);
       try {
-        const needed = validateChunks(incoming.chunks(chunks), snapshotSizeCheck(this.#checkSize));
-        const sizeBytes = await this.#store.write(metadata, needed, contentBytes);
-        this.#log.info("received a snapshot", {
+        const checkSize = snapshotSizeCheck((sizeBytes) => this.#assertFits(sizeBytes));
+        const needed = validateChunks(incoming.chunks(chunks), checkSize);
+        const sizeBytes = await snapshots.write(metadata, needed, contentBytes);
+        log.info("received a snapshot", {
           from: message.from.toString(16),
           index: metadata.index,
           sizeBytes,
@@ -120,7 +66,7 @@ export class SnapshotTransfer {
       } catch (error) {
         if (isNeeded() || error instanceof AssertionError) {
           const from = message.from.toString(16);
-          this.#log.warn("failed to save incoming database snapshot", { from, index: metadata.index, error });
+          log.warn("failed to save incoming database snapshot", { from, index: metadata.index, error });
           throw error;
         }
       } finally {
@@ -129,7 +75,11 @@ export class SnapshotTransfer {
       }
     }
     // If the snapshot is not needed, Raft only responds with this member's progress.
-    this.#step(message);
+    raftLoop.receive([message]);
+  }
+
+  #assertFits(sizeBytes: number): void {
+    if (this.#node.durable === undefined) assertReceivable(sizeBytes, this.#node.settings.memory);
   }
 
   /**
@@ -151,20 +101,21 @@ export class SnapshotTransfer {
    * its own meanwhile. The removal of older log segments and snapshot files is started but not awaited.
    */
   async install(metadata: SnapshotMetadata): Promise<void> {
-    await this.#snapshotter.pauseFor(async () => {
-      await this.#wal.appendSnapshotRecord(metadata);
-      const restore = this.#state.beginRestore();
-      const { chunks } = await this.#store.open(metadata);
-      this.#log.info("applySnapshot: opened snapshot backend", { index: metadata.index });
+    const { snapshotter, snapshots, wal, state, durable, log } = this.#node;
+    await snapshotter.pauseFor(async () => {
+      await wal.appendSnapshotRecord(metadata);
+      const restore = state.beginRestore();
+      const { chunks } = await snapshots.open(metadata);
+      log.info("applySnapshot: opened snapshot backend", { index: metadata.index });
       for await (const chunk of chunks) await restore.load(chunk);
       await restore.prepare();
       restore.finish(metadata);
-      this.#onRestored();
+      this.#node.snapshotInstalled();
       // The state must be durable before the file is removed. Until then, a restart loads the file again.
-      await this.#sync();
-      this.#wal.release(metadata.index);
-      this.#log.info("applied snapshot", { index: metadata.index, term: metadata.term });
+      await durable?.sync();
+      wal.release(metadata.index);
+      log.info("applied snapshot", { index: metadata.index, term: metadata.term });
     });
-    this.#snapshotter.removeBefore(metadata.index);
+    snapshotter.removeBefore(metadata.index);
   }
 }

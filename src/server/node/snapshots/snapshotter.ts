@@ -6,17 +6,15 @@
 
 import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
 import { pauseAfterWork, type Throttle } from "../../../lib/async/throttle.ts";
-import { type Clock, yieldToEventLoop } from "../../../lib/clock.ts";
+import { yieldToEventLoop } from "../../../lib/clock.ts";
 import { isResourceShortage } from "../../../lib/errors.ts";
-import type { Logger } from "../../../lib/logger.ts";
 import type { Entry, SnapshotMetadata } from "../../raft/index.ts";
-import type { ContinuableSnapshot, StateExtent, StateSnapshot } from "../../state/index.ts";
+import type { StateExtent } from "../../state/index.ts";
+import type { DurableState } from "../durable-state.ts";
+import type { MemberNode } from "../node.ts";
 import { ReusableChunks } from "./reusable-chunks.ts";
 
-/**
- * Writes, reads and removes snapshot files. A member that stores its data in RocksDB needs no file for a
- * snapshot of its own state; in that case `write` only syncs the database and returns 0.
- */
+/** Writes, reads and removes snapshot files. */
 export interface SnapshotStore {
   /**
    * Writes a snapshot file and resolves with its size in bytes once it is durable. Rejects with
@@ -46,19 +44,6 @@ export interface SnapshotLog {
   release(index: number): void;
 }
 
-/**
- * The contents of a snapshot that is about to be written: the state machine's data and the Raft log position
- * that it reflects.
- */
-export interface OpenState {
-  readonly metadata: SnapshotMetadata;
-  /**
-   * The state machine's contents, encoded as the chunks of a snapshot file. It may include a description of
-   * the chunks, so that the next snapshot can copy them instead of encoding them again.
-   */
-  readonly state: StateSnapshot & Partial<ContinuableSnapshot>;
-}
-
 /** Describes a snapshot file on disk, so that the next snapshot can copy unchanged chunks from it. */
 interface SavedState {
   readonly metadata: SnapshotMetadata;
@@ -76,6 +61,11 @@ const ENTRY_OVERHEAD_BYTES = 512;
  * snapshots are written more often.
  */
 const LOG_PER_SNAPSHOT = 2;
+/**
+ * Number of bytes by which the Raft log must normally grow before the next snapshot. A smaller log is quick
+ * to replay. A member may take a snapshot sooner at startup, or if it has little memory.
+ */
+const LOG_BYTES_MIN = 16 * 1024 * 1024;
 /**
  * Usual pause after writing each chunk of this member's own snapshot, as a multiple of the time that the
  * chunk took to encode and write.
@@ -106,18 +96,10 @@ const RETRY_DELAY_FACTOR = 20;
  * 3. Try to remove old log segments and snapshot files.
  */
 export class Snapshotter {
-  readonly #clock: Clock;
+  readonly #node: MemberNode;
   readonly #throttle: Throttle;
-  readonly #log: Logger;
-  readonly #store: SnapshotStore;
-  readonly #wal: SnapshotLog;
-  readonly #entriesMin: number;
-  readonly #logBytesMin: number;
-  readonly #appliedLogBytesMax: number;
+  /** The most log growth that a snapshot waits for, in bytes. It bounds how much log a restart reads into memory. */
   readonly #logBytesMax: number;
-  readonly #open: (earlier?: StateExtent) => OpenState;
-  readonly #onSaved: (durationMs: number) => void;
-  readonly #onFailure: (error: Error) => void;
   #entriesSince = 0;
   #logBytesSince = 0;
   #lastSizeBytes = 0;
@@ -140,61 +122,20 @@ export class Snapshotter {
   #paused: Promise<unknown> | undefined;
   #isStopped = false;
 
-  constructor(options: {
-    readonly clock: Clock;
-    readonly log: Logger;
-    readonly store: SnapshotStore;
-    readonly wal: SnapshotLog;
-    /**
-     * Minimum number of log entries between snapshots. A snapshot may be taken sooner if the entries add up
-     * to `appliedLogBytesMax` bytes.
-     */
-    readonly entriesMin: number;
-    readonly logBytesMin: number;
-    /**
-     * Once the log has grown by this many bytes since the last snapshot, the next snapshot no longer waits
-     * for the minimum number of log entries.
-     */
-    readonly appliedLogBytesMax: number;
-    /**
-     * Normally, the larger the last snapshot, the more the log must grow before the next one is taken. This
-     * is the upper limit on that required growth, in bytes. It bounds how much log a restart must read into
-     * memory.
-     */
-    readonly logBytesMax?: number | undefined;
-    /**
-     * Returns the state machine's data for a new snapshot. If it is given a description of the previous
-     * snapshot file, it may omit the key-value records that can be copied from that file.
-     */
-    readonly open: (earlier?: StateExtent) => OpenState;
-    /**
-     * Called after a snapshot has been saved durably and recorded in the write-ahead log. `durationMs` is the
-     * time that those two steps took.
-     */
-    readonly onSaved: (durationMs: number) => void;
-    readonly onFailure: (error: Error) => void;
-  }) {
-    this.#clock = options.clock;
+  constructor(node: MemberNode) {
+    this.#node = node;
+    this.#logBytesMax = node.settings.memory.storeBytes / 2;
     this.#throttle = {
-      clock: options.clock,
+      clock: node.clock,
       isUrgent: () => this.#isStopped || this.#isPaused || this.#logBytesSince >= this.#logBytesMax / 2,
     };
-    this.#log = options.log;
-    this.#store = options.store;
-    this.#wal = options.wal;
-    this.#entriesMin = options.entriesMin;
-    this.#logBytesMin = options.logBytesMin;
-    this.#appliedLogBytesMax = options.appliedLogBytesMax;
-    this.#logBytesMax = options.logBytesMax ?? Number.POSITIVE_INFINITY;
-    this.#open = options.open;
-    this.#onSaved = options.onSaved;
-    this.#onFailure = options.onFailure;
   }
 
   onEntriesApplied(entries: readonly Entry[]): void {
     this.#entriesSince += entries.length;
     for (const entry of entries) this.#logBytesSince += entry.data.length + ENTRY_OVERHEAD_BYTES;
-    if (this.#logBytesSince >= Math.max(this.#logBytesMin, LOG_PER_SNAPSHOT * this.#lastSizeBytes))
+    const { snapshotLogBytesMin = LOG_BYTES_MIN } = this.#node.settings;
+    if (this.#logBytesSince >= Math.max(snapshotLogBytesMin, LOG_PER_SNAPSHOT * this.#lastSizeBytes))
       this.#startIfDue();
     else if (this.#logBytesSince >= this.#logBytesMax) this.#startIfDue();
   }
@@ -209,10 +150,11 @@ export class Snapshotter {
 
   #startIfDue(): void {
     if (this.#running !== undefined || this.#isPaused || this.#isStopped) return;
-    const isLong = this.#entriesSince >= this.#entriesMin || this.#logBytesSince >= this.#appliedLogBytesMax;
-    if (!isLong || this.#clock.nowMs() < this.#retryAtMs) return;
+    const { snapshotCount, memory } = this.#node.settings;
+    const isLong = this.#entriesSince >= snapshotCount || this.#logBytesSince >= memory.appliedLogBytes;
+    if (!isLong || this.#node.clock.nowMs() < this.#retryAtMs) return;
     // Yield first, so that the results of the current batch are delivered before the snapshot starts.
-    this.#run(() => yieldToEventLoop(this.#clock).then(() => this.#takeSnapshot()));
+    this.#run(() => yieldToEventLoop(this.#node.clock).then(() => this.#takeSnapshot()));
   }
 
   /**
@@ -222,7 +164,7 @@ export class Snapshotter {
   #run(work: () => Promise<void>): void {
     const running = Promise.resolve(this.#running)
       .then(work)
-      .catch((error: Error) => this.#onFailure(error))
+      .catch((error: Error) => this.#node.fail(error))
       .finally(() => {
         if (this.#running === running) this.#running = undefined;
       });
@@ -243,10 +185,10 @@ export class Snapshotter {
    */
   async #removeBefore(index: number): Promise<void> {
     try {
-      await this.#store.removeBefore(index, this.#throttle);
+      await this.#node.snapshots.removeBefore(index, this.#throttle);
     } catch (error) {
       if (!isResourceShortage(error)) throw error;
-      this.#log.warn("failed to remove older snapshots; will retry after the next snapshot", {
+      this.#node.log.warn("failed to remove older snapshots; will retry after the next snapshot", {
         reason: String(error),
       });
     }
@@ -284,26 +226,27 @@ export class Snapshotter {
 
   async #takeSnapshot(): Promise<void> {
     if (this.#isStopped) return;
-    const startMs = this.#clock.nowMs();
+    const startMs = this.#node.clock.nowMs();
     const since = { entries: this.#entriesSince, logBytes: this.#logBytesSince };
     this.#entriesSince = 0;
     this.#logBytesSince = 0;
     let metadata: SnapshotMetadata;
     try {
-      metadata = await this.#write(this.#last);
+      const { durable } = this.#node;
+      metadata = await (durable === undefined ? this.#write(this.#last) : this.#sync(durable));
     } catch (error) {
       if (!isResourceShortage(error)) throw error;
       this.#entriesSince += since.entries;
       this.#logBytesSince += since.logBytes;
-      this.#postpone(this.#clock.nowMs() - startMs, error);
+      this.#postpone(this.#node.clock.nowMs() - startMs, error);
       return;
     }
-    await this.#wal.appendSnapshotRecord(metadata);
-    this.#wal.release(metadata.index);
-    const durationMs = this.#clock.nowMs() - startMs;
+    await this.#node.wal.appendSnapshotRecord(metadata);
+    this.#node.wal.release(metadata.index);
+    const durationMs = this.#node.clock.nowMs() - startMs;
     await this.#removeBefore(metadata.index);
-    this.#onSaved(durationMs);
-    this.#log.info("saved snapshot", {
+    this.#node.observer?.snapshotSaved(durationMs);
+    this.#node.log.info("saved snapshot", {
       index: metadata.index,
       sizeBytes: this.#lastSizeBytes,
       tookMs: Math.round(durationMs),
@@ -312,8 +255,8 @@ export class Snapshotter {
 
   #postpone(tookMs: number, error: unknown): void {
     const retryMs = Math.max(RETRY_MS_MIN, RETRY_DELAY_FACTOR * tookMs);
-    this.#retryAtMs = this.#clock.nowMs() + retryMs;
-    this.#log.warn(
+    this.#retryAtMs = this.#node.clock.nowMs() + retryMs;
+    this.#node.log.warn(
       "not enough disk space or file descriptors for a snapshot; the log grows until one succeeds. Free up space or enlarge the disk",
       {
         reason: String(error),
@@ -322,20 +265,28 @@ export class Snapshotter {
     );
   }
 
+  /** Makes the disk engine's state durable, which takes the place of a snapshot file. */
+  async #sync(durable: DurableState): Promise<SnapshotMetadata> {
+    const metadata = this.#node.state.position;
+    await durable.sync();
+    return metadata;
+  }
+
   /**
    * Writes a snapshot. If possible, it copies the key-value records from the previous snapshot file (`last`)
    * instead of encoding them again. If that file cannot be read, it starts over and encodes everything.
    */
   async #write(last: SavedState | undefined): Promise<SnapshotMetadata> {
-    const { metadata, state } = this.#open(last?.extent);
-    const { extent, isContinued = false } = state;
+    const metadata = this.#node.state.position;
+    const state = this.#node.state.openSnapshot(last?.extent);
+    const { extent, isContinued } = state;
     const earlier =
       last !== undefined && isContinued
-        ? new ReusableChunks(() => this.#store.open(last.metadata), last.extent.headChunks)
+        ? new ReusableChunks(() => this.#node.snapshots.open(last.metadata), last.extent.headChunks)
         : undefined;
-    const chunks = earlier?.continuedBy(state.chunks, extent?.headChunks ?? 0) ?? state.chunks;
+    const chunks = earlier?.continuedBy(state.chunks, extent.headChunks) ?? state.chunks;
     try {
-      this.#lastSizeBytes = await this.#store.write(metadata, this.#throttled(chunks));
+      this.#lastSizeBytes = await this.#node.snapshots.write(metadata, this.#throttled(chunks));
     } catch (error) {
       if (earlier?.failure === undefined) throw error;
     } finally {
@@ -343,7 +294,7 @@ export class Snapshotter {
     }
     if (earlier?.failure !== undefined) {
       // A corrupt previous file does no harm, because the whole state is in memory.
-      this.#log.error(
+      this.#node.log.error(
         "failed to read the previous snapshot file to reuse its data; writing the new snapshot entirely from memory",
         {
           reason: String(earlier.failure),
@@ -351,7 +302,7 @@ export class Snapshotter {
       );
       return await this.#write(undefined);
     }
-    this.#last = extent === undefined ? undefined : { metadata, extent };
+    this.#last = { metadata, extent };
     return metadata;
   }
 
@@ -360,11 +311,11 @@ export class Snapshotter {
    * if the member is stopping, another snapshot must be installed, or the log has grown too large.
    */
   async *#throttled(chunks: MaybeAsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-    let fromMs = this.#clock.nowMs();
+    let fromMs = this.#node.clock.nowMs();
     for await (const chunk of chunks) {
       yield chunk;
       await pauseAfterWork(this.#throttle, fromMs, CHUNK_PAUSE_FACTOR, CHUNK_PAUSE_MS_MAX);
-      fromMs = this.#clock.nowMs();
+      fromMs = this.#node.clock.nowMs();
     }
   }
 }

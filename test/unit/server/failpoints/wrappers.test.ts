@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { FailpointHooks } from "../../../../src/server/failpoints/wrappers.ts";
-import type { NodeOptions } from "../../../../src/server/node/index.ts";
+import type { MemberWal, SnapshotStore } from "../../../../src/server/node/index.ts";
 import { emptyConfState, entryType } from "../../../../src/server/raft/index.ts";
 import { DiskActivity } from "../../../../src/server/storage/index.ts";
 import { createFailpoints } from "./fake-failpoints.ts";
@@ -14,7 +14,7 @@ function setUp() {
   const { failpoints, clock, crashes, blocks } = createFailpoints();
   const events: string[] = [];
   const hooks = new FailpointHooks(failpoints, undefined);
-  const log: NodeOptions["wal"] = {
+  const log: MemberWal = {
     append: (_, done) => {
       events.push("written");
       done();
@@ -22,7 +22,7 @@ function setUp() {
     appendSnapshotRecord: async () => void events.push("marked"),
     release: () => events.push("released"),
   };
-  const snapshots: NodeOptions["snapshots"] = {
+  const snapshots: SnapshotStore = {
     write: async () => events.push("saved"),
     open: async () => ({ chunks: (async function* () {})() }),
     removeBefore: async () => void events.push("removed"),

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
-import { silentLogger } from "../../../../src/lib/logger.ts";
 import { Applier } from "../../../../src/server/node/applier.ts";
 import {
   type ConfChange,
@@ -17,7 +16,7 @@ import {
   encodePeerUrls,
   type ProposedCommand,
 } from "../../../../src/server/state/index.ts";
-import { SimClock } from "../../../simulation/environment/clock.ts";
+import { applyingNode } from "../../../simulation/members/log-member.ts";
 import { createState, digestOf } from "../../../simulation/members/state-member.ts";
 import { rangeRequest } from "../api/requests.ts";
 import { putRequest } from "./node-fixture.ts";
@@ -30,28 +29,24 @@ function setUp() {
   const seen: string[] = [];
   const cached = new Map<number, ProposedCommand>();
   const state = createState({ deletesPerSliceMax: 2 });
-  const applier = new Applier({
-    state,
-    clock: new SimClock(),
-    log: silentLogger,
-    incarnation,
-    slowMs: 1_000,
-    observer: undefined,
-    sink: {
-      matches: () => true,
-      cachedCommand: (sequence) => cached.get(sequence),
-      takeForwardedCommand: () => undefined,
-      resolve: (sequence, result) => results.push([sequence, result]),
-      reject: (sequence, error) => results.push([sequence, error.message]),
-      confChange: (change) => installed.push(change),
-      membersChanged: () => seen.push("members changed"),
-      emptyEntry: (entry) => seen.push(`empty ${entry.index}`),
-      leaseGranted: (ttl) => seen.push(`granted ${ttl}`),
-      leaseRevoked: (id) => seen.push(`revoked ${id}`),
-      outdated: () => seen.push("outdated"),
-      onBatchApplied: () => assert.fail("the memory engine applies no prefetch batches"),
+  const node = applyingNode(state, incarnation, (result) => results.push(result), {
+    proposals: { cachedCommand: (sequence) => cached.get(sequence) },
+    raft: {
+      applyConfChange: (change) => {
+        installed.push(change as ConfChange);
+        return state.position.confState;
+      },
     },
+    leaseManager: {
+      grantApplied: (ttl) => seen.push(`granted ${ttl}`),
+      revokeApplied: (id) => seen.push(`revoked ${id}`),
+    },
+    reads: { completeRoundIfApplied: () => assert.fail("the memory engine applies no prefetch batches") },
+    membersChanged: () => seen.push("members changed"),
+    emptyEntryApplied: (entry) => seen.push(`empty ${entry.index}`),
   });
+  node.proposer.beginIncarnation = () => seen.push("outdated");
+  const applier = new Applier(node);
   let index = 0;
   const apply = (type: Entry["type"], data: Uint8Array): void =>
     assert.equal(applier.applyEntries([{ term: 3, index: ++index, type, data }]), undefined);
@@ -229,7 +224,7 @@ describe("The applier of committed Raft entries", () => {
     assert.deepEqual([state.store.currentRevision, seen], [before + 6, ["outdated"]]);
   });
 
-  it("notifies its listener of empty entries, lease grants and lease revocations", () => {
+  it("notifies the member of empty entries, lease grants and lease revocations", () => {
     const { seen, apply, command } = setUp();
     apply(entryType.normal, Buffer.alloc(0));
     command({ kind: "leaseGrant", id: 9n, ttl: 20, leaseTimeMs: 0 });

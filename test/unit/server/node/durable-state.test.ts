@@ -5,7 +5,7 @@ import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { authChange } from "../../../../src/server/auth/index.ts";
 import { DurableState } from "../../../../src/server/node/durable-state.ts";
-import { MemberChanges } from "../../../../src/server/node/membership/member-changes.ts";
+import { confChangeType } from "../../../../src/server/raft/index.ts";
 import type { Command, StateMachine } from "../../../../src/server/state/index.ts";
 import type { DiskEngine, EngineCheckpoint, SideChange } from "../../../../src/server/storage/index.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
@@ -27,13 +27,13 @@ async function startBothEngines(
 
 /** Adds a second voter that never starts, bypassing the rule that it joins as a learner first. */
 async function addAbsentVoter(node: NodeFixture["node"]): Promise<void> {
-  const { prepareOnLeader } = MemberChanges.prototype;
-  MemberChanges.prototype.prepareOnLeader = (type, _id, change) => ({ type, change });
-  try {
-    await node.memberAdd(["http://127.0.0.1:2390"], false);
-  } finally {
-    MemberChanges.prototype.prepareOnLeader = prepareOnLeader;
-  }
+  const change = {
+    peerUrls: ["http://127.0.0.1:2390"],
+    isPromotion: false,
+    learnersMax: 0,
+    isPendingVoter: false,
+  };
+  await node.proposer.proposeChange(confChangeType.addNode, 2n, change);
 }
 
 async function contentOf(fixture: NodeFixture): Promise<unknown> {
@@ -196,7 +196,10 @@ describe("A restarted member that was the only voter", () => {
       if (message === "starting an election") electionsMs.push(clock.nowMs());
     };
     // The second voter never starts, so this startup never completes.
-    const options = { log: { ...silentLogger, info }, isPreVote: false, isElectionTickAdvanced: false };
+    const options = {
+      log: { ...silentLogger, info },
+      settings: { isPreVote: false, isElectionTickAdvanced: false },
+    };
     const starting = startMember(fs, clock, 3, options, database);
     let hasStarted = false;
     const started = (): void => {

@@ -1,14 +1,13 @@
 import assert from "node:assert/strict";
 import type { TxnRequest, TxnResponse } from "../../../../src/codec/index.ts";
-import { silentLogger } from "../../../../src/lib/logger.ts";
 import { Lessor } from "../../../../src/server/lease/index.ts";
 import { Store } from "../../../../src/server/mvcc/index.ts";
 import { Applier } from "../../../../src/server/node/applier.ts";
 import { entryType } from "../../../../src/server/raft/index.ts";
 import { type Command, encodeCommand, StateMachine } from "../../../../src/server/state/index.ts";
 import { DiskEngine } from "../../../../src/server/storage/index.ts";
-import { SimClock } from "../../../simulation/environment/clock.ts";
 import { SimDiskDatabase } from "../../../simulation/environment/disk-database.ts";
+import { applyingNode } from "../../../simulation/members/log-member.ts";
 import { createState, digestOf } from "../../../simulation/members/state-member.ts";
 import { compareOf, deleteOf, op, putOf, txnOf, yieldControl } from "../mvcc/store-fixture.ts";
 
@@ -40,29 +39,9 @@ async function setUp() {
   const lessor = new Lessor();
   const state = new StateMachine(new Store({ engine, leases: lessor, yieldControl }), lessor);
   const results: unknown[] = [];
-  const none = (): void => {};
-  const applier = new Applier({
-    state,
-    clock: new SimClock(),
-    log: silentLogger,
-    incarnation,
-    slowMs: 1_000,
-    observer: undefined,
-    sink: {
-      matches: () => true,
-      cachedCommand: () => undefined,
-      takeForwardedCommand: () => undefined,
-      resolve: (_, result) => results.push(result),
-      reject: (_, error) => results.push(error.message),
-      confChange: none,
-      membersChanged: none,
-      emptyEntry: none,
-      leaseGranted: none,
-      leaseRevoked: none,
-      outdated: () => assert.fail("the log has no later incarnation"),
-      onBatchApplied: none,
-    },
-  });
+  const node = applyingNode(state, incarnation, ([, result]) => results.push(result));
+  node.proposer.beginIncarnation = () => assert.fail("the log has no later incarnation");
+  const applier = new Applier(node);
   const reference = createState();
   let index = 0;
   /** Applies the commands to both state machines and checks that their digests match. */

@@ -3,11 +3,10 @@
 import assert from "node:assert/strict";
 import type { PutRequest } from "../../../../src/codec/index.ts";
 import { EMPTY, fromUtf8 } from "../../../../src/lib/bytes.ts";
-import type { NodeOptions } from "../../../../src/server/node/index.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
 import { type CrashMode, SimFs } from "../../../simulation/environment/disk.ts";
 import type { SimDiskDatabase } from "../../../simulation/environment/disk-database.ts";
-import { type SimMember, startMember } from "../../../simulation/members/state-member.ts";
+import { type NodeChanges, type SimMember, startMember } from "../../../simulation/members/state-member.ts";
 
 const nextIteration = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
@@ -63,7 +62,7 @@ export class NodeFixture {
     return this.member.node;
   }
 
-  async start(changed: Partial<NodeOptions> = {}): Promise<void> {
+  async start(changed: NodeChanges = {}): Promise<void> {
     this.#passedMs += this.clock.nowMs();
     this.clock = new SlowClock(this.#passedMs);
     this.#member = await this.settle(
@@ -71,7 +70,7 @@ export class NodeFixture {
     );
   }
 
-  async restart(changed: Partial<NodeOptions> = {}): Promise<void> {
+  async restart(changed: NodeChanges = {}): Promise<void> {
     await this.settle(this.member.close());
     this.database = this.database?.reboot("clean", { seed: this.#starts });
     await this.start(changed);

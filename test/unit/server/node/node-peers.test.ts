@@ -63,7 +63,7 @@ describe("MemberNode in a cluster of three", () => {
     network = new ScriptedNetwork(() => fixture.clock);
     await fixture.start({
       network,
-      reconfiguration: { isStrict: false, learnersMax: 1 },
+      settings: { isStrictReconfig: false, learnersMax: 1 },
       bootstrap: [ID, OTHER, THIRD].map((nodeId) => ({
         type: confChangeType.addNode,
         nodeId,

@@ -178,7 +178,7 @@ describe("MemberNode as a single-member cluster", () => {
   });
 
   it("publishes a new name and new client URLs after a restart", async () => {
-    await fixture.restart({ name: "renamed" });
+    await fixture.restart({ settings: { name: "renamed" } });
     await fixture.settle(fixture.node.publish(["https://a:1", "https://b:2"]));
     const [member] = fixture.node.members();
     assert.deepEqual([member?.name, member?.clientUrls], ["renamed", ["https://a:1", "https://b:2"]]);
@@ -186,19 +186,19 @@ describe("MemberNode as a single-member cluster", () => {
 
   it("reports that a write does not fit only if it would fill the storage quota", async () => {
     assert.equal(fixture.node.fitsQuota(limits.quotaBytes), true);
-    await fixture.restart({ quotaBytes: 1_000 });
+    await fixture.restart({ settings: { quotaBytes: 1_000 } });
     const { sizeBytes } = fixture.node.kv.stats();
     assert.equal(fixture.node.fitsQuota(999 - sizeBytes), true);
     assert.equal(fixture.node.quotaRejections, 0);
     assert.equal(fixture.node.fitsQuota(1_000 - sizeBytes), false);
     assert.equal(fixture.node.quotaRejections, 1);
     assert.equal(fixture.node.fitsQuota(0), true);
-    await fixture.restart({ quotaBytes: Number.POSITIVE_INFINITY });
+    await fixture.restart({ settings: { quotaBytes: Number.POSITIVE_INFINITY } });
     assert.equal(fixture.node.fitsQuota(Number.MAX_SAFE_INTEGER), true);
   });
 
   it("counts leases and alarms against the quota", async () => {
-    await fixture.restart({ quotaBytes: 10_000 });
+    await fixture.restart({ settings: { quotaBytes: 10_000 } });
     const before = fixture.node.usedBytes;
     for (let id = 1n; id <= 50n; id++) await fixture.settle(fixture.node.leaseGrant(id, 60));
     assert.equal(fixture.node.usedBytes, before + 50 * leaseCostBytes);
@@ -224,7 +224,10 @@ describe("MemberNode as a single-member cluster", () => {
     const note = (text: string): void => {
       lines.push(text);
     };
-    await fixture.restart({ slowApplyMs: 100, log: { debug: note, info: note, warn: note, error: note } });
+    await fixture.restart({
+      settings: { slowApplyMs: 100 },
+      log: { debug: note, info: note, warn: note, error: note },
+    });
     await fixture.settle(fixture.put("a"));
     assert.equal(fixture.node.stats().slowApplies, 0);
     fixture.clock.stepMs = 150;
@@ -245,12 +248,12 @@ describe("The log that MemberNode recovers at a restart", () => {
       return process.memoryUsage().arrayBuffers;
     };
     const fixture = new NodeFixture();
-    const settings = { snapshotEntriesMin: Number.POSITIVE_INFINITY };
-    await fixture.start(settings);
+    const settings = { snapshotCount: Number.POSITIVE_INFINITY };
+    await fixture.start({ settings });
     const rejected = "x".repeat(100_000);
     for (let i = 0; i < 300; i++) await assert.rejects(fixture.settle(fixture.put("a", rejected, 99n)));
     const before = await buffersBytes();
-    await fixture.restart(settings);
+    await fixture.restart({ settings });
     const grown = (await buffersBytes()) - before;
     assert.ok(grown < 15_000_000, `memory grew by ${grown} bytes for a log of 30 MB`);
     assert.equal(fixture.node.kv.currentRevision, 1);
@@ -337,7 +340,7 @@ describe("Leases on a MemberNode with the smallest --max-request-bytes", () => {
 
   beforeEach(async () => {
     fixture = new NodeFixture();
-    await fixture.start({ requestSizeBytesMax: limits.requestSizeBytesMin });
+    await fixture.start({ settings: { requestSizeBytesMax: limits.requestSizeBytesMin } });
     for (const id of ids) await fixture.settle(fixture.node.leaseGrant(id, 20));
   });
 

@@ -22,6 +22,7 @@ import {
   type SnapshotMetadata,
 } from "../../../../src/server/raft/index.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
+import { partialNode } from "../../../support/partial-node.ts";
 
 const ID = 7n;
 
@@ -78,39 +79,34 @@ function setUp(options: { raw?: RawNode; nowStepMs?: number; entriesKept?: numbe
     applying: undefined as Promise<void> | undefined,
     heldUp: undefined as Promise<void> | undefined,
   };
-  const loop = new RaftLoop({
-    raw,
-    stable,
-    writer: log,
+  const node = partialNode({
+    memberId: ID,
+    settings: { snapshotCatchUpEntries: options.entriesKept ?? 0 },
     clock,
-    appliedLogBytesMax: limits.appliedLogBytesMax,
-    sink: {
-      applyCommitted(entries) {
-        if (control.applyFails !== undefined) throw control.applyFails;
-        for (const entry of entries) {
-          applied.push(entry);
-          if (entry.type === entryType.confChange) raw.applyConfChange(decodeConfChange(entry.data));
-        }
-        return control.applying;
-      },
-      readIndexConfirmed: (states) => reads.push(...states),
-      leaderChanged: () => {
-        counts.leaderChanges++;
-      },
-      beforeCycle: () => {
-        counts.cycles++;
-      },
-      beforeReady: () => control.heldUp,
-      send: (messages) => sent.push(...messages),
-      sendSnapshot: (message) => sent.push(message),
+    raft: raw,
+    stableLog: stable,
+    wal: log,
+    state: { membership: { size: 3 } },
+    network: { send: (messages) => sent.push(...messages) },
+    snapshotTransfer: {
+      send: (message) => sent.push(message),
       install: (metadata) => installs.start(metadata),
     },
-    memberId: ID,
-    durableCommit: 0,
-    changeIndex: 0,
-    entriesKept: () => options.entriesKept ?? 0,
-    onFailure: (error) => failures.push(error),
+    proposer: { proposeQueued: () => counts.cycles++ },
+    reads: { startNextRound() {}, onReadIndexConfirmed: (states) => reads.push(...states) },
+    failpoints: { beforeReady: () => control.heldUp },
+    applyCommitted(entries) {
+      if (control.applyFails !== undefined) throw control.applyFails;
+      for (const entry of entries) {
+        applied.push(entry);
+        if (entry.type === entryType.confChange) raw.applyConfChange(decodeConfChange(entry.data));
+      }
+      return control.applying;
+    },
+    leaderChanged: () => counts.leaderChanges++,
+    fail: (error) => failures.push(error),
   });
+  const loop = new RaftLoop(node, { hardState: emptyHardState, entries: [] });
   const texts = (): string[] =>
     applied.filter((entry) => entry.data.length > 0).map((entry) => Buffer.from(entry.data).toString());
   /** Runs cycles and completes writes until there is no work left. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { decodeOwnReads, encodeReadContext } from "../../../../src/server/node/read-context.ts";
+import { decodeOwnReads, encodeReadContext } from "../../../../src/server/node/read-index.ts";
 
 const nonces = fc.integer({ min: 0, max: 0xffff_ffff });
 const contexts = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });

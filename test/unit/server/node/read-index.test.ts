@@ -1,20 +1,28 @@
 import assert from "node:assert/strict";
-import { ReadIndexQueue } from "../../../../src/server/node/read-index.ts";
+import { encodeReadContext, ReadIndexQueue } from "../../../../src/server/node/read-index.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
+import { partialNode } from "../../../support/partial-node.ts";
+
+const NONCE = 77;
+const contextOf = (request: number): Uint8Array => encodeReadContext(NONCE, request);
 
 function setUp() {
   const clock = new SimClock();
-  const fixture = { hasLeader: true, applied: 5, requested: [] as number[] };
-  const reads: ReadIndexQueue = new ReadIndexQueue({
+  const fixture = { hasLeader: true, appliedIndex: 5, requested: [] as Uint8Array[] };
+  const node = partialNode({
     clock,
-    requestReadIndex: (context) => {
-      fixture.requested.push(context);
-      return fixture.hasLeader;
+    prng: { below: () => NONCE },
+    state: fixture,
+    raft: {
+      readIndex: (context) => {
+        fixture.requested.push(context);
+        return fixture.hasLeader;
+      },
     },
-    appliedIndex: () => fixture.applied,
-    wake: () => clock.defer(() => reads.startNextRound()),
-    timeoutMs: 2000,
+    raftLoop: { wake: () => clock.defer(() => reads.startNextRound()) },
+    requestTimeoutMs: 2000,
   });
+  const reads: ReadIndexQueue = new ReadIndexQueue(node);
   return { clock, fixture, reads };
 }
 
@@ -62,7 +70,7 @@ describe("The queue of linearizable reads that wait for a Raft ReadIndex", () =>
     clock.runDeferred();
     reads.onReadIndexConfirmed([{ index: 8, context: fixture.requested[0]! }]);
     assert.equal(await outcome(read), "pending");
-    fixture.applied = 8;
+    fixture.appliedIndex = 8;
     reads.completeRoundIfApplied();
     assert.equal(await outcome(read), "done");
   });
@@ -71,10 +79,10 @@ describe("The queue of linearizable reads that wait for a Raft ReadIndex", () =>
     const { clock, fixture, reads } = setUp();
     const read = reads.waitForReadIndex();
     clock.advance(600);
-    assert.deepEqual(fixture.requested, [1, 2]);
-    reads.onReadIndexConfirmed([{ index: 1, context: 99 }]);
+    assert.deepEqual(fixture.requested, [contextOf(1), contextOf(2)]);
+    reads.onReadIndexConfirmed([{ index: 1, context: contextOf(99) }]);
     assert.equal(await outcome(read), "pending");
-    reads.onReadIndexConfirmed([{ index: 5, context: 1 }]);
+    reads.onReadIndexConfirmed([{ index: 5, context: contextOf(1) }]);
     assert.equal(await outcome(read), "done");
     assert.equal(reads.slowTotal, 1);
   });

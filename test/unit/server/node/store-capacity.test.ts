@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { UsageError } from "../../../../src/lib/errors.ts";
-import type { NodeOptions } from "../../../../src/server/node/index.ts";
+import { defaultConfig } from "../../../../src/server/config/index.ts";
+import type { NodeSettings } from "../../../../src/server/node/index.ts";
 import { assertReceivable, snapshotSizeCheck } from "../../../../src/server/node/store-capacity.ts";
 import { decodeStateChunk } from "../../../../src/server/state/index.ts";
 import { MemoryEngine } from "../../../../src/server/storage/index.ts";
@@ -9,16 +10,17 @@ import { SimDiskDatabase } from "../../../simulation/environment/disk-database.t
 import { NodeFixture } from "./node-fixture.ts";
 
 const memory = {
+  ...defaultConfig().memory,
   storeBytes: 100_000,
   loadableBytes: 300_000,
   catchUpLogBytes: 1_000_000,
   proposalBytes: 1_000_000,
   adviceFor: (storeBytes: number) => `Add memory for ${storeBytes}.`,
-} satisfies NodeOptions["memory"];
+};
 
-async function started(changed: Partial<NodeOptions>, database?: SimDiskDatabase): Promise<NodeFixture> {
+async function started(settings: Partial<NodeSettings>, database?: SimDiskDatabase): Promise<NodeFixture> {
   const fixture = new NodeFixture(undefined, database);
-  await fixture.start(changed);
+  await fixture.start({ settings });
   return fixture;
 }
 
@@ -38,7 +40,7 @@ async function compact(fixture: NodeFixture): Promise<void> {
 
 describe("A member with limited memory", () => {
   it("keeps its memory use bounded while replaying a log whose total writes would not fit in memory", async () => {
-    const fixture = await started({ snapshotEntriesMin: 1_000_000 });
+    const fixture = await started({ snapshotCount: 1_000_000 });
     for (let round = 0; round < 12; round++) {
       await putKeys(fixture, 10, "x".repeat(100_000));
       await compact(fixture);
@@ -53,7 +55,7 @@ describe("A member with limited memory", () => {
       peakBytes = Math.max(peakBytes, result.sizeBytes);
       return result;
     };
-    await fixture.restart({ memory: observed }).finally(() => {
+    await fixture.restart({ settings: { memory: observed } }).finally(() => {
       MemoryEngine.prototype.stats = stats;
     });
     assert.ok(peakBytes > storeBytes && peakBytes < 4 * storeBytes, `${peakBytes} bytes at the peak`);
@@ -69,8 +71,8 @@ describe("A member with limited memory", () => {
   });
 
   it("stops with a hint to add memory if its live keys do not fit", async () => {
-    const failures: Error[] = [];
-    const fixture = await started({ memory, onFatal: (error) => failures.push(error) });
+    const fixture = await started({ memory });
+    const { failures } = fixture.member;
     await putKeys(fixture, 4, "x".repeat(100_000));
     await assert.rejects(fixture.settle(fixture.put("more")), /stopped/);
     assert.ok(failures[0] instanceof UsageError);
@@ -96,10 +98,10 @@ describe("A member with limited memory", () => {
     );
   });
 
-  it("notifies a listener when its store grows, so that the storage quota can be checked", async () => {
+  it("notifies the quota monitor when its store grows", async () => {
     const fixture = await started({});
     let reports = 0;
-    fixture.node.onGrown = () => reports++;
+    Object.assign(fixture.node, { quotaMonitor: { onGrown: () => reports++ } });
     await fixture.settle(fixture.put("key"));
     await compact(fixture);
     assert.equal(reports, 1);

@@ -14,7 +14,7 @@ for (const hasDatabase of [false, true]) {
     let cluster: ScriptedCluster;
 
     async function begin(founders: bigint[], isUpgraded = true): Promise<void> {
-      const node = { snapshotEntriesMin: 10, snapshotLogBytesMin: 1, catchUpEntries: 2 };
+      const node = { settings: { snapshotCount: 10, snapshotLogBytesMin: 1, snapshotCatchUpEntries: 2 } };
       cluster = new ScriptedCluster(founders, () => ({ hasDatabase, node }));
       await cluster.begin();
       if (isUpgraded) await upgrade();

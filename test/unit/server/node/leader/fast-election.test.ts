@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { FastElection } from "../../../../../src/server/node/leader/fast-election.ts";
 import { emptyConfState, type RawNode, role } from "../../../../../src/server/raft/index.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
+import { partialNode } from "../../../../support/partial-node.ts";
 
 const SLOT_MS = 100;
 
@@ -20,13 +21,9 @@ function setUp(memberId: bigint, options: { voters?: bigint[]; leader?: bigint }
       events.push(`campaign at ${clock.nowMs()}`);
     },
   };
-  const election = new FastElection({
-    memberId,
-    raw: raw as unknown as RawNode,
-    clock,
-    wake: () => undefined,
-    slotMs: SLOT_MS,
-  });
+  const election = new FastElection(
+    partialNode({ memberId, raft: raw, clock, settings: { heartbeatIntervalMs: SLOT_MS } }),
+  );
   return { election, raw, clock, events };
 }
 

@@ -2,13 +2,19 @@ import assert from "node:assert/strict";
 import { type ErrorName, RequestError } from "../../../../../src/lib/errors.ts";
 import { LeaderForwarding } from "../../../../../src/server/node/leader/leader-forwarding.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
+import { partialNode } from "../../../../support/partial-node.ts";
 
 function setUp() {
   const clock = new SimClock();
   const raw = { isLeader: false, leader: 0n };
-  const state = { isEnded: false };
-  const isEnded = (): boolean => state.isEnded;
-  const forwarding = new LeaderForwarding({ raw, clock, timeoutMs: 100, retryMs: 10, isEnded });
+  const state = {
+    isEnded: false,
+    raft: raw,
+    clock,
+    requestTimeoutMs: 100,
+    settings: { heartbeatIntervalMs: 10 },
+  };
+  const forwarding = new LeaderForwarding(partialNode(state));
   const requested: string[] = [];
   const here = async (): Promise<string> => {
     requested.push("here");

@@ -4,6 +4,7 @@ import { confChangeType, type RawNode } from "../../../../../src/server/raft/ind
 import { encodePeerUrls } from "../../../../../src/server/state/index.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 import { createState } from "../../../../simulation/members/state-member.ts";
+import { partialNode } from "../../../../support/partial-node.ts";
 
 function setUp() {
   const clock = new SimClock();
@@ -39,15 +40,14 @@ function setUp() {
     }),
   };
   const connected = new Set([2n, 3n, 4n]);
-  const transfer = new LeaderTransfer({
-    memberId: 1n,
-    raw: raw as unknown as RawNode,
-    membership,
-    clock,
-    wake: () => {},
-    connectedSinceMs: (member) => (connected.has(member) ? 0 : undefined),
-    pollMs: 10,
-  });
+  const transfer = new LeaderTransfer(
+    partialNode({
+      raft: raw as unknown as RawNode,
+      state: { membership },
+      clock,
+      network: { connectedSinceMs: (member) => (connected.has(member) ? 0 : undefined) },
+    }),
+  );
   const pass = async (durationMs: number): Promise<void> => {
     for (let passed = 0; passed < durationMs; passed += 10) {
       clock.advance(10);

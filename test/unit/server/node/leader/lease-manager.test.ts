@@ -2,13 +2,13 @@ import assert from "node:assert/strict";
 import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { RequestError } from "../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
-import { silentLogger } from "../../../../../src/lib/logger.ts";
 import type { Lessor } from "../../../../../src/server/lease/index.ts";
 import { LeaseManager } from "../../../../../src/server/node/leader/lease-manager.ts";
 import { type Entry, entryType } from "../../../../../src/server/raft/index.ts";
 import { type Command, encodeCommand } from "../../../../../src/server/state/index.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 import { createState } from "../../../../simulation/members/state-member.ts";
+import { partialNode } from "../../../../support/partial-node.ts";
 
 function setUp() {
   const clock = new SimClock();
@@ -18,7 +18,7 @@ function setUp() {
   const fixture = {
     rejection: undefined as Error | undefined,
     lost: undefined as Error | undefined,
-    isLeader: true,
+    lessor,
     /** The entries in the leader's log, from index 1. The fixture does not apply them. */
     entries: [] as Entry[],
     appliedIndex: 0,
@@ -35,27 +35,22 @@ function setUp() {
     if (command.kind === "leaseRevoke") manager.revokeApplied(command.request.id);
     return result;
   }) as never;
-  const manager: LeaseManager = new LeaseManager({
-    lessor,
-    clock,
-    log: silentLogger,
-    propose,
-    proposeAsLeader: propose,
-    readBarrier: async () => {
-      await fixture.confirmation;
-      if (fixture.lost !== undefined) throw fixture.lost;
-    },
-    isDiskBlocked: () => false,
-    isLeaderOf: () => fixture.isLeader,
-    unappliedLog: {
-      appliedIndex: () => fixture.appliedIndex,
-      entriesAfter: (index) => fixture.entries.slice(index),
-    },
+  const node = partialNode({
     memberId: 0x1234n,
-    minTtlSeconds: 2,
-    timeoutMs: 7_000,
-    requestSizeBytesMax: limits.requestSizeBytesMax,
+    electionTicks: 10,
+    clock,
+    state: fixture,
+    raft: { isLeader: true, term: 1, entriesAfter: (index) => fixture.entries.slice(index) },
+    proposer: { propose, proposeAsLeader: propose },
+    reads: {
+      waitForReadIndex: async () => {
+        await fixture.confirmation;
+        if (fixture.lost !== undefined) throw fixture.lost;
+      },
+    },
+    diskProgress: { isBlocked: false },
   });
+  const manager: LeaseManager = new LeaseManager(node);
   manager.promote(1);
   const pass = async (durationMs: number): Promise<void> => {
     for (let passed = 0; passed < durationMs; passed += 100) {
@@ -119,7 +114,7 @@ describe("LeaseManager", () => {
     await manager.grant(1n, 6);
     for (let i = 0; i < 20; i++) {
       await pass(2_000);
-      assert.equal(await settle(manager.renew(1n)), 6);
+      assert.equal(await settle(manager.renewAsLeader(1n)), 6);
     }
     assert.equal(lessor.has(1n), true);
     assert.equal(kinds("leaseFloat"), 1);
@@ -128,7 +123,7 @@ describe("LeaseManager", () => {
   it("writes one Raft log entry for several leases that are first renewed in the same event-loop iteration", async () => {
     const { manager, settle, kinds } = setUp();
     for (const id of [1n, 2n, 3n]) await manager.grant(id, 60);
-    const renewals = [1n, 2n, 3n].map((id) => manager.renew(id));
+    const renewals = [1n, 2n, 3n].map((id) => manager.renewAsLeader(id));
     assert.deepEqual(await settle(Promise.all(renewals)), [60, 60, 60]);
     assert.equal(kinds("leaseFloat"), 1);
   });
@@ -144,11 +139,11 @@ describe("LeaseManager", () => {
 
   it("returns TTL 0 when renewing an unknown lease or a lease that has just expired", async () => {
     const { manager, clock, pass, settle } = setUp();
-    assert.equal(await manager.renew(99n), 0);
+    assert.equal(await manager.renewAsLeader(99n), 0);
     await manager.grant(1n, 2);
     await pass(1_900);
     clock.advance(150);
-    const late = manager.renew(1n);
+    const late = manager.renewAsLeader(1n);
     await pass(1_000);
     assert.equal(await settle(late), 0);
   });
@@ -158,7 +153,7 @@ describe("LeaseManager", () => {
     await manager.grant(1n, 2);
     fixture.rejection = new RequestError("timeout");
     await pass(2_600);
-    const waiting = manager.renew(1n);
+    const waiting = manager.renewAsLeader(1n);
     waiting.catch(() => {});
     await pass(7_200);
     await assert.rejects(waiting, /timed out/);
@@ -218,13 +213,13 @@ describe("LeaseManager", () => {
   it("writes a renewal to the Raft log if an earlier proposal to record the lease's expiry time has timed out and may still be applied", async () => {
     const { manager, lessor, proposed, fixture, pass, settle, kinds } = setUp();
     await manager.grant(1n, 10);
-    await settle(manager.renew(1n));
+    await settle(manager.renewAsLeader(1n));
     assert.equal(kinds("leaseFloat"), 1);
     fixture.rejection = new RequestError("timeout");
     await pass(6_000);
     fixture.rejection = undefined;
     const tick = proposed.findLast((command) => command.kind === "leaseTick")!;
-    const renewal = manager.renew(1n);
+    const renewal = manager.renewAsLeader(1n);
     lessor.tick(tick);
     assert.equal(await settle(renewal), 10);
     assert.equal(kinds("leaseFloat"), 2);
@@ -235,12 +230,12 @@ describe("LeaseManager", () => {
     for (const code of ["tooManyRequests", "notLeader", "requestTooLarge", "leaderChanged"] as const) {
       const { manager, fixture, pass, settle, kinds } = setUp();
       await manager.grant(1n, 10);
-      await settle(manager.renew(1n));
+      await settle(manager.renewAsLeader(1n));
       fixture.rejection = new RequestError(code);
       await pass(6_000);
       assert.ok(kinds("leaseTick") > 0);
       fixture.rejection = undefined;
-      assert.equal(await settle(manager.renew(1n)), 10, code);
+      assert.equal(await settle(manager.renewAsLeader(1n)), 10, code);
       assert.equal(kinds("leaseFloat"), 1, code);
     }
   });
@@ -249,7 +244,7 @@ describe("LeaseManager", () => {
     const { manager, lessor, settle, kinds } = setUp();
     const ids = Array.from({ length: limits.leasesPerCommandMax + 1 }, (_, i) => BigInt(i + 1));
     for (const id of ids) lessor.grant(id, 60, 0);
-    const results = await settle(Promise.all(ids.map((id) => manager.renew(id))));
+    const results = await settle(Promise.all(ids.map((id) => manager.renewAsLeader(id))));
     assert.deepEqual(new Set(results), new Set([60]));
     assert.equal(kinds("leaseFloat"), 2);
   });
@@ -263,18 +258,18 @@ describe("LeaseManager", () => {
     assert.equal((await manager.grant(2n, 10)).id, 2n);
     const granted = [...lessor.openSnapshot().leases].find(({ id }) => id === 2n);
     assert.deepEqual(granted, { id: 2n, ttlSeconds: 10, deadlineMs: undefined });
-    await assert.rejects(manager.renew(1n), /not a primary lessor/);
+    await assert.rejects(manager.renewAsLeader(1n), /not a primary lessor/);
   });
 
   it("completes a renewal only if a quorum confirms its leadership", async () => {
     const { manager, settle, fixture } = setUp();
     await manager.grant(1n, 10);
-    await settle(manager.renew(1n));
+    await settle(manager.renewAsLeader(1n));
     fixture.lost = new RequestError("leaderChanged");
-    await assert.rejects(settle(manager.renew(1n)), /leader changed/);
-    await assert.rejects(settle(manager.renew(7n)), /leader changed/);
+    await assert.rejects(settle(manager.renewAsLeader(1n)), /leader changed/);
+    await assert.rejects(settle(manager.renewAsLeader(7n)), /leader changed/);
     fixture.lost = undefined;
-    assert.equal(await settle(manager.renew(1n)), 10);
+    assert.equal(await settle(manager.renewAsLeader(1n)), 10);
   });
 
   it("counts a renewed lease's TTL from the time of the response, even if confirming leadership delayed that response", async () => {
@@ -282,7 +277,7 @@ describe("LeaseManager", () => {
     await manager.grant(1n, 4);
     const confirmed = createDeferred<void>();
     fixture.confirmation = confirmed.promise;
-    const renewal = manager.renew(1n);
+    const renewal = manager.renewAsLeader(1n);
     await pass(3_000);
     confirmed.resolve();
     assert.equal(await settle(renewal), 4);
@@ -295,10 +290,10 @@ describe("LeaseManager", () => {
   it("keeps a renewed lease's full TTL after a leader change, even if its old expiry time was written to the Raft log during the renewal", async () => {
     const { clock, manager, lessor, fixture, pass, settle, kinds } = setUp();
     await manager.grant(1n, 20);
-    await settle(manager.renew(1n));
+    await settle(manager.renewAsLeader(1n));
     const confirmed = createDeferred<void>();
     fixture.confirmation = confirmed.promise;
-    const renewal = manager.renew(1n);
+    const renewal = manager.renewAsLeader(1n);
     // The scan that extends leases with a renewal in flight has not run, as after a pause of the process.
     manager.stop();
     await pass(9_500);
@@ -315,7 +310,7 @@ describe("LeaseManager", () => {
   it("gives a recently renewed lease its full TTL again only when the member becomes leader in a new term", async () => {
     const { manager, clock, settle, lessor } = setUp();
     await manager.grant(1n, 10);
-    await settle(manager.renew(1n));
+    await settle(manager.renewAsLeader(1n));
     clock.advance(3_000);
     manager.promote(1);
     assert.equal(lessor.timeToLive(1n, clock.nowMs(), false)?.ttlSeconds, 7);
@@ -347,14 +342,14 @@ describe("LeaseManager", () => {
     clock.runDeferred();
     assert.equal(lessor.takeOver(0), false);
     assert.ok(iterations >= 4, `${iterations} event-loop iterations`);
-    const first = manager.leases();
+    const first = manager.list();
     const others: Promise<bigint[]>[] = [];
     let isListed = false;
     first.then(() => {
       isListed = true;
     });
     for (iterations = 0; !isListed; iterations++) {
-      if (iterations === 1) others.push(manager.leases(), manager.leases());
+      if (iterations === 1) others.push(manager.list(), manager.list());
       clock.runDeferred();
       await new Promise((resolve) => setImmediate(resolve));
     }
@@ -384,14 +379,14 @@ describe("LeaseManager", () => {
     await manager.grant(1n, 100);
     await manager.grant(2n, 10);
     await pass(3_000);
-    assert.deepEqual(await manager.timeToLive(1n, true), {
+    assert.deepEqual(await manager.timeToLiveAsLeader(1n, true), {
       header: undefined,
       id: 1n,
       ttl: 97,
       grantedTtl: 100,
       keys: [],
     });
-    assert.equal((await manager.timeToLive(3n, false)).ttl, -1);
-    assert.deepEqual(await settle(manager.leases()), [2n, 1n]);
+    assert.equal((await manager.timeToLiveAsLeader(3n, false)).ttl, -1);
+    assert.deepEqual(await settle(manager.list()), [2n, 1n]);
   });
 });

@@ -1,15 +1,14 @@
 import assert from "node:assert/strict";
 import { RequestError } from "../../../../../src/lib/errors.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
-import {
-  type AutoCompactionPolicy,
-  AutoCompactor,
-} from "../../../../../src/server/node/maintenance/auto-compactor.ts";
+import type { NodeSettings } from "../../../../../src/server/node/index.ts";
+import { AutoCompactor } from "../../../../../src/server/node/maintenance/auto-compactor.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
+import { partialNode } from "../../../../support/partial-node.ts";
 
 const minuteMs = 60_000;
 
-function setUp(policy: AutoCompactionPolicy) {
+function setUp(autoCompaction: NodeSettings["autoCompaction"]) {
   const clock = new SimClock();
   const compacted: number[] = [];
   const fixture = {
@@ -19,14 +18,13 @@ function setUp(policy: AutoCompactionPolicy) {
     kv: { currentRevision: 1, compactRevision: 0 },
     error: undefined as Error | undefined,
   };
-  const node = Object.assign(fixture, {
-    propose: async (command: { kind: string; request?: { revision: number } }) => {
-      if (fixture.error !== undefined) throw fixture.error;
-      fixture.kv.compactRevision = command.request!.revision;
-      compacted.push(fixture.kv.compactRevision);
-    },
-  });
-  const compactor = new AutoCompactor(node as never, policy, clock, silentLogger);
+  const propose = async ({ request }: { request: { revision: number } }) => {
+    if (fixture.error !== undefined) throw fixture.error;
+    fixture.kv.compactRevision = request.revision;
+    compacted.push(fixture.kv.compactRevision);
+  };
+  const parts = { clock, settings: { autoCompaction }, proposer: { propose: propose as never } };
+  const compactor = new AutoCompactor(partialNode(Object.assign(fixture, parts)), silentLogger);
   compactor.start();
   /** Advances the clock, with one write per minute. */
   const pass = async (minutes: number) => {

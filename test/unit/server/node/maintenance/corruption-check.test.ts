@@ -4,6 +4,7 @@ import { RequestError } from "../../../../../src/lib/errors.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { CorruptionCheck } from "../../../../../src/server/node/maintenance/corruption-check.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
+import { partialNode } from "../../../../support/partial-node.ts";
 
 interface HashResponse {
   readonly hash: number;
@@ -14,12 +15,16 @@ interface HashResponse {
  * Creates the check on member 1, the leader. `others` holds each peer's response, or undefined for a peer
  * that times out.
  */
-function setUp(others: Record<string, HashResponse | undefined>) {
+function setUp(
+  others: Record<string, HashResponse | undefined>,
+  periodic = { contentMs: 0, compactionMs: 0 },
+) {
   const clock = new SimClock();
   const raised: bigint[] = [];
   const requested: number[] = [];
   const fixture = {
-    memberId: 1n,
+    clock,
+    settings: { corruptionChecks: periodic },
     leaderId: 1n,
     kv: {
       currentRevision: 50,
@@ -29,19 +34,25 @@ function setUp(others: Record<string, HashResponse | undefined>) {
         return { hash: 7, compactRevision: 20, hashRevision };
       },
     },
-    members: () => [1n, ...Object.keys(others).map(BigInt)].map((id) => ({ id })),
-    alarms: () => raised.map((memberId) => ({ memberId, alarm: alarmType.corrupt })),
-    readBarrier: async () => {},
-    hashOf: async (member: bigint, hashRevision: number) => {
-      const response = others[String(member)];
-      if (response === undefined) throw new RequestError("timeout");
-      return { ...response, hashRevision };
+    state: {
+      membership: { list: () => [1n, ...Object.keys(others).map(BigInt)].map((id) => ({ id })) },
+      alarms: { list: () => raised.map((memberId) => ({ memberId, alarm: alarmType.corrupt })) },
     },
-    propose: async ({ request }: { request: { memberId: bigint } }) => {
-      raised.push(request.memberId);
+    reads: { waitForReadIndex: async () => {} },
+    peerRpc: {
+      hashOf: async (member: bigint, hashRevision: number) => {
+        const response = others[String(member)];
+        if (response === undefined) throw new RequestError("timeout");
+        return { ...response, hashRevision };
+      },
+    },
+    proposer: {
+      propose: async ({ request }: { request: { memberId: bigint } }) => {
+        raised.push(request.memberId);
+      },
     },
   };
-  const check = new CorruptionCheck(fixture as never, clock, silentLogger);
+  const check = new CorruptionCheck(partialNode(fixture as never), silentLogger);
   const pass = async (ms: number): Promise<void> => {
     clock.advance(ms);
     for (let i = 0; i < 50; i++) await Promise.resolve();
@@ -62,10 +73,10 @@ describe("The corruption check that compares members' data hashes", () => {
 
   it("raises no alarm for a member that was removed during the comparison", async () => {
     const { check, raised, fixture } = setUp({ 2: same, 3: other });
-    const { hashOf } = fixture;
-    fixture.hashOf = async (...requested) => {
+    const { hashOf } = fixture.peerRpc;
+    fixture.peerRpc.hashOf = async (...requested) => {
       const response = await hashOf(...requested);
-      fixture.members = () => [{ id: 1n }, { id: 2n }];
+      fixture.state.membership.list = () => [{ id: 1n }, { id: 2n }];
       return response;
     };
     await check.compareContent();
@@ -102,8 +113,8 @@ describe("The corruption check that compares members' data hashes", () => {
 
   it("raises no alarm if the store is compacted up to the hashed revision while the check runs", async () => {
     const { check, raised, fixture } = setUp({ 2: same, 3: other });
-    const { hashOf } = fixture;
-    fixture.hashOf = async (...requested) => {
+    const { hashOf } = fixture.peerRpc;
+    fixture.peerRpc.hashOf = async (...requested) => {
       fixture.kv.compactRevision = 50;
       return await hashOf(...requested);
     };
@@ -114,20 +125,20 @@ describe("The corruption check that compares members' data hashes", () => {
   it("is retried at startup if the leader changes, but not if the member has been stopped", async () => {
     const { check, fixture, pass } = setUp({ 2: same, 3: same });
     let requested = 0;
-    fixture.readBarrier = async () => {
+    fixture.reads.waitForReadIndex = async () => {
       if (++requested < 3) throw new RequestError("leaderChanged");
     };
     const serves = check.assertMatchesPeers();
     for (let i = 0; i < 3; i++) await pass(100);
     await serves;
-    fixture.readBarrier = () => Promise.reject(new RequestError("stopped"));
+    fixture.reads.waitForReadIndex = () => Promise.reject(new RequestError("stopped"));
     await assert.rejects(check.assertMatchesPeers(), { code: "stopped" });
   });
 
   it("keeps asking for the hash of the latest compaction until every member has responded", async () => {
     const others: Record<string, HashResponse | undefined> = { 2: same, 3: undefined };
-    const { check, requested, fixture, pass } = setUp(others);
-    check.start({ contentMs: 0, compactionMs: 60_000 });
+    const { check, requested, fixture, pass } = setUp(others, { contentMs: 0, compactionMs: 60_000 });
+    check.start();
     await pass(60_000);
     others["3"] = same;
     await pass(60_000);
@@ -140,15 +151,15 @@ describe("The corruption check that compares members' data hashes", () => {
   });
 
   it("runs periodically, only on the leader, and runs again after an attempt has failed", async () => {
-    const { check, requested, fixture, pass } = setUp({ 2: same });
-    check.start({ contentMs: 1_000, compactionMs: 0 });
+    const { check, requested, fixture, pass } = setUp({ 2: same }, { contentMs: 1_000, compactionMs: 0 });
+    check.start();
     fixture.leaderId = 2n;
     await pass(1_000);
     assert.deepEqual(requested, []);
     fixture.leaderId = 1n;
-    fixture.readBarrier = () => Promise.reject(new RequestError("timeout"));
+    fixture.reads.waitForReadIndex = () => Promise.reject(new RequestError("timeout"));
     await pass(1_000);
-    fixture.readBarrier = async () => {};
+    fixture.reads.waitForReadIndex = async () => {};
     await pass(1_000);
     assert.deepEqual(requested, [50]);
     check.stop();

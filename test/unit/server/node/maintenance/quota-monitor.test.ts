@@ -4,6 +4,7 @@ import { alarmAction, alarmType } from "../../../../../src/codec/index.ts";
 import { type Logger, silentLogger } from "../../../../../src/lib/logger.ts";
 import { QuotaMonitor } from "../../../../../src/server/node/maintenance/quota-monitor.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
+import { partialNode } from "../../../../support/partial-node.ts";
 
 function setUp(isClearing = true, wasSet = false) {
   const remembered: boolean[] = [];
@@ -24,27 +25,29 @@ function setUp(isClearing = true, wasSet = false) {
     raised: [] as bigint[],
     error: undefined as Error | undefined,
     proposals: 0,
-    onQuotaRejected: () => {},
-    onGrown: () => {},
     get quotaUsedRatio(): number {
       return this.usedBytes / this.quotaBytes;
     },
   };
   const node = Object.assign(fixture, {
-    alarms: () => fixture.raised.map((memberId) => ({ memberId, alarm: alarmType.noSpace })),
-    isRemoved: (id: bigint) => fixture.removed.includes(id),
-    propose: async ({ request }: { request: { action: number; memberId: bigint } }) => {
-      fixture.proposals++;
-      if (fixture.error !== undefined) throw fixture.error;
-      fixture.raised = fixture.raised.filter((id) => id !== request.memberId);
-      if (request.action === alarmAction.activate) fixture.raised.push(request.memberId);
+    clock,
+    settings: { isQuotaAlarmClearing: isClearing },
+    state: {
+      alarms: { list: () => fixture.raised.map((memberId) => ({ memberId, alarm: alarmType.noSpace })) },
+      membership: { isRemoved: (id: bigint) => fixture.removed.includes(id) },
+    },
+    proposer: {
+      propose: async ({ request }: { request: { action: number; memberId: bigint } }) => {
+        fixture.proposals++;
+        if (fixture.error !== undefined) throw fixture.error;
+        fixture.raised = fixture.raised.filter((id) => id !== request.memberId);
+        if (request.action === alarmAction.activate) fixture.raised.push(request.memberId);
+      },
     },
   });
-  const monitor = new QuotaMonitor(node as never, {
-    clock,
-    log,
-    isClearing,
-    memory: { wasSet, set: (isFull) => remembered.push(isFull) },
+  const monitor = new QuotaMonitor(partialNode(node as never), log, {
+    wasSet,
+    set: (isFull) => remembered.push(isFull),
   });
   monitor.start();
   const check = async (sizeBytes: number): Promise<void> => {
@@ -61,10 +64,10 @@ function setUp(isClearing = true, wasSet = false) {
 
 describe("QuotaMonitor (NOSPACE alarm)", () => {
   it("raises the alarm once if this member's quota is filled by writes that clients sent to other members", async () => {
-    const { fixture, checkFiveTimes } = setUp();
+    const { fixture, monitor, checkFiveTimes } = setUp();
     for (const usedBytes of [999, 1_000, 1_100]) {
       fixture.usedBytes = usedBytes;
-      fixture.onGrown();
+      monitor.onGrown();
       await nextIteration();
       assert.deepEqual(fixture.raised, usedBytes < 1_000 ? [] : [1n]);
     }
@@ -117,10 +120,10 @@ describe("QuotaMonitor (NOSPACE alarm)", () => {
       [30, []],
       [70, [1n]],
     ] as const) {
-      const { fixture, check, checkFiveTimes } = setUp();
+      const { fixture, monitor, check, checkFiveTimes } = setUp();
       await check(850);
       fixture.quotaRejections++;
-      fixture.onQuotaRejected();
+      monitor.onQuotaRejected();
       for (let second = 0; second < seconds; second++) await check(850);
       fixture.raised = [1n];
       await checkFiveTimes(850);
@@ -155,16 +158,16 @@ describe("QuotaMonitor (NOSPACE alarm)", () => {
   });
 
   it("records on disk that the quota is full as soon as a write is rejected for lack of space", async () => {
-    const { fixture, check, remembered } = setUp();
+    const { fixture, monitor, check, remembered } = setUp();
     await check(700);
     fixture.quotaRejections++;
-    fixture.onQuotaRejected();
+    monitor.onQuotaRejected();
     assert.deepEqual(remembered, [true]);
     fixture.raised = [1n];
     for (let seconds = 1; seconds < 5; seconds++) await check(700);
     const cleared = check(700);
     fixture.quotaRejections++;
-    fixture.onQuotaRejected();
+    monitor.onQuotaRejected();
     await cleared;
     assert.deepEqual(remembered, [true], "the flag must stay set because the alarm is raised again");
   });

@@ -2,20 +2,23 @@ import assert from "node:assert/strict";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { ClusterVersionMonitor } from "../../../../../src/server/node/index.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
+import { partialNode } from "../../../../support/partial-node.ts";
 
 describe("ClusterVersionMonitor", () => {
   it("checks the cluster version at startup and periodically, and saves each change in the data directory", async () => {
     const clock = new SimClock();
-    const node = { clusterVersion: 0, polls: 0, raiseClusterVersion: () => void node.polls++ };
+    const node = { clusterVersion: 0, polls: 0 };
     const recorded: number[] = [];
     const warnings: string[] = [];
-    const monitor = new ClusterVersionMonitor(node, {
+    const context = partialNode({
+      state: node,
+      versionUpgrade: { proposeIfSupported: () => node.polls++ },
       clock,
       log: { ...silentLogger, warn: (text) => void warnings.push(text) },
-      recordVersion: async (version) => {
-        recorded.push(version);
-        if (version === 2) throw new Error("the disk is full");
-      },
+    });
+    const monitor = new ClusterVersionMonitor(context, async (version) => {
+      recorded.push(version);
+      if (version === 2) throw new Error("the disk is full");
     });
     monitor.start();
     assert.equal(node.polls, 1);

@@ -3,6 +3,7 @@ import { ClusterVersionUpgrade } from "../../../../../src/server/node/membership
 import { confChangeType } from "../../../../../src/server/raft/index.ts";
 import { clusterVersionKnown, encodePeerUrls } from "../../../../../src/server/state/index.ts";
 import { createState } from "../../../../simulation/members/state-member.ts";
+import { partialNode } from "../../../../support/partial-node.ts";
 
 const NEVER_STARTED = 4n;
 
@@ -25,16 +26,17 @@ function setUp(others: readonly bigint[], known: Readonly<Record<string, number>
     proposed: [] as number[],
     result: Promise.resolve(),
   };
-  const upgrade = new ClusterVersionUpgrade({
-    memberId: 1n,
-    raw: fixture.raw,
+  const proposeAsLeader = ({ version }: { version: number }) => {
+    fixture.proposed.push(version);
+    return fixture.result;
+  };
+  const node = partialNode({
+    raft: fixture.raw,
     state,
-    versionKnown: (id) => fixture.known.get(id),
-    propose: (version) => {
-      fixture.proposed.push(version);
-      return fixture.result;
-    },
+    network: { versionKnown: (id) => fixture.known.get(id) },
+    proposer: { proposeAsLeader: proposeAsLeader as never },
   });
+  const upgrade = new ClusterVersionUpgrade(node);
   return { ...fixture, fixture, upgrade };
 }
 

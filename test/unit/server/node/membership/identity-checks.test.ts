@@ -10,6 +10,7 @@ import {
 import { clusterFingerprintOf } from "../../../../../src/server/state/cluster-fingerprint.ts";
 import { encodeCommand, encodePeerUrls } from "../../../../../src/server/state/index.ts";
 import { createState } from "../../../../simulation/members/state-member.ts";
+import { partialNode } from "../../../../support/partial-node.ts";
 
 const id = { proposer: 1n, incarnationId: 50, sequence: 1 };
 const members = [1n, 2n, 3n].map(
@@ -29,15 +30,10 @@ function setUp(options: { readonly snapshotIndex?: number; readonly commit?: num
   state.membership.restore({ members, removed: [], pendingVoters: [] });
   const log = new MemoryLog();
   if (snapshotIndex > 0) log.reset(snapshotIndex, 4);
-  const checks = new IdentityChecks({
-    memberId: 1n,
-    state,
-    log,
-    recovered: {
-      hardState: { commit },
-      entries: [],
-      snapshot: snapshotIndex === 0 ? undefined : { index: snapshotIndex },
-    },
+  const checks = new IdentityChecks(partialNode({ state, stableLog: log }), {
+    hardState: { term: 0, vote: 0n, commit },
+    entries: [],
+    snapshot: snapshotIndex === 0 ? undefined : { ...state.position, index: snapshotIndex },
   });
   return { checks, state, log };
 }

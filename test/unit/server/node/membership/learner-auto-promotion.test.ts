@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { LearnerAutoPromotion } from "../../../../../src/server/node/membership/learner-auto-promotion.ts";
 import { confChangeType, type RaftStatus } from "../../../../../src/server/raft/index.ts";
 import { encodePeerUrls, encodeProposedChange } from "../../../../../src/server/state/index.ts";
 import { createState } from "../../../../simulation/members/state-member.ts";
+import { partialNode } from "../../../../support/partial-node.ts";
 
 /**
  * Creates a cluster in which member 1 leads. Member 2 is a pending voter that has caught up, serves and is
@@ -33,18 +33,21 @@ function setUp() {
     committed: 100,
     status: () => ({ peers: [{ id: 2n, match: fixture.match }] }) as unknown as RaftStatus,
   };
-  const voters = new LearnerAutoPromotion({
-    raw,
-    membership,
-    isConnected: () => fixture.isConnected,
-    promote: async () => {
-      fixture.promoted++;
-      if (fixture.failure !== undefined) throw fixture.failure;
-      const context = encodeProposedChange(promotion);
-      membership.applyConfChange({ type: addNode, nodeId: 2n, context });
+  const node = partialNode({
+    raft: raw,
+    state: { membership },
+    network: { connectedSinceMs: () => (fixture.isConnected ? 0 : undefined) },
+    memberChanges: {
+      promoteAsLeader: async () => {
+        fixture.promoted++;
+        if (fixture.failure !== undefined) throw fixture.failure;
+        const context = encodeProposedChange(promotion);
+        membership.applyConfChange({ type: addNode, nodeId: 2n, context });
+        return membership.list();
+      },
     },
-    log: silentLogger,
   });
+  const voters = new LearnerAutoPromotion(node);
   const runChecks = async (): Promise<number> => {
     for (let i = 0; i < 3; i++) {
       voters.promoteCaughtUp();

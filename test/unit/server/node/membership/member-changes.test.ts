@@ -7,6 +7,7 @@ import {
 } from "../../../../../src/server/raft/index.ts";
 import { encodeMemberChange, type MemberChange } from "../../../../../src/server/state/index.ts";
 import { createState } from "../../../../simulation/members/state-member.ts";
+import { partialNode } from "../../../../support/partial-node.ts";
 
 const { addNode, addLearnerNode, removeNode, updateNode } = confChangeType;
 const noCommandId = { proposer: 0n, incarnationId: 0, sequence: 0 };
@@ -44,24 +45,28 @@ function setUp(
     if (isStarted) membership.setAttributes(id, `m${id}`, []);
   }
   const proposed: [ConfChangeType, bigint][] = [];
-  const changes = new MemberChanges({
+  const peers = options.leads === false ? [] : members.map(({ id, match = 1_000 }) => ({ id, match }));
+  const connectedSinceMs = (id: bigint): number | undefined => {
+    const ageMs = members.find((member) => member.id === id)?.connectedForMs;
+    return ageMs === undefined ? undefined : -ageMs;
+  };
+  const node = partialNode({
     memberId: SELF,
-    membership,
-    isStrict: options.isStrict ?? true,
-    learnersMax: options.learnersMax ?? 1,
+    settings: { isStrictReconfig: options.isStrict ?? true, learnersMax: options.learnersMax ?? 1 },
+    state: { membership },
     newMemberId: () => 99n,
-    connectedForMs: (id) => members.find((member) => member.id === id)?.connectedForMs,
-    raftStatus: () =>
-      ({
-        peers: options.leads === false ? [] : members.map(({ id, match = 1_000 }) => ({ id, match })),
-      }) as unknown as RaftStatus,
-    propose: async (wanted, id, as) => {
-      const { type, change } = changes.prepareOnLeader(wanted, id, as);
-      proposed.push([type, id]);
-      put(type, id, change);
-      return membership.list();
+    network: { connectedSinceMs },
+    raft: { status: () => ({ peers }) as unknown as RaftStatus },
+    forwarding: { runAtMostOnce: (runLocally) => runLocally() },
+    proposer: {
+      proposeChange: async (type, id, change) => {
+        proposed.push([type, id]);
+        put(type, id, change);
+        return membership.list();
+      },
     },
   });
+  const changes = new MemberChanges(node);
   return { changes, proposed, membership };
 }
 

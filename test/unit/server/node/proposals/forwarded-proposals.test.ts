@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../../../../src/lib/bytes.ts";
 import {
   ForwardedProposals,
-  type ForwardedProposalsOptions,
   INCARNATION_JUMP_MAX,
 } from "../../../../../src/server/node/proposals/forwarded-proposals.ts";
 import {
@@ -21,6 +20,7 @@ import {
   type MemberChange,
 } from "../../../../../src/server/state/index.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
+import { type NodeParts, partialNode } from "../../../../support/partial-node.ts";
 import { RecordingLog } from "../../peer/peer-fixture.ts";
 import { putRequest } from "../node-fixture.ts";
 
@@ -69,17 +69,11 @@ const invalid: readonly (readonly [string, Entry])[] = [
 ];
 
 /** Creates the validator for member 1 of a cluster of three. */
-function createForwarded(options: Partial<ForwardedProposalsOptions> = {}): ForwardedProposals {
-  return new ForwardedProposals({
-    memberId: 1n,
-    clock: new SimClock(),
-    log: new RecordingLog(),
-    isLeader: () => false,
-    isMember: (id) => [1n, 2n, 3n].includes(id),
-    incarnationOf: () => 0,
-    isPending: () => false,
-    ...options,
-  });
+function createForwarded(parts: NodeParts = {}): ForwardedProposals {
+  const get = (id: bigint) =>
+    [1n, 2n, 3n].includes(id) ? { id, name: "", peerUrls: [], clientUrls: [], isLearner: false } : undefined;
+  const state = { membership: { get }, incarnationOf: () => 0, ...parts.state };
+  return new ForwardedProposals(partialNode({ raft: { isLeader: false }, ...parts, state }));
 }
 
 describe("ForwardedProposals", () => {
@@ -119,8 +113,8 @@ describe("ForwardedProposals", () => {
     const ahead = clock.wallMs() + 2 ** 42;
     const forwarded = createForwarded({
       clock,
-      incarnationOf: (member) => (member === 3n ? 2 ** 50 : 0),
-      isPending: ({ incarnationId, sequence }) => incarnationId === 7 && sequence === 5,
+      state: { incarnationOf: (member) => (member === 3n ? 2 ** 50 : 0) },
+      proposer: { isPending: ({ incarnationId, sequence }) => incarnationId === 7 && sequence === 5 },
     });
     const isAdmitted = (proposer: bigint, incarnationId: number, sequence = 1): boolean => {
       const id = { proposer, incarnationId, sequence };
@@ -149,12 +143,12 @@ describe("ForwardedProposals", () => {
   });
 
   it("caches a forwarded command in decoded form until it is applied, but only on the leader", () => {
-    let isLeader = false;
-    const forwarded = createForwarded({ isLeader: () => isLeader });
+    const raft = { isLeader: false };
+    const forwarded = createForwarded({ raft });
     const put = valid[0] as Entry;
     forwarded.filterMessages([proposal([put])]);
     assert.equal(forwarded.take(put.data), undefined, "a follower does not cache commands");
-    isLeader = true;
+    raft.isLeader = true;
     forwarded.filterMessages([proposal([put])]);
     assert.deepEqual(forwarded.take(put.data)?.command, { kind: "put", request: putRequest("a", "1") });
     assert.equal(forwarded.take(put.data), undefined);
@@ -169,7 +163,7 @@ describe("ForwardedProposals", () => {
   });
 
   it("limits the memory that it uses to cache forwarded commands, even if those commands are never applied", () => {
-    const forwarded = createForwarded({ isLeader: () => true });
+    const forwarded = createForwarded({ raft: { isLeader: true } });
     const large = (i: number): Entry =>
       command({ kind: "put", request: putRequest(`${i}`, "v".repeat(1_000_000)) });
     const entries = Array.from({ length: 60 }, (_, i) => large(i));

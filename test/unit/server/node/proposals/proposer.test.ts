@@ -7,6 +7,8 @@ import { Proposer } from "../../../../../src/server/node/proposals/proposer.ts";
 import { type ConfChange, confChangeType } from "../../../../../src/server/raft/index.ts";
 import { type Command, decodeCommand, decodeMemberChange } from "../../../../../src/server/state/index.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
+import { createState } from "../../../../simulation/members/state-member.ts";
+import { partialNode } from "../../../../support/partial-node.ts";
 
 const revoke: Command = { kind: "leaseRevoke", request: { id: 5n } };
 const incarnation = { proposer: 1n, incarnationId: 7 };
@@ -42,21 +44,18 @@ function setUp() {
     sizeBytesMax: limits.proposalBytesInFlightMax,
   });
   const state = { isEnded: false, wakes: 0 };
-  const proposer = new Proposer({
-    isSuspended: () => false,
-    beforeWrite: () => {},
-    raw: raw as never,
+  const node = partialNode({
+    settings: { requestSizeBytesMax },
+    raft: raw as never,
+    state: createState(),
     proposals,
-    incarnation,
-    requestSizeBytesMax,
-    appliedIndex: () => 0,
-    lastAppliedSequence: () => 0,
-    isAuthenticated: () => false,
-    wake: () => {
-      state.wakes++;
+    commitTimeProposer: { beforeWrite() {} },
+    raftLoop: { wake: () => state.wakes++ },
+    get isEnded() {
+      return state.isEnded;
     },
-    isEnded: () => state.isEnded,
   });
+  const proposer = new Proposer(node, incarnation.incarnationId);
   return { raw, taken, changes, proposals, proposer, state };
 }
 
@@ -65,7 +64,7 @@ const rejection = (code: string) => (error: unknown) => error instanceof Request
 describe("Proposing commands to Raft", () => {
   it("proposes a command with a unique id and returns the result of applying the command", async () => {
     const { taken, proposals, proposer, state } = setUp();
-    const result = proposer.propose(revoke, false);
+    const result = proposer.propose(revoke);
     const { id, command } = decodeCommand(taken[0]!);
     assert.deepEqual(id, { ...incarnation, sequence: 1 });
     assert.deepEqual(command, revoke);
@@ -77,17 +76,17 @@ describe("Proposing commands to Raft", () => {
   it("rejects a command that exceeds the request size limit", async () => {
     const { taken, proposals, proposer } = setUp();
     const command: Command = { kind: "leaseFloat", ids: Array(requestSizeBytesMax).fill(0x7fff_ffffn) };
-    await assert.rejects(proposer.propose(command, false), rejection("requestTooLarge"));
+    await assert.rejects(proposer.propose(command), rejection("requestTooLarge"));
     assert.deepEqual([taken.length, proposals.pending], [0, 0]);
   });
 
   it("queues commands while there is no leader and proposes them in order to the next one", () => {
     const { raw, taken, proposals, proposer } = setUp();
     raw.leader = 0n;
-    void proposer.propose(revoke, false);
+    void proposer.propose(revoke);
     raw.leader = 2n;
     // This command must not overtake the queued one.
-    void proposer.propose(revoke, false);
+    void proposer.propose(revoke);
     assert.deepEqual([taken.length, proposals.pending], [0, 2]);
     proposer.proposeQueued();
     assert.deepEqual(
@@ -100,30 +99,30 @@ describe("Proposing commands to Raft", () => {
   it("rejects a command that Raft drops, but queues the command instead if a leadership transfer is in progress", async () => {
     const { raw, proposals, proposer } = setUp();
     raw.isOpen = false;
-    await assert.rejects(proposer.propose(revoke, false), rejection("tooManyRequests"));
+    await assert.rejects(proposer.propose(revoke), rejection("tooManyRequests"));
     raw.leadTransferee = 2n;
-    void proposer.propose(revoke, false);
+    void proposer.propose(revoke);
     assert.deepEqual([proposals.pending, proposals.failedTotal], [1, 1]);
   });
 
   it("rejects a command that only the leader may propose if this member cannot propose it immediately", async () => {
     const { raw, taken, proposals, proposer } = setUp();
     raw.isLeader = false;
-    await assert.rejects(proposer.propose(revoke, true), rejection("notLeader"));
+    await assert.rejects(proposer.proposeAsLeader(revoke), rejection("notLeader"));
     raw.isLeader = true;
     raw.isOpen = false;
     raw.leadTransferee = 2n;
-    await assert.rejects(proposer.propose(revoke, true), rejection("notLeader"));
+    await assert.rejects(proposer.proposeAsLeader(revoke), rejection("notLeader"));
     raw.leadTransferee = 0n;
-    await assert.rejects(proposer.propose(revoke, true), rejection("tooManyRequests"));
+    await assert.rejects(proposer.proposeAsLeader(revoke), rejection("tooManyRequests"));
     assert.deepEqual([taken.length, proposals.pending], [0, 0]);
   });
 
   it("resubmits a pending lease grant after a leader change, but not a revocation that only the old leader could propose", () => {
     const { raw, taken, proposals, proposer } = setUp();
     const grant = { kind: "leaseGrant", id: 5n, ttl: 10 } as const;
-    void proposer.propose({ ...grant, leaseTimeMs: 70_000 }, true);
-    void proposer.propose(revoke, true);
+    void proposer.proposeAsLeader({ ...grant, leaseTimeMs: 70_000 });
+    void proposer.proposeAsLeader(revoke);
     assert.equal(taken.length, 2);
     raw.term = 2;
     raw.leader = 2n;
@@ -138,9 +137,9 @@ describe("Proposing commands to Raft", () => {
   it("rejects commands while the applied index lags too far behind the commit index", async () => {
     const { raw, taken, proposer } = setUp();
     raw.committed = limits.applyLagEntriesMax;
-    void proposer.propose(revoke, false);
+    void proposer.propose(revoke);
     raw.committed++;
-    await assert.rejects(proposer.propose(revoke, false), rejection("tooManyRequests"));
+    await assert.rejects(proposer.propose(revoke), rejection("tooManyRequests"));
     assert.equal(taken.length, 1);
   });
 
@@ -165,20 +164,20 @@ describe("Proposing commands to Raft", () => {
       onValue: (value: unknown) => heard.push(value),
       onError: (error: Error) => heard.push(error),
     };
-    proposer.submitCommand(revoke, false).listen(listener);
+    proposer.submitCommand(revoke).listen(listener);
     proposals.resolve(decodeCommand(taken[0]!).id.sequence, "result");
     assert.deepEqual(heard, ["result"]);
     raw.isLeader = false;
-    assert.throws(() => proposer.submitCommand(revoke, true), rejection("notLeader"));
+    assert.throws(() => proposer.submitCommand(revoke, undefined, undefined, true), rejection("notLeader"));
     state.isEnded = true;
-    assert.throws(() => proposer.submitCommand(revoke, false), rejection("stopped"));
+    assert.throws(() => proposer.submitCommand(revoke), rejection("stopped"));
     assert.equal(proposals.pending, 0);
   });
 
   it('fails with a "stopped" error after the member has stopped', async () => {
     const { taken, changes, proposer, state } = setUp();
     state.isEnded = true;
-    await assert.rejects(proposer.propose(revoke, false), rejection("stopped"));
+    await assert.rejects(proposer.propose(revoke), rejection("stopped"));
     const change = proposer.proposeChange(confChangeType.addNode, 9n, promotion);
     await assert.rejects(change, rejection("stopped"));
     assert.deepEqual([taken.length, changes.length], [0, 0]);

@@ -6,6 +6,7 @@ import {
 import { confChangeType, type Message, messageType } from "../../../../../src/server/raft/index.ts";
 import { encodePeerUrls } from "../../../../../src/server/state/index.ts";
 import { simIdentity } from "../../../../simulation/members/state-member.ts";
+import { partialNode } from "../../../../support/partial-node.ts";
 import { NodeFixture } from "../node-fixture.ts";
 import { message, responseTo, ScriptedNetwork } from "../scripted-network.ts";
 
@@ -21,7 +22,14 @@ describe("Raft log retention for followers that are sent a snapshot", () => {
     matchIndexes.set(2n, 0).set(3n, 0);
     [nowMs, lastIndex, log.sizeBytes] = [0, 500, 0];
     const clock = { nowMs: () => nowMs };
-    retention = new LogRetention({ clock, log, bytesMax, matchIndexOf: (peer) => matchIndexes.get(peer) });
+    retention = new LogRetention(
+      partialNode({
+        clock,
+        stableLog: log,
+        settings: { memory: { catchUpLogBytes: bytesMax } },
+        raft: { matchIndexOf: (peer) => matchIndexes.get(peer) },
+      }),
+    );
   });
 
   it("keeps the entries after the snapshot until the follower has received them", () => {
@@ -104,7 +112,7 @@ describe("Raft log retention for followers that are sent a snapshot", () => {
     };
     await fixture.start({
       network,
-      catchUpEntries: 100,
+      settings: { snapshotCatchUpEntries: 100 },
       bootstrap: [self, other, late].map((nodeId) => ({
         type: confChangeType.addNode,
         nodeId,

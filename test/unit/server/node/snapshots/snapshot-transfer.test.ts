@@ -1,13 +1,12 @@
 import assert from "node:assert/strict";
 import { EMPTY, fromUtf8 } from "../../../../../src/lib/bytes.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
-import { noPeers } from "../../../../../src/server/node/peer-network.ts";
 import { SnapshotTransfer } from "../../../../../src/server/node/snapshots/snapshot-transfer.ts";
-import type { Snapshotter } from "../../../../../src/server/node/snapshots/snapshotter.ts";
 import { emptyConfState, type Message, messageType } from "../../../../../src/server/raft/index.ts";
 import { makeMessage } from "../../../../../src/server/raft/messages.ts";
 import { encodeStateChunk, type StateChunk } from "../../../../../src/server/state/index.ts";
 import { applyTo, createState } from "../../../../simulation/members/state-member.ts";
+import { partialNode } from "../../../../support/partial-node.ts";
 import { putRequest } from "../node-fixture.ts";
 
 const metadata = { index: 9, term: 2, confState: emptyConfState };
@@ -35,18 +34,18 @@ function setUp() {
     writeFails: false,
     hold: undefined as Promise<void> | undefined,
     invalidReason: undefined as string | undefined,
+    validateMessage: (): string | undefined => fixture.invalidReason,
   };
-  const transfer = new SnapshotTransfer({
+  const node = partialNode({
     log: { ...silentLogger, info: (text) => void logged.push(`${text} at ${state.appliedIndex}`) },
     network: {
-      ...noPeers,
       sendSnapshot: (each, _state, contentBytes) => {
         sent.push(each);
         events.push(`sent, ${contentBytes} bytes and more`);
       },
     },
     state,
-    store: {
+    snapshots: {
       write: async (_metadata, chunks) => {
         for await (const chunk of chunks) stored.push(chunk);
         await fixture.hold;
@@ -68,15 +67,14 @@ function setUp() {
         events.push("resumed");
       },
       removeBefore: (index: number) => void events.push(`removed before ${index}`),
-    } as Snapshotter,
-    open: () => ({ metadata: { ...metadata, index: 12 }, state: state.openSnapshot() }),
-    committed: () => fixture.committed,
-    term: () => fixture.term,
-    validateMessage: () => fixture.invalidReason,
-    step: (each) => events.push(`stepped ${each.snapshot?.metadata.index}`),
-    sync: async () => void events.push("synced"),
-    onRestored: () => events.push(`restored ${state.appliedIndex}, revision ${state.store.currentRevision}`),
+    },
+    raft: fixture,
+    raftLoop: { receive: ([each]) => events.push(`stepped ${each?.snapshot?.metadata.index}`) },
+    durable: { sync: async () => void events.push("synced") },
+    snapshotInstalled: () =>
+      events.push(`restored ${state.appliedIndex}, revision ${state.store.currentRevision}`),
   });
+  const transfer = new SnapshotTransfer(node);
   return { transfer, events, state, sent, logged, fixture };
 }
 
@@ -93,6 +91,7 @@ describe("Transfer of Raft snapshots between members", () => {
   it("sends a snapshot of the latest applied state, even if Raft asked for a snapshot at an earlier index", () => {
     const { transfer, sent, events, state } = setUp();
     applyTo(state, { kind: "put", request: putRequest("key", "value") });
+    state.beginEntry({ index: 12, term: 2 });
     transfer.send(message);
     assert.deepEqual(events, ["sent, 8 bytes and more"]);
     assert.equal(sent[0]?.snapshot?.metadata.index, 12);

@@ -14,6 +14,7 @@ import { FileSnapshotStore } from "../../../../../src/server/storage/index.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 import { SimFs } from "../../../../simulation/environment/disk.ts";
 import { createState, digestOf } from "../../../../simulation/members/state-member.ts";
+import { partialNode } from "../../../../support/partial-node.ts";
 import { identity, snapshotDirectory } from "../../storage/wal/wal-fixture.ts";
 import { putRequest } from "../node-fixture.ts";
 
@@ -44,14 +45,15 @@ function setUp(
   const failures: Error[] = [];
   const warnings: string[] = [];
   const metadata: SnapshotMetadata = { index: 42, term: 3, confState: emptyConfState };
-  const snapshotter = new Snapshotter({
+  const node = partialNode({
     clock,
     log: { ...silentLogger, warn: (text) => warnings.push(text) },
-    entriesMin: 10,
-    logBytesMin: 10_000,
-    logBytesMax: options.logBytesMax,
-    appliedLogBytesMax: limits.appliedLogBytesMax,
-    store: {
+    settings: {
+      snapshotCount: 10,
+      snapshotLogBytesMin: 10_000,
+      memory: { storeBytes: 2 * (options.logBytesMax ?? Number.POSITIVE_INFINITY) },
+    },
+    snapshots: {
       async write({ index }, chunks) {
         if (options.writeFails) throw new StorageFailure("disk broken", "replace it");
         if (options.hasSpace?.() === false) {
@@ -84,13 +86,19 @@ function setUp(
         events.push(`release ${index}`);
       },
     },
-    open: () => ({
-      metadata,
-      state: { chunks: [Buffer.from("a"), Buffer.from("b")], close: () => events.push("close") },
-    }),
-    onSaved: (durationMs) => events.push(`saved after ${durationMs} ms`),
-    onFailure: (error) => failures.push(error),
+    state: {
+      position: metadata,
+      openSnapshot: () => ({
+        chunks: [Buffer.from("a"), Buffer.from("b")],
+        extent: { headChunks: 1, revision: 1, compactRevision: 0 },
+        isContinued: false,
+        close: () => events.push("close"),
+      }),
+    },
+    observer: { snapshotSaved: (durationMs) => events.push(`saved after ${durationMs} ms`) },
+    fail: (error) => failures.push(error),
   });
+  const snapshotter = new Snapshotter(node);
   const settle = async (): Promise<void> => {
     for (let i = 0; i < 10; i++) {
       clock.runDeferred();
@@ -337,22 +345,26 @@ async function setUpFiles() {
   let saved = 0;
   let index = 0;
   const metadata = (): SnapshotMetadata => ({ index, term: 3, confState: emptyConfState });
-  const snapshotter = new Snapshotter({
+  const node = partialNode({
     clock,
     log: { ...silentLogger, error: (text) => errors.push(text) },
-    entriesMin: 1,
-    logBytesMin: 1,
-    appliedLogBytesMax: limits.appliedLogBytesMax,
-    store,
+    settings: { snapshotCount: 1, snapshotLogBytesMin: 1 },
+    snapshots: store,
     wal: { appendSnapshotRecord: async () => {}, release() {} },
-    open: (earlier) => {
-      const snapshot = state.openSnapshot(earlier);
-      begun.push(snapshot.isContinued);
-      return { metadata: metadata(), state: snapshot };
+    state: {
+      get position() {
+        return metadata();
+      },
+      openSnapshot: (earlier) => {
+        const snapshot = state.openSnapshot(earlier);
+        begun.push(snapshot.isContinued);
+        return snapshot;
+      },
     },
-    onSaved: () => saved++,
-    onFailure: (error) => failures.push(error),
+    observer: { snapshotSaved: () => saved++ },
+    fail: (error) => failures.push(error),
   });
+  const snapshotter = new Snapshotter(node);
   const put = (key: string, value: string): void => {
     state.apply({ kind: "put", request: putRequest(key, value) });
   };
