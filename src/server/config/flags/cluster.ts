@@ -1,3 +1,5 @@
+/** The flags for discovery, elections, membership changes and log retention. */
+
 import { ruleInput, setting } from "./flag-spec.ts";
 import { asBoolean, asClampedInteger, asDurationMs, asList, asOptionalText, asText } from "./parsers.ts";
 
