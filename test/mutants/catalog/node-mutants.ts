@@ -278,8 +278,8 @@ export const nodeMutants: readonly Mutant[] = [
     number: 144,
     rule: "a member rejects proposals if its applied index lags far behind the commit index",
     file: "proposals/proposer.ts",
-    from: "raft.committed - state.appliedIndex > limits.applyLagEntriesMax",
-    to: "raft.committed - state.appliedIndex > Number.MAX_SAFE_INTEGER",
+    from: "raft.committed - state.appliedIndex >",
+    to: "0 >",
   },
   {
     number: 145,
