@@ -225,7 +225,7 @@ describe("startServer", () => {
       "log-outputs": ownLog,
     };
     const waiting = startServer(fixture.config(mistyped), stopWaiting.signal);
-    const isWaiting = () => existsSync(ownLog) && /PreVote/.test(readFileSync(ownLog, "utf8"));
+    const isWaiting = () => existsSync(ownLog) && /could win an election/.test(readFileSync(ownLog, "utf8"));
     await until("the member is waiting for its peer", 5_000, isWaiting);
     stopWaiting.abort();
     await assert.rejects(waiting);
