@@ -49,8 +49,13 @@ import type { Command } from "../state/index.ts";
 import { Credentials } from "./credentials/credentials.ts";
 import type { JwtSettings } from "./credentials/jwt-tokens.ts";
 import type { ClientMemory } from "./memory/client-memory.ts";
+import type { Sized } from "./memory/response-pool.ts";
 import { parsePeerUrls } from "./peer-urls.ts";
 import { type GuardOptions, RequestGuard } from "./request-guard.ts";
+import { completeHeader } from "./response-header.ts";
+import { KvReads } from "./services/kv/kv-reads.ts";
+import { RangeEncoder, type TxnForm } from "./services/kv/range-encoder.ts";
+import { WatchPermissions } from "./services/watch/watch-permissions.ts";
 import type { CallContext } from "./transport/transport.ts";
 
 /**
@@ -73,6 +78,17 @@ export function mapResult<T, U>(
 /** Fraction of the storage quota from which a user without a role may no longer grant leases. */
 const ROLELESS_QUOTA_SHARE = 1 / 10;
 
+/** Memory of a decoded comparison or operation, in bytes. Its encoded size can be as low as 2 bytes. */
+const DECODED_OPERATION_BYTES = 256;
+
+function operationCountOf({ compare, success, failure }: TxnRequest): number {
+  let count = compare.length + success.length + failure.length;
+  for (const branch of [success, failure])
+    for (const operation of branch)
+      if (operation.case === "txn") count += operationCountOf(operation.request);
+  return count;
+}
+
 export interface OperationsOptions extends GuardOptions {
   /** The keys that --auth-token names. Undefined if simple tokens are used. */
   readonly jwt: JwtSettings | undefined;
@@ -94,6 +110,9 @@ export class Operations {
   readonly credentials: Credentials;
   /** The registry in which the services and the REST routes declare their metrics. */
   readonly metrics: Metrics;
+  readonly encoder: RangeEncoder;
+  readonly reads: KvReads;
+  readonly watchPermissions: WatchPermissions;
   readonly #config: Config;
   readonly #clock: Clock;
 
@@ -106,6 +125,9 @@ export class Operations {
     this.metrics = options.metrics ?? noMetrics;
     this.credentials = Credentials.of(node, options.config, options.jwt, options.memory);
     this.guard = new RequestGuard(node, this.credentials, options);
+    this.encoder = new RangeEncoder(options.memory);
+    this.reads = new KvReads(node, options.memory, options.config.requestSizeBytesMax, this.encoder);
+    this.watchPermissions = new WatchPermissions(node.authorizer.users, options.clock, options.log);
     this.#config = options.config;
     this.#clock = options.clock;
   }
@@ -184,6 +206,25 @@ export class Operations {
     return isSerializableTxn(request)
       ? this.#readSerializable(authorizedRead)
       : this.node.readBarrier().then(authorizedRead);
+  }
+
+  /**
+   * Executes a client's transaction, whose result may be of any size, within the limits on client memory. Returns the
+   * result in the given form, or possibly an empty buffer if the call is cancelled.
+   */
+  respondToTxn<T extends Sized>(
+    request: TxnRequest,
+    call: CallContext,
+    form: TxnForm<T>,
+  ): Pending<MaybePromise<T | Buffer>> | MaybePromise<T | Buffer> {
+    if (call.tryHoldRequest?.(operationCountOf(request) * DECODED_OPERATION_BYTES) === false)
+      throw new RequestError("tooManyRequests");
+    return this.txn<T | Buffer>(
+      request,
+      call,
+      () => this.reads.txn(request, call, form),
+      (response) => this.encoder.encodeTxn(completeHeader(response, this.node), call, form),
+    );
   }
 
   /**

@@ -106,7 +106,7 @@ export class RequestGuard {
    * @returns A function that stops the monitoring. It must be called when the stream ends for any other
    *   reason.
    */
-  monitorLeader(stream: ServerStream, onLost: () => void): () => void {
+  monitorLeader(stream: Pick<ServerStream, "context" | "end">, onLost: () => void): () => void {
     if (stream.context.metadata.get("hasleader") !== "true") return noop;
     return this.#leaderMonitor.watch(() => {
       onLost();

@@ -21,6 +21,7 @@ import {
   type ClientMemory,
   ConnectionLimiter,
   type MethodTable,
+  type MethodTableOptions,
   metricsConnectionsMax,
   type Operations,
   type TransportObserver,
@@ -41,6 +42,7 @@ export interface HttpHandlersOptions {
   readonly config: Config;
   /** The audit log that records client requests. Undefined unless --audit-log is set. */
   readonly auditLog: AuditSink | undefined;
+  readonly tracer: MethodTableOptions["tracer"];
   readonly metrics: ServerMetrics;
   /** Counts the calls of the gRPC server and the JSON gateway, and logs slow ones. */
   readonly observer: TransportObserver;

@@ -143,6 +143,7 @@ async function createSharedServices(
     config,
     metrics,
     auditLog,
+    tracer,
     tls,
     connectionLimiter,
     memory,

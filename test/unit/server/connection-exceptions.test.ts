@@ -7,6 +7,7 @@ import { EXCEPTION_MESSAGE } from "../../../src/lib/exceptions/connection-bounda
 import { Connection } from "../../../src/server/api/grpc/http2/connection.ts";
 import { Sender } from "../../../src/server/api/grpc/http2/sender.ts";
 import { InFlightResponses } from "../../../src/server/api/http/io/in-flight-responses.ts";
+import { DeliveryQueue } from "../../../src/server/api/http/rest/watch/delivery-queue.ts";
 import { Operations } from "../../../src/server/api/operations.ts";
 import { WatchOutput } from "../../../src/server/api/services/watch/watch-output.ts";
 import { Store } from "../../../src/server/mvcc/store.ts";
@@ -138,7 +139,13 @@ describe("An exception while a member serves a connection", function () {
       "send",
       post("/v3/watch", '{"create_request":{"key":"aw=="}}'),
     ],
-    ["an event stream", () => server.addresses.client[0], WatchOutput.prototype, "send", get("/v1/watch/k")],
+    [
+      "an event stream",
+      () => server.addresses.client[0],
+      DeliveryQueue.prototype,
+      "send",
+      get("/v1/watch/k"),
+    ],
   ] as const) {
     it(`closes the HTTP/1.1 connection without a response if it is thrown on ${place}`, async () => {
       plantBug<object>(prototype, name as never)();

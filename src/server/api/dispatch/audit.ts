@@ -2,7 +2,7 @@
 
 import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../../lib/clock.ts";
-import { codeNameOf, grpcCode } from "../../../lib/errors.ts";
+import { codeNameOf, type GrpcCode, grpcCode } from "../../../lib/errors.ts";
 import { silentLogger } from "../../../lib/logger.ts";
 import { toStatus } from "../transport/status.ts";
 import type { CallContext, MethodHandler } from "../transport/transport.ts";
@@ -31,12 +31,15 @@ export function audited(path: string, handler: MethodHandler, sink: AuditSink, c
   const observed = observedCall(handler, (call) => {
     const entry = new AuditEntry(path, call.peer, sink, clock);
     call.audit = entry;
-    return (code) => {
-      // A bidirectional stream is logged here only if it fails. Watch writes its own line for each watcher
-      // that it creates, and lease renewals would flood the log.
-      const isRoutine = handler.kind === "duplex" && (code === grpcCode.ok || code === grpcCode.canceled);
-      if (!isRoutine) entry.finish({ code: codeNameOf(code) });
-    };
+    return (code) => finishAudit(entry, handler.kind, code);
   });
   return { ...observed, admit };
+}
+
+/** Writes the audit record of a call that has ended. */
+export function finishAudit(entry: AuditEntry, kind: MethodHandler["kind"], code: GrpcCode): void {
+  // A bidirectional stream is logged here only if it fails. Watch writes its own line for each watcher
+  // that it creates, and lease renewals would flood the log.
+  const isRoutine = kind === "duplex" && (code === grpcCode.ok || code === grpcCode.canceled);
+  if (!isRoutine) entry.finish({ code: codeNameOf(code) });
 }

@@ -27,6 +27,11 @@ export interface Reader extends Holder {
   readonly reading: { sentBytes: number; stalledChecks: number };
 }
 
+/** An encoded response, or a result that reports its estimated size in bytes in the same way. */
+export interface Sized {
+  readonly length: number;
+}
+
 export interface WaitingCall extends Cancellable {
   readonly account?: { readonly heldBytes: number } | undefined;
 }
@@ -82,7 +87,7 @@ export class ResponsePool extends MemoryPool<Reader> {
    * Counts a response until the end of the event-loop iteration, by when its transport has counted it. Otherwise
    * thousands of reads that share a read barrier would all be admitted.
    */
-  countEncoded(response: Buffer): Buffer {
+  countEncoded<T extends Sized>(response: T): T {
     if (response.length < SMALL_RESPONSE_BYTES) return response;
     this.#recentBytes += response.length;
     this.#scheduleUpdate();
@@ -90,7 +95,7 @@ export class ResponsePool extends MemoryPool<Reader> {
   }
 
   /** Counts `estimatedBytes` while `encode` builds a long response. The caller has checked that the pool is not full. */
-  async build(estimatedBytes: number, encode: () => Promise<Buffer>): Promise<Buffer> {
+  async build<T extends Sized>(estimatedBytes: number, encode: () => Promise<T>): Promise<T> {
     this.#buildingBytes += estimatedBytes;
     try {
       const response = this.countEncoded(await encode());

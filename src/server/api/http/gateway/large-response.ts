@@ -2,6 +2,7 @@
 
 import type { ServerResponse } from "node:http";
 import type { ClientMemory } from "../../memory/client-memory.ts";
+import type { Sized } from "../../memory/response-pool.ts";
 import { jsonBatches } from "../io/chunked-json.ts";
 import { markResultKnown } from "../io/in-flight-responses.ts";
 import { StreamBackpressure, untilClosed } from "../io/stream-backpressure.ts";
@@ -9,13 +10,13 @@ import { StreamBackpressure, untilClosed } from "../io/stream-backpressure.ts";
 export interface LargeResponse {
   /** The JSON form of `message`, in pieces that are generated on demand. */
   readonly json: Iterable<string>;
-  readonly message: Buffer;
+  readonly message: Sized;
   readonly memory: ClientMemory;
 }
 
 /**
- * Sends a protobuf message as a JSON body with chunked encoding. Resolves when the response has ended or the
- * connection has closed. Only the protobuf message and one batch of JSON are in memory, and both count as unread.
+ * Sends a message as a JSON body with chunked encoding. Resolves when the response has ended or the
+ * connection has closed. Only the message and one batch of JSON are in memory, and both count as unread.
  */
 export async function sendLargeResponse(res: ServerResponse, response: LargeResponse): Promise<void> {
   const { json, message, memory } = response;

@@ -4,7 +4,8 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { createDeferred } from "../../../../lib/async/deferred.ts";
 import { type GrpcCode, grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";
 import { silentLogger } from "../../../../lib/logger.ts";
-import { rpcByPath } from "../../dispatch/rpc-table.ts";
+import { finishAudit } from "../../dispatch/audit.ts";
+import { type RpcPath, rpcByPath } from "../../dispatch/rpc-table.ts";
 import type { CallPolicy } from "../../request-guard.ts";
 import type { CallContext, TransportObserver } from "../../transport/transport.ts";
 import { HttpError, sendBody, toHttpError } from "../errors.ts";
@@ -65,6 +66,20 @@ export async function runCall(
   } finally {
     finished.resolve();
   }
+}
+
+/**
+ * Starts to record a request's work as a call of a gRPC method, in the audit log and in traces. It replaces
+ * `call.audit`. The returned function ends the record.
+ */
+export function recordAs(path: RpcPath, { call, audit, tracer }: RestRequest): (code: GrpcCode) => void {
+  const endSpan = tracer?.(path)(call);
+  const entry = audit?.(path, call.peer);
+  call.audit = entry;
+  return (code) => {
+    if (entry !== undefined) finishAudit(entry, rpcByPath[path].kind, code);
+    endSpan?.(code);
+  };
 }
 
 /**

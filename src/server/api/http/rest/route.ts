@@ -10,22 +10,23 @@ import type { Clock } from "../../../../lib/clock.ts";
 import type { Logger } from "../../../../lib/logger.ts";
 import type { Config } from "../../../config/index.ts";
 import type { AuditEntry } from "../../dispatch/audit-entry.ts";
+import type { CallObserver } from "../../dispatch/observed-call.ts";
 import type { RpcPath } from "../../dispatch/rpc-table.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
 import type { Operations } from "../../operations.ts";
 import type { CallPolicy } from "../../request-guard.ts";
-import type { CallContext, MethodTable, TransportObserver } from "../../transport/transport.ts";
+import type { CallContext, TransportObserver } from "../../transport/transport.ts";
 
 /** The parts of a member that the REST API uses. */
 export interface RestServices {
   readonly operations: Operations;
-  /** The gRPC method handlers, for the routes that call them directly. */
-  readonly methods: MethodTable;
   readonly config: Config;
   /** Records each request in the gRPC metrics. */
   readonly observer: TransportObserver;
   /** Creates the audit record of a request. Undefined unless `--audit-log` is set. */
   readonly audit?: ((method: string, peer: string) => AuditEntry) | undefined;
+  /** Records the calls of a gRPC method as trace spans. Undefined unless `--enable-distributed-tracing` is set. */
+  readonly tracer?: ((path: string) => CallObserver) | undefined;
   readonly memory: ClientMemory;
   readonly clock: Clock;
   readonly log: Logger;

@@ -24,20 +24,23 @@ interface DiskRead<T> {
   read(loadedBytesMax: number): MaybePromise<T>;
 }
 
-interface DiskResponse<T> extends DiskRead<T> {
-  encode(response: T): MaybePromise<Buffer>;
+interface DiskResponse<T, Encoded> extends DiskRead<T> {
+  encode(response: T): MaybePromise<Encoded>;
   /**
    * Repeats a disk read whose result was too large to load concurrently with other reads. The repeated read
    * waits in a queue for large responses.
    */
-  readAlone(): Promise<Buffer>;
+  readAlone(): Promise<Encoded>;
 }
 
 /**
  * Reads the data for a client request from disk and encodes the response. If the result turns out to be
  * large, the read is repeated in a queue that limits memory use.
  */
-export async function respondFromDisk<T>(memory: ClientMemory, diskRead: DiskResponse<T>): Promise<Buffer> {
+export async function respondFromDisk<T, Encoded>(
+  memory: ClientMemory,
+  diskRead: DiskResponse<T, Encoded>,
+): Promise<Encoded> {
   const response = await readFromDisk(memory, diskRead);
   return response === undefined ? diskRead.readAlone() : diskRead.encode(response);
 }

@@ -18,12 +18,12 @@ import { RequestError } from "../../../../lib/errors.ts";
 import { isPage } from "../../../mvcc/index.ts";
 import type { ServerNode } from "../../../node/index.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
+import type { Sized } from "../../memory/response-pool.ts";
 import { completeHeader } from "../../response-header.ts";
 import type { CallContext } from "../../transport/transport.ts";
 import { fitsMedium, fitsMediumTxn, MEDIUM_BYTES_MAX, MEDIUM_KEYS_MAX } from "../shared/chunked-encoder.ts";
-import type { ServiceContext } from "../shared/service-context.ts";
 import { respondFromDisk, unseenKeys, unseenKeysOfTxn } from "./disk-reads.ts";
-import type { RangeEncoder } from "./range-encoder.ts";
+import type { RangeEncoder, TxnForm } from "./range-encoder.ts";
 
 /**
  * Maximum number of keys that a Range request returns immediately. Larger results are built in a queue,
@@ -53,10 +53,10 @@ export class KvReads {
   readonly #complete = <T extends RangeResponse | TxnResponse>(response: T): T =>
     completeHeader(response, this.#node);
 
-  constructor({ node, config, memory }: ServiceContext, encoder: RangeEncoder) {
+  constructor(node: ServerNode, memory: ClientMemory, valueBytesMax: number, encoder: RangeEncoder) {
     this.#node = node;
     this.#memory = memory;
-    this.#valueBytesMax = config.requestSizeBytesMax;
+    this.#valueBytesMax = valueBytesMax;
     this.#encoder = encoder;
   }
 
@@ -113,18 +113,18 @@ export class KvReads {
     return fitsMedium(kvs, count);
   }
 
-  txn(request: TxnRequest, call: CallContext): MaybePromise<Buffer> {
+  txn<T extends Sized>(request: TxnRequest, call: CallContext, form: TxnForm<T>): MaybePromise<T | Buffer> {
     const encoder = this.#encoder;
     const { kv } = this.#node;
     const read = (loadedBytesMax?: number) => andThen(kv.readTxn(request, loadedBytesMax), this.#complete);
     const readAlone = () =>
       unlessTooLarge(
-        encoder.readAndEncodeMediumTxn(() => read(MEDIUM_BYTES_MAX), call),
-        () => encoder.readAndEncodeTxn(read, call),
+        encoder.readAndEncodeTxn(true, () => read(MEDIUM_BYTES_MAX), call, form),
+        () => encoder.readAndEncodeTxn(false, read, call, form),
       );
-    const encode = (response: TxnResponse) =>
-      encoder.tryEncodeTxn(response, call) ??
-      (fitsMediumTxn(response) ? readAlone() : encoder.readAndEncodeTxn(read, call));
+    const encode = (response: TxnResponse): MaybePromise<T | Buffer> =>
+      encoder.tryEncodeTxn(response, call, form) ??
+      (fitsMediumTxn(response) ? readAlone() : encoder.readAndEncodeTxn(false, read, call, form));
     if (kv.isInMemory) return andThen(read(), encode);
     const valueBytesMax = this.#valueBytesMax;
     return respondFromDisk(this.#memory, {
@@ -147,7 +147,7 @@ export class KvReads {
 }
 
 /** Resolves with the result of `attempt`, or with that of `retry` if the attempt fails with `responseTooLarge`. */
-async function unlessTooLarge(attempt: Promise<Buffer>, retry: () => Promise<Buffer>): Promise<Buffer> {
+async function unlessTooLarge<T>(attempt: Promise<T>, retry: () => Promise<T>): Promise<T> {
   try {
     return await attempt;
   } catch (error) {

@@ -13,8 +13,9 @@ import {
   type TxnResponse,
 } from "../../../../codec/index.ts";
 import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
+import type { Steps } from "../../../../lib/async/time-slicing.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
-import type { ResponsePool } from "../../memory/response-pool.ts";
+import type { ResponsePool, Sized } from "../../memory/response-pool.ts";
 import {
   BATCH_BYTES,
   bytesOfKvs,
@@ -22,14 +23,26 @@ import {
   fitsMedium,
   fitsMediumTxn,
   isLong,
+  joinParts,
   MEDIUM_BYTES_MAX,
   partsOfChunk,
   partsOfDeleteRange,
   partsOfRange,
   partsOfTxn,
-  type ResponseParts,
 } from "../shared/chunked-encoder.ts";
 import { type Call, LargeResponseQueue } from "../shared/large-response-queue.ts";
+
+/** The form in which the result of a transaction waits for its client, and counts as unread. */
+export interface TxnForm<T extends Sized> {
+  /** Converts a result of less than 1 MiB. */
+  convert(response: TxnResponse): T;
+  convertInSteps(response: TxnResponse): Steps<T>;
+}
+
+export const protobufTxn: TxnForm<Buffer> = {
+  convert: encodeTxnResponse,
+  convertInSteps: (response) => joinParts(partsOfTxn(response)),
+};
 
 /**
  * Encodes the KV responses that can contain many keys. Large responses are queued and encoded in small steps,
@@ -56,22 +69,28 @@ export class RangeEncoder {
   tryEncode(response: RangeResponse, call: Call): MaybePromise<Buffer> | undefined {
     const bytes = bytesOfKvs(response.kvs);
     if (!isLong(response.kvs)) return this.#tryNow(bytes, response, encodeRangeResponse, call);
-    return fitsMedium(response.kvs) ? this.#tryBuild(bytes, partsOfRange(response), call) : undefined;
+    return fitsMedium(response.kvs)
+      ? this.#tryBuild(bytes, joinParts(partsOfRange(response)), call)
+      : undefined;
   }
 
   /** Like `tryEncode`, for one message of KV.RangeStream. */
   tryEncodeChunk(response: RangeResponse, call: Call): MaybePromise<Buffer> | undefined {
     const bytes = bytesOfKvs(response.kvs);
     return isLong(response.kvs)
-      ? this.#tryBuild(bytes, partsOfChunk(response), call)
+      ? this.#tryBuild(bytes, joinParts(partsOfChunk(response)), call)
       : this.#tryNow(bytes, { rangeResponse: response }, encodeRangeStreamResponse, call);
   }
 
   /** Like `tryEncode`, for a transaction. */
-  tryEncodeTxn(response: TxnResponse, call: Call): MaybePromise<Buffer> | undefined {
+  tryEncodeTxn<T extends Sized>(
+    response: TxnResponse,
+    call: Call,
+    form: TxnForm<T>,
+  ): MaybePromise<T | Buffer> | undefined {
     const bytes = bytesOfTxn(response, MEDIUM_BYTES_MAX);
-    if (bytes < BATCH_BYTES) return this.#tryNow(bytes, response, encodeTxnResponse, call);
-    return bytes < MEDIUM_BYTES_MAX ? this.#tryBuild(bytes, partsOfTxn(response), call) : undefined;
+    if (bytes < BATCH_BYTES) return this.#tryNow(bytes, response, form.convert, call);
+    return bytes < MEDIUM_BYTES_MAX ? this.#tryBuild(bytes, form.convertInSteps(response), call) : undefined;
   }
 
   /** Encodes the result of a delete. It cannot be read again, so it waits in a queue if necessary. */
@@ -84,23 +103,28 @@ export class RangeEncoder {
   }
 
   /** Encodes the result of a transaction that has written. It waits in a queue if necessary. */
-  encodeTxn(response: TxnResponse, call: Call): MaybePromise<Buffer> {
+  encodeTxn<T extends Sized>(response: TxnResponse, call: Call, form: TxnForm<T>): MaybePromise<T | Buffer> {
     return (
-      this.tryEncodeTxn(response, call) ??
-      this.#queueFor(fitsMediumTxn(response)).enqueue(() => partsOfTxn(response), call)
+      this.tryEncodeTxn(response, call, form) ??
+      this.#queueFor(fitsMediumTxn(response)).enqueueSteps(() => form.convertInSteps(response), call)
     );
   }
 
-  #tryNow<T>(bytes: number, response: T, encode: (response: T) => Buffer, call: Call): Buffer | undefined {
+  #tryNow<R, T extends Sized>(
+    bytes: number,
+    response: R,
+    encode: (response: R) => T,
+    call: Call,
+  ): T | undefined {
     const responses = this.#responses;
     return responses.admits(bytes, call.account?.unreadBytes)
       ? responses.countEncoded(encode(response))
       : undefined;
   }
 
-  #tryBuild(bytes: number, parts: ResponseParts, call: Call): Promise<Buffer> | undefined {
+  #tryBuild<T extends Sized>(bytes: number, steps: Steps<T>, call: Call): Promise<T | Buffer> | undefined {
     if (this.#responses.isFull) return undefined;
-    return this.#responses.build(bytes, () => this.#admittedQueue.enqueue(() => parts, call));
+    return this.#responses.build(bytes, () => this.#admittedQueue.enqueueSteps(() => steps, call));
   }
 
   /**
@@ -122,20 +146,16 @@ export class RangeEncoder {
   }
 
   /**
-   * Queues a large read-only transaction and resolves with the encoded response. The store is read only when
-   * the request reaches the front of the queue, so that large results do not pile up in memory.
+   * Like `readAndEncode`, for a read-only transaction. If `isMedium` is true, `read` must throw if it would load
+   * more than 16 MiB.
    */
-  readAndEncodeTxn(read: () => MaybePromise<TxnResponse>, call: Call): Promise<Buffer> {
-    return this.#queue.enqueue(async () => partsOfTxn(await read()), call);
-  }
-
-  /**
-   * Queues a medium-sized read-only transaction and resolves with the encoded response.
-   *
-   * @param read - Runs the transaction. Must throw if it would load more than 16 MiB.
-   */
-  readAndEncodeMediumTxn(read: () => MaybePromise<TxnResponse>, call: Call): Promise<Buffer> {
-    return this.#mediumQueue.enqueue(async () => partsOfTxn(await read()), call);
+  readAndEncodeTxn<T extends Sized>(
+    isMedium: boolean,
+    read: () => MaybePromise<TxnResponse>,
+    call: Call,
+    form: TxnForm<T>,
+  ): Promise<T | Buffer> {
+    return this.#queueFor(isMedium).enqueueSteps(async () => form.convertInSteps(await read()), call);
   }
 
   #queueFor(isMedium: boolean): LargeResponseQueue {

@@ -11,11 +11,10 @@ import { keyAfter } from "../../../../lib/bytes.ts";
 import { assertValidRangeStream } from "../../../mvcc/index.ts";
 import type { Handlers } from "../../dispatch/rpc-table.ts";
 import { completeHeader } from "../../response-header.ts";
-import type { ServerStream } from "../../transport/transport.ts";
+import type { CallContext, ServerStream } from "../../transport/transport.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
 import { createWritableWaiter } from "../shared/wait-writable.ts";
 import { readFromDisk, unseenKeys } from "./disk-reads.ts";
-import type { RangeEncoder } from "./range-encoder.ts";
 
 const FIRST_CHUNK_KEYS = 10;
 
@@ -23,10 +22,7 @@ const FIRST_CHUNK_KEYS = 10;
  * Creates the handler of the RangeStream RPC, which sends the result of a range read as several messages. All
  * keys are read at the same revision.
  */
-export function createRangeStream(
-  context: ServiceContext,
-  encoder: RangeEncoder,
-): Handlers<"etcdserverpb.KV">["RangeStream"] {
+export function createRangeStream(context: ServiceContext): Handlers<"etcdserverpb.KV">["RangeStream"] {
   // The next chunk is only read when the stream is writable, so a range of any size needs memory for only a
   // few chunks.
   const { node, operations } = context;
@@ -40,7 +36,17 @@ export function createRangeStream(
       stream.send(encodeRangeStreamResponse({ rangeResponse: response }));
       return;
     }
-    await sendChunks(request, stream, context, encoder);
+    const writable = createWritableWaiter(stream);
+    const sink: ChunkSink = {
+      async trySend(chunk) {
+        const message = await operations.encoder.tryEncodeChunk(chunk, stream.context);
+        if (message === undefined || stream.context.isCancelled) return undefined;
+        // The wait starts here, because the stream may drain before the caller continues.
+        if (!stream.send(message)) sink.drained = writable.untilWritable();
+        return message.length;
+      },
+    };
+    await sendChunks(request, stream.context, sink, context);
   };
 
   return (request, stream) => {
@@ -52,21 +58,28 @@ export function createRangeStream(
   };
 }
 
-async function sendChunks(
+/** Receives the parts of a long range. */
+export interface ChunkSink {
+  /** Resolves with the size of the chunk in bytes, or with undefined if there is no memory to send it now. */
+  trySend(chunk: RangeResponse): Promise<number | undefined>;
+  /** The next chunk is not read before this promise has resolved. */
+  drained?: Promise<void>;
+}
+
+/** Reads a range at one revision, in chunks of about the size of a request. Returns early if the call is cancelled. */
+export async function sendChunks(
   request: RangeRequest,
-  stream: ServerStream,
-  context: ServiceContext,
-  encoder: RangeEncoder,
+  call: CallContext,
+  sink: ChunkSink,
+  { operations, config, memory }: Pick<ServiceContext, "operations" | "config" | "memory">,
 ): Promise<void> {
-  const { node, config, memory } = context;
-  const writable = createWritableWaiter(stream);
+  const { node } = operations;
   const keysMax = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
   let chunkKeys = FIRST_CHUNK_KEYS;
   let sentKeys = 0;
   let key = request.key;
   let { revision } = request;
   let firstRevision: number | undefined;
-  let drained: Promise<void> | undefined;
 
   /** Has its own scope, so that a chunk does not stay in memory while the stream waits. */
   const sendChunk = async (): Promise<"done" | "more" | "noMemory"> => {
@@ -74,11 +87,11 @@ async function sendChunks(
     // Only the last chunk reports a count.
     const isCounted = sentKeys + limit >= keysMax;
     const chunkRequest = { ...request, key, revision, limit };
-    const pendingRead = context.operations.readPart(chunkRequest, stream.context, () =>
-      readChunk(chunkRequest, isCounted, stream.context, context),
+    const pendingRead = operations.readPart(chunkRequest, call, () =>
+      readChunk(chunkRequest, isCounted, call, { node, config, memory }),
     );
     const read = pendingRead instanceof Promise ? await pendingRead : pendingRead;
-    if (stream.context.isCancelled) return "done";
+    if (call.isCancelled) return "done";
     if (read === undefined) {
       chunkKeys = Math.ceil(limit / 2);
       return "more";
@@ -93,29 +106,24 @@ async function sendChunks(
     const chunk: RangeResponse = isFinal
       ? lastChunk(read, sentKeys, firstRevision, node)
       : { header: undefined, kvs: read.kvs, more: false, count: 0 };
-    const message = await encoder.tryEncodeChunk(chunk, stream.context);
-    if (stream.context.isCancelled) return "done";
-    if (message === undefined) return "noMemory";
-    const isWritable = stream.send(message);
+    const sentBytes = await sink.trySend(chunk);
+    if (call.isCancelled) return "done";
+    if (sentBytes === undefined) return "noMemory";
     if (isFinal) return "done";
     sentKeys = readKeys;
     const last = read.kvs.at(-1);
     assert(last !== undefined, "every RangeStream message except the last must contain keys");
     key = keyAfter(last.key);
-    if (message.length < config.requestSizeBytesMax / 2) chunkKeys *= 2;
-    else if (message.length > config.requestSizeBytesMax * 2)
-      chunkKeys = Math.max(1, Math.floor(chunkKeys / 2));
-    // The wait starts here, because the stream may drain before the caller continues.
-    if (!isWritable) drained = writable.untilWritable();
+    if (sentBytes < config.requestSizeBytesMax / 2) chunkKeys *= 2;
+    else if (sentBytes > config.requestSizeBytesMax * 2) chunkKeys = Math.max(1, Math.floor(chunkKeys / 2));
     return "more";
   };
 
   for (let outcome = "more"; outcome !== "done"; outcome = await sendChunk()) {
-    await drained;
+    await sink.drained;
     // Chunks that were read ahead for thousands of stalled clients would exhaust the memory.
-    if (outcome === "noMemory" || memory.responses.isOverdrawn)
-      await memory.responses.waitForCapacity(stream.context);
-    if (stream.context.isCancelled) return;
+    if (outcome === "noMemory" || memory.responses.isOverdrawn) await memory.responses.waitForCapacity(call);
+    if (call.isCancelled) return;
   }
 }
 

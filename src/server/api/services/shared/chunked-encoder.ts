@@ -156,6 +156,19 @@ export function bytesOfTxn({ responses }: TxnResponse, bytesMax: number): number
   return bytes;
 }
 
+/** Like `bytesOfTxn` without a limit. Yields regularly so that the event loop can run. */
+export function* measureTxn({ responses }: TxnResponse): Steps<number> {
+  let bytes = 0;
+  for (const operation of responses) {
+    if (operation.case === "txn") bytes += yield* measureTxn(operation.response);
+    else
+      yield* inBatches(keysOf(operation), bytesOf, (batch) => {
+        bytes += bytesOfKvs(batch);
+      });
+  }
+  return bytes;
+}
+
 function keysOf(operation: Exclude<ResponseOp, { case: "txn" }>): readonly KeyValue[] {
   if (operation.case === "range") return operation.response.kvs;
   if (operation.case === "deleteRange") return operation.response.prevKvs;

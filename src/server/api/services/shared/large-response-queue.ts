@@ -4,10 +4,11 @@
  */
 
 import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
+import type { Steps } from "../../../../lib/async/time-slicing.ts";
 import { type Waiter, WaitList } from "../../../../lib/async/wait-list.ts";
 import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
-import { heldBytesOf } from "../../memory/response-pool.ts";
+import { heldBytesOf, type Sized } from "../../memory/response-pool.ts";
 import type { CallContext } from "../../transport/transport.ts";
 import { joinParts, MEDIUM_BYTES_MAX, type ResponseParts } from "./chunked-encoder.ts";
 
@@ -37,11 +38,16 @@ export class LargeResponseQueue {
    * may be an empty buffer if the call is cancelled first.
    */
   enqueue(begin: () => MaybePromise<ResponseParts>, call: Call): Promise<Buffer> {
-    return this.inTurn(call, () => encodeInSteps(begin, call, this.#memory.clock));
+    return this.enqueueSteps(async () => joinParts(await begin()), call);
+  }
+
+  /** Like `enqueue`, for a response of any type. */
+  enqueueSteps<T extends Sized>(begin: () => MaybePromise<Steps<T>>, call: Call): Promise<T | Buffer> {
+    return this.inTurn(call, async () => buildInSteps(await begin(), call, this.#memory.clock));
   }
 
   /** Runs `build` when it is the call's turn. Resolves with an empty buffer if the call is cancelled first. */
-  async inTurn(call: Call, build: () => Promise<Buffer>): Promise<Buffer> {
+  async inTurn<T extends Sized>(call: Call, build: () => Promise<T>): Promise<T | Buffer> {
     const turn = new Promise<boolean>((resume) => this.#waiting.add({ call, resume }));
     if (!this.#isRunning) void this.#run();
     if (!(await turn)) return NOTHING;
@@ -83,12 +89,7 @@ export class LargeResponseQueue {
   }
 }
 
-async function encodeInSteps(
-  begin: () => MaybePromise<ResponseParts>,
-  call: Call,
-  clock: Clock,
-): Promise<Buffer> {
-  const response = joinParts(await begin());
+async function buildInSteps<T>(response: Steps<T>, call: Call, clock: Clock): Promise<T | Buffer> {
   for (;;) {
     if (call.isCancelled) return NOTHING;
     const step = response.next();

@@ -16,7 +16,7 @@ const noEvents: Event[] = [];
  * Size above which a watch response with several events is encoded in small steps, so that it does not block
  * the event loop. In bytes.
  */
-const SYNC_BYTES_MAX = 4 << 20;
+export const SYNC_BYTES_MAX = 4 << 20;
 /** Approximate number of bytes of a large watch response that are encoded before yielding to the event loop. */
 const BATCH_BYTES = 1 << 20;
 /** Generous estimate of the bytes that a watch event takes in addition to its keys and values. */
@@ -188,7 +188,7 @@ function* inBatches(events: readonly WatchEvent[], batchBytes: number) {
  * Returns the end index (exclusive) of the watch events, starting at `from`, that fit in `batchBytes`. At
  * least one event is always included.
  */
-function batchEnd(events: readonly WatchEvent[], from: number, batchBytes: number): number {
+export function batchEnd(events: readonly WatchEvent[], from: number, batchBytes = BATCH_BYTES): number {
   let bytes = 0;
   for (let i = from; i < events.length; i++) {
     bytes += bytesOf(events[i] as WatchEvent);
@@ -199,12 +199,12 @@ function batchEnd(events: readonly WatchEvent[], from: number, batchBytes: numbe
 
 /**
  * Estimates the memory that watch events occupy until they are sent, in bytes. Stops counting once the total
- * reaches 4 MiB.
+ * reaches `bytesMax`.
  */
-export function sizeOf(events: readonly WatchEvent[]): number {
+export function sizeOf(events: readonly WatchEvent[], bytesMax = SYNC_BYTES_MAX): number {
   let bytes = 0;
   for (const event of events) {
-    if (bytes >= SYNC_BYTES_MAX) break;
+    if (bytes >= bytesMax) break;
     bytes += bytesOf(event);
   }
   return bytes;

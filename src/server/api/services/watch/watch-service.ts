@@ -9,10 +9,11 @@ import { codeNameOf, type ErrorName, grpcCode, RequestError, StatusError } from 
 import type { Caller } from "../../../auth/index.ts";
 import type { WatchDelivery, WatchSink, WatchStream } from "../../../mvcc/index.ts";
 import type { Handlers } from "../../dispatch/rpc-table.ts";
+import type { Operations } from "../../operations.ts";
 import type { DuplexStream } from "../../transport/transport.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
 import { LongWatchResponseQueue, WatchOutput } from "./watch-output.ts";
-import { type PermittedCall, WatchPermissions } from "./watch-permissions.ts";
+import type { PermittedCall, WatchPermissions } from "./watch-permissions.ts";
 import { WatchResponseEncoder } from "./watch-response.ts";
 
 /** The rejections that a client with a valid password avoids by getting a new token. */
@@ -22,27 +23,40 @@ const staleCredentialErrors: readonly ErrorName[] = ["userEmpty", "authTokenInva
 export function createWatchService(context: ServiceContext): Handlers<"etcdserverpb.Watch"> {
   const encoder = new WatchResponseEncoder(context.node, context.config.messageBytesMax);
   const longResponses = new LongWatchResponseQueue(encoder, context.memory);
-  const permissions = new WatchPermissions(context.node.authorizer.users, context.clock, context.log);
   return {
     Watch: (stream, decode) => {
       const createOutput = (onWritable: () => void) =>
         new WatchOutput(stream, encoder, longResponses, onWritable);
-      new WatchCall(stream, createOutput, context, permissions).open(decode);
+      const call = new WatchCall(stream, createOutput, context.operations);
+      call.open();
+      // As in etcd, the call continues after the client half-closes, so there is no listener for that.
+      stream.onMessage((message) => {
+        try {
+          call.receive(decode(message));
+        } catch (error) {
+          call.close();
+          throw error;
+        }
+      });
     },
   };
 }
+
+/** The parts of a stream that a `WatchCall` uses. The REST API supplies them without a gRPC stream. */
+export type WatchClient = Pick<DuplexStream, "context" | "end" | "pause" | "resume" | "pauseUntilSent">;
+export type WatchResponses = Pick<WatchOutput, "send" | "isFull" | "close">;
 
 /**
  * Serves one Watch stream. If the client reads too slowly, the server stops sending events and reading
  * requests until the client catches up.
  */
-class WatchCall implements WatchSink, PermittedCall {
+export class WatchCall implements WatchSink, PermittedCall {
   // Undelivered events stay in the store's history. If they are compacted before delivery resumes, the
   // watcher is cancelled.
 
-  readonly #stream: DuplexStream;
-  readonly #output: WatchOutput;
-  readonly #context: ServiceContext;
+  readonly #stream: WatchClient;
+  readonly #output: WatchResponses;
+  readonly #operations: Operations;
   readonly #permissions: WatchPermissions;
   #watchers: WatchStream | undefined;
   /**
@@ -62,29 +76,26 @@ class WatchCall implements WatchSink, PermittedCall {
   #isInputPaused = false;
 
   constructor(
-    stream: DuplexStream,
-    createOutput: (onWritable: () => void) => WatchOutput,
-    context: ServiceContext,
-    permissions: WatchPermissions,
+    stream: WatchClient,
+    createOutput: (onWritable: () => void) => WatchResponses,
+    operations: Operations,
   ) {
-    this.#permissions = permissions;
+    this.#permissions = operations.watchPermissions;
     this.#stream = stream;
     this.#output = createOutput(() => this.#onWritable());
-    this.#context = context;
+    this.#operations = operations;
   }
 
-  open(decode: (bytes: Buffer) => WatchRequest): void {
+  open(): void {
     const stream = this.#stream;
-    this.#stopRequiringLeader = this.#context.guard.monitorLeader(stream, () => this.#close());
-    this.#watchers = this.#context.node.watchHub.openStream(this);
-    this.#wasOpenToAnyone = !this.#context.node.authorizer.users.isEnabled;
+    this.#stopRequiringLeader = this.#operations.guard.monitorLeader(stream, () => this.close());
+    this.#watchers = this.#operations.node.watchHub.openStream(this);
+    this.#wasOpenToAnyone = !this.#operations.node.authorizer.users.isEnabled;
     this.#permissions.add(this);
     stream.context.onCancel(() => {
-      this.#close();
+      this.close();
       stream.end(new RequestError("watchCanceled"));
     });
-    // As in etcd, the call continues after the client half-closes, so there is no listener for that.
-    stream.onMessage((message) => this.#receive(message, decode));
   }
 
   /** Runs on the stack of the applier, so an exception must not escape. It ends this call instead. */
@@ -111,15 +122,9 @@ class WatchCall implements WatchSink, PermittedCall {
     return false;
   }
 
-  #receive(message: Buffer, decode: (bytes: Buffer) => WatchRequest): void {
-    const watchers = this.#watchers;
-    if (watchers === undefined) return;
-    try {
-      this.#route(decode(message), watchers);
-    } catch (error) {
-      this.#close();
-      throw error;
-    }
+  receive(request: WatchRequest): void {
+    if (this.#watchers === undefined) return;
+    this.#route(request, this.#watchers);
     if (this.#output.isFull) {
       this.#isInputPaused = true;
       this.#stream.pause();
@@ -147,7 +152,7 @@ class WatchCall implements WatchSink, PermittedCall {
   }
 
   #create(request: WatchCreateRequest, watchers: WatchStream): void {
-    const { node, credentials } = this.#context;
+    const { node, credentials } = this.#operations;
     this.#stream.context.audit?.restart();
     this.#stream.context.audit?.setRequest(request);
     if (!node.authorizer.users.isEnabled) {
@@ -185,7 +190,7 @@ class WatchCall implements WatchSink, PermittedCall {
   #reject(error: unknown): void {
     if (this.#watchers === undefined) return;
     if (!(error instanceof RequestError)) {
-      this.#close();
+      this.close();
       this.#stream.end(error as Error);
       return;
     }
@@ -195,7 +200,7 @@ class WatchCall implements WatchSink, PermittedCall {
       this.#endForNewCredentials();
       return;
     }
-    const { currentRevision: revision } = this.#context.node.kv;
+    const { currentRevision: revision } = this.#operations.node.kv;
     const response = { watchId: -1, created: true, canceled: true, cancelReason: reasonOf(error) };
     this.#deliver({ ...response, revision, compactRevision: 0, events: [], fragment: false });
     // Stop reading until the rejection is sent. A full send queue takes far more memory than its account
@@ -204,7 +209,7 @@ class WatchCall implements WatchSink, PermittedCall {
   }
 
   async review(): Promise<void> {
-    const { node, credentials } = this.#context;
+    const { node, credentials } = this.#operations;
     if (!node.authorizer.users.isEnabled) return;
     try {
       // The watchers may have been created before authentication was enabled, so the user may be unknown.
@@ -234,13 +239,13 @@ class WatchCall implements WatchSink, PermittedCall {
   #endForNewCredentials(): void {
     this.#permissions.logEnded(this.#stream.context.peer);
     this.#watchers?.reportProgress();
-    this.#close();
+    this.close();
     const text =
       "etcdserver: the credentials of this watch stream are missing or no longer valid; authenticate and open a new stream";
     this.#stream.end(new StatusError(grpcCode.unavailable, text));
   }
 
-  #close(): void {
+  close(): void {
     this.#permissions.delete(this);
     this.#stopRequiringLeader?.();
     this.#watchers?.close();

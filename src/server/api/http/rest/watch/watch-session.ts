@@ -2,23 +2,29 @@
 
 import {
   createRangeRequest,
-  decodeRangeStreamResponse,
-  decodeWatchResponse,
   type Event,
-  encodeRangeRequest,
-  encodeWatchRequest,
   eventType,
   type KeyValue,
-  type WatchResponse,
+  type RangeResponse,
 } from "../../../../../codec/index.ts";
 import { type ByteString, EMPTY, prefixEnd } from "../../../../../lib/bytes.ts";
-import { RequestError, StatusError } from "../../../../../lib/errors.ts";
+import { type GrpcCode, grpcCode, RequestError, StatusError } from "../../../../../lib/errors.ts";
+import { silentLogger } from "../../../../../lib/logger.ts";
 import type { WatchEvent } from "../../../../../lib/rest/types.ts";
 import type { KeyRange } from "../../../../auth/index.ts";
+import type { WatchDelivery } from "../../../../mvcc/index.ts";
+import { type RpcPath, rpcByPath } from "../../../dispatch/rpc-table.ts";
+import { sendChunks } from "../../../services/kv/range-stream.ts";
+import { bytesOfKvs, isLong } from "../../../services/shared/chunked-encoder.ts";
+import { batchEnd, sizeOf } from "../../../services/watch/watch-response.ts";
+import { WatchCall } from "../../../services/watch/watch-service.ts";
+import { toStatus } from "../../../transport/status.ts";
 import { onShutdown } from "../../io/in-flight-responses.ts";
 import { ProblemError, toProblem } from "../problem.ts";
+import { recordAs } from "../rest-call.ts";
 import type { RestRequest } from "../route.ts";
 import { jsonKey, jsonKeyValue } from "../schemas.ts";
+import { DeliveryQueue } from "./delivery-queue.ts";
 import {
   afterInitialKey,
   afterRevision,
@@ -29,7 +35,6 @@ import {
   type Position,
 } from "./event-id.ts";
 import { type EventBlock, EventStream, endEventStream } from "./event-stream.ts";
-import { LocalCall } from "./local-call.ts";
 
 /** Interval at which a stream sends a heartbeat, advances its event id and verifies its token again. */
 const HEARTBEAT_MS = 10_000;
@@ -41,7 +46,8 @@ const SHUTDOWN_MS = 500;
  */
 const YIELD_BYTES = 16_384;
 
-const progressRequest = encodeWatchRequest({ case: "progress" });
+const rangeRpc = "/etcdserverpb.KV/RangeStream";
+const watchRpc = "/etcdserverpb.Watch/Watch";
 
 export interface WatchQuery {
   readonly prefix: boolean;
@@ -51,26 +57,27 @@ export interface WatchQuery {
   readonly previous: boolean;
 }
 
-/** One connection of a watch. It reads from the gRPC methods RangeStream and Watch. */
+/** One connection of a watch. The metrics and the audit log show it as calls of RangeStream and Watch. */
 export class WatchSession {
   readonly #request: RestRequest<WatchQuery>;
   readonly #range: KeyRange;
   readonly #output: EventStream;
-  #call: LocalCall | undefined;
+  readonly #queue: DeliveryQueue;
+  #watch: WatchCall | undefined;
+  /** Reports the end of the current gRPC call to the metrics, and to the audit log and traces. */
+  #endCall: ((code: GrpcCode, recordedCode?: GrpcCode) => void) | undefined;
   /** The error that ends the stream as soon as the queued events have been sent. */
   #failure: Error | undefined;
-  /**
-   * The revision of the latest event from the gRPC watch. `#count` is the number of events received for that
-   * revision.
-   */
+  /** The revision of the latest change. `#count` is the number of changes received for that revision. */
   #revision = 0;
   #count = 0;
 
   constructor(request: RestRequest<WatchQuery>) {
-    const { key, query, res, memory } = request;
+    const { key, query, res, call, memory } = request;
     this.#request = request;
     this.#range = { key: key || ("\0" as ByteString), rangeEnd: query.prefix ? prefixEnd(key) : EMPTY };
     this.#output = new EventStream(res, memory);
+    this.#queue = new DeliveryQueue(call, memory.responses);
   }
 
   /**
@@ -86,7 +93,7 @@ export class WatchSession {
       if (!res.writableEnded) res.destroy();
     });
     onShutdown(res, () => {
-      this.#call?.request(progressRequest);
+      if (this.#queue.acceptsRequests) this.#requestProgress();
       this.#fail(new RequestError("stopped"));
       clock.after(SHUTDOWN_MS, () => res.destroy());
     });
@@ -102,7 +109,6 @@ export class WatchSession {
       endEventStream(res, { id: ENDED_ID, event: "compacted", data: { compactRevision } });
     } finally {
       heartbeat.cancel();
-      this.#call?.cancel();
     }
   }
 
@@ -135,19 +141,16 @@ export class WatchSession {
   }
 
   async #sendInitialValues(start: InitialPosition): Promise<ChangePosition> {
-    const { key, query } = this.#request;
+    const { key, query, call, operations, memory } = this.#request;
     const { revision } = start;
     const from = query.prefix && start.from !== EMPTY ? ((key + start.from) as ByteString) : this.#range.key;
-    const request = encodeRangeRequest(
-      createRangeRequest({
-        ...this.#range,
-        key: from,
-        revision,
-        serializable: true,
-        keysOnly: query.keysOnly,
-      }),
-    );
-    const call = this.#open("/etcdserverpb.KV/RangeStream", request);
+    const request = createRangeRequest({
+      ...this.#range,
+      key: from,
+      revision,
+      serializable: true,
+      keysOnly: query.keysOnly,
+    });
     let position = start;
     let skipCount = start.count;
     function* blocksOf(kvs: readonly KeyValue[]): Generator<EventBlock> {
@@ -162,70 +165,137 @@ export class WatchSession {
         yield { id: formatEventId(position), event: "put", data };
       }
     }
-    await this.#forward(call, (message) =>
-      this.#output.send(blocksOf(decodeRangeStreamResponse(message).rangeResponse?.kvs ?? [])),
-    );
+    const trySend = async ({ kvs }: RangeResponse): Promise<number | undefined> => {
+      this.#assertOpen();
+      const { responses } = memory;
+      const bytes = bytesOfKvs(kvs);
+      if (isLong(kvs) ? responses.isFull : !responses.admits(bytes, call.account?.unreadBytes))
+        return undefined;
+      call.account?.addUnread(bytes);
+      await this.#send(rangeRpc, bytes, blocksOf(kvs)).finally(() => call.account?.addUnread(-bytes));
+      return bytes;
+    };
+    await this.#runAs(rangeRpc, grpcCode.ok, async () => {
+      await operations.guard.admit(rpcByPath[rangeRpc], call);
+      call.audit?.setRequest(request);
+      await sendChunks(request, call, { trySend }, this.#request);
+      this.#assertOpen();
+    });
     return afterRevision(revision);
   }
 
   async #sendChanges(start: ChangePosition): Promise<void> {
-    const { previous: prevKv } = this.#request.query;
+    try {
+      await this.#onCanceled(
+        await this.#runAs(watchRpc, grpcCode.canceled, () => this.#forwardChanges(start)),
+      );
+    } catch (error) {
+      // If the call has ended because its credentials are outdated, repeating the check yields the status 401.
+      if (error instanceof StatusError) await this.#authorize();
+      throw error;
+    }
+  }
+
+  /** Creates the watcher and sends its events. Resolves with the response that cancels it. */
+  async #forwardChanges(start: ChangePosition): Promise<WatchDelivery> {
+    const { query, operations } = this.#request;
+    const queue = this.#queue;
+    const watch = new WatchCall(queue, (onWritable) => Object.assign(queue, { onWritable }), operations);
+    this.#watch = watch;
     const request = {
       ...this.#range,
       startRevision: start.revision + 1,
-      prevKv,
+      prevKv: query.previous,
       fragment: true,
       progressNotify: false,
       filters: [],
       watchId: 0,
     };
-    const call = this.#open("/etcdserverpb.Watch/Watch", encodeWatchRequest({ case: "create", request }));
-    await this.#forward(call, (message) => {
-      const response = decodeWatchResponse(message);
-      return response.canceled
-        ? this.#onCanceled(response)
-        : this.#output.send(this.#blocksOf(response, start));
-    }).catch(async (error: unknown) => {
-      // If the call has ended because its credentials are outdated, repeating the check yields the status 401.
-      if (error instanceof StatusError) await this.#authorize();
+    try {
+      watch.open();
+      watch.receive({ case: "create", request });
+      for (;;) {
+        const cancellation = await queue.take((delivery) => this.#sendDelivery(delivery, start));
+        if (cancellation !== undefined) return cancellation;
+      }
+    } finally {
+      watch.close();
+      queue.clear();
+    }
+  }
+
+  /** Sends a response in batches of events, or returns it if it cancels the watcher. */
+  async #sendDelivery(delivery: WatchDelivery, start: ChangePosition): Promise<WatchDelivery | undefined> {
+    const { canceled, created, revision, events } = delivery;
+    if (canceled) {
+      this.#request.observer.sent(watchRpc, 0);
+      return delivery;
+    }
+    if (created) {
+      const data = { revision: start.revision };
+      await this.#send(watchRpc, 0, [{ id: formatEventId(start), event: "ready", data }]);
+    } else if (events.length === 0) await this.#send(watchRpc, 0, [{ id: String(revision) }]);
+    for (let from = 0; from < events.length; ) {
+      const end = batchEnd(events, from);
+      await this.#send(watchRpc, sizeOf(events.slice(from, end)), this.#blocksOf(delivery, from, end, start));
+      from = end;
+    }
+    return undefined;
+  }
+
+  /** Runs `work` as a call of a gRPC method, which ends with `successCode` unless `work` fails. */
+  async #runAs<T>(path: RpcPath, successCode: GrpcCode, work: () => Promise<T>): Promise<T> {
+    this.#assertOpen();
+    const { observer, call, clock } = this.#request;
+    const { audit } = call;
+    const startMs = clock.nowMs();
+    observer.started(path, call.metadata);
+    observer.received(path, this.#range.key.length + this.#range.rangeEnd.length);
+    const endRecord = recordAs(path, this.#request);
+    this.#endCall = (code, recordedCode = code) => {
+      this.#endCall = undefined;
+      observer.handled(path, code, clock.nowMs() - startMs);
+      endRecord(recordedCode);
+    };
+    try {
+      const result = await work();
+      this.#endCall?.(successCode);
+      return result;
+    } catch (error) {
+      this.#endCall?.(toStatus(error, silentLogger).code);
       throw error;
-    });
+    } finally {
+      call.audit = audit;
+    }
   }
 
-  #open(path: string, request: Buffer): LocalCall {
-    if (this.#failure !== undefined) throw this.#failure;
-    this.#call?.cancel();
-    this.#call = new LocalCall(path, request, this.#request.call, this.#request);
-    return this.#call;
-  }
-
-  /** Passes each response of a call to `send`, until the call ends. */
-  async #forward(call: LocalCall, send: (message: Buffer) => Promise<void>): Promise<void> {
-    const { memory, res } = this.#request;
-    while ((await call.hasResponse()) && !res.destroyed)
-      await call.take(async (message) => {
-        if (message.length >= YIELD_BYTES) await memory.responseTurns.next(call);
-        if (!call.isCancelled) await send(message);
-      });
+  /** Sends the events of one response, whose estimated size is `bytes`. Rejects if the client has left. */
+  async #send(path: RpcPath, bytes: number, blocks: Iterable<EventBlock>): Promise<void> {
+    const { observer, memory, call, res } = this.#request;
+    observer.sent(path, bytes);
+    if (bytes >= YIELD_BYTES) await memory.responseTurns.next(call);
+    if (!res.destroyed) await this.#output.send(blocks);
     if (res.destroyed) throw new RequestError("watchCanceled");
   }
 
-  /**
-   * Converts a gRPC watch response to Server-Sent Events, without the events that the client already had at `start`.
-   */
+  #assertOpen(): void {
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+
+  /** Converts the events [from, end) of a response, without those that the client already had at `start`. */
   *#blocksOf(
-    { created, events, fragment, header }: WatchResponse,
+    { events }: WatchDelivery,
+    from: number,
+    end: number,
     start: ChangePosition,
   ): Generator<EventBlock> {
-    if (created) yield { id: formatEventId(start), event: "ready", data: { revision: start.revision } };
-    else if (events.length === 0 && header !== undefined) yield { id: String(header.revision) };
-    for (const [at, event] of events.entries()) {
+    for (let at = from; at < end; at++) {
+      const { event } = events[at]!;
       const revision = event.kv.modRevision;
       this.#count = revision === this.#revision ? this.#count + 1 : 1;
       this.#revision = revision;
       if (revision === start.revision + 1 && this.#count <= start.count) continue;
-      const next = events[at + 1];
-      const isLast = next === undefined ? !fragment : next.kv.modRevision !== revision;
+      const isLast = events[at + 1]?.event.kv.modRevision !== revision;
       const position = isLast
         ? afterRevision(revision)
         : { ...afterRevision(revision - 1), count: this.#count };
@@ -234,7 +304,7 @@ export class WatchSession {
   }
 
   /** Ends the stream after the Watch service has rejected or cancelled its watcher. */
-  async #onCanceled({ created, compactRevision, cancelReason }: WatchResponse): Promise<void> {
+  async #onCanceled({ created, compactRevision, cancelReason }: WatchDelivery): Promise<void> {
     if (!created && cancelReason.startsWith("mvcc:")) {
       // One revision is too large. It would be on every reconnect too, so the watch ends permanently.
       const error = new ProblemError(410, "revision-too-large", cancelReason, "start a new watch");
@@ -243,7 +313,6 @@ export class WatchSession {
         event: "problem",
         data: toProblem(error, this.#request.log),
       });
-      this.#call?.cancel();
       return;
     }
     if (compactRevision > 0) throw new RequestError("compacted");
@@ -255,13 +324,21 @@ export class WatchSession {
   #heartbeat(): void {
     const { operations, call } = this.#request;
     this.#output.heartbeat();
-    if (this.#call?.queuedMessages === 0) this.#call.request(progressRequest);
+    if (this.#queue.isIdle) this.#requestProgress();
     Promise.resolve(operations.credentials.identifyCaller(call)).catch((error: Error) => this.#fail(error));
+  }
+
+  #requestProgress(): void {
+    if (this.#watch === undefined) return;
+    this.#request.observer.received(watchRpc, 0);
+    this.#watch.receive({ case: "progress" });
   }
 
   #fail(error: Error): void {
     this.#failure ??= error;
-    this.#call?.end(error);
+    this.#queue.end(error);
+    // The audit record of the REST request reports why the session has stopped.
+    this.#endCall?.(toStatus(error, silentLogger).code, grpcCode.canceled);
   }
 }
 

@@ -12,7 +12,7 @@ import {
   type TxnResponse,
 } from "../../../../../../src/codec/index.ts";
 import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
-import { RangeEncoder } from "../../../../../../src/server/api/services/kv/range-encoder.ts";
+import { protobufTxn, RangeEncoder } from "../../../../../../src/server/api/services/kv/range-encoder.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { createMemory, fillResponses } from "../../../../../support/client-memory.ts";
 
@@ -115,7 +115,7 @@ describe("RangeEncoder (encodes large responses in batches)", () => {
         { case: "put", response: { header: undefined, prevKv: undefined } },
       ],
     };
-    const made = encoder.encodeTxn(txn, activeCall) as Promise<Buffer>;
+    const made = encoder.encodeTxn(txn, activeCall, protobufTxn) as Promise<Buffer>;
     assert.ok((await iterationsUntil(clock, made)) >= 4);
     assert.ok((await made).equals(encodeTxnResponse(txn)));
     const deleted = encoder.encodeDeleteRange(deletion, activeCall) as Promise<Buffer>;

@@ -1,11 +1,6 @@
 import assert from "node:assert/strict";
 import { parseTxn } from "../../../../../../../src/cli/input/txn-file.ts";
-import { encodeTxnResponse } from "../../../../../../../src/codec/index.ts";
-import {
-  readOutcome,
-  txnJson,
-  txnResultSchema,
-} from "../../../../../../../src/server/api/http/rest/txn/txn-response.ts";
+import { txnJson, txnResultSchema } from "../../../../../../../src/server/api/http/rest/txn/txn-routes.ts";
 import { startTestNode } from "../../../../../../support/test-node.ts";
 import { putRequest } from "../../../requests.ts";
 
@@ -14,7 +9,7 @@ async function piecesOf(json: string): Promise<string[]> {
   const { kv } = await startTestNode();
   for (const key of ["a", "b"]) kv.put(putRequest(key, key.toUpperCase()));
   const request = await parseTxn(json);
-  return [...txnJson(request, readOutcome(encodeTxnResponse(await kv.txn(request))))];
+  return [...txnJson(request, await kv.txn(request))];
 }
 
 describe("The result of POST /v1/txn", () => {

@@ -5,7 +5,7 @@ import { limits } from "../../../../../../../src/lib/limits.ts";
 import { SimpleTokens } from "../../../../../../../src/server/api/credentials/simple-tokens.ts";
 import { authChange } from "../../../../../../../src/server/auth/index.ts";
 import { watchCatchUpLimits } from "../../../../../../../src/server/watch/index.ts";
-import { createMemory } from "../../../../../../support/client-memory.ts";
+import { createMemory, fillResponses } from "../../../../../../support/client-memory.ts";
 import { failReads, stub } from "../../../../../../support/test-node.ts";
 import { until } from "../../../fake-call.ts";
 import { putRequest } from "../../../requests.ts";
@@ -184,6 +184,34 @@ describe("GET /v1/watch", () => {
     it("does not delay a shutdown for the whole grace period", async () => {
       await stalled();
       await fixture.server.close(3_600_000);
+    });
+  });
+
+  describe("while the memory for responses is exhausted", () => {
+    const value = "v".repeat(100_000);
+
+    it("holds back a large change, and the changes after it, until there is memory", async () => {
+      const client = await (await watch("?prefix")).received(1);
+      const free = fillResponses(fixture.memory);
+      const { bytes } = fixture.memory.responses;
+      await putAll(fixture.node, ["a"], value);
+      await put("b");
+      assert.deepEqual([client.summary, fixture.memory.responses.bytes], [["ready 1"], bytes]);
+      assert.equal(fixture.node.watchHub.slowWatcherCount, 1);
+      free();
+      assert.deepEqual((await client.received(3)).summary, ["ready 1", "put a", "put b"]);
+      await until(() => fixture.memory.responses.bytes === 0);
+    });
+
+    it("holds back the initial values until there is memory", async () => {
+      await putAll(fixture.node, ["a"], value);
+      const free = fillResponses(fixture.memory);
+      const opened = watch("?prefix&initial");
+      await until(() => fixture.observed.includes("started RangeStream"));
+      assert.ok(!fixture.observed.some((line) => line.startsWith("sent")));
+      free();
+      assert.deepEqual((await (await opened).received(2)).summary, ["put a", "ready 2"]);
+      await until(() => fixture.memory.responses.bytes === 0);
     });
   });
 
