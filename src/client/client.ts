@@ -2,10 +2,10 @@
 
 import { readFileSync } from "node:fs";
 import { createDeferred } from "../lib/async/deferred.ts";
-import { TIMER_MS_MAX } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
 import { type Environment, environmentSetting, parseBoolean, parseDuration } from "../lib/settings.ts";
 import { AuthClient } from "./auth.ts";
+import { type ClientClock, systemClock, type Timer } from "./clock.ts";
 import { ClusterClient } from "./cluster.ts";
 import type { MetaStoreError } from "./errors.ts";
 import { allKeys, toByteString } from "./kv/key.ts";
@@ -50,11 +50,11 @@ export class MetaStoreClient extends Namespace {
   readonly #pool: EndpointPool;
   readonly #keepAliveStream: KeepAliveStream;
   readonly #closed = createDeferred<void>();
-  #closeTimer: NodeJS.Timeout | undefined;
+  #closeTimer: Timer | undefined;
 
   /** @internal Creates a client without connecting yet. Applications call `connect()` instead. */
-  constructor(options: ConnectOptions) {
-    const resolved = resolveOptions(options);
+  constructor(options: ConnectOptions, clock: ClientClock = systemClock) {
+    const resolved = resolveOptions(options, clock);
     const pool = new EndpointPool(parseEndpoints(options.endpoints!), resolved);
     const authenticator = new Authenticator(resolved.user);
     const inFlight = new InFlightCalls();
@@ -62,9 +62,10 @@ export class MetaStoreClient extends Namespace {
     const innerCaller = new UnaryCaller(pool, authenticator, resolved, inFlight, true);
     const openStream = (path: string) => (handlers: StreamHandlers) =>
       new ResumingStream(path, pool, authenticator, resolved, handlers);
-    const createWatchStream = () => new WatchStream(openStream(watchPath), (key) => scope.kv.revisionAt(key));
+    const createWatchStream = () =>
+      new WatchStream(clock, openStream(watchPath), (key) => scope.kv.revisionAt(key));
     const watchStream = createWatchStream();
-    const keepAliveStream = new KeepAliveStream(openStream(keepAlivePath));
+    const keepAliveStream = new KeepAliveStream(clock, openStream(keepAlivePath));
     const innerLeases = new LeaseClient(innerCaller, keepAliveStream, pool, resolved);
     const parts = {
       caller,
@@ -73,6 +74,7 @@ export class MetaStoreClient extends Namespace {
       watchStream,
       createWatchStream,
       inFlight,
+      clock,
       timeoutMs: resolved.timeoutMs,
     };
     const scope: Scope = new Scope(parts, toByteString(options.namespace ?? ""));
@@ -148,12 +150,9 @@ export class MetaStoreClient extends Namespace {
    */
   async close(options: Pick<CallOptions, "timeoutMs"> = {}): Promise<void> {
     checkOptions("close", options, { timeoutMs: kinds.above0 });
-    const { inFlight, watchStream, timeoutMs } = this.#scope.parts;
+    const { clock, inFlight, watchStream, timeoutMs } = this.#scope.parts;
     if (!inFlight.closing.aborted) {
-      this.#closeTimer = setTimeout(
-        () => this.destroy(),
-        Math.min(options.timeoutMs ?? timeoutMs, TIMER_MS_MAX),
-      );
+      this.#closeTimer = clock.after(options.timeoutMs ?? timeoutMs, () => this.destroy());
       inFlight.drain(() => this.destroy());
       watchStream.close();
     }
@@ -167,7 +166,7 @@ export class MetaStoreClient extends Namespace {
    */
   destroy(): void {
     const { inFlight, watchStream } = this.#scope.parts;
-    clearTimeout(this.#closeTimer);
+    this.#closeTimer?.cancel();
     inFlight.drain();
     watchStream.close();
     this.#keepAliveStream.close();

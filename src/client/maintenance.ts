@@ -211,11 +211,11 @@ export class MaintenanceClient {
     // This call opens the connection, so that `tookMs` measures only the read. If it fails, the read reports
     // the cause.
     const status = await settled(this.#caller.callWithRetries(methods.status, {}, at));
-    const startedMs = performance.now();
+    const startedMs = this.#resolved.clock.nowMs();
     const read = await settled(
       this.#caller.callWithRetries(methods.range, toRangeRequest(healthKey, { limit: 1 }), at),
     );
-    const tookMs = performance.now() - startedMs;
+    const tookMs = this.#resolved.clock.nowMs() - startedMs;
     if (
       read instanceof MetaStoreError &&
       read.etcdCode === "learner" &&

@@ -1,6 +1,7 @@
 /** The options of `connect()` and of individual calls, with their validation and defaults. */
 
 import { TIMER_MS_MAX } from "../lib/clock.ts";
+import type { ClientClock } from "./clock.ts";
 import { type Bytes, checkBytes } from "./kv/key.ts";
 import { checkOptions, checkText, kinds, type OptionKinds } from "./validate.ts";
 
@@ -166,6 +167,7 @@ const tlsOptionKinds: OptionKinds<TlsOptions> = {
 const userKinds: OptionKinds<User> = { name: kinds.text, password: kinds.text };
 
 export interface ResolvedOptions {
+  readonly clock: ClientClock;
   readonly timeoutMs: number;
   readonly connectTimeoutMs: number;
   readonly retryRoundsMax: number;
@@ -181,7 +183,7 @@ export interface ResolvedOptions {
  *
  * @throws TypeError if an option is unknown or has the wrong type.
  */
-export function resolveOptions(options: ConnectOptions): ResolvedOptions {
+export function resolveOptions(options: ConnectOptions, clock: ClientClock): ResolvedOptions {
   checkOptions("connect", options, connectOptionKinds);
   if (options.namespace !== undefined) checkBytes("connect", "namespace", options.namespace);
   if (options.tls) checkTls(options.tls);
@@ -191,6 +193,7 @@ export function resolveOptions(options: ConnectOptions): ResolvedOptions {
     checkText("connect: user", "password", options.user.password);
   }
   return {
+    clock,
     timeoutMs: Math.min(options.timeoutMs ?? 5_000, TIMER_MS_MAX),
     connectTimeoutMs: Math.min(options.connectTimeoutMs ?? 2_000, TIMER_MS_MAX),
     retryRoundsMax: options.retryRoundsMax ?? Number.POSITIVE_INFINITY,
@@ -218,11 +221,11 @@ function checkTls(tls: TlsOptions): void {
  */
 export function sharedDeadline(
   { timeoutMs, signal }: CallOptions,
-  defaultTimeoutMs: number,
+  { clock, timeoutMs: defaultTimeoutMs }: Pick<ResolvedOptions, "clock" | "timeoutMs">,
 ): () => CallOptions & { readonly timeoutMs: number } {
-  const deadlineMs = performance.now() + (timeoutMs ?? defaultTimeoutMs);
+  const deadlineMs = clock.nowMs() + (timeoutMs ?? defaultTimeoutMs);
   return () => ({
-    timeoutMs: Math.max(deadlineMs - performance.now(), Number.MIN_VALUE),
+    timeoutMs: Math.max(deadlineMs - clock.nowMs(), Number.MIN_VALUE),
     ...(signal && { signal }),
   });
 }

@@ -4,6 +4,7 @@
  */
 
 import { type ByteString, toUtf8 } from "../lib/bytes.ts";
+import type { ClientClock } from "./clock.ts";
 import { inContext } from "./errors.ts";
 import { type Bytes, KeyRange, type KeyTarget, toByteString } from "./kv/key.ts";
 import { KeyPrefix } from "./kv/key-prefix.ts";
@@ -35,6 +36,7 @@ export interface ClientParts {
   readonly watchStream: WatchStream;
   readonly createWatchStream: () => WatchStream;
   readonly inFlight: InFlightCalls;
+  readonly clock: ClientClock;
   /** The client's default timeout of a call, in milliseconds. */
   readonly timeoutMs: number;
 }
@@ -49,6 +51,7 @@ export class Scope {
   readonly prefix: KeyPrefix;
   readonly kv: KvClient;
   readonly leases: LeaseClient;
+  readonly clock: ClientClock;
   /** A signal that is aborted when the client begins to close. Its reason is a MetaStoreError. */
   readonly closing: AbortSignal;
 
@@ -58,6 +61,7 @@ export class Scope {
     this.prefix = new KeyPrefix(prefix);
     this.kv = new KvClient(parts.innerCaller, this.prefix);
     this.leases = parts.innerLeases;
+    this.clock = parts.clock;
     this.closing = parts.inFlight.closing;
   }
 

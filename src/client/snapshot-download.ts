@@ -97,7 +97,7 @@ export class SnapshotDownload implements AsyncIterable<Buffer> {
       connection.waitForConnect(Math.min(idleTimeoutMs, resolved.connectTimeoutMs)),
       signal,
     );
-    const tokenDeadlineMs = performance.now() + resolved.timeoutMs;
+    const tokenDeadlineMs = resolved.clock.nowMs() + resolved.timeoutMs;
     this.#metadata = await unlessAborted(authenticator.metadata(connection, tokenDeadlineMs), signal);
     const call = connection.read(snapshotPath, noBytes, this.#metadata);
     // Cancelling the call emits an error, which would be uncaught without a listener.
@@ -128,19 +128,19 @@ export class SnapshotDownload implements AsyncIterable<Buffer> {
   }
 
   async #next(messages: AsyncIterator<Buffer>, call: ReadCall): Promise<IteratorResult<Buffer>> {
-    const { idleTimeoutMs } = this.#options;
+    const { idleTimeoutMs, resolved } = this.#options;
     let isTimedOut = false;
-    const timer = setTimeout(() => {
+    const timer = resolved.clock.after(idleTimeoutMs, () => {
       isTimedOut = true;
       call.cancel();
-    }, idleTimeoutMs);
+    });
     try {
       return await messages.next();
     } catch (error) {
       if (!isTimedOut) throw error;
       throw new CallFailure(grpcCode.deadlineExceeded, `no data received for ${idleTimeoutMs} ms`, true);
     } finally {
-      clearTimeout(timer);
+      timer.cancel();
     }
   }
 

@@ -1,13 +1,15 @@
 /** Waits in the queue of a lock or an election until the caller is first, or gives up and leaves the queue. */
 
-import { TIMER_MS_MAX } from "../../lib/clock.ts";
+import type { ClientClock, Timer } from "../clock.ts";
 import { closedError, isRejection, MetaStoreError } from "../errors.ts";
 import { type Bytes, checkKey } from "../kv/key.ts";
+import { pause } from "../transport/abort.ts";
+import { backoffMs } from "../transport/backoff.ts";
 import { checkOptions, checkText, kinds, type OptionKinds } from "../validate.ts";
 import { cancelledError, isLeaseNotFound, LeaseLostError, LockTimeoutError } from "./errors.ts";
 import { checkMargin, grantLease, Lease, type LeaseOptions, leaseOptionKinds } from "./lease.ts";
 import { type Queue, QueueEntry } from "./queue-entry.ts";
-import { duringElection, pause, type RetryPolicy, retry, whileTemporary, withAnySignal } from "./retry.ts";
+import { duringElection, type RetryPolicy, retry, whileTemporary, withAnySignal } from "./retry.ts";
 
 /** Options of {@link Namespace.lock} and {@link Election.campaign}. */
 export interface LockOptions extends LeaseOptions {
@@ -79,7 +81,7 @@ class Waiter {
   readonly #cancel: AbortSignal;
   /** Aborted when a `lock()` or `campaign()` call has waited for as long as its `waitMs` option allows. */
   readonly #timeout = new AbortController();
-  #timer: NodeJS.Timeout | undefined;
+  #timer: Timer | undefined;
   /**
    * True once the caller has joined the queue of clients that wait for the lock or the leadership. From then
    * on, an unreachable cluster does not end the wait.
@@ -96,13 +98,13 @@ class Waiter {
   async run(): Promise<QueueEntry> {
     const { scope, name, operation, title } = this.#queue;
     const { waitMs } = this.#options;
-    if (waitMs !== undefined) this.#timeOutAt(performance.now() + waitMs);
+    if (waitMs !== undefined) this.#timeOutAt(scope.clock.nowMs() + waitMs);
     try {
       return await withAnySignal([this.#cancel, this.#timeout.signal], async (stop) => {
         for (let round = 1; ; round++) {
           const entry = await this.#queueUp(stop);
           if (entry !== undefined) return entry;
-          await pause(round, stop);
+          await pause(scope.clock, backoffMs(round), stop);
           stop.throwIfAborted();
         }
       });
@@ -119,7 +121,7 @@ class Waiter {
         );
       throw error;
     } finally {
-      clearTimeout(this.#timer);
+      this.#timer?.cancel();
     }
   }
 
@@ -132,13 +134,14 @@ class Waiter {
     const shared = this.#options.lease;
     // A leader that was cut off campaigns again immediately, so a campaign has to outlast the outage.
     const policy: RetryPolicy =
-      this.#hasJoined || operation === "campaign" ? whileTemporary : duringElection();
+      this.#hasJoined || operation === "campaign" ? whileTemporary : duringElection(scope.clock);
     const signal = this.#hasJoined ? stop : this.#cancel;
     signal.throwIfAborted();
-    const lease = shared ?? (await retry(policy, stop, () => grantLease(scope, this.#options, signal)));
+    const lease =
+      shared ?? (await retry(scope.clock, policy, stop, () => grantLease(scope, this.#options, signal)));
     const entry = new QueueEntry(this.#queue, lease, shared === undefined);
     try {
-      const isFirst = await retry(policy, stop, () => entry.join(this.#value, signal));
+      const isFirst = await retry(scope.clock, policy, stop, () => entry.join(this.#value, signal));
       this.#hasJoined = true;
       if (!isFirst) await entry.untilFirst(stop);
       this.#cancel.throwIfAborted();
@@ -147,7 +150,7 @@ class Waiter {
     } catch (error) {
       const isLost = entry.signal.aborted || lease.signal.aborted;
       const cause = (entry.loss ?? lease.loss)?.cause;
-      await leaveSoon(entry);
+      await leaveSoon(scope.clock, entry);
       if (shared?.signal.aborted) throw new LeaseLostError(operation, scope.fullKey(name), shared.loss!);
       if (!isLost) throw error;
       // A new entry would be lost in the same way if the server rejects its watch or its renewals.
@@ -157,13 +160,14 @@ class Waiter {
   }
 
   /**
-   * Schedules the timeout of a wait for a lock at `endMs`, a `performance.now()` time. Chains timers if the
-   * delay is too long for one `setTimeout`.
+   * Schedules the timeout of a wait for a lock at `endMs`. Chains timers if the
+   * delay is too long for one timer.
    */
   #timeOutAt(endMs: number): void {
-    const leftMs = endMs - performance.now();
+    const { clock } = this.#queue.scope;
+    const leftMs = endMs - clock.nowMs();
     if (leftMs <= 0) this.#timeout.abort();
-    else this.#timer = setTimeout(() => this.#timeOutAt(endMs), Math.min(Math.ceil(leftMs), TIMER_MS_MAX));
+    else this.#timer = clock.after(Math.ceil(leftMs), () => this.#timeOutAt(endMs));
   }
 }
 
@@ -171,11 +175,11 @@ class Waiter {
  * Deletes the key with which a client waits for a lock or a leadership. Resolves after a limited time even if
  * the deletion has not finished, so that an unreachable cluster does not keep the caller waiting.
  */
-function leaveSoon(entry: QueueEntry): Promise<void> {
+function leaveSoon(clock: ClientClock, entry: QueueEntry): Promise<void> {
   return new Promise((resolve) => {
-    const timer = setTimeout(resolve, removalWaitMsMax);
+    const timer = clock.after(removalWaitMsMax, resolve);
     const done = (): void => {
-      clearTimeout(timer);
+      timer.cancel();
       resolve();
     };
     entry.leave().then(done, done);

@@ -222,21 +222,21 @@ export async function runAtomic<T>(
   const { signal } = ended;
   if (options.signal?.aborted) ended.abort();
   const stopListening = onAbort(options.signal, () => ended.abort());
-  const timer = setTimeout(() => ended.abort(), timeoutMs);
+  const timer = scope.clock.after(timeoutMs, () => ended.abort());
   let attempts = 0;
   try {
     while (!signal.aborted) {
       attempts += 1;
-      const startedAtMs = performance.now();
+      const startedAtMs = scope.clock.nowMs();
       const outcome = await new Transaction(scope, signal).attempt(body);
       if (outcome !== undefined) return outcome.result;
-      await backOff(conflictBackoffMs(attempts, performance.now() - startedAtMs), signal, scope.closing);
+      await backOff(scope, conflictBackoffMs(attempts, scope.clock.nowMs() - startedAtMs), signal);
     }
   } catch (error) {
     const isUnknown = error instanceof MetaStoreError && error.outcome === "unknown";
     if (isUnknown || !signal.aborted) throw error;
   } finally {
-    clearTimeout(timer);
+    timer.cancel();
     stopListening();
   }
   const isCanceled = options.signal?.aborted === true;
@@ -251,9 +251,9 @@ export async function runAtomic<T>(
 }
 
 /** Waits before the next attempt. The wait ends early when the client begins to close, so as not to delay it. */
-async function backOff(delayMs: number, signal: AbortSignal, closing: AbortSignal): Promise<void> {
+async function backOff({ clock, closing }: Scope, delayMs: number, signal: AbortSignal): Promise<void> {
   const woken = new AbortController();
   abortWith(woken, signal, closing.aborted ? undefined : closing);
-  await pause(delayMs, woken.signal);
+  await pause(clock, delayMs, woken.signal);
   woken.abort();
 }

@@ -116,7 +116,9 @@ export class Election {
   async #readChanged(previous: ElectionState | undefined, signal: AbortSignal): Promise<ElectionState> {
     const { scope, name } = this.#queue;
     for (;;) {
-      const state = await retry(whileTemporary, signal, () => this.#read({ signal }));
+      const state = await retry(this.#queue.scope.clock, whileTemporary, signal, () =>
+        this.#read({ signal }),
+      );
       const kv = state.leader?.kv;
       // A restored store can use the same revision for another leader, so the whole pair is compared.
       if (previous === undefined || !isDeepStrictEqual(kv?.message, previous.leader?.kv.message))

@@ -53,7 +53,9 @@ export async function openLease(scope: Scope, options: LeaseOptions): Promise<Le
   checkOptions("lease", options, leaseOptionKinds);
   checkMargin("lease", options);
   return scope.run("lease", allKeys, async () => {
-    const lease = await retry(duringElection(), scope.closing, () => grantLease(scope, options));
+    const lease = await retry(scope.clock, duringElection(scope.clock), scope.closing, () =>
+      grantLease(scope, options),
+    );
     lease.signal.throwIfAborted();
     return lease;
   });
@@ -193,7 +195,8 @@ export class Lease implements AsyncDisposable {
       wasDisconnected = true;
     });
     this.#keepAlive.on("renewed", () => {
-      if (wasDisconnected) retry(whileTemporary, this.signal, repair).catch(() => undefined);
+      if (wasDisconnected)
+        retry(this.#scope.clock, whileTemporary, this.signal, repair).catch(() => undefined);
       wasDisconnected = false;
     });
   }
@@ -219,9 +222,11 @@ export class Lease implements AsyncDisposable {
    * Asks the server to revoke the lease. The request is sent asynchronously, after the caller has returned.
    */
   async #sendRevoke(wasLost: boolean): Promise<void> {
-    const { leases, closing } = this.#scope;
+    const { clock, leases, closing } = this.#scope;
     try {
-      await retry(wasLost ? () => false : duringElection(), closing, () => leases.revoke(this.id));
+      await retry(clock, wasLost ? () => false : duringElection(clock), closing, () =>
+        leases.revoke(this.id),
+      );
     } catch (error) {
       if (!isLeaseNotFound(error)) {
         if (wasLost || closing.aborted) return;

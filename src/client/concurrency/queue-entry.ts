@@ -128,7 +128,7 @@ export class QueueEntry {
     });
     return withAnySignal([cancel, this.signal], async (signal) => {
       for (;;) {
-        const result = await retry(whileTemporary, signal, () =>
+        const result = await retry(this.queue.scope.clock, whileTemporary, signal, () =>
           scope.kv.txn({ signal }).if(this.isQueued).do(readPredecessor).commit(),
         );
         if (!result.succeeded) this.markDeleted();
@@ -223,8 +223,10 @@ export class QueueEntry {
     let revision: number | undefined;
     this.lease.queueKeys.release(this.key);
     try {
-      const policy = wasLost ? () => false : duringElection();
-      revision = await withAnySignal(stops, (signal) => retry(policy, signal, () => this.#delete()));
+      const policy = wasLost ? () => false : duringElection(this.queue.scope.clock);
+      revision = await withAnySignal(stops, (signal) =>
+        retry(this.queue.scope.clock, policy, signal, () => this.#delete()),
+      );
     } finally {
       // This fails only if the lease or the client has ended, or if the server rejects the deletion for good.
       withAnySignal(stops, (signal) => this.#finishRemoval(revision, signal)).catch(() => undefined);
@@ -238,7 +240,7 @@ export class QueueEntry {
    */
   async #finishRemoval(deletedAt: number | undefined, signal: AbortSignal): Promise<void> {
     const { scope } = this.queue;
-    const deleteKey = () => retry(whileTemporary, signal, () => this.#delete());
+    const deleteKey = () => retry(this.queue.scope.clock, whileTemporary, signal, () => this.#delete());
     signal.throwIfAborted();
     let revision = deletedAt ?? (await deleteKey());
     while (this.#creationsInDoubt > 0) {
@@ -264,7 +266,7 @@ export class QueueEntry {
     const { scope } = this.queue;
     let startRevision = revision + 1;
     while ((await untilChanged(scope, key, { startRevision, only: "delete", signal })) === "unknown") {
-      const { kvs, header } = await retry(whileTemporary, signal, () =>
+      const { kvs, header } = await retry(this.queue.scope.clock, whileTemporary, signal, () =>
         scope.kv.range(key, { keysOnly: true, signal }),
       );
       if (kvs[0]?.createRevision !== createRevision) return;

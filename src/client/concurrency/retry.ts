@@ -3,9 +3,9 @@
  * whose outcome is unknown. These steps are designed so that repeating them is safe.
  */
 
-import { setTimeout as sleep } from "node:timers/promises";
+import type { ClientClock } from "../clock.ts";
 import { MetaStoreError } from "../errors.ts";
-import { onAbort } from "../transport/abort.ts";
+import { onAbort, pause } from "../transport/abort.ts";
 import { backoffMs } from "../transport/backoff.ts";
 
 /**
@@ -28,33 +28,33 @@ export const whileTemporary: RetryPolicy = ({ code, retryable }) =>
  * retry a request that reached no server, because the client has already tried to connect for that request's
  * whole timeout.
  */
-export function duringElection(): RetryPolicy {
-  const endMs = performance.now() + electionRetryMs;
+export function duringElection(clock: ClientClock): RetryPolicy {
+  const endMs = clock.nowMs() + electionRetryMs;
   return (error) =>
     whileTemporary(error) &&
     (error.outcome === "unknown" || error.etcdCode !== undefined) &&
-    performance.now() < endMs;
+    clock.nowMs() < endMs;
 }
 
 /**
  * Runs `step` at least once, and repeats it with backoff until it succeeds. Rejects with the latest error if
  * the policy does not allow a repetition or `signal` is aborted.
  */
-export async function retry<T>(policy: RetryPolicy, signal: AbortSignal, step: () => Promise<T>): Promise<T> {
+export async function retry<T>(
+  clock: ClientClock,
+  policy: RetryPolicy,
+  signal: AbortSignal,
+  step: () => Promise<T>,
+): Promise<T> {
   for (let round = 1; ; round++) {
     try {
       return await step();
     } catch (error) {
       if (!(error instanceof MetaStoreError) || !policy(error)) throw error;
-      await pause(round, signal);
+      await pause(clock, backoffMs(round), signal);
       if (signal.aborted) throw error;
     }
   }
-}
-
-/** Waits for the backoff delay after failed attempt number `round`, or until `signal` is aborted. */
-export async function pause(round: number, signal: AbortSignal): Promise<void> {
-  await sleep(backoffMs(round), undefined, { signal }).catch(() => undefined);
 }
 
 /**

@@ -155,7 +155,11 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
    */
   #call(operation: string, key: Bytes, write: (lease: Lease) => Promise<void>): Promise<void> {
     const attempt = async (signal: AbortSignal): Promise<void> =>
-      write(await retry(duringElection(), signal, () => this.#validLease(signal)));
+      write(
+        await retry(this.#scope.clock, duringElection(this.#scope.clock), signal, () =>
+          this.#validLease(signal),
+        ),
+      );
     return this.#scope.run(operation, key, () =>
       this.#enqueue(() =>
         withAnySignal([this.#closed.signal, this.#scope.closing], (signal) =>
@@ -258,7 +262,9 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
         if (!signal.aborted) this.emitSafely("restoreFailed", error);
         return true;
       };
-      return retry(reportAndRetry, signal, () => this.#enqueue(() => this.#validLease(signal)));
+      return retry(this.#scope.clock, reportAndRetry, signal, () =>
+        this.#enqueue(() => this.#validLease(signal)),
+      );
     };
     // Every failure is retried, so this rejects only if the session or the client is closed.
     withAnySignal(stops, restore).catch(() => undefined);

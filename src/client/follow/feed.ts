@@ -29,7 +29,7 @@ export interface FeedChange {
  * A batch of changes that `follow()` or `mirror()` receives for its key range.
  *
  * - `listed`: changes found by reading the whole range page by page.
- * - `synced`: that read is complete. `revision` is its revision, and `startedAtMs` its `performance.now()` start
+ * - `synced`: that read is complete. `revision` is its revision, and `startedAtMs` its start
  *   time.
  * - `watched`: the watch events of one revision.
  */
@@ -93,7 +93,7 @@ export class Feed {
     while (!this.#signal.aborted) {
       yield* this.#followConnection();
       this.#failures += 1;
-      await pause(backoffMs(this.#failures), this.#signal);
+      await pause(this.#scope.clock, backoffMs(this.#failures), this.#signal);
     }
   }
 
@@ -134,7 +134,7 @@ export class Feed {
 
   /** Reads the whole key range, and yields how it differs from the keys and values delivered so far. */
   async *#list(signal: AbortSignal): AsyncGenerator<FeedBatch, void, undefined> {
-    const startedAtMs = performance.now();
+    const startedAtMs = this.#scope.clock.nowMs();
     const missing = new Set(this.#digests.keys());
     let revision = 0;
     for await (const page of readPages(this.#scope, this.#operation, this.#target, { signal })) {

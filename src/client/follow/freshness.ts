@@ -6,13 +6,14 @@
  * completed before T. Once the copy has reached that revision, it is at least as recent as T.
  */
 
+import type { ClientClock } from "../clock.ts";
 import { MetaStoreError } from "../errors.ts";
 import { pause } from "../transport/abort.ts";
 import type { Watcher } from "../watch/watcher.ts";
 
 /**
  * The result of a linearizable read that checks whether a mirror (a local copy of a key range) is current:
- * the store's revision, and the `performance.now()` value from before the read.
+ * the store's revision, and the time of the client's clock from before the read.
  */
 interface Probe {
   readonly revision: number;
@@ -22,6 +23,7 @@ interface Probe {
 /** The revision that a mirror has reached, and the latest time at which it is known to have been current. */
 export class Freshness {
   revision = 0;
+  readonly #clock: ClientClock;
   readonly #readRevision: (signal: AbortSignal) => Promise<number>;
   readonly #intervalMs: number;
   #currentAtMs = 0;
@@ -36,13 +38,18 @@ export class Freshness {
    *
    * @param readRevision - Returns the store's revision from a linearizable read.
    */
-  constructor(readRevision: (signal: AbortSignal) => Promise<number>, intervalMs: number) {
+  constructor(
+    clock: ClientClock,
+    readRevision: (signal: AbortSignal) => Promise<number>,
+    intervalMs: number,
+  ) {
+    this.#clock = clock;
     this.#readRevision = readRevision;
     this.#intervalMs = intervalMs;
   }
 
   get staleMs(): number {
-    return performance.now() - this.#currentAtMs;
+    return this.#clock.nowMs() - this.#currentAtMs;
   }
 
   /**
@@ -77,13 +84,13 @@ export class Freshness {
         if (this.#pending === undefined) await this.#probe(signal, onRollback);
         // If other keys have changed, only a progress notification can show that this range has not.
         if (this.#pending !== undefined && !signal.aborted) watcher.requestProgress();
-        await pause(this.#intervalMs, signal);
+        await pause(this.#clock, this.#intervalMs, signal);
       }
     })();
   }
 
   async #probe(signal: AbortSignal, onRollback: () => void): Promise<void> {
-    const sentAtMs = performance.now();
+    const sentAtMs = this.#clock.nowMs();
     const seenRevision = this.revision;
     try {
       const revision = await this.#readRevision(signal);

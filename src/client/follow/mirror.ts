@@ -134,7 +134,7 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
     // Reading one key is cheap, whereas the server counts all keys of a range. Any key of the prefix will do.
     const readRevision = async (signal: AbortSignal): Promise<number> =>
       (await scope.kv.range("\0", { countOnly: true, signal })).header.revision;
-    this.#freshness = new Freshness(readRevision, options.probeIntervalMs ?? 1_000);
+    this.#freshness = new Freshness(scope.clock, readRevision, options.probeIntervalMs ?? 1_000);
     this.signal.addEventListener("abort", () => {
       this.#loaded.reject(
         this.#error(
@@ -154,9 +154,11 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
     const mirror = new Mirror(scope.withOwnWatchStream(), codec, options);
     const timeoutMs = Math.min(options.timeoutMs ?? TIMER_MS_MAX, TIMER_MS_MAX);
     const text = `the initial load did not finish within ${timeoutMs} ms; check that the cluster is available`;
-    const timer = setTimeout(() => mirror.#fail(mirror.#error(grpcCode.deadlineExceeded, text)), timeoutMs);
+    const timer = scope.clock.after(timeoutMs, () =>
+      mirror.#fail(mirror.#error(grpcCode.deadlineExceeded, text)),
+    );
     mirror.#run().catch((error: Error) => mirror.#fail(error));
-    await mirror.#loaded.promise.finally(() => clearTimeout(timer));
+    await mirror.#loaded.promise.finally(() => timer.cancel());
     return mirror;
   }
 

@@ -1,7 +1,6 @@
 /** Finds past deletions. Range reads cannot return them, so this replays the history with a watch. */
 
 import { createDeferred } from "../../lib/async/deferred.ts";
-import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { grpcCode } from "../../lib/errors.ts";
 import { closedError, MetaStoreError } from "../errors.ts";
 import type { KeyTarget } from "../kv/key.ts";
@@ -56,8 +55,12 @@ export async function replayDeletions(
     if (disconnection) replayed.reject(disconnection);
     else fail(grpcCode.deadlineExceeded, `the server did not replay the history within ${timeoutMs} ms`);
   };
-  const timer = setTimeout(onTimeout, Math.min(timeoutMs, TIMER_MS_MAX));
-  const poll = setInterval(() => watcher.requestProgress(), progressIntervalMs);
+  let timer = scope.clock.after(timeoutMs, onTimeout);
+  const requestProgress = (): void => {
+    poll = scope.clock.after(progressIntervalMs, requestProgress);
+    watcher.requestProgress();
+  };
+  let poll = scope.clock.after(progressIntervalMs, requestProgress);
   watcher.on("disconnected", (error) => {
     disconnection = error;
   });
@@ -66,7 +69,8 @@ export async function replayDeletions(
     watcher.requestProgress();
   });
   watcher.on("event", (event) => {
-    timer.refresh();
+    timer.cancel();
+    timer = scope.clock.after(timeoutMs, onTimeout);
     if (event.revision <= to) onDeletion(event);
     else replayed.resolve();
   });
@@ -81,8 +85,8 @@ export async function replayDeletions(
   try {
     await replayed.promise;
   } finally {
-    clearTimeout(timer);
-    clearInterval(poll);
+    timer.cancel();
+    poll.cancel();
     stop.abort();
   }
 }

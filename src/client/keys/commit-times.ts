@@ -87,7 +87,7 @@ export async function commitTimes(
 /** Returns the oldest readable revision, with its commit time if the server knows it. */
 export async function oldest(scope: Scope, options: CallOptions): Promise<OldestRevision> {
   checkOptions("oldest", options, callOptionKinds);
-  const callOptions = sharedDeadline(options, scope.parts.timeoutMs);
+  const callOptions = sharedDeadline(options, scope.parts);
   return scope.run("oldest", allKeys, async () => {
     try {
       const response = await call(scope, { revisions: [], timeMs: 0 }, callOptions());

@@ -105,7 +105,7 @@ export async function* readPages(
   { pageSize = 1_000, revision = 0, at, ...options }: ListOptions,
 ): AsyncGenerator<Page, void> {
   if (at !== undefined) {
-    const callOptions = sharedDeadline(options, scope.parts.timeoutMs);
+    const callOptions = sharedDeadline(options, scope.parts);
     revision = await scope.run(operation, target, () => revisionAt(scope, operation, at, callOptions()));
   }
   let { key, rangeEnd } = toInterval(target);

@@ -34,7 +34,7 @@ export async function readKey(scope: Scope, key: Bytes, options: GetOptions): Pr
   const { at, ...rangeOptions } = options;
   const read = async () => {
     if (at === undefined) return scope.kv.range(key, rangeOptions);
-    const callOptions = sharedDeadline(options, scope.parts.timeoutMs);
+    const callOptions = sharedDeadline(options, scope.parts);
     const revision = await revisionAt(scope, "get", at, callOptions());
     // A serializable read could reach a member that does not have the revision yet.
     return scope.kv.range(key, { ...callOptions(), revision });

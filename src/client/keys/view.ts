@@ -1,15 +1,14 @@
 /** Typed views, which encode and decode the values under one key prefix. */
 
-import { setTimeout as sleep } from "node:timers/promises";
-import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { grpcCode } from "../../lib/errors.ts";
+import type { ClientClock } from "../clock.ts";
 import { MetaStoreError } from "../errors.ts";
 import { followValues, type Synced, type ValueChange, type ViewFollowOptions } from "../follow/follow.ts";
 import { allKeys, checkKey } from "../kv/key.ts";
 import { op } from "../kv/txn.ts";
 import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts";
 import type { Scope } from "../scope.ts";
-import { onAbort } from "../transport/abort.ts";
+import { onAbort, pause } from "../transport/abort.ts";
 import { conflictBackoffMs } from "../transport/backoff.ts";
 import { checkArgument, checkOptions, kinds } from "../validate.ts";
 import { type Codec, decodeEntry, type Entry, encodeValue } from "./codec.ts";
@@ -128,7 +127,7 @@ export class View<T> {
     checkArgument("update", "the second argument", change, kinds.callback);
     checkOptions("update", options, { ...callOptionKinds, initial: kinds.any });
     const scope = this.#scope;
-    const callOptions = sharedDeadline(options, scope.parts.timeoutMs);
+    const callOptions = sharedDeadline(options, scope.parts);
     const attempt = async (): Promise<Entry<T>> => {
       const kv = await scope.kv.get(key, callOptions());
       if (kv === undefined && options.initial === undefined) {
@@ -136,7 +135,7 @@ export class View<T> {
         throw new NotFoundError("update", scope.fullKey(key), message);
       }
       const old = kv ? (await decodeEntry(scope, this.#codec, "update", kv)).value : options.initial!;
-      const value = await withinLimits(async () => change(old), callOptions());
+      const value = await withinLimits(scope.clock, async () => change(old), callOptions());
       const bytes = await encodeValue(scope, this.#codec, "update", key, value);
       const put = op.put(key, bytes, { ignoreLease: kv !== undefined });
       const { header } = await commitIf(scope, "update", key, kv?.modRevision ?? 0, put, callOptions());
@@ -144,7 +143,7 @@ export class View<T> {
     };
     return scope.run("update", key, async () => {
       for (let round = 1; ; round++) {
-        const startedAtMs = performance.now();
+        const startedAtMs = scope.clock.nowMs();
         try {
           return await attempt();
         } catch (error) {
@@ -152,7 +151,10 @@ export class View<T> {
           // A write that starts just before the deadline would time out with an unknown outcome.
           const spareMs = callOptions().timeoutMs - lastAttemptMs;
           if (!isOwnConflict || spareMs <= 0) throw error;
-          await sleep(Math.min(conflictBackoffMs(round, performance.now() - startedAtMs), spareMs / 4));
+          await pause(
+            scope.clock,
+            Math.min(conflictBackoffMs(round, scope.clock.nowMs() - startedAtMs), spareMs / 4),
+          );
         }
       }
     });
@@ -220,6 +222,7 @@ const lastAttemptMs = 250;
  * expires or the signal is aborted.
  */
 function withinLimits<T>(
+  clock: ClientClock,
   change: () => Promise<T>,
   { timeoutMs, signal }: CallOptions & { readonly timeoutMs: number },
 ): Promise<T> {
@@ -231,13 +234,10 @@ function withinLimits<T>(
     };
     const cancel = fail(grpcCode.canceled, "the call was aborted");
     if (signal?.aborted) return cancel();
-    const timer = setTimeout(
-      fail(grpcCode.deadlineExceeded, "the call timed out"),
-      Math.min(timeoutMs, TIMER_MS_MAX),
-    );
+    const timer = clock.after(timeoutMs, fail(grpcCode.deadlineExceeded, "the call timed out"));
     const stopListening = onAbort(signal, cancel);
     cleanUp = () => {
-      clearTimeout(timer);
+      timer.cancel();
       stopListening();
     };
     change().then(resolve, reject);

@@ -70,7 +70,7 @@ export async function writeKey(
   if (options.ttl !== undefined && options.lease !== undefined)
     throw new TypeError(`${operation}: the options ttl and lease cannot be combined`);
   const expected = operation === "create" ? 0 : expectedRevision(options);
-  const callOptions = sharedDeadline(options, scope.parts.timeoutMs);
+  const callOptions = sharedDeadline(options, scope.parts);
   const write = async (lease: bigint): Promise<Written> => {
     const { header } = await (expected === undefined
       ? scope.kv.put(key, value, { lease, ...callOptions() })

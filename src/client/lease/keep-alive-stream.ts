@@ -1,6 +1,6 @@
 /**
  * Renews all leases of a client over one LeaseKeepAlive stream, and tracks the earliest time at which each of
- * them can expire. All times are `performance.now()` values.
+ * them can expire. All times come from the client's clock.
  */
 
 import {
@@ -8,8 +8,8 @@ import {
   encodeLeaseKeepAliveRequest,
   type LeaseKeepAliveResponse,
 } from "../../codec/index.ts";
-import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { DecodeError, grpcCode } from "../../lib/errors.ts";
+import type { ClientClock, Timer } from "../clock.ts";
 import { MetaStoreError } from "../errors.ts";
 import { CallFailure } from "../transport/call-failure.ts";
 import type { ResumingStream, StreamHandlers } from "../transport/resuming-stream.ts";
@@ -65,7 +65,7 @@ interface Lease {
    * keep-alive that was running before that time belongs to an older lease.
    */
   grantedMs: number;
-  timer: NodeJS.Timeout | undefined;
+  timer: Timer | undefined;
 }
 
 /** A lease renewal request that has been sent to a server. */
@@ -79,6 +79,7 @@ interface Renewal {
 
 /** Multiplexes all keep-alives of a client on one LeaseKeepAlive call. */
 export class KeepAliveStream {
+  readonly #clock: ClientClock;
   readonly #openStream: (handlers: StreamHandlers) => ResumingStream;
   /** Leases that have an active keep-alive. */
   readonly #active = new Map<bigint, Lease>();
@@ -103,7 +104,8 @@ export class KeepAliveStream {
   readonly #waiting = new Set<Lease>();
   #stream: ResumingStream | undefined;
 
-  constructor(openStream: (handlers: StreamHandlers) => ResumingStream) {
+  constructor(clock: ClientClock, openStream: (handlers: StreamHandlers) => ResumingStream) {
+    this.#clock = clock;
     this.#openStream = openStream;
   }
 
@@ -131,7 +133,7 @@ export class KeepAliveStream {
     const lease = this.#known(id);
     if (lease === undefined) return;
     lease.outdated = lease.renewalsSent;
-    lease.expiresMs = performance.now();
+    lease.expiresMs = this.#clock.nowMs();
     for (const keepAlive of [...lease.keepAlives]) keepAlive.loseNotFound();
   }
 
@@ -144,8 +146,8 @@ export class KeepAliveStream {
   keep(id: bigint, expiresMs?: number): LeaseKeepAlive {
     const lease = this.#active.get(id) ?? this.#recall(id);
     const knownMs = lease.ttlMs === undefined ? undefined : lease.expiresMs;
-    const endMs = expiresMs ?? knownMs ?? performance.now() + firstRenewalMsMax;
-    const keepAlive = new LeaseKeepAlive(id, endMs, {
+    const endMs = expiresMs ?? knownMs ?? this.#clock.nowMs() + firstRenewalMsMax;
+    const keepAlive = new LeaseKeepAlive(this.#clock, id, endMs, {
       stopped: () => this.#stopped(lease, keepAlive),
       held: () => {
         lease.keepAlives.add(keepAlive);
@@ -154,7 +156,7 @@ export class KeepAliveStream {
       isRenewalPending: () => lease.isRenewalPending,
       endpoint: () => this.#stream?.endpoint ?? "",
     });
-    if (lease.ttlMs !== undefined) keepAlive.confirmedSinceMs = performance.now();
+    if (lease.ttlMs !== undefined) keepAlive.confirmedSinceMs = this.#clock.nowMs();
     lease.keepAlives.add(keepAlive);
     this.#active.set(id, lease);
     this.#stream ??= this.#open();
@@ -215,7 +217,7 @@ export class KeepAliveStream {
    * disconnected, because all leases are renewed when it reconnects.
    */
   #renew(lease: Lease): void {
-    clearTimeout(lease.timer);
+    lease.timer?.cancel();
     if (!this.#stream?.isOpen) return;
     if (this.#pending.length >= this.#pendingMax) {
       this.#waiting.add(lease);
@@ -223,11 +225,11 @@ export class KeepAliveStream {
     }
     this.#hasSentRenewal = true;
     lease.isRenewalPending = true;
-    lease.sentMs = performance.now();
+    lease.sentMs = this.#clock.nowMs();
     this.#pending.push({ lease, number: ++lease.renewalsSent, sentMs: lease.sentMs });
     this.#stream.send(encodeLeaseKeepAliveRequest({ id: lease.id }));
     const timeoutMs = Math.min((lease.ttlMs ?? firstRenewalMsMax) / 3, renewalTimeoutMsMax);
-    lease.timer = setTimeout(() => this.#renewElsewhere(lease), timeoutMs);
+    lease.timer = this.#clock.after(timeoutMs, () => this.#renewElsewhere(lease));
   }
 
   /**
@@ -301,11 +303,11 @@ export class KeepAliveStream {
     lease.expiresMs = sentMs + lease.ttlMs;
     if (this.#active.has(id)) {
       lease.isRenewalPending = false;
-      clearTimeout(lease.timer);
+      lease.timer?.cancel();
       // The renewal interval is counted from the latest request, not from its response. Otherwise slow
       // responses would make renewals too infrequent.
-      const waitMs = lease.sentMs + lease.ttlMs / 3 - performance.now();
-      lease.timer = setTimeout(() => this.#renew(lease), Math.min(Math.max(waitMs, 0), TIMER_MS_MAX));
+      const waitMs = lease.sentMs + lease.ttlMs / 3 - this.#clock.nowMs();
+      lease.timer = this.#clock.after(Math.max(waitMs, 0), () => this.#renew(lease));
     }
     for (const keepAlive of [...lease.keepAlives]) keepAlive.renewed(ttl, lease.expiresMs);
   }
@@ -322,7 +324,7 @@ export class KeepAliveStream {
   #stopped(lease: Lease, keepAlive: LeaseKeepAlive): void {
     if (!keepAlive.isHeld) lease.keepAlives.delete(keepAlive);
     if ([...lease.keepAlives].some(({ isActive }) => isActive)) return;
-    clearTimeout(lease.timer);
+    lease.timer?.cancel();
     lease.isRenewalPending = false;
     this.#waiting.delete(lease);
     this.#active.delete(lease.id);
@@ -352,7 +354,7 @@ export class KeepAliveStream {
     const { expiresMs } = lease;
     // Another client may have renewed a lease that appears to have expired. Try to renew it, but let the
     // keep-alive's AbortSignal treat it as expired until a server confirms the renewal.
-    const isExpired = expiresMs !== undefined && expiresMs <= performance.now();
+    const isExpired = expiresMs !== undefined && expiresMs <= this.#clock.nowMs();
     return isExpired ? { ...unknownLease(id), expiresMs } : lease;
   }
 }

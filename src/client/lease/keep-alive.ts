@@ -1,7 +1,7 @@
 /** The object that `leases.keepAlive()` returns. keep-alive-stream.ts sends its renewals. */
 
-import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { errorTable, grpcCode } from "../../lib/errors.ts";
+import type { ClientClock, Timer } from "../clock.ts";
 import { Emitter } from "../emitter.ts";
 import { MetaStoreError, type Outcome } from "../errors.ts";
 import { checkOnRead } from "../transport/abort.ts";
@@ -32,7 +32,7 @@ export interface LeaseKeepAliveFeed {
   stopped(): void;
   /**
    * Called when the application asks for the AbortSignal that reports the loss of the lease. Returns the
-   * earliest `performance.now()` time at which the lease may expire, or undefined if that time is unknown.
+   * earliest time at which the lease may expire, or undefined if that time is unknown.
    */
   held(): number | undefined;
   /** Returns true if a renewal has been sent and its response has not arrived. */
@@ -52,26 +52,28 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
   /** The id of the lease. */
   readonly id: bigint;
   /**
-   * @internal The `performance.now()` time at which this keep-alive first knew that its lease exists, or infinity
+   * @internal The time at which this keep-alive first knew that its lease exists, or infinity
    *   before that. It is used to detect that the lease's id has been reused by a later grant.
    */
   confirmedSinceMs = Number.POSITIVE_INFINITY;
+  readonly #clock: ClientClock;
   readonly #feed: LeaseKeepAliveFeed;
   readonly #abort = new AbortController();
   #signal: AbortSignal | undefined;
-  /** The `performance.now()` time at which the server may expire the lease unless a renewal succeeds first. */
+  /** The time at which the server may expire the lease unless a renewal succeeds first. */
   #expiresMs: number;
   /** Safety margin, in milliseconds: the lease is reported as lost this long before the server could expire it. */
   #marginMs = 0;
-  #expiryTimer: NodeJS.Timeout | undefined;
+  #expiryTimer: Timer | undefined;
   #isStopped = false;
   #isLost = false;
   #lastDisconnect: MetaStoreError | undefined;
 
   /** @internal Creates a keep-alive that reports its lease as lost at `expiresMs` unless it is renewed. */
-  constructor(id: bigint, expiresMs: number, feed: LeaseKeepAliveFeed) {
+  constructor(clock: ClientClock, id: bigint, expiresMs: number, feed: LeaseKeepAliveFeed) {
     super();
     this.id = id;
+    this.#clock = clock;
     this.#feed = feed;
     this.#expiresMs = expiresMs;
     this.#arm();
@@ -99,7 +101,7 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
 
   /** @internal The time until the server could expire the lease, in milliseconds. */
   get remainingMs(): number {
-    return Math.max(this.#expiresMs - performance.now(), 0);
+    return Math.max(this.#expiresMs - this.#clock.nowMs(), 0);
   }
 
   /** @internal Makes the keep-alive report the lease as lost `marginMs` before the server could expire it. */
@@ -140,7 +142,7 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
   /** @internal Records that the server has renewed the lease for `ttl` seconds, and emits `renewed`. */
   renewed(ttl: number, expiresMs: number): void {
     this.#lastDisconnect = undefined;
-    this.confirmedSinceMs = Math.min(this.confirmedSinceMs, performance.now());
+    this.confirmedSinceMs = Math.min(this.confirmedSinceMs, this.#clock.nowMs());
     this.#expiresMs = expiresMs;
     this.#arm();
     if (this.isActive) this.emitSafely("renewed", ttl);
@@ -151,7 +153,7 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
    *   started.
    */
   granted(expiresMs: number): void {
-    this.confirmedSinceMs = performance.now();
+    this.confirmedSinceMs = this.#clock.nowMs();
     // `keepAliveOnce` sets an infinite expiry time, because it has its own timeout.
     if (Number.isFinite(this.#expiresMs)) this.#expiresMs = expiresMs;
     this.#arm();
@@ -181,7 +183,7 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
 
   /** @internal Reports that the server has no such lease. */
   loseNotFound(): void {
-    this.#expiresMs = Math.min(this.#expiresMs, performance.now());
+    this.#expiresMs = Math.min(this.#expiresMs, this.#clock.nowMs());
     this.lose(this.#error(errorTable.leaseNotFound.grpc, errorTable.leaseNotFound.text));
   }
 
@@ -200,17 +202,14 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
    * itself. After `stop()`, the timer no longer keeps the process alive.
    */
   #arm(): void {
-    clearTimeout(this.#expiryTimer);
+    this.#expiryTimer?.cancel();
     if (!this.isHeld) return;
     const leftMs = Math.max(this.remainingMs - this.#marginMs, 0);
-    this.#expiryTimer = setTimeout(
-      () => {
-        this.#checkExpiry();
-        this.#arm();
-      },
-      Math.min(Math.ceil(leftMs), TIMER_MS_MAX),
-    );
-    if (this.#isStopped) this.#expiryTimer.unref();
+    const check = (): void => {
+      this.#checkExpiry();
+      this.#arm();
+    };
+    this.#expiryTimer = this.#clock.after(Math.ceil(leftMs), check, { isUnref: this.#isStopped });
   }
 
   #error(grpc: number, message: string, outcome: Outcome = "not-applied"): MetaStoreError {

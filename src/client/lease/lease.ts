@@ -2,6 +2,7 @@
 
 import { toBytes } from "../../lib/bytes.ts";
 import { grpcCode } from "../../lib/errors.ts";
+import type { Timer } from "../clock.ts";
 import { closedText, MetaStoreError, readOnlyError } from "../errors.ts";
 import { type Header, jsonable, toHeader } from "../kv/key-value.ts";
 import { type CallOptions, callOptionKinds, type ResolvedOptions, timeoutMsOf } from "../options.ts";
@@ -105,7 +106,7 @@ export class LeaseClient {
     // A write is repeated only if it was not applied, so the lease cannot have begun before the last attempt was sent.
     let sentMs = 0;
     const onSend = (): void => {
-      sentMs = performance.now();
+      sentMs = this.#options.clock.nowMs();
     };
     const request = { ttl, id: options.id ?? 0n };
     const response = await this.#caller.callWithRetries(methods.leaseGrant, request, { ...options, onSend });
@@ -212,7 +213,7 @@ export class LeaseClient {
     const endpoint = this.#pool.current().endpoint.name;
     const closed = new MetaStoreError({ grpc: grpcCode.canceled, message: closedText, endpoint });
     let disconnects = 0;
-    let timer: NodeJS.Timeout | undefined;
+    let timer: Timer | undefined;
     try {
       return await new Promise<number>((resolve, reject) => {
         keepAlive.once("renewed", resolve);
@@ -224,10 +225,12 @@ export class LeaseClient {
           disconnects += 1;
           if (disconnects >= this.#options.retryRoundsMax * this.#pool.size) reject(error);
         });
-        timer = setTimeout(() => keepAlive.expire("the lease was not renewed in time"), timeoutMs);
+        timer = this.#options.clock.after(timeoutMs, () =>
+          keepAlive.expire("the lease was not renewed in time"),
+        );
       });
     } finally {
-      clearTimeout(timer);
+      timer?.cancel();
       keepAlive.stop();
     }
   }

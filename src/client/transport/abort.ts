@@ -1,8 +1,8 @@
 /** Helpers for cancelling calls with an AbortSignal. */
 
 import { setMaxListeners } from "node:events";
-import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { grpcCode } from "../../lib/errors.ts";
+import type { ClientClock } from "../clock.ts";
 import { CallFailure } from "./call-failure.ts";
 
 /** Calls `listener` when `signal` is aborted. Returns a function that removes the listener. */
@@ -60,15 +60,15 @@ export function checkOnRead(signal: AbortSignal, check: () => void): AbortSignal
 }
 
 /** Resolves after `delayMs` milliseconds, or as soon as `signal` is aborted. */
-export async function pause(delayMs: number, signal: AbortSignal): Promise<void> {
-  if (signal.aborted) return;
+export async function pause(clock: ClientClock, delayMs: number, signal?: AbortSignal): Promise<void> {
+  if (signal?.aborted) return;
   await new Promise<void>((resolve) => {
     const finish = (): void => {
-      clearTimeout(timer);
+      timer.cancel();
       stopListening();
       resolve();
     };
-    const timer = setTimeout(finish, Math.min(delayMs, TIMER_MS_MAX));
+    const timer = clock.after(delayMs, finish);
     const stopListening = onAbort(signal, finish);
   });
 }

@@ -36,7 +36,7 @@ export class Authenticator {
    * Returns the gRPC metadata that carries the auth token for a call. Authenticates first if a user is
    * configured and there is no token yet.
    *
-   * @param deadlineMs - Deadline as a `performance.now()` value.
+   * @param deadlineMs - Deadline as a time of the client's clock.
    * @throws CallFailure if authentication fails. The error marks the call as not sent.
    */
   async metadata(connection: Connection, deadlineMs: number): Promise<Metadata> {

@@ -11,6 +11,7 @@ import {
   type ServiceError,
 } from "@grpc/grpc-js";
 import { grpcCode } from "../../lib/errors.ts";
+import type { ClientClock } from "../clock.ts";
 import { closedText } from "../errors.ts";
 import type { ConnectionEvent, ResolvedOptions } from "../options.ts";
 import { abortedFailure, onAbort } from "./abort.ts";
@@ -60,11 +61,11 @@ const noBytes = Buffer.alloc(0);
 const readyMsMin = 10_000;
 
 /**
- * Converts a `performance.now()` value to the wall-clock time that grpc-js expects. Convert as late as
+ * Converts a time of the client's clock to the wall-clock time that grpc-js expects. Convert as late as
  * possible, because the wall clock can be adjusted.
  */
-function wallMs(timeMs: number): number {
-  return Date.now() + timeMs - performance.now();
+function wallMs(clock: ClientClock, timeMs: number): number {
+  return Date.now() + timeMs - clock.nowMs();
 }
 
 /**
@@ -78,9 +79,8 @@ export class Connection {
   readonly #calls = new Set<(failure: CallFailure) => void>();
   /** For each open bidirectional call, a function that fails the call. */
   readonly #duplexCalls = new Set<(failure: CallFailure) => void>();
-  readonly #livenessProbe = new LivenessProbe(this, () =>
-    this.#disconnect(new CallFailure(grpcCode.unavailable, "the server stopped responding", true)),
-  );
+  readonly #clock: ClientClock;
+  readonly #livenessProbe: LivenessProbe;
   readonly #readyMsMax: number;
   readonly #responseBytesMax: number | undefined;
   readonly #onEvent: ((event: ConnectionEvent) => void) | undefined;
@@ -102,9 +102,13 @@ export class Connection {
   constructor(
     endpoint: Endpoint,
     credentials: ChannelCredentials,
-    { connectTimeoutMs, responseBytesMax, onEvent }: ResolvedOptions,
+    { clock, connectTimeoutMs, responseBytesMax, onEvent }: ResolvedOptions,
   ) {
     this.endpoint = endpoint;
+    this.#clock = clock;
+    this.#livenessProbe = new LivenessProbe(clock, this, () =>
+      this.#disconnect(new CallFailure(grpcCode.unavailable, "the server stopped responding", true)),
+    );
     this.#onEvent = onEvent;
     this.#responseBytesMax = responseBytesMax;
     this.#readyMsMax = Math.max(readyMsMin, connectTimeoutMs);
@@ -141,17 +145,19 @@ export class Connection {
    *   the connection has been closed or taken out of use.
    */
   async waitForConnect(timeoutMs: number): Promise<void> {
-    const deadlineMs = performance.now() + timeoutMs;
+    const deadlineMs = this.#clock.nowMs() + timeoutMs;
     for (;;) {
       const channel = this.#open().getChannel();
       const state = channel.getConnectivityState(true);
       if (state === connectivityState.READY || state === connectivityState.TRANSIENT_FAILURE) return;
       const changed = await new Promise<boolean>((resolve) => {
-        channel.watchConnectivityState(state, wallMs(deadlineMs), (error) => resolve(error === undefined));
+        channel.watchConnectivityState(state, wallMs(this.#clock, deadlineMs), (error) =>
+          resolve(error === undefined),
+        );
       });
       // A timer can fire slightly early. The caller would then use the last moment before its deadline to send
       // a write to another member, and would never learn the outcome.
-      if (!changed && performance.now() >= deadlineMs) {
+      if (!changed && this.#clock.nowMs() >= deadlineMs) {
         this.#report("unreachable");
         const text = `no connection within ${Math.ceil(timeoutMs)} ms`;
         throw new CallFailure(grpcCode.unavailable, text, false);
@@ -162,7 +168,7 @@ export class Connection {
   /**
    * Makes a unary call and returns the encoded response.
    *
-   * @param deadlineMs - Deadline as a `performance.now()` value.
+   * @param deadlineMs - Deadline as a time of the client's clock.
    * @throws CallFailure for any status other than OK.
    */
   async unary(
@@ -175,7 +181,7 @@ export class Connection {
     if (signal?.aborted) throw abortedFailure(false);
     const client = this.#open();
     return new Promise((resolve, reject) => {
-      const options = { deadline: wallMs(deadlineMs) };
+      const options = { deadline: wallMs(this.#clock, deadlineMs) };
       const end = (failure: CallFailure): void => {
         reject(failure);
         call.cancel();
@@ -232,7 +238,7 @@ export class Connection {
 
   /** Sends a health check and waits for any response, for at most `probeTimeoutMs`. */
   async probe(): Promise<void> {
-    const deadline = wallMs(performance.now() + probeTimeoutMs);
+    const deadline = Date.now() + probeTimeoutMs;
     const client = this.#client;
     await new Promise((resolve) => {
       if (client === undefined) resolve(undefined);
@@ -271,6 +277,7 @@ export class Connection {
     if (this.#closed) throw this.#closed;
     if (this.#client !== undefined) return this.#client;
     const dialOptions = toChannelOptions({
+      clock: this.#clock,
       sockets: this.#sockets,
       readyMsMax: this.#readyMsMax,
       onTimeout: () => this.#stopReconnecting(),
@@ -373,6 +380,7 @@ interface ProbeTarget {
  * because by default etcd allows at most one ping every 5 s.
  */
 class LivenessProbe {
+  readonly #clock: ClientClock;
   readonly #target: ProbeTarget;
   readonly #onUnresponsive: () => void;
   #isOn = false;
@@ -383,7 +391,8 @@ class LivenessProbe {
    */
   #idleChecks = 0;
 
-  constructor(target: ProbeTarget, onUnresponsive: () => void) {
+  constructor(clock: ClientClock, target: ProbeTarget, onUnresponsive: () => void) {
+    this.#clock = clock;
     this.#target = target;
     this.#onUnresponsive = onUnresponsive;
   }
@@ -399,7 +408,7 @@ class LivenessProbe {
   }
 
   #scheduleCheck(): void {
-    setTimeout(() => void this.#check(), checkIntervalMs).unref();
+    this.#clock.after(checkIntervalMs, () => void this.#check(), { isUnref: true });
   }
 
   async #check(): Promise<void> {

@@ -6,6 +6,7 @@
 import { connect, type NetConnectOpts, type Socket } from "node:net";
 import type { ChannelOptions } from "@grpc/grpc-js";
 import { Http2SubchannelConnector } from "@grpc/grpc-js/build/src/transport.js";
+import type { ClientClock } from "../clock.ts";
 
 /**
  * The private methods of grpc-js that open connections. The grpc-js version is pinned in package.json,
@@ -19,6 +20,7 @@ interface Connector {
 
 /** Settings that apply whenever a gRPC channel of the client tries to connect to a server. */
 export interface DialSettings {
+  readonly clock: ClientClock;
   /**
    * The sockets of the gRPC channel. A socket is added when it starts connecting and removed when it closes.
    */
@@ -44,7 +46,7 @@ connector.connect = async function (address, secureConnector, options) {
   const settings: DialSettings | undefined = options[dialSettingsOption];
   if (settings === undefined) return makeReady.call(this, address, secureConnector, options);
   const timeout = new AbortController();
-  const timer = setTimeout(() => timeout.abort(), settings.readyMsMax).unref();
+  const timer = settings.clock.after(settings.readyMsMax, () => timeout.abort(), { isUnref: true });
   try {
     return await makeReady.call(this, { ...address, signal: timeout.signal }, secureConnector, options);
   } catch (error) {
@@ -52,7 +54,7 @@ connector.connect = async function (address, secureConnector, options) {
     settings.onTimeout();
     throw new Error(`no connection within ${settings.readyMsMax} ms`);
   } finally {
-    clearTimeout(timer);
+    timer.cancel();
   }
 };
 

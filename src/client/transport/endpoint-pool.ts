@@ -1,10 +1,11 @@
 /** Chooses which endpoint the client uses, and fails over to the next. */
 
 import { setMaxListeners } from "node:events";
-import { setTimeout as sleep } from "node:timers/promises";
 import { type ChannelCredentials, credentials } from "@grpc/grpc-js";
 import { grpcCode } from "../../lib/errors.ts";
+import type { Timer } from "../clock.ts";
 import type { ResolvedOptions, TlsOptions } from "../options.ts";
+import { pause } from "./abort.ts";
 import { shuffled } from "./backoff.ts";
 import { CallFailure } from "./call-failure.ts";
 import { Connection } from "./connection.ts";
@@ -92,7 +93,7 @@ export class EndpointPool {
    */
   async waitForConnect(connection: Connection, timeoutMs: number): Promise<void> {
     if (this.size === 1 || connection.isReady) return connection.waitForConnect(timeoutMs);
-    let timer: NodeJS.Timeout | undefined;
+    let timer: Timer | undefined;
     const overtaken = new Promise<never>((_, reject) => {
       const delayMs = Math.min(parallelDialDelayMsMax, timeoutMs / 2);
       const dial = async (other: Connection): Promise<void> => {
@@ -110,18 +111,18 @@ export class EndpointPool {
             ),
           );
       };
-      timer = setTimeout(() => {
+      timer = this.#options.clock.after(delayMs, () => {
         for (const other of this.#connections) if (other !== connection) dial(other).catch(() => undefined);
-      }, delayMs);
+      });
     });
-    await Promise.race([connection.waitForConnect(timeoutMs), overtaken]).finally(() => clearTimeout(timer));
+    await Promise.race([connection.waitForConnect(timeoutMs), overtaken]).finally(() => timer?.cancel());
   }
 
   /** Waits for `delayMs`, or until the client is closed or `signal` is aborted. */
   async pause(delayMs: number, signal: AbortSignal | undefined): Promise<void> {
     const closing = this.#closing.signal;
     const end = signal === undefined ? closing : AbortSignal.any([closing, signal]);
-    await sleep(delayMs, undefined, { signal: end }).catch(() => undefined);
+    await pause(this.#options.clock, delayMs, end);
   }
 
   /**

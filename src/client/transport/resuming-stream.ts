@@ -3,6 +3,7 @@
  */
 
 import type { Metadata } from "@grpc/grpc-js";
+import type { Timer } from "../clock.ts";
 import { isLearnerRejection, isRejection, MetaStoreError, outcomeOfWrite } from "../errors.ts";
 import type { ResolvedOptions } from "../options.ts";
 import type { Authenticator } from "./authenticator.ts";
@@ -68,7 +69,7 @@ export class ResumingStream {
   #metadata: Metadata | undefined;
   #isClosed = false;
   #failures = 0;
-  #retryTimer: NodeJS.Timeout | undefined;
+  #retryTimer: Timer | undefined;
 
   constructor(
     path: string,
@@ -146,7 +147,7 @@ export class ResumingStream {
 
   close(): void {
     this.#isClosed = true;
-    clearTimeout(this.#retryTimer);
+    this.#retryTimer?.cancel();
     this.#call?.cancel();
     this.#call = undefined;
     this.cancelAbandoned();
@@ -168,7 +169,7 @@ export class ResumingStream {
     const connection = this.#pool.current();
     this.#connection = connection;
     const tokenDeadlineMs =
-      performance.now() + Math.min(this.#options.timeoutMs / this.#pool.size, tokenTimeoutMsMax);
+      this.#options.clock.nowMs() + Math.min(this.#options.timeoutMs / this.#pool.size, tokenTimeoutMsMax);
     try {
       await this.#pool.waitForConnect(connection, this.#options.connectTimeoutMs);
       this.#metadata = await this.#authenticator.metadata(connection, tokenDeadlineMs);
@@ -227,6 +228,6 @@ export class ResumingStream {
     // Try the next endpoint immediately, and back off once every endpoint has failed.
     const round = Math.floor((this.#failures - 1) / this.#pool.size);
     const delayMs = round === 0 && this.#failures < this.#pool.size ? 0 : backoffMs(Math.max(round, 1));
-    this.#retryTimer = setTimeout(() => void this.#open(), delayMs);
+    this.#retryTimer = this.#options.clock.after(delayMs, () => void this.#open());
   }
 }

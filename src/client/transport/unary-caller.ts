@@ -1,7 +1,7 @@
 /** Sends unary calls, with deadlines, failover and retries. */
 
-import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { DecodeError, grpcCode } from "../../lib/errors.ts";
+import type { ClientClock, Timer } from "../clock.ts";
 import {
   createError,
   isLearnerRejection,
@@ -45,7 +45,7 @@ interface Attempt {
   readonly path: string;
   readonly bytes: Buffer;
   /**
-   * The call's deadline as a `performance.now()` value, which adjustments of the wall clock do not affect.
+   * The call's deadline as a time of the client's clock, which adjustments of the wall clock do not affect.
    */
   readonly deadlineMs: number;
   readonly signal: AbortSignal | undefined;
@@ -114,7 +114,8 @@ export class UnaryCaller {
   ): Promise<Response> {
     const bytes = method.encode(request);
     const { signal, onSend } = options;
-    const deadlineMs = performance.now() + timeoutMsOf(options, this.#options);
+    const { clock } = this.#options;
+    const deadlineMs = clock.nowMs() + timeoutMsOf(options, this.#options);
     /**
      * The attempts of this read, one promise each. A slow attempt keeps running while the next member is tried,
      * and the first response wins.
@@ -126,7 +127,7 @@ export class UnaryCaller {
       const endpoints = options.connection ? 1 : this.#pool.size;
       try {
         const endpointsLeft = endpoints - ((attempt - 1) % endpoints);
-        const attemptTimeoutMs = (deadlineMs - performance.now()) / endpointsLeft;
+        const attemptTimeoutMs = (deadlineMs - clock.nowMs()) / endpointsLeft;
         const pending = this.#attempt(
           connection,
           {
@@ -142,7 +143,9 @@ export class UnaryCaller {
         // Track the attempt even if `setEndpoints()` has left only one endpoint, because an unhandled
         // rejection would crash the process.
         if (isRead && (endpoints > 1 || attempts.length > 0)) attempts.push(pending);
-        const response = await (attempts.length > 0 ? firstResponse(attempts, attemptTimeoutMs) : pending);
+        const response = await (attempts.length > 0
+          ? firstResponse(clock, attempts, attemptTimeoutMs)
+          : pending);
         return decodeResponse(method, response, connection, isRead);
       } catch (error) {
         if (!(error instanceof CallFailure)) throw error;
@@ -155,7 +158,7 @@ export class UnaryCaller {
         this.#pool.failOver(connection);
       const delayMs = attempt % endpoints === 0 ? backoffMs(attempt / endpoints) : 0;
       const isLast =
-        attempt >= this.#options.retryRoundsMax * endpoints || performance.now() + delayMs >= deadlineMs;
+        attempt >= this.#options.retryRoundsMax * endpoints || clock.nowMs() + delayMs >= deadlineMs;
       const last = isSafe && isLast ? await lateResponse(attempts, failure) : failure;
       if (Buffer.isBuffer(last)) return decodeResponse(method, last, connection, isRead);
       if (!isSafe || isLast) throw toMetaStoreError(last, connection, isRead, signal);
@@ -176,8 +179,9 @@ export class UnaryCaller {
     attemptTimeoutMs: number,
   ): Promise<Buffer> {
     if (signal?.aborted) throw abortedFailure(false);
-    const tokenDeadlineMs = performance.now() + attemptTimeoutMs;
-    const leftMs = Math.max(deadlineMs - performance.now(), 0);
+    const { clock } = this.#options;
+    const tokenDeadlineMs = clock.nowMs() + attemptTimeoutMs;
+    const leftMs = Math.max(deadlineMs - clock.nowMs(), 0);
     const connectMs = Math.min(leftMs, this.#options.connectTimeoutMs);
     await unlessAborted(
       isMovable ? this.#pool.waitForConnect(connection, connectMs) : connection.waitForConnect(connectMs),
@@ -185,8 +189,7 @@ export class UnaryCaller {
     );
     for (let isRenewed = false; ; isRenewed = true) {
       const metadata = await unlessAborted(this.#authenticator.metadata(connection, tokenDeadlineMs), signal);
-      if (performance.now() >= deadlineMs)
-        throw new CallFailure(grpcCode.deadlineExceeded, tooLateText, false);
+      if (clock.nowMs() >= deadlineMs) throw new CallFailure(grpcCode.deadlineExceeded, tooLateText, false);
       onSend?.();
       try {
         return await connection.unary(path, bytes, metadata, deadlineMs, signal);
@@ -208,20 +211,21 @@ export class UnaryCaller {
  * fails, or if no response arrives within `attemptTimeoutMs`.
  */
 async function firstResponse(
+  clock: ClientClock,
   attempts: readonly Promise<Buffer>[],
   attemptTimeoutMs: number,
 ): Promise<Buffer> {
-  let timer: NodeJS.Timeout | undefined;
+  let timer: Timer | undefined;
   try {
     return await new Promise((resolve, reject) => {
       attempts.forEach((pending, index) => {
         pending.then(resolve, index === attempts.length - 1 ? reject : () => undefined);
       });
       const failure = new CallFailure(grpcCode.deadlineExceeded, "the server is not responding", true);
-      timer = setTimeout(() => reject(failure), Math.min(attemptTimeoutMs, TIMER_MS_MAX));
+      timer = clock.after(attemptTimeoutMs, () => reject(failure));
     });
   } finally {
-    clearTimeout(timer);
+    timer?.cancel();
   }
 }
 

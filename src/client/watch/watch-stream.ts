@@ -10,6 +10,7 @@ import {
 } from "../../codec/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import { DecodeError, errorTable, grpcCode } from "../../lib/errors.ts";
+import type { ClientClock, Timer } from "../clock.ts";
 import { CompactedError, isRejection, MetaStoreError } from "../errors.ts";
 import { checkKey, KeyRange, type KeyTarget, toInterval } from "../kv/key.ts";
 import type { KeyPrefix } from "../kv/key-prefix.ts";
@@ -38,21 +39,19 @@ const retryBackoffRound = 5;
  * starts and closed when the last one ends.
  */
 export class WatchStream {
+  readonly #clock: ClientClock;
   readonly #openStream: (handlers: StreamHandlers) => ResumingStream;
   readonly #readRevision: (key: ByteString) => Promise<number>;
   readonly #subscriptions = new Set<Subscription>();
   readonly #byWatchId = new Map<WatchId, Subscription>();
-  readonly #creating = new CreationQueue(() => {
-    const text = "the server did not respond to a watch creation in time";
-    this.#stream?.reopen(new CallFailure(grpcCode.unavailable, text, true));
-  });
+  readonly #creating: CreationQueue;
   /** True if a watcher has requested a progress notification and no server has sent it yet. */
   #isProgressPending = false;
   /**
    * Timer that reconnects the Watch stream, in order to retry the watches that the server was temporarily
    * unable to create.
    */
-  #retryTimer: NodeJS.Timeout | undefined;
+  #retryTimer: Timer | undefined;
   #stream: ResumingStream | undefined;
 
   /**
@@ -63,9 +62,15 @@ export class WatchStream {
    *   Rejects with a MetaStoreError.
    */
   constructor(
+    clock: ClientClock,
     openStream: (handlers: StreamHandlers) => ResumingStream,
     readRevision: (key: ByteString) => Promise<number>,
   ) {
+    this.#clock = clock;
+    this.#creating = new CreationQueue(clock, () => {
+      const text = "the server did not respond to a watch creation in time";
+      this.#stream?.reopen(new CallFailure(grpcCode.unavailable, text, true));
+    });
     this.#openStream = openStream;
     this.#readRevision = readRevision;
   }
@@ -142,7 +147,7 @@ export class WatchStream {
   }
 
   #detachAll(): void {
-    clearTimeout(this.#retryTimer);
+    this.#retryTimer?.cancel();
     this.#retryTimer = undefined;
     this.#creating.clear();
     this.#byWatchId.clear();
@@ -229,7 +234,7 @@ export class WatchStream {
     if (subscription.watchId !== undefined) this.#byWatchId.delete(subscription.watchId);
     subscription.detach();
     const failure = new CallFailure(grpcCode.unavailable, error.message, true);
-    this.#retryTimer ??= setTimeout(() => this.#stream?.reopen(failure), backoffMs(retryBackoffRound));
+    this.#retryTimer ??= this.#clock.after(backoffMs(retryBackoffRound), () => this.#stream?.reopen(failure));
   }
 
   /**
@@ -368,9 +373,10 @@ const latenessMsMax = 500;
  * confirms them in request order.
  */
 class CreationQueue {
+  readonly #clock: ClientClock;
   readonly #onStuck: () => void;
   #pending: Subscription[] = [];
-  #timer: NodeJS.Timeout | undefined;
+  #timer: Timer | undefined;
 
   /**
    * Creates an empty queue of pending watch creations.
@@ -378,7 +384,8 @@ class CreationQueue {
    * @param onStuck - Called if the server does not respond to a creation in time, even though its connection
    *   may be alive.
    */
-  constructor(onStuck: () => void) {
+  constructor(clock: ClientClock, onStuck: () => void) {
+    this.#clock = clock;
     this.#onStuck = onStuck;
   }
 
@@ -408,14 +415,14 @@ class CreationQueue {
   }
 
   #restartTimer(): void {
-    clearTimeout(this.#timer);
+    this.#timer?.cancel();
     if (this.isEmpty) return;
-    const startedMs = performance.now();
-    this.#timer = setTimeout(() => {
+    const startedMs = this.#clock.nowMs();
+    this.#timer = this.#clock.after(responseTimeoutMs, () => {
       // If the event loop was blocked, the response may be unread or the request unsent, so wait again.
-      const wasBlocked = performance.now() - startedMs > responseTimeoutMs + latenessMsMax;
+      const wasBlocked = this.#clock.nowMs() - startedMs > responseTimeoutMs + latenessMsMax;
       if (wasBlocked) this.#restartTimer();
       else this.#onStuck();
-    }, responseTimeoutMs);
+    });
   }
 }

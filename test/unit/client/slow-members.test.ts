@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { mock } from "node:test";
 import { Metadata } from "@grpc/grpc-js";
 import { KeepAliveStream } from "../../../src/client/lease/keep-alive-stream.ts";
 import { resolveOptions } from "../../../src/client/options.ts";
@@ -8,25 +7,22 @@ import type { DuplexCall } from "../../../src/client/transport/connection.ts";
 import type { EndpointPool } from "../../../src/client/transport/endpoint-pool.ts";
 import { ResumingStream } from "../../../src/client/transport/resuming-stream.ts";
 import { encodeLeaseKeepAliveResponse } from "../../../src/codec/index.ts";
+import { SimClock } from "../../simulation/environment/clock.ts";
 
 const header = { clusterId: 1n, memberId: 1n, revision: 1, raftTerm: 1 };
 const never = Number.POSITIVE_INFINITY;
 
 describe("A lease keep-alive with three slow members", () => {
-  let nowMs: number;
+  let clock: SimClock;
   let leases: KeepAliveStream;
   const openCalls = new Set<DuplexCall>();
 
   beforeEach(() => {
-    nowMs = 0;
-    mock.timers.enable({ apis: ["setTimeout"] });
-    mock.method(performance, "now", () => nowMs);
+    clock = new SimClock();
   });
 
   afterEach(() => {
     leases.close();
-    mock.timers.reset();
-    mock.restoreAll();
     assert.equal(openCalls.size, 0);
   });
 
@@ -41,7 +37,7 @@ describe("A lease keep-alive with three slow members", () => {
       const call: DuplexCall = {
         send: () => {
           if (delayMs() !== never)
-            setTimeout(() => openCalls.has(call) && handlers.onMessage(response), delayMs());
+            clock.after(delayMs(), () => openCalls.has(call) && handlers.onMessage(response));
         },
         cancel: () => openCalls.delete(call),
       };
@@ -57,22 +53,22 @@ describe("A lease keep-alive with three slow members", () => {
     } as unknown as EndpointPool;
     const tokens = { metadata: () => new Metadata(), forgetIfStale: () => false } as unknown as Authenticator;
     leases = new KeepAliveStream(
-      (handlers) => new ResumingStream("", pool, tokens, resolveOptions({}), handlers),
+      clock,
+      (handlers) => new ResumingStream("", pool, tokens, resolveOptions({}, clock), handlers),
     );
-    leases.granted(7n, ttl, nowMs);
+    leases.granted(7n, ttl, clock.nowMs());
     return leases.keep(7n).signal;
   }
 
   async function passUntil(endMs: number): Promise<void> {
-    while (nowMs < endMs) {
+    while (clock.nowMs() < endMs) {
       await new Promise(setImmediate);
-      nowMs += 100;
-      mock.timers.tick(100);
+      clock.advance(100);
     }
   }
 
   it("keeps a 60 s lease alive if renewals get no response from 19 s to 47 s after the start", async () => {
-    const signal = keep(60, () => (nowMs > 19_000 && nowMs < 47_000 ? never : 0));
+    const signal = keep(60, () => (clock.nowMs() > 19_000 && clock.nowMs() < 47_000 ? never : 0));
     await passUntil(120_000);
     assert.equal(signal.aborted, false);
     assert.equal(openCalls.size, 1);
@@ -94,7 +90,7 @@ describe("A lease keep-alive with three slow members", () => {
     // Renewals are sent at 20 s, 25 s and 30 s. The second completes at 32 s, the first at 34 s, and no later
     // one completes.
     const signal = keep(60, () =>
-      nowMs < 1_000 ? 0 : nowMs < 22_000 ? 14_000 : nowMs < 27_000 ? 7_000 : never,
+      clock.nowMs() < 1_000 ? 0 : clock.nowMs() < 22_000 ? 14_000 : clock.nowMs() < 27_000 ? 7_000 : never,
     );
     await passUntil(84_000);
     assert.equal(signal.aborted, false);
@@ -105,8 +101,8 @@ describe("A lease keep-alive with three slow members", () => {
   it("limits the number of open keep-alive streams (to 17) if no member responds for five minutes", async () => {
     keep(3_600, () => never);
     let most = 0;
-    while (nowMs < 300_000) {
-      await passUntil(nowMs + 1_000);
+    while (clock.nowMs() < 300_000) {
+      await passUntil(clock.nowMs() + 1_000);
       most = Math.max(most, openCalls.size);
     }
     assert.equal(most, 17);

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { mock } from "node:test";
 import { MetaStoreError } from "../../../../src/client/errors.ts";
 import { KeepAliveStream } from "../../../../src/client/lease/keep-alive-stream.ts";
 import { LeaseClient } from "../../../../src/client/lease/lease.ts";
@@ -9,6 +8,7 @@ import type { ResumingStream, StreamHandlers } from "../../../../src/client/tran
 import type { UnaryCaller } from "../../../../src/client/transport/unary-caller.ts";
 import { decodeLeaseKeepAliveRequest, encodeLeaseKeepAliveResponse } from "../../../../src/codec/index.ts";
 import { grpcCode } from "../../../../src/lib/errors.ts";
+import { SimClock } from "../../../simulation/environment/clock.ts";
 
 /** A fake keep-alive stream whose server responds in order, under the control of the test. */
 class FakeCall {
@@ -51,36 +51,24 @@ class FakeCall {
 }
 
 describe("KeepAliveStream (the client's lease renewals)", () => {
-  let nowMs = 0;
+  let clock: SimClock;
   let calls: FakeCall[];
   let leases: KeepAliveStream;
 
   beforeEach(() => {
-    mock.timers.enable({ apis: ["setTimeout"] });
-    mock.method(performance, "now", () => nowMs);
+    clock = new SimClock();
     calls = [];
-    leases = new KeepAliveStream((handlers) => {
+    leases = new KeepAliveStream(clock, (handlers) => {
       const call = new FakeCall(handlers);
       calls.push(call);
       return call as unknown as ResumingStream;
     });
   });
 
-  afterEach(() => {
-    leases.close();
-    mock.timers.reset();
-    mock.restoreAll();
-  });
-
-  function advance(ms: number): void {
-    for (const endMs = nowMs + ms; nowMs < endMs; ) {
-      nowMs += 1;
-      mock.timers.tick(1);
-    }
-  }
+  afterEach(() => leases.close());
 
   it("keeps renewing a lease if its keep-alive is stopped and restarted while a renewal awaits its response", () => {
-    leases.granted(8n, 6, nowMs);
+    leases.granted(8n, 6, clock.nowMs());
     leases.keep(7n);
     const [call] = calls;
     call!.open();
@@ -88,13 +76,13 @@ describe("KeepAliveStream (the client's lease renewals)", () => {
     call!.respond(60);
     call!.respond(6);
     const renewed: number[] = [];
-    const keepAlive = leases.keep(8n).on("renewed", () => renewed.push(nowMs));
-    const startedMs = nowMs;
+    const keepAlive = leases.keep(8n).on("renewed", () => renewed.push(clock.nowMs()));
+    const startedMs = clock.nowMs();
     call!.respond(6);
-    advance(2_000);
+    clock.advance(2_000);
     call!.respond(6);
     assert.deepEqual(renewed, [startedMs, startedMs + 2_000]);
-    advance(5_999);
+    clock.advance(5_999);
     assert.equal(keepAlive.signal.aborted, false);
   });
 
@@ -104,16 +92,16 @@ describe("KeepAliveStream (the client's lease renewals)", () => {
     call!.open();
     call!.respond(6);
     // One renewal is sent after a third of the TTL, and another after two thirds.
-    advance(4_000);
-    const lastSentMs = nowMs;
-    advance(200);
+    clock.advance(4_000);
+    const lastSentMs = clock.nowMs();
+    clock.advance(200);
     call!.respond(6);
-    advance(2_000);
+    clock.advance(2_000);
     call!.respond(6);
     assert.deepEqual(call!.pending, [7n]);
-    advance(lastSentMs + 5_999 - nowMs);
+    clock.advance(lastSentMs + 5_999 - clock.nowMs());
     assert.equal(signal.aborted, false);
-    advance(1);
+    clock.advance(1);
     assert.equal(signal.aborted, true);
   });
 
@@ -122,10 +110,10 @@ describe("KeepAliveStream (the client's lease renewals)", () => {
     const [call] = calls;
     call!.open();
     const responsesMs: number[] = [];
-    for (const endMs = nowMs + 25_000; nowMs < endMs; advance(1)) {
-      while (responsesMs.length < call!.pending.length) responsesMs.push(nowMs + 1_800);
-      for (; responsesMs[0]! <= nowMs; responsesMs.shift()) call!.respond(5);
-      assert.equal(signal.aborted, false, `lost at ${nowMs}`);
+    for (const endMs = clock.nowMs() + 25_000; clock.nowMs() < endMs; clock.advance(1)) {
+      while (responsesMs.length < call!.pending.length) responsesMs.push(clock.nowMs() + 1_800);
+      for (; responsesMs[0]! <= clock.nowMs(); responsesMs.shift()) call!.respond(5);
+      assert.equal(signal.aborted, false, `lost at ${clock.nowMs()}`);
     }
   });
 
@@ -141,7 +129,7 @@ describe("KeepAliveStream (the client's lease renewals)", () => {
     }
     assert.deepEqual(lost, [33n]);
     assert.ok(calls.length < 20, `${calls.length} calls`);
-    for (const [call] = calls.slice(-1); nowMs < 60_000; advance(1_000)) {
+    for (const [call] = calls.slice(-1); clock.nowMs() < 60_000; clock.advance(1_000)) {
       while (call!.pending.length > 0) call!.respond(60);
     }
     assert.deepEqual(lost, [33n]);
@@ -161,11 +149,11 @@ describe("KeepAliveStream (the client's lease renewals)", () => {
 
   it("keepAliveOnce waits for its full timeout, and reports an unknown outcome if no response arrives", async () => {
     const pool = { size: 1, current: () => ({ endpoint: { name: "" } }) } as unknown as EndpointPool;
-    const client = new LeaseClient({} as UnaryCaller, leases, pool, resolveOptions({}));
+    const client = new LeaseClient({} as UnaryCaller, leases, pool, resolveOptions({}, clock));
     const renewal = client.keepAliveOnce(7n, { timeoutMs: 20_000 });
     const [call] = calls;
     call!.open();
-    advance(19_000);
+    clock.advance(19_000);
     call!.respond(600);
     assert.equal(await renewal, 600);
     const late = client.keepAliveOnce(8n, { timeoutMs: 100 });
@@ -176,20 +164,20 @@ describe("KeepAliveStream (the client's lease renewals)", () => {
       message: "the lease was not renewed in time",
     };
     const rejected = assert.rejects(late, expected);
-    advance(100);
+    clock.advance(100);
     await rejected;
   });
 
   it("keepAliveOnce waits for its full timeout even if the lease is about to expire", async () => {
     const pool = { size: 1, current: () => ({ endpoint: { name: "" } }) } as unknown as EndpointPool;
-    const client = new LeaseClient({} as UnaryCaller, leases, pool, resolveOptions({}));
-    leases.granted(7n, 3, nowMs);
-    advance(2_900);
+    const client = new LeaseClient({} as UnaryCaller, leases, pool, resolveOptions({}, clock));
+    leases.granted(7n, 3, clock.nowMs());
+    clock.advance(2_900);
     const renewal = client.keepAliveOnce(7n);
     renewal.catch(() => undefined);
     const [call] = calls;
     call!.open();
-    advance(400);
+    clock.advance(400);
     call!.respond(3);
     assert.equal(await renewal, 3);
   });
@@ -202,11 +190,11 @@ describe("KeepAliveStream (the client's lease renewals)", () => {
       call.open();
       call.respond(60);
       leases.revoked(7n);
-      leases.granted(7n, 3, nowMs);
+      leases.granted(7n, 3, clock.nowMs());
       const { signal } = leases.keep(7n);
       call.respond(oldTtl);
       assert.equal(signal.aborted, false);
-      advance(3_000);
+      clock.advance(3_000);
       assert.equal(signal.aborted, true);
       leases.close();
     }
@@ -222,7 +210,7 @@ describe("KeepAliveStream (the client's lease renewals)", () => {
     const call = calls.at(-1)!;
     call.open();
     while (call.pending.length > 0) call.respond(60);
-    advance(1_000);
+    clock.advance(1_000);
     return { call, old };
   }
 
@@ -230,30 +218,30 @@ describe("KeepAliveStream (the client's lease renewals)", () => {
     const { old } = keepOld();
     const stopped = leases.keep(7n);
     stopped.stop();
-    advance(1);
-    leases.granted(7n, 3, nowMs);
+    clock.advance(1);
+    leases.granted(7n, 3, clock.nowMs());
     assert.equal(old.signal.reason?.etcdCode, "leaseNotFound");
     assert.equal(stopped.signal.aborted, true);
     const { signal } = leases.keep(7n);
-    advance(2_999);
+    clock.advance(2_999);
     assert.equal(signal.aborted, false);
-    advance(1);
+    clock.advance(1);
     assert.equal(signal.aborted, true);
   });
 
   it("ignores a late renewal response for an old lease after a new lease has been granted with the same id", () => {
     for (const oldTtl of [0, 60]) {
       const { call } = keepOld();
-      const sentMs = nowMs;
-      advance(1);
+      const sentMs = clock.nowMs();
+      clock.advance(1);
       const { signal } = leases.keep(7n);
-      advance(1);
+      clock.advance(1);
       leases.granted(7n, 3, sentMs);
       call.respond(oldTtl);
       assert.deepEqual(call.pending, [7n]);
-      advance(2_997);
+      clock.advance(2_997);
       assert.equal(signal.aborted, false);
-      advance(1);
+      clock.advance(1);
       assert.equal(signal.aborted, true);
       leases.close();
     }
@@ -261,10 +249,10 @@ describe("KeepAliveStream (the client's lease renewals)", () => {
 
   it("does not report a lease as lost if the first renewal response arrives before the LeaseGrant response", () => {
     const { signal } = leases.keep(7n);
-    advance(1);
-    const sentMs = nowMs;
+    clock.advance(1);
+    const sentMs = clock.nowMs();
     calls[0]!.open();
-    advance(1);
+    clock.advance(1);
     calls[0]!.respond(3);
     leases.granted(7n, 3, sentMs);
     assert.equal(signal.aborted, false);
@@ -294,7 +282,7 @@ describe("KeepAliveStream (the client's lease renewals)", () => {
     const { call, signal } = stopBeforeResponse();
     leases.keep(8n);
     while (call.pending.length > 0) call.respond(60);
-    advance(10_000);
+    clock.advance(10_000);
     assert.equal(signal.aborted, false);
   });
 
