@@ -5,3 +5,6 @@ export const buildInputs: readonly string[];
 
 /** Returns the SHA-256 of the names and contents of all build inputs under `root`, in hexadecimal. */
 export function hashSources(root: string): string;
+
+/** Returns true if `root` has a complete build of its current sources. */
+export function isBuildCurrent(root: string): boolean;
