@@ -22,7 +22,7 @@ export interface PeerNetworkFixture {
   /** Returns the same member with an address on which nothing listens. */
   movedPeer(id: bigint): Peer;
   /** Advances time until `isMet` returns true. On timeout, rejects with an error that mentions `what`. */
-  until(isMet: () => boolean, what: string): Promise<void>;
+  until(isMet: () => boolean, what: string): Promise<unknown>;
   /** Advances time by `durationMs`. */
   pass(durationMs: number): Promise<void>;
   /** Makes member `by` regard member `id` as removed from now on. */

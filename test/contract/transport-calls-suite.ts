@@ -16,6 +16,7 @@ import type {
   TransportFactory,
 } from "../../src/server/api/transport/transport.ts";
 import { createMemory } from "../support/client-memory.ts";
+import { until } from "../support/harness/polling.ts";
 import {
   call,
   collect,
@@ -27,7 +28,6 @@ import {
   rawCall,
   same,
   setUpTransports,
-  until,
 } from "./transport-fixture.ts";
 
 /** Defines the tests of calls for one implementation. */

@@ -12,6 +12,7 @@ import { SystemClock } from "../../src/lib/clock.ts";
 import { limits } from "../../src/lib/limits.ts";
 import type { DuplexStream, TransportFactory } from "../../src/server/api/transport/transport.ts";
 import { defaultConfig } from "../../src/server/config/index.ts";
+import { until } from "../support/harness/polling.ts";
 import { skipIf } from "../support/harness/skip.ts";
 import {
   call,
@@ -29,7 +30,6 @@ import {
   setUpTransports,
   textOf,
   transportOptions,
-  until,
 } from "./transport-fixture.ts";
 
 /** Defines the tests of connections for the implementation called `name`. */

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { takeConnectionExceptions } from "./harness/connection-exceptions.ts";
+import { limitWaitsTo } from "./harness/polling.ts";
 import "./harness/user-config.ts";
 
 // Property tests use a fixed seed so that a run is repeatable. `npm test -- extended` sets a new one each time.
@@ -25,7 +26,11 @@ export const mochaHooks = {
   afterAll(): void {
     process.off("unhandledRejection", recordRejection);
   },
+  beforeEach(this: Mocha.Context): void {
+    limitWaitsTo(this.currentTest);
+  },
   async afterEach(this: Mocha.Context): Promise<void> {
+    limitWaitsTo(undefined);
     await new Promise((resolve) => setImmediate(resolve));
     const [first] = reasons.splice(0);
     assert.equal(first, undefined, `unhandled promise rejection: ${describe(first)}`);

@@ -5,8 +5,8 @@ import { once } from "node:events";
 import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { freePorts, repositoryRoot } from "../../support/harness/index.ts";
+import { until } from "../../support/harness/polling.ts";
 
 /** How the settings reach the server. */
 export type Medium = "flags" | "environment" | "file";
@@ -105,11 +105,11 @@ export async function tryToStart(
   }
   const hasExited = (): boolean => child.exitCode !== null || child.signalCode !== null;
   try {
-    for (const deadlineMs = performance.now() + START_TIMEOUT_MS; !hasExited(); await sleep(100)) {
-      if (await isReady(metrics!)) break;
-      if (performance.now() > deadlineMs)
-        throw new Error(`${program} neither became ready nor exited: ${output}`);
-    }
+    await until(
+      () => hasExited() || isReady(metrics!),
+      () => `${program} is ready or exits: ${output}`,
+      START_TIMEOUT_MS,
+    );
     // The metrics port can be ready just before a client port fails to open, so a clean stop is required too.
     const starts = !hasExited() && child.kill("SIGTERM");
     const [exitCode, signal] = await closed;

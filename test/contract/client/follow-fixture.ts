@@ -1,18 +1,10 @@
 /** Helpers for the tests of `follow`, `mirror` and `atomic`, such as a connection that can be cut. */
 
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
-import { setTimeout as sleep } from "node:timers/promises";
-import { isDeepStrictEqual } from "node:util";
 import { allKeys, type KeyChange, type Namespace, type Synced } from "../../../src/client/index.ts";
-
-/** Waits until `read()` returns a value that equals `expected`, and fails with the difference after 30 s. */
-export async function eventually<T>(read: () => T, expected: T): Promise<void> {
-  const deadlineMs = performance.now() + 30_000;
-  while (!isDeepStrictEqual(read(), expected) && performance.now() < deadlineMs) await sleep(5);
-  assert.deepEqual(read(), expected);
-}
+import { untilEqual } from "../../support/harness/polling.ts";
+import { listenOnLoopback } from "../../support/harness/ports.ts";
 
 /** A TCP proxy in front of one server, which cuts off the clients that connect through it on request. */
 export class Gate {
@@ -27,7 +19,7 @@ export class Gate {
 
   static async start(endpoint: string): Promise<Gate> {
     const gate = new Gate(endpoint);
-    await once(gate.#server.listen(0, "127.0.0.1"), "listening");
+    await listenOnLoopback(gate.#server);
     return gate;
   }
 
@@ -90,7 +82,7 @@ export class Follower {
 
   /** Waits until exactly these events have arrived since the previous call. */
   async expect(...events: string[]): Promise<void> {
-    await Promise.race([this.ended, eventually(() => this.events, events)]);
+    await Promise.race([this.ended, untilEqual(() => this.events, events)]);
     assert.deepEqual(this.events.splice(0), events);
   }
 

@@ -13,8 +13,9 @@ import { promisify } from "node:util";
 import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
 import { checkBuild, findProgram, repositoryRoot, ServerProcess } from "../../support/harness/index.ts";
+import { untilEqual } from "../../support/harness/polling.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { compactAll, eventually, Follower, Gate, readAll } from "./follow-fixture.ts";
+import { compactAll, Follower, Gate, readAll } from "./follow-fixture.ts";
 
 const isFull = process.env["METASTORE_FULL"] === "1";
 const seed = Number(process.env["METASTORE_SEED"] ?? 1);
@@ -104,7 +105,7 @@ for (const kind of ["metastore", "etcd"] as const) {
         gate.open();
 
         await follower.expect("put reused=new", "synced");
-        await eventually(() => Object.fromEntries(mirror), { kept: "1", reused: "new" });
+        await untilEqual(() => Object.fromEntries(mirror), { kept: "1", reused: "new" });
         assert.equal(mirror.revision, after.revision + writes - 1);
         await put("later", "1");
         await follower.expect("put later=1");
@@ -139,7 +140,7 @@ for (const kind of ["metastore", "etcd"] as const) {
         })();
         const slowObserver = client.election("seat").observe();
         await slowObserver.next();
-        await eventually(() => leaders, ["before"]);
+        await untilEqual(() => leaders, ["before"]);
 
         gate.shut();
         await restore("same");
@@ -161,19 +162,19 @@ for (const kind of ["metastore", "etcd"] as const) {
       });
 
       it("aborts the AbortSignal of a lock that is missing from the backup", async () => {
-        await eventually(() => scene.forgotten.signal.aborted, true);
+        await untilEqual(() => scene.forgotten.signal.aborted, true);
         assert.equal(scene.kept.signal.aborted, false);
       });
 
       it("reports an election's new leader, even to an observer that was not reading during the restore", async () => {
-        await eventually(() => scene.leaders, ["before", "after"]);
+        await untilEqual(() => scene.leaders, ["before", "after"]);
         assert.equal((await scene.slowObserver.next()).value?.value, "after");
       });
 
       it("writes a session's keys again as they were before the restore, but does not overwrite keys that other clients wrote", async () => {
         const mirror = await reader.mirror("svc/");
         const expected = { added: "new", attached: "app", changed: "new", taken: "other" };
-        await eventually(() => Object.fromEntries(mirror), expected);
+        await untilEqual(() => Object.fromEntries(mirror), expected);
       });
     });
 
@@ -205,8 +206,8 @@ for (const kind of ["metastore", "etcd"] as const) {
       async function assertCaughtUp(): Promise<void> {
         gate.open();
         const expected = await readAll(writer.namespace("random/"));
-        await Promise.race([follower.ended, eventually(() => follower.values, expected)]);
-        await eventually(() => new Map(mirror), expected);
+        await Promise.race([follower.ended, untilEqual(() => follower.values, expected)]);
+        await untilEqual(() => new Map(mirror), expected);
       }
 
       await writeMany(writeCount * 0.4, "a", true);

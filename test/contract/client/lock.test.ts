@@ -13,9 +13,9 @@ import {
   prefix,
 } from "../../../src/client/index.ts";
 import { Connection } from "../../../src/client/transport/connection.ts";
-import { until } from "../../e2e/cluster/harness/polling.ts";
 import { startFakeNetwork, stopFakeNetworks } from "../../support/harness/fake-network.ts";
 import { findProgram } from "../../support/harness/index.ts";
+import { until } from "../../support/harness/polling.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { blockUntil, interceptNextTxn, unknownOutcome, untilAborted } from "./faults.ts";
 import { forEachServer, user } from "./servers.ts";
@@ -28,7 +28,7 @@ async function queueOf(client: MetaStoreClient) {
 }
 
 function untilQueued(client: MetaStoreClient, length: number): Promise<unknown> {
-  return until(`the queue has ${length} keys`, 60_000, async () => (await queueOf(client)).length === length);
+  return until(async () => (await queueOf(client)).length === length, `the queue has ${length} keys`, 60_000);
 }
 
 forEachServer("The client's distributed locks", (server) => {

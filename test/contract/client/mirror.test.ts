@@ -5,7 +5,8 @@ import { once } from "node:events";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { json, op, prefix } from "../../../src/client/index.ts";
 import { startCluster } from "../../../src/testing/index.ts";
-import { compactAll, eventually, Gate } from "./follow-fixture.ts";
+import { untilEqual } from "../../support/harness/polling.ts";
+import { compactAll, Gate } from "./follow-fixture.ts";
 import { forEachServer, user } from "./servers.ts";
 
 forEachServer("The client's in-memory copy of a prefix (mirror)", (server) => {
@@ -28,7 +29,7 @@ forEachServer("The client's in-memory copy of a prefix (mirror)", (server) => {
     mirror.on("change", (change) => changes.push([change, mirror.revision]));
     await store.put("m/b", "two");
     await store.delete("m/a");
-    await eventually(
+    await untilEqual(
       () => changes,
       [
         [{ type: "put", key: "b", value: "two", revision: revision + 1 }, revision + 1],
@@ -58,13 +59,13 @@ forEachServer("The client's in-memory copy of a prefix (mirror)", (server) => {
     observe = () => states.add(`${mirror.size} of ${[...new Set(new Map(mirror).values())]}`);
     mirror.on("change", observe);
     await writeAll("2");
-    await eventually(() => mirror.get("0"), 2);
+    await untilEqual(() => mirror.get("0"), 2);
     gate.shut();
     await writeAll("3");
     await store.delete("m/1");
     await compactAll(server.connectAsRoot());
     gate.open();
-    await eventually(() => mirror.get("0"), 3);
+    await untilEqual(() => mirror.get("0"), 3);
     assert.deepEqual([...states], ["50 of 1", "50 of 2", "49 of 3"]);
   });
 
@@ -72,7 +73,7 @@ forEachServer("The client's in-memory copy of a prefix (mirror)", (server) => {
     const store = server.connect();
     const mirror = await store.mirror("m/", json(), { probeIntervalMs: 10 });
     const becomesFresh = (sinceMs: number) =>
-      eventually(() => performance.now() - mirror.staleMs > sinceMs, true);
+      untilEqual(() => performance.now() - mirror.staleMs > sinceMs, true);
     await becomesFresh(performance.now() + 20);
     const { revision } = await store.put("other", "1");
     await becomesFresh(performance.now() + 20);
@@ -84,7 +85,7 @@ forEachServer("The client's in-memory copy of a prefix (mirror)", (server) => {
     const mirror = await store.mirror("m/", json(), { probeIntervalMs: 10 });
     await store.watch("other", { startRevision: mirror.revision + 100 }).created;
     const { revision } = await store.put("other", "1");
-    await eventually(() => mirror.revision, revision);
+    await untilEqual(() => mirror.revision, revision);
   });
 
   it("a local copy of a prefix reports itself as stale (staleMs) for at least as long as a write has been waiting to be applied", async () => {
@@ -97,7 +98,7 @@ forEachServer("The client's in-memory copy of a prefix (mirror)", (server) => {
     // The mirror's own probes succeed during these reads, and must not count.
     for (let count = 0; count < 30; count++) await store.get("m/a");
     assert.ok(performance.now() - writtenAtMs <= mirror.staleMs);
-    await eventually(() => {
+    await untilEqual(() => {
       release();
       return mirror.get("a");
     }, 1);
@@ -111,10 +112,10 @@ forEachServer("The client's in-memory copy of a prefix (mirror)", (server) => {
     assert.ok(mirror.staleMs >= 99);
     gate.shut();
     const shutAtMs = performance.now();
-    await eventually(() => mirror.staleMs > 300, true);
+    await untilEqual(() => mirror.staleMs > 300, true);
     assert.ok(performance.now() - shutAtMs <= mirror.staleMs);
     gate.open();
-    await eventually(() => performance.now() - mirror.staleMs > shutAtMs + 100, true);
+    await untilEqual(() => performance.now() - mirror.staleMs > shutAtMs + 100, true);
   });
 
   it("loading a local copy of a prefix fails on an invalid value unless an onInvalid callback is set", async () => {
@@ -139,7 +140,7 @@ forEachServer("The client's in-memory copy of a prefix (mirror)", (server) => {
       assert.equal(mirror.get("a"), 1);
     }
     await store.put("m/a", "2");
-    await eventually(() => mirror.get("a"), 2);
+    await untilEqual(() => mirror.get("a"), 2);
   });
 
   it("a local copy of a prefix fails if its data exceeds maxBytes, not counting values that have been overwritten", async () => {
@@ -164,9 +165,9 @@ forEachServer("The client's in-memory copy of a prefix (mirror)", (server) => {
     await store.delete(first!);
     await store.put(second!, "{");
     const { revision } = await store.put(second!, "[");
-    await eventually(() => mirror.revision >= revision, true);
+    await untilEqual(() => mirror.revision >= revision, true);
     await store.put(third!, "{");
-    await eventually(() => mirror.signal.reason?.code, "RESOURCE_EXHAUSTED");
+    await untilEqual(() => mirror.signal.reason?.code, "RESOURCE_EXHAUSTED");
   });
 
   it("a local copy of a prefix emits an error if the user has lost read permission by the time it reconnects", async () => {
@@ -194,7 +195,7 @@ forEachServer("The client's in-memory copy of a prefix (mirror)", (server) => {
     const [closed, open] = [await store.mirror("m/"), await store.mirror("m/")];
     await closed[Symbol.asyncDispose]();
     await store.put("m/a", "2");
-    await eventually(() => open.get("a"), "2");
+    await untilEqual(() => open.get("a"), "2");
     assert.deepEqual([closed.get("a"), closed.signal.aborted], ["1", true]);
   });
 });
@@ -215,8 +216,8 @@ describe("The client's in-memory copy of a prefix (mirror), connected to a parti
       await assert.rejects(reader.get("m/a", { timeoutMs: 200 }));
       assert.ok(performance.now() - isolatedAtMs <= mirror.staleMs);
       await member.heal();
-      await eventually(() => mirror.get("a"), 1);
-      await eventually(() => performance.now() - mirror.staleMs > isolatedAtMs + 100, true);
+      await untilEqual(() => mirror.get("a"), 1);
+      await untilEqual(() => performance.now() - mirror.staleMs > isolatedAtMs + 100, true);
     } finally {
       await cluster.close();
     }

@@ -6,7 +6,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
 import { createPrng } from "../../../src/lib/prng.ts";
-import { Cluster, type Member, retryFor, until } from "../cluster/harness/index.ts";
+import { until, untilSucceeds } from "../../support/harness/polling.ts";
+import { Cluster, type Member } from "../cluster/harness/index.ts";
 import { useChromium } from "./chromium.ts";
 
 const EVENTS = 5_000;
@@ -78,7 +79,7 @@ describe("An EventSource in Chromium", function () {
     return page;
   }
   const untilPage = (page: Page, condition: string) =>
-    until(condition, LIMIT_MS, () => page.evaluate<boolean>(condition));
+    until(() => page.evaluate<boolean>(condition), condition, LIMIT_MS);
 
   it("receives each of 5,000 events exactly once and in order, across 20 dropped connections, a leader change and a restart of its member", async () => {
     const leader = await cluster!.waitForLeader();
@@ -88,7 +89,7 @@ describe("An EventSource in Chromium", function () {
     const writeUpTo = async (count: number): Promise<void> => {
       for (; written < count; written += KEYS_PER_REVISION) {
         const batch = keys.slice(written, written + KEYS_PER_REVISION);
-        await retryFor(LIMIT_MS, () => createKeys(writer, batch));
+        await untilSucceeds(() => createKeys(writer, batch), LIMIT_MS);
       }
     };
     const proxy = new DroppingProxy(member.process.clientPort);

@@ -10,16 +10,13 @@ import { connect, type MetaStoreClient } from "../../../src/client/index.ts";
 import { rocksSkipReason } from "../../contract/rocks-module.ts";
 import { cleared, commandsOf, doctor, reported, runFix } from "../../integration/doctor/doctor-run.ts";
 import { buildCli } from "../../integration/support/cli-build.ts";
-import {
-  cleanUp,
-  freePort,
-  startTestServer,
-  temporaryFolder,
-} from "../../integration/support/cli-process.ts";
+import { cleanUp, startTestServer, temporaryFolder } from "../../integration/support/cli-process.ts";
 import { buildNextVersion, checkBuild, findProgram, repositoryRoot } from "../../support/harness/index.ts";
+import { until, untilSucceeds } from "../../support/harness/polling.ts";
+import { freePort } from "../../support/harness/ports.ts";
 import { replaceOnDisk } from "../../support/harness/replace-on-disk.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { Cluster, type ClusterOptions, type Member, retryFor, until } from "./harness/index.ts";
+import { Cluster, type ClusterOptions, type Member } from "./harness/index.ts";
 
 describe("The diagnostic command 'metastore doctor' on a real cluster", function () {
   this.timeout(300_000);
@@ -70,10 +67,10 @@ describe("The diagnostic command 'metastore doctor' on a real cluster", function
     await member.kill();
     renameSync(join(member.folder, "data"), join(member.folder, `old-${Date.now()}`));
     const startWhenAdded = async (): Promise<void> => {
-      await retryFor(90_000, async () => {
+      await untilSucceeds(async () => {
         const { members } = await client.cluster.memberList();
         assert.ok(members.some(({ isLearner }) => isLearner));
-      });
+      }, 90_000);
       // The flag is appended to the member's usual command line.
       member.process.wrapper = ["sh", "-c", 'exec "$@" --initial-cluster-state existing', "sh"];
       member.spawn();
@@ -186,7 +183,7 @@ describe("The diagnostic command 'metastore doctor' on a real cluster", function
     const { cluster, flags } = await start({ size: 4 });
     assert.deepEqual(commandsOf(await reported(flags, "even-voters")), []);
     await cluster.add(true, 60_000);
-    await retryFor(60_000, async () => runFix(await reported(flags, "even-voters")));
+    await untilSucceeds(async () => runFix(await reported(flags, "even-voters")), 60_000);
     await cleared(flags, "even-voters");
   });
 
@@ -207,15 +204,19 @@ describe("The diagnostic command 'metastore doctor' on a real cluster", function
   it("reports a slow disk, and suggests a command that moves the leadership away from that member", async () => {
     const { cluster, client, flags, last } = await start({ electionTimeoutMs: 3_000 });
     await restartWithFault(last, "slow-disk");
-    await retryFor(60_000, () => client.maintenance.moveLeader(last.id!));
-    await until("the slow member has written ten times", 60_000, async () => {
-      await client.kv.put("key", "value");
-      return (
-        Number(
-          /^etcd_disk_wal_fsync_duration_seconds_count (\d+)/m.exec(await last.process.metrics())?.[1],
-        ) >= 10
-      );
-    });
+    await untilSucceeds(() => client.maintenance.moveLeader(last.id!), 60_000);
+    await until(
+      async () => {
+        await client.kv.put("key", "value");
+        return (
+          Number(
+            /^etcd_disk_wal_fsync_duration_seconds_count (\d+)/m.exec(await last.process.metrics())?.[1],
+          ) >= 10
+        );
+      },
+      "the slow member has written ten times",
+      60_000,
+    );
     await reported(flags, "slow-fsync", last.name);
     await runFix(await reported(flags, "slow-leader", last.name));
     await cleared(flags, "slow-leader");

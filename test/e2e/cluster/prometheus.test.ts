@@ -1,4 +1,5 @@
 /** Runs the queries of the Grafana dashboard and the alert rules in a real Prometheus that scrapes three members under load. */
+
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -9,9 +10,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parse } from "yaml";
 import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
 import { findProgram, repositoryRoot } from "../../support/harness/index.ts";
+import { untilSucceeds } from "../../support/harness/polling.ts";
+import { freePort } from "../../support/harness/ports.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { Cluster, retryFor } from "./harness/index.ts";
-import { reservePort } from "./harness/member.ts";
+import { Cluster } from "./harness/index.ts";
 
 interface Panel {
   readonly title: string;
@@ -75,10 +77,10 @@ describe("Prometheus scraping a three-member cluster under load", function () {
   async function waitForPanel(title: string, expected: readonly number[]): Promise<void> {
     const expr =
       dashboard.panels.find((panel) => panel.title === title)?.targets?.[0]?.expr ?? assert.fail(title);
-    await retryFor(WAIT_MS, async () => {
+    await untilSucceeds(async () => {
       const values = (await query(interpolate(expr))).map(({ value }) => Number(value[1]));
       assert.deepEqual(values.sort(), expected, title);
-    });
+    }, WAIT_MS);
   }
 
   before(async function () {
@@ -98,7 +100,7 @@ describe("Prometheus scraping a three-member cluster under load", function () {
       scrape_configs: [{ job_name: "metastore", static_configs: [{ targets }] }],
     };
     writeFileSync(join(folder, "prometheus.yml"), JSON.stringify(config));
-    address = `127.0.0.1:${await reservePort()}`;
+    address = `127.0.0.1:${await freePort()}`;
     const flags = [
       "--config.file=prometheus.yml",
       "--storage.tsdb.path=tsdb",
@@ -125,14 +127,14 @@ describe("Prometheus scraping a three-member cluster under load", function () {
     );
     assert.ok(targets.length > 0);
     for (const { title, expr, legendFormat } of targets) {
-      await retryFor(WAIT_MS, async () => {
+      await untilSucceeds(async () => {
         const series = (await query(interpolate(expr))).find(({ value }) =>
           Number.isFinite(Number(value[1])),
         );
         assert.ok(series, `the panel "${title}" has no data for ${expr}`);
         for (const [, label] of legendFormat.matchAll(/\{\{(\w+)\}\}/g))
           assert.ok(series.metric[label!], `${title}: ${label}`);
-      });
+      }, WAIT_MS);
     }
   });
 
@@ -155,7 +157,7 @@ describe("Prometheus scraping a three-member cluster under load", function () {
         .replace(/^absent/, "")
         .replace(/ (>|==) [\d.]+$/, "")
         .replace("Unavailable", "NotFound");
-      await retryFor(WAIT_MS, async () => assert.notDeepEqual(await query(measured), [], alert));
+      await untilSucceeds(async () => assert.notDeepEqual(await query(measured), [], alert), WAIT_MS);
     }
     assert.deepEqual(await query('ALERTS{alertstate="firing"}'), []);
   });
@@ -181,12 +183,12 @@ describe("Prometheus scraping a three-member cluster under load", function () {
     await waitForPanel("Member state", [down, down, noLeader]);
     await waitForPanel("Members down", [2]);
     await waitForPanel("Leader", [0]);
-    await retryFor(WAIT_MS, async () => {
+    await untilSucceeds(async () => {
       const firing = (await query('ALERTS{alertstate="firing"}')).map(({ metric }) => metric["alertname"]);
       assert.ok(
         firing.includes("MetaStoreMemberDown") && firing.includes("MetaStoreNoLeader"),
         firing.join(),
       );
-    });
+    }, WAIT_MS);
   });
 });

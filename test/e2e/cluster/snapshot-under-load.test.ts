@@ -6,9 +6,10 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { rocksSkipReason } from "../../contract/rocks-module.ts";
 import { RawClient } from "../../support/harness/index.ts";
+import { until } from "../../support/harness/polling.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { converge } from "./checks/convergence.ts";
-import { Cluster, type Member, until } from "./harness/index.ts";
+import { Cluster, type Member } from "./harness/index.ts";
 
 const MIB = 1_048_576;
 const TIMEOUT_MS = 300_000;
@@ -85,12 +86,16 @@ async function catchUpUnderLoad(
       if (++writes % WRITES_PER_COMPACTION === 0) await client.compact(revision);
     }
   });
-  const caughtUp = until("the follower has caught up", TIMEOUT_MS, async () => {
-    const { raftAppliedIndex } = await leader.admin.status(TIMEOUT_MS);
-    await sleep(200);
-    const status = await follower.admin.status().catch(() => undefined);
-    return status !== undefined && status.raftAppliedIndex >= raftAppliedIndex;
-  }).then(() => ({ writes, seconds: (performance.now() - startMs) / 1_000 }));
+  const caughtUp = until(
+    async () => {
+      const { raftAppliedIndex } = await leader.admin.status(TIMEOUT_MS);
+      await sleep(200);
+      const status = await follower.admin.status().catch(() => undefined);
+      return status !== undefined && status.raftAppliedIndex >= raftAppliedIndex;
+    },
+    "the follower has caught up",
+    TIMEOUT_MS,
+  ).then(() => ({ writes, seconds: (performance.now() - startMs) / 1_000 }));
   const [result] = await Promise.all([
     caughtUp.finally(() => {
       isDone = true;

@@ -8,7 +8,7 @@ import { skipIf } from "../../support/harness/skip.ts";
 import { Container, type ContainerOptions } from "./container.ts";
 import { buildImage, type Image, missingContainerSupport } from "./image.ts";
 import { Network } from "./network.ts";
-import { missingPrograms, run, until } from "./tools.ts";
+import { missingPrograms, run, waitUntil } from "./tools.ts";
 
 const MIB = 2 ** 20;
 const VOLUME = "/var/lib/metastore";
@@ -85,7 +85,7 @@ describe("The container image, run as user 54321 with a read-only root file syst
   const checkHealth = (container: Container) => container.exec(...image.config.Healthcheck.Test.slice(1));
 
   async function healthy(container: Container): Promise<Container> {
-    await until(
+    await waitUntil(
       "the health check passes",
       () => !container.isRunning || checkHealth(container).then(() => true),
     );
@@ -139,7 +139,7 @@ describe("The container image, run as user 54321 with a read-only root file syst
       members.push(await prepare(name, command, { env: environment, uid, memoryBytes: Number(mem_limit) }));
     }
     const first = members[0]!.start();
-    await until("the health check reports the missing quorum", () =>
+    await waitUntil("the health check reports the missing quorum", () =>
       checkHealth(first).then(
         () => false,
         (error: Error) => error.message.includes("returned status 503"),

@@ -23,7 +23,7 @@ import { NAMESPACE } from "./chart.ts";
 import { buildImage, missingContainerSupport } from "./image.ts";
 import { Network } from "./network.ts";
 import { clientHost, Release } from "./release.ts";
-import { missingPrograms, run, until } from "./tools.ts";
+import { missingPrograms, run, waitUntil } from "./tools.ts";
 
 const PASSWORD = "a $ecret's\n";
 const secureSettings = [
@@ -145,7 +145,7 @@ for (const isSecure of [false, true]) {
     async function assertIntact(keys?: readonly string[]): Promise<void> {
       await release.available();
       const countBefore = writer.acknowledged.length;
-      await until("writes succeed", () => writer.acknowledged.length > countBefore + 10);
+      await waitUntil("writes succeed", () => writer.acknowledged.length > countBefore + 10);
       const { members } = await client.cluster.memberList();
       assert.deepEqual(
         members.map(({ name, isLearner }) => [name, isLearner]).sort(),
@@ -183,7 +183,7 @@ for (const isSecure of [false, true]) {
         release.pods.get(ordinal)!.container.output.split("cannot join").length;
       for (const [ordinal, before] of ordinals.map((each) => [each, attempts(each)] as const)) {
         const hasData = () => existsSync(join(release.volumeOf(ordinal), "data"));
-        await until(`pod ${ordinal} has retried`, () => hasData() || attempts(ordinal) >= before + 2);
+        await waitUntil(`pod ${ordinal} has retried`, () => hasData() || attempts(ordinal) >= before + 2);
         assert.ok(!hasData(), `pod ${ordinal} has started a member`);
       }
     }
@@ -192,7 +192,7 @@ for (const isSecure of [false, true]) {
       await release.upgrade();
       await assertIntact();
       assert.match(await exec(0, "metastore", "cluster", "status", "--once"), /metastore-2/);
-      await until(
+      await waitUntil(
         "authentication is as configured",
         async () => (await client.auth.status()).isEnabled === isSecure,
       );
@@ -256,7 +256,7 @@ for (const isSecure of [false, true]) {
       for (const ordinal of [4, 3]) {
         const name = `metastore-${ordinal}`;
         // The command can fail although it has taken effect, so the member list decides.
-        await until(`${name} is removed`, async () => {
+        await waitUntil(`${name} is removed`, async () => {
           if (!(await memberIds()).has(name)) return true;
           await exec(0, "metastore", "member", "remove", name).catch((error) => console.log(error.message));
           return false;

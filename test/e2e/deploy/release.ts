@@ -8,7 +8,7 @@ import { pipeline } from "node:stream";
 import { isDeepStrictEqual } from "node:util";
 import { NAMESPACE, objectOf, render } from "./chart.ts";
 import { type Machine, Pod, startContainer } from "./pod.ts";
-import { until } from "./tools.ts";
+import { waitUntil } from "./tools.ts";
 
 const CLIENT_PORT = 2379;
 export const clientHost = `metastore.${NAMESPACE}.svc.cluster.local`;
@@ -108,7 +108,7 @@ export class Release {
   /** Waits until every pod has been ready for `minReadySeconds`. */
   async available(): Promise<void> {
     const minReadyMs = this.#statefulSet.minReadySeconds * 1_000;
-    await until("all pods are available", () =>
+    await waitUntil("all pods are available", () =>
       [...this.pods.values()].every(
         ({ readySinceMs = Infinity }) => performance.now() - readySinceMs >= minReadyMs,
       ),

@@ -1,8 +1,9 @@
 /** Runs the external programs of the deployment tests, and waits for conditions. */
+import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { findProgram, repositoryRoot } from "../../support/harness/index.ts";
+import { untilSucceeds } from "../../support/harness/polling.ts";
 
 const WAIT_TIMEOUT_MS = 300_000;
 
@@ -23,16 +24,7 @@ export function missingPrograms(...programs: string[]): string | false {
 }
 
 /** Polls until `condition` returns true. A condition that throws counts as false. */
-export async function until(description: string, condition: () => unknown): Promise<void> {
-  const endMs = performance.now() + WAIT_TIMEOUT_MS;
-  let cause: unknown;
-  while (performance.now() < endMs) {
-    try {
-      if (await condition()) return;
-    } catch (error) {
-      cause = error;
-    }
-    await sleep(500);
-  }
-  throw new Error(`timed out waiting until ${description}`, { cause });
+export function waitUntil(description: string, condition: () => unknown): Promise<void> {
+  const check = async () => assert.ok(await condition(), `timed out waiting until ${description}`);
+  return untilSucceeds(check, WAIT_TIMEOUT_MS);
 }

@@ -5,7 +5,7 @@ import { createHash } from "node:crypto";
 import { readdir, readFile, rm, truncate, writeFile } from "node:fs/promises";
 import { join, relative } from "node:path";
 import type { Prng } from "../../../src/lib/prng.ts";
-import { until } from "../cluster/harness/polling.ts";
+import { until } from "../../support/harness/polling.ts";
 import { type Case, pick, randomFor } from "./case.ts";
 import type { Disk } from "./fault-fs.ts";
 import { assertRecovers } from "./power-failures.ts";
@@ -101,7 +101,7 @@ async function checkBackup(recordings: Recordings, setup: Setup, random: Prng): 
     await writeFile(path, await readFile((await recordings.backup(setup)).path));
     await flipBit(path, random);
     const program = startRestore(setup, disk, path);
-    await until("the restore exits", WAIT_LIMIT_MS, () => !program.isRunning);
+    await until(() => !program.isRunning, "the restore exits", WAIT_LIMIT_MS);
     assertRejected(program);
     assert.deepEqual(await readdir(disk.path), ["backup"], "a rejected restore has left files");
     return "rejected the backup";

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { join } from "node:path";
 import { type ConnectOptions, connect, type MetaStoreClient } from "../../../src/client/index.ts";
+import { until } from "../../support/harness/polling.ts";
 import { repositoryRoot } from "../../support/harness/programs.ts";
-import { until } from "../cluster/harness/polling.ts";
 
 /** Limit on every wait for something that must happen. It is long, so that a busy host fails no test. */
 export const WAIT_LIMIT_MS = 120_000;
@@ -63,7 +63,7 @@ export class Program {
 
   /** Waits for the process to exit, and throws unless its exit code is 0. */
   async succeed(): Promise<void> {
-    await until("the process exits", WAIT_LIMIT_MS, () => !this.isRunning);
+    await until(() => !this.isRunning, "the process exits", WAIT_LIMIT_MS);
     if (this.status !== 0) throw new Error(this.describe());
   }
 
@@ -109,7 +109,7 @@ export class Member extends Program {
   /** Waits until the member serves clients or exits, and returns whether it serves them. */
   async hasStarted(): Promise<boolean> {
     const isDecided = (): boolean => !this.isRunning || this.#address() !== undefined;
-    await until("the member starts or exits", WAIT_LIMIT_MS, isDecided).catch((error: Error) =>
+    await until(isDecided, "the member starts or exits", WAIT_LIMIT_MS).catch((error: Error) =>
       assert.fail(`${error.message}; ${this.describe()}`),
     );
     return this.#address() !== undefined;

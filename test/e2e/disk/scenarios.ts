@@ -4,7 +4,7 @@
  */
 
 import { join } from "node:path";
-import { until } from "../cluster/harness/polling.ts";
+import { until } from "../../support/harness/polling.ts";
 import type { Disk } from "./fault-fs.ts";
 import { type Member, type Program, WAIT_LIMIT_MS } from "./program.ts";
 import { type Setup, SNAPSHOT_COUNT, startRestore, startSave, startSingle } from "./setup.ts";
@@ -65,7 +65,7 @@ async function untilLogged(
   window: FaultWindow,
 ): Promise<void> {
   const isOver = (): boolean => member.countLogged(message) > count || window.hasFired || !member.isRunning;
-  await until(`the member logs "${message}"`, WAIT_LIMIT_MS, isOver);
+  await until(isOver, `the member logs "${message}"`, WAIT_LIMIT_MS);
 }
 
 /** Makes `member` switch segments, take a snapshot, compact, rewrite its database and read its history. The writes go through `entry`. */

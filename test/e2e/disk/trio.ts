@@ -1,7 +1,7 @@
 /** A cluster of three members, of which one has the disk under test. */
 
+import { untilSucceeds } from "../../support/harness/polling.ts";
 import { freePorts } from "../../support/harness/ports.ts";
-import { retryFor } from "../cluster/harness/polling.ts";
 import type { Disk, DiskOptions, FaultFs } from "./fault-fs.ts";
 import { Member, WAIT_LIMIT_MS } from "./program.ts";
 import { type Setup, setups, storageFlags } from "./setup.ts";
@@ -50,7 +50,7 @@ export class Trio {
 
   /** Transfers the leadership until `target` has it. */
   async elect(target: Member): Promise<void> {
-    await retryFor(WAIT_LIMIT_MS, async () => {
+    await untilSucceeds(async () => {
       const { header, leader } = await target.client.maintenance.status();
       if (header === undefined || leader === header.memberId) return;
       // Only the leader accepts the request.
@@ -58,7 +58,7 @@ export class Trio {
         this.#members.map(async ({ client }) => client.maintenance.moveLeader(header.memberId)),
       );
       throw new Error(`the leader is ${leader.toString(16)}, not ${header.memberId.toString(16)}`);
-    });
+    }, WAIT_LIMIT_MS);
   }
 
   /** Kills the members, and removes the disks other than `kept`. */

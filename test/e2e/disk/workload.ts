@@ -7,7 +7,7 @@
 
 import assert from "node:assert/strict";
 import { between, compare, type MetaStoreClient, op } from "../../../src/client/index.ts";
-import { retryFor } from "../cluster/harness/polling.ts";
+import { untilSucceeds } from "../../support/harness/polling.ts";
 import { WAIT_LIMIT_MS } from "./program.ts";
 
 const writers = {
@@ -198,11 +198,13 @@ async function settleAll(tasks: readonly Promise<void>[]): Promise<void> {
 
 /** Repeats requests that fail, for example during an election, for up to `limitMs`. A failed check is not repeated. */
 export async function persist(limitMs: number, attempt: () => Promise<unknown>): Promise<void> {
-  const violation = await retryFor(limitMs, () =>
-    attempt().then(
-      () => undefined,
-      (error) => (error instanceof assert.AssertionError ? error : Promise.reject(error)),
-    ),
+  const violation = await untilSucceeds(
+    () =>
+      attempt().then(
+        () => undefined,
+        (error) => (error instanceof assert.AssertionError ? error : Promise.reject(error)),
+      ),
+    limitMs,
   );
   if (violation !== undefined) throw violation;
 }

@@ -8,9 +8,11 @@ import { join } from "node:path";
 import { parse } from "yaml";
 import { connect } from "../../../src/client/index.ts";
 import { takeConnectionExceptions } from "../../support/harness/connection-exceptions.ts";
-import { findProgram, freePorts, repositoryRoot, ServerProcess } from "../../support/harness/index.ts";
+import { findProgram, repositoryRoot, ServerProcess } from "../../support/harness/index.ts";
+import { until } from "../../support/harness/polling.ts";
+import { freePort } from "../../support/harness/ports.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { Cluster, type Member, until } from "../cluster/harness/index.ts";
+import { Cluster, type Member } from "../cluster/harness/index.ts";
 
 interface Rule {
   readonly alert: string;
@@ -111,7 +113,7 @@ describe("The Prometheus alert rules that have thresholds, tested on running mem
   });
   afterEach(() => rmSync(folder, { recursive: true, force: true }));
   const waitUntilFiring = async (alert: string, server: ServerProcess, before?: string): Promise<void> => {
-    await until(`${alert} fires`, 15_000, async () => isFiring(alert, await scrape(server), before));
+    await until(async () => isFiring(alert, await scrape(server), before), `${alert} fires`, 15_000);
     fired.add(alert);
   };
 
@@ -157,7 +159,7 @@ describe("The Prometheus alert rules that have thresholds, tested on running mem
   });
 
   it("fire while the disk hangs, when the health checks fail and doctor names the member too", async () => {
-    const failpoint = `127.0.0.1:${(await freePorts(1))[0]}`;
+    const failpoint = `127.0.0.1:${await freePort()}`;
     const server = await ServerProcess.prepare({ kind: "metastore", folder });
     server.wrapper = ["env", `GOFAIL_HTTP=${failpoint}`];
     server.spawn();

@@ -16,7 +16,8 @@ import { parseArgs } from "node:util";
 import { allKeys, connect, type MetaStoreClient } from "../../../src/client/index.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
 import { checkBuild, repositoryRoot } from "../../support/harness/index.ts";
-import { Cluster, retryFor, until } from "../cluster/harness/index.ts";
+import { until, untilSucceeds } from "../../support/harness/polling.ts";
+import { Cluster } from "../cluster/harness/index.ts";
 import { Nemesis } from "../cluster/nemesis/nemesis.ts";
 import { between } from "../cluster/nemesis/targets.ts";
 import { findOverlaps, History, type Hold, hostNowMs, queues } from "./checks.ts";
@@ -118,8 +119,10 @@ async function untilAllAcquire(contenders: readonly Contender[], holds: readonly
   const sinceMs = hostNowMs();
   for (const { name } of contenders) {
     for (const queue of queues) {
-      await until(`${name} has acquired the ${queue} without faults`, 120_000, () =>
-        holds.some((hold) => hold.contender === name && hold.queue === queue && hold.fromMs > sinceMs),
+      await until(
+        () => holds.some((hold) => hold.contender === name && hold.queue === queue && hold.fromMs > sinceMs),
+        `${name} has acquired the ${queue} without faults`,
+        120_000,
       );
     }
   }
@@ -157,8 +160,8 @@ async function compete(folder: string, holds: Hold[], history: History): Promise
     console.log(`${pauses} x paused contender`);
     await untilAllAcquire(contenders, holds);
     await Promise.all(contenders.map(stop));
-    const { header } = await retryFor(60_000, () => client.kv.put("end", ""));
-    await until("the history is complete", 60_000, () => history.revision >= header.revision);
+    const { header } = await untilSucceeds(() => client.kv.put("end", ""), 60_000);
+    await until(() => history.revision >= header.revision, "the history is complete", 60_000);
   } finally {
     for (const { child } of contenders) child.kill("SIGKILL");
     client.destroy();

@@ -9,9 +9,9 @@ import {
   type Member as ListedMember,
   type MetaStoreClient,
 } from "../../../src/client/index.ts";
-import { freePorts } from "../../support/harness/ports.ts";
+import { untilSucceeds } from "../../support/harness/polling.ts";
+import { freePort } from "../../support/harness/ports.ts";
 import { certificate, createCa } from "../../unit/tls/tls-fixture.ts";
-import { retryFor } from "../cluster/harness/polling.ts";
 import { Member, Program, WAIT_LIMIT_MS } from "../disk/program.ts";
 import { directoryFlags, storageFlags } from "../disk/setup.ts";
 import type { Row } from "./rows.ts";
@@ -80,10 +80,10 @@ export class Deployment {
     const [old, added] = [this.#seats[0]!, await this.#allocateSeat()];
     // A change is rejected until the members have been connected for a while, and may succeed without a response.
     const change = (seat: Seat, via: Member, apply: (listed: ListedMember | undefined) => unknown) =>
-      retryFor(WAIT_LIMIT_MS, async () => {
+      untilSucceeds(async () => {
         const { members } = await via.client.cluster.memberList();
         await apply(members.find(({ peerUrls }) => peerUrls.includes(seat.peerUrl)));
-      });
+      }, WAIT_LIMIT_MS);
     const leaving = this.members[0]!;
     const { cluster } = leaving.client;
     await change(added, leaving, (listed) => listed ?? cluster.memberAdd([added.peerUrl], { learner: true }));
@@ -155,7 +155,7 @@ export class Deployment {
   }
 
   async #allocateSeat(): Promise<Seat> {
-    const [port] = await freePorts(1);
+    const port = await freePort();
     return {
       name: `m${++this.#seatCount}`,
       peerUrl: `${this.#row.hasTls ? "https" : "http"}://127.0.0.1:${port}`,

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { checkBuild } from "../../support/harness/build.ts";
-import { retryFor, until } from "../cluster/harness/polling.ts";
+import { until, untilSucceeds } from "../../support/harness/polling.ts";
 import { WAIT_LIMIT_MS } from "../disk/program.ts";
 import { persist, Workload } from "../disk/workload.ts";
 import { Deployment } from "./deployment.ts";
@@ -47,7 +47,7 @@ async function exercise(row: Row, deployment: Deployment): Promise<void> {
   const check = async (): Promise<void> => {
     for (const { client } of deployment.members) await persist(WAIT_LIMIT_MS, () => workload.verify(client));
     await write();
-    const { members } = await retryFor(WAIT_LIMIT_MS, () => deployment.client.cluster.memberList());
+    const { members } = await untilSucceeds(() => deployment.client.cluster.memberList(), WAIT_LIMIT_MS);
     assert.equal(members.filter(({ isLearner }) => !isLearner).length, row.size);
     const read = deployment.asAnonymous(({ kv }) => kv.get("any"));
     await (row.auth === "none" ? read : assert.rejects(read, /user name is empty|permission denied/));
@@ -58,9 +58,9 @@ async function exercise(row: Row, deployment: Deployment): Promise<void> {
   await persist(WAIT_LIMIT_MS, () => workload.fillSegment(deployment.client));
   for (const member of deployment.members) {
     await until(
+      () => member.countLogged("saved snapshot") > 0,
       "each member has saved a snapshot",
       WAIT_LIMIT_MS,
-      () => member.countLogged("saved snapshot") > 0,
     );
   }
   await check();
@@ -74,7 +74,7 @@ async function exercise(row: Row, deployment: Deployment): Promise<void> {
     .write(deployment.client, Number.POSITIVE_INFINITY)
     .catch((error: Error) => error);
   const { plain } = workload.acknowledged;
-  await until("writes are in flight", WAIT_LIMIT_MS, () => workload.acknowledged.plain > plain);
+  await until(() => workload.acknowledged.plain > plain, "writes are in flight", WAIT_LIMIT_MS);
   await deployment.killAll();
   assert.ok(!((await interrupted) instanceof assert.AssertionError), String(await interrupted));
   await deployment.start();

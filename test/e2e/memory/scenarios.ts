@@ -17,7 +17,8 @@ import {
   repositoryRoot,
   type ServerProcess,
 } from "../../support/harness/index.ts";
-import { type Cluster, until } from "../cluster/harness/index.ts";
+import { until } from "../../support/harness/polling.ts";
+import type { Cluster } from "../cluster/harness/index.ts";
 
 const TIMEOUT_MS = 1_800_000;
 const TXN_BYTES = 1_000_000;
@@ -120,9 +121,9 @@ async function deleteAllAndDisarm(client: MetaStoreClient, keys: number): Promis
     (error: unknown) => assert.match(String(error), /timed out/),
   );
   await until(
+    async () => (await countKeys(client).catch(() => -1)) === 0,
     "all keys are deleted",
     TIMEOUT_MS,
-    async () => (await countKeys(client).catch(() => -1)) === 0,
   );
   const compactAndDisarm = async (): Promise<void> => {
     await client.kv.compact((await client.kv.range("none")).header.revision, { physical: true });

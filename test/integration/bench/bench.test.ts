@@ -5,7 +5,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { reportRecord, runLoad } from "../../../src/cli/bench/index.ts";
 import { allKeys, type MetaStoreClient } from "../../../src/client/index.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
-import { startCli, until } from "../mirror/support.ts";
+import { until } from "../../support/harness/polling.ts";
+import { startCli } from "../mirror/support.ts";
 import { cleanUp, metastore } from "../support/cli-process.ts";
 
 describe("The load generator 'metastore bench'", function () {

@@ -3,9 +3,9 @@ import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect, type MetaStoreClient } from "../../../src/client/index.ts";
+import { freePort } from "../../support/harness/ports.ts";
 import {
   cleanUp,
-  freePort,
   metastore,
   shell,
   startTestServer,

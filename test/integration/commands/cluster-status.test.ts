@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
-import { freePorts } from "../../support/harness/index.ts";
+import { freePort } from "../../support/harness/ports.ts";
 import { buildCli } from "../support/cli-build.ts";
-import { cleanUp, freePort, metastore, shell } from "../support/cli-process.ts";
+import { cleanUp, metastore, shell } from "../support/cli-process.ts";
 
 describe("metastore cluster status with three members", function () {
   this.timeout(60_000);
@@ -16,7 +16,7 @@ describe("metastore cluster status with three members", function () {
 
   before(async () => {
     const root = await buildCli();
-    const [port] = await freePorts(1);
+    const port = await freePort();
     const args = ["playground", "--members", "3", "--port", String(port), "-o", "json"];
     playground = spawn(process.execPath, [join(root, "bin/run.js"), ...args], {
       stdio: ["ignore", "pipe", "inherit"],

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import { type AddressInfo, createServer } from "node:net";
+import { createServer } from "node:net";
 import { join } from "node:path";
+import { freePort, listenOnLoopback } from "../../support/harness/ports.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { PseudoTerminal, type TerminalEnd } from "../../unit/tui/pty.ts";
 import { buildCli } from "../support/cli-build.ts";
-import { cleanUp, freePort, startTestServer, type TestServer } from "../support/cli-process.ts";
+import { cleanUp, startTestServer, type TestServer } from "../support/cli-process.ts";
 
 const enters = "\u001b[?1049h\u001b[?25l";
 const leaves = "\u001b[?7h\u001b[?25h\u001b[?1049l";
@@ -117,9 +117,8 @@ describe("dashboard in a terminal", function () {
   });
 
   it("appears before any response, and shows a silent server as slow, not unreachable", async () => {
-    const mute = createServer((socket) => socket.on("error", () => {})).listen(0, "127.0.0.1");
-    await once(mute, "listening");
-    const terminal = status([], {}, `127.0.0.1:${(mute.address() as AddressInfo).port}`);
+    const mute = createServer((socket) => socket.on("error", () => {}));
+    const terminal = status([], {}, `127.0.0.1:${await listenOnLoopback(mute)}`);
     await terminal.shows(/connecting[\s\S]*SLOW TO RESPOND/);
     terminal.type("q");
     const { output } = await terminal.end();

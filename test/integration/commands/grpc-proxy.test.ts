@@ -15,10 +15,10 @@ import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { connect, type MetaStoreClient } from "../../../src/client/index.ts";
+import { freePort, listenOnLoopback } from "../../support/harness/ports.ts";
 import { buildCli } from "../support/cli-build.ts";
 import {
   cleanUp,
-  freePort,
   metastore,
   shell,
   startTestServer,
@@ -201,8 +201,7 @@ describe("metastore grpc-proxy", function () {
       if (path?.endsWith("/Watch")) call.respond(head);
       else if (errorStatus !== undefined) call.respond({ ...head, ...errorStatus }, { endStream: true });
     });
-    failing.listen(0, "127.0.0.1");
-    await once(failing, "listening");
+    await listenOnLoopback(failing);
     failing.unref();
     return `127.0.0.1:${(failing.address() as AddressInfo).port}`;
   }

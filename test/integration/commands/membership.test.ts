@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
 import { alarmType } from "../../../src/codec/index.ts";
 import { RequestError } from "../../../src/lib/errors.ts";
+import { freePort } from "../../support/harness/ports.ts";
 import { raiseAlarm, stub } from "../../support/test-node.ts";
-import { cleanUp, freePort, metastore, startTestServer } from "../support/cli-process.ts";
+import { cleanUp, metastore, startTestServer } from "../support/cli-process.ts";
 import { type FakeMember, startFakeMember, stopFakeMembers } from "../support/fake-cluster.ts";
 
 interface RunResult {

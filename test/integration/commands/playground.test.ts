@@ -5,7 +5,8 @@ import { existsSync, readdirSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { connect } from "../../../src/client/index.ts";
-import { freePorts } from "../../support/harness/index.ts";
+import { until } from "../../support/harness/polling.ts";
+import { freePort } from "../../support/harness/ports.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { PseudoTerminal } from "../../unit/tui/pty.ts";
 import { buildCli } from "../support/cli-build.ts";
@@ -30,7 +31,7 @@ const open: ChildProcess[] = [];
 
 async function play(members: number): Promise<Running> {
   const root = await buildCli();
-  const [port] = await freePorts(1);
+  const port = await freePort();
   const args = ["playground", "--members", String(members), "--port", String(port), "-o", "json"];
   const child = spawn(process.execPath, [join(root, "bin/run.js"), ...args], {
     stdio: ["ignore", "pipe", "pipe"],
@@ -61,18 +62,9 @@ function isAlive(pid: number): boolean {
   }
 }
 
-/** Waits up to `timeoutMs` for a condition to hold. */
-async function eventually(what: string, holds: () => boolean, timeoutMs = 10_000): Promise<void> {
-  const endMs = performance.now() + timeoutMs;
-  while (!holds()) {
-    assert.ok(performance.now() < endMs, `${what}: not within ${timeoutMs} ms`);
-    await new Promise((resolve) => setTimeout(resolve, 25));
-  }
-}
-
 async function nothingIsLeft({ dataDir, members }: Ready): Promise<void> {
-  await eventually("no process is left", () => members.every(({ pid }) => !isAlive(pid)));
-  await eventually("no file is left", () => !existsSync(dataDir));
+  await until(() => members.every(({ pid }) => !isAlive(pid)), "no process is left");
+  await until(() => !existsSync(dataDir), "no file is left");
 }
 
 describe("metastore playground", function () {
@@ -115,7 +107,7 @@ describe("metastore playground", function () {
 
   it("reports why a member failed to start, and leaves no files behind", async () => {
     const root = await buildCli();
-    const [port] = await freePorts(1);
+    const port = await freePort();
     const folder = temporaryFolder();
     const injected = 'if (process.argv.includes("serve")) throw new Error("injected")';
     const child = spawn(
@@ -141,7 +133,7 @@ describe("metastore playground", function () {
   });
 
   it("chooses another port if the first is in use", async () => {
-    const [port] = await freePorts(1);
+    const port = await freePort();
     const holder = createServer().listen(port, "127.0.0.1");
     await once(holder, "listening");
     const root = await buildCli();
@@ -163,7 +155,7 @@ describe("metastore playground", function () {
   it("kills and starts members on typed commands, and exits on Ctrl-C", async function () {
     skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
     const root = await buildCli();
-    const [port] = await freePorts(1);
+    const port = await freePort();
     const terminal = PseudoTerminal.run(
       [process.execPath, join(root, "bin/run.js"), "playground", "--members", "1", "--port", String(port)],
       { rows: 40, columns: 120 },
@@ -189,7 +181,7 @@ describe("metastore playground", function () {
   it("shows a dashboard with --tui, in which a key press kills or starts a member, and restores the terminal on exit", async function () {
     skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
     const root = await buildCli();
-    const [port] = await freePorts(1);
+    const port = await freePort();
     const terminal = PseudoTerminal.run(
       [
         process.execPath,

@@ -7,12 +7,13 @@ import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/i
 import { encodeSnapshotResponse } from "../../../src/codec/index.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
 import { findProgram } from "../../support/harness/index.ts";
+import { until } from "../../support/harness/polling.ts";
+import { freePort } from "../../support/harness/ports.ts";
 import { skip } from "../../support/harness/skip.ts";
 import { startFakeServer, stopFakeServers } from "../../unit/client/fake-server.ts";
 import { buildCli } from "../support/cli-build.ts";
 import {
   cleanUp,
-  freePort,
   metastore,
   shell,
   startTestServer,
@@ -433,7 +434,7 @@ describe("snapshot commands", function () {
         { stdio: "ignore" },
       );
       const ended = once(child, "exit");
-      while (readdirSync(directory).length < 2) await new Promise((resolve) => setTimeout(resolve, 10));
+      await until(() => readdirSync(directory).length >= 2);
       child.kill(signal);
       assert.deepEqual(await ended, end);
       assert.deepEqual(readdirSync(directory), ["b.snap"]);

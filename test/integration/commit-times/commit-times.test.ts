@@ -10,6 +10,7 @@ import {
 import { limits } from "../../../src/lib/limits.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { findProgram, ServerProcess } from "../../support/harness/index.ts";
+import { until } from "../../support/harness/polling.ts";
 import { skip } from "../../support/harness/skip.ts";
 import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
 
@@ -43,7 +44,7 @@ describe("The client's lookup of revisions by commit time", function () {
         () => true,
         () => false,
       );
-    while (!(await isRecording())) await sleep(10);
+    await until(() => isRecording());
     first = (await client.put("app/colour", "red")).revision;
     between = await nextSecond();
     second = (await client.put("app/colour", "blue")).revision;

@@ -1,8 +1,7 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { once } from "node:events";
 import { existsSync, writeFileSync } from "node:fs";
-import { type AddressInfo, createServer } from "node:net";
+import { createServer } from "node:net";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import type { Config } from "@oclif/core";
@@ -11,6 +10,7 @@ import { loadFullConfig } from "../../../src/cli/dispatch/package-config.ts";
 import { op } from "../../../src/index.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { findProgram } from "../../support/harness/index.ts";
+import { listenOnLoopback } from "../../support/harness/ports.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { PseudoTerminal } from "../../unit/tui/pty.ts";
 import { buildCli } from "../support/cli-build.ts";
@@ -128,9 +128,8 @@ printf 'ARGS'; printf '«%s»' "$@"; echo END`;
   });
 
   it("gives up on a silent server, a stuck password command and a missing password", async () => {
-    const silent = createServer((socket) => socket.on("error", () => {}).resume()).listen(0, "127.0.0.1");
-    await once(silent, "listening");
-    const address = `127.0.0.1:${(silent.address() as AddressInfo).port}`;
+    const silent = createServer((socket) => socket.on("error", () => {}).resume());
+    const address = `127.0.0.1:${await listenOnLoopback(silent)}`;
     try {
       for (const flags of [`--endpoints ${address} --timeout 1h`, "-C stuck", "--user u"]) {
         const request = {

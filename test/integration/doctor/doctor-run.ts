@@ -6,7 +6,7 @@ import { commandLines, diagnose, exitCodeOf, reportRecord } from "../../../src/c
 import type { CheckResult } from "../../../src/cli/doctor/report.ts";
 import { type ConnectionFlagValues, toConnectOptions } from "../../../src/cli/flags.ts";
 import * as library from "../../../src/client/index.ts";
-import { retryFor } from "../../e2e/cluster/harness/polling.ts";
+import { untilSucceeds } from "../../support/harness/polling.ts";
 import { shell } from "../support/cli-process.ts";
 
 const waitMsMax = 90_000;
@@ -38,21 +38,21 @@ export function reported(
   id: FindingId,
   member?: string,
 ): Promise<Finding & { readonly result: DoctorResult }> {
-  return retryFor(waitMsMax, async () => {
+  return untilSucceeds(async () => {
     const result = await doctor(flags);
     const finding = result.findings.find(
       (each) => each.id === id && (member === undefined || each.member === member),
     );
     return { ...(finding ?? assert.fail(`${id} is missing in ${JSON.stringify(result)}`)), result };
-  });
+  }, waitMsMax);
 }
 
 /** Runs `doctor` until it completes every check and reports none of the findings. */
 export function cleared(flags: ConnectionFlagValues, ...ids: FindingId[]): Promise<void> {
-  return retryFor(waitMsMax, async () => {
+  return untilSucceeds(async () => {
     const result = await doctor(flags);
     assert.ok(result.complete && !result.findings.some(({ id }) => ids.includes(id)), JSON.stringify(result));
-  });
+  }, waitMsMax);
 }
 
 export function commandsOf({ fix }: Finding): string[] {

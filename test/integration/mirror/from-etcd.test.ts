@@ -4,9 +4,10 @@ import assert from "node:assert/strict";
 import { runLoad } from "../../../src/cli/bench/index.ts";
 import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { findProgram, ServerProcess } from "../../support/harness/index.ts";
+import { until } from "../../support/harness/polling.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { cleanUp, metastore, startTestServer, temporaryFolder } from "../support/cli-process.ts";
-import { contents, startCli, until } from "./support.ts";
+import { contents, startCli } from "./support.ts";
 
 const KEYS = process.env["METASTORE_FULL"] === "1" ? 100_000 : 3_000;
 const WRITES_PER_SECOND = 200;

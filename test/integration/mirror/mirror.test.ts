@@ -12,8 +12,10 @@ import {
 } from "../../../src/cli/mirror/index.ts";
 import { connect, type MetaStoreClient, OutcomeUnknownError, op, prefix } from "../../../src/client/index.ts";
 import { startCluster, startServer, type TestCluster } from "../../../src/testing/index.ts";
-import { cleanUp, freePort, metastore, temporaryFolder } from "../support/cli-process.ts";
-import { contents, until } from "./support.ts";
+import { until } from "../../support/harness/polling.ts";
+import { freePort } from "../../support/harness/ports.ts";
+import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";
+import { contents } from "./support.ts";
 
 describe("metastore mirror (copies keys to another cluster)", function () {
   this.timeout(180_000);

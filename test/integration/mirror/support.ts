@@ -3,19 +3,9 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { type MetaStoreClient, prefix } from "../../../src/client/index.ts";
 import { noUserConfig } from "../../support/harness/index.ts";
 import { buildCli } from "../support/cli-build.ts";
-
-/** Waits until `condition` holds, for at most two minutes. */
-export async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
-  const deadlineMs = performance.now() + 120_000;
-  while (!(await condition())) {
-    if (performance.now() > deadlineMs) throw new Error(`timed out waiting for ${condition}`);
-    await sleep(10);
-  }
-}
 
 /** Returns the keys under a prefix as "key=value", with one character for each byte. */
 export async function contents(client: MetaStoreClient, under: string): Promise<string[]> {

@@ -3,10 +3,11 @@ import { join } from "node:path";
 import { type MetaStoreClient, prefix } from "../../../src/client/index.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { findProgram } from "../../support/harness/index.ts";
+import { until } from "../../support/harness/polling.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { PseudoTerminal } from "../../unit/tui/pty.ts";
 import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
-import { Background, cliCommand, killBackground, linesOf, until } from "./support.ts";
+import { Background, cliCommand, killBackground, linesOf } from "./support.ts";
 
 /**
  * Starts a critical section. The kernel holds the file lock until every process that has inherited descriptor 9

@@ -3,9 +3,10 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
 import { findProgram, ServerProcess } from "../../support/harness/index.ts";
+import { until } from "../../support/harness/polling.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { cleanUp, startTestServer, temporaryFolder } from "../support/cli-process.ts";
-import { Background, cliCommand, killBackground, linesOf, until } from "./support.ts";
+import { Background, cliCommand, killBackground, linesOf } from "./support.ts";
 
 for (const kind of ["MetaStore", "etcd"] as const) {
   describe(`The CLI commands watch, lock, elect and wait in shell scripts, against ${kind}`, function () {

@@ -4,8 +4,8 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { noUserConfig } from "../../support/harness/index.ts";
+import { until } from "../../support/harness/polling.ts";
 import { buildCli } from "../support/cli-build.ts";
 
 const started: Background[] = [];
@@ -30,7 +30,7 @@ export class Background {
     started.push(this);
   }
 
-  prints(text: string): Promise<void> {
+  prints(text: string): Promise<unknown> {
     return until(
       () => this.stdout.includes(text),
       () => `${JSON.stringify(text)} in ${this.stdout.slice(-500)}${this.stderr}`,
@@ -47,15 +47,6 @@ export async function cliCommand(): Promise<string[]> {
 export function killBackground(): void {
   for (const { process: child } of started.splice(0))
     if (child.exitCode === null && child.signalCode === null) process.kill(-child.pid!, "SIGKILL");
-}
-
-/** Polls until the condition holds, and fails after 30 seconds. */
-export async function until(holds: () => boolean | Promise<boolean>, what = () => `${holds}`): Promise<void> {
-  const endMs = performance.now() + 30_000;
-  while (!(await holds())) {
-    if (performance.now() > endMs) throw new Error(`timed out waiting for ${what()}`);
-    await sleep(20);
-  }
 }
 
 /** Returns the lines of a file, or none if the file does not exist. */

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { fileURLToPath } from "node:url";
 import { takeConnectionExceptions } from "../../support/harness/connection-exceptions.ts";
-import { freePorts } from "../../support/harness/ports.ts";
+import { freePort } from "../../support/harness/ports.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { cleanUp, startTestServer } from "../support/cli-process.ts";
 
@@ -15,7 +15,7 @@ describe("metastore serve with planted bugs", function () {
 
   it("survives an uncaught exception in a callback of a connection, and exits after one that belongs to no connection", async function () {
     skipIf(this, process.platform === "win32" && "needs signals");
-    const [metricsPort = 0] = await freePorts(1);
+    const metricsPort = await freePort();
     const server = await startTestServer({
       under: ["env", `NODE_OPTIONS=--require=${preload}`],
       flags: [

@@ -3,8 +3,9 @@ import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { until } from "../../e2e/cluster/harness/index.ts";
 import { freePorts } from "../../support/harness/index.ts";
+import { until } from "../../support/harness/polling.ts";
+import { freePort } from "../../support/harness/ports.ts";
 import { skip } from "../../support/harness/skip.ts";
 import { buildCli } from "../support/cli-build.ts";
 import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";
@@ -41,7 +42,7 @@ describe("systemd readiness notification", function () {
   const start = async (args: readonly string[], env: NodeJS.ProcessEnv = {}) =>
     run(process.execPath, [join(await buildCli(), "bin/run.js"), ...args], env);
   const lineWith = (text: string, lines: readonly string[]): Promise<string> =>
-    until(text, 20_000, () => lines.find((line) => line.includes(text)));
+    until(() => lines.find((line) => line.includes(text)), text, 20_000);
 
   async function listen(test: Mocha.Context) {
     if (missing !== undefined) skip(test, `${missing} is not installed`);
@@ -85,7 +86,7 @@ describe("systemd readiness notification", function () {
     ["nothing listens on NOTIFY_SOCKET", {}],
   ] as const) {
     it(`a member warns and keeps serving if ${condition}`, async () => {
-      const [port] = (await freePorts(1)) as [number];
+      const port = await freePort();
       const log = await start(serve(port, "--listen-peer-urls=http://127.0.0.1:0"), {
         ...env,
         NOTIFY_SOCKET: "/nowhere/notify",

@@ -6,7 +6,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { watchForConnectionExceptions } from "../../support/harness/connection-exceptions.ts";
-import { freePorts, noUserConfig } from "../../support/harness/index.ts";
+import { noUserConfig } from "../../support/harness/index.ts";
+import { freePort } from "../../support/harness/ports.ts";
 import { buildCli } from "./cli-build.ts";
 
 export interface Finished {
@@ -147,11 +148,6 @@ export function temporaryFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), "metastore-test-"));
   folders.push(folder);
   return folder;
-}
-
-export async function freePort(): Promise<number> {
-  const [port] = (await freePorts(1)) as [number];
-  return port;
 }
 
 /**

@@ -2,6 +2,7 @@
 
 import { type AddressInfo, connect as connectTcp, createServer } from "node:net";
 import { Client, credentials } from "@grpc/grpc-js";
+import { listenOnLoopback } from "../../support/harness/ports.ts";
 import {
   call,
   data,
@@ -264,7 +265,7 @@ async function recordSession(port: number): Promise<Buffer> {
     socket.pipe(server);
     server.pipe(socket);
   });
-  await new Promise<void>((resolve) => proxy.listen(0, "127.0.0.1", resolve));
+  await listenOnLoopback(proxy);
   const client = new Client(
     `127.0.0.1:${(proxy.address() as AddressInfo).port}`,
     credentials.createInsecure(),

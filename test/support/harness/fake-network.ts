@@ -6,6 +6,7 @@
 import { once } from "node:events";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { Worker } from "node:worker_threads";
+import { listenOnLoopback } from "./ports.ts";
 
 /** A TCP proxy in front of one server that can drop traffic or reset connections. */
 export interface FakeNetwork {
@@ -95,9 +96,7 @@ export async function startFakeNetwork(port: number): Promise<FakeNetwork> {
       upstream.destroy();
     });
   });
-  await new Promise<void>((resolve) => {
-    server.listen(0, "127.0.0.1", resolve);
-  });
+  await listenOnLoopback(server);
   running.push({ server, sockets });
   const address = server.address() as { readonly port: number };
   return {

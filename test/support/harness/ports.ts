@@ -1,6 +1,7 @@
 /** Finds unused TCP ports for the servers that tests start. */
 
-import { createServer } from "node:net";
+import { once } from "node:events";
+import { type AddressInfo, createServer, type Server } from "node:net";
 
 /**
  * First port of the range, which lies below the ephemeral ports (32768 and up on Linux).
@@ -29,6 +30,16 @@ export async function freePorts(count: number): Promise<number[]> {
     if (await isFree(port)) ports.push(port);
   }
   return ports;
+}
+
+export async function freePort(): Promise<number> {
+  return (await freePorts(1))[0]!;
+}
+
+/** Makes a server of this process listen on a loopback port that the kernel chooses, and returns the port. */
+export async function listenOnLoopback(server: Server): Promise<number> {
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  return (server.address() as AddressInfo).port;
 }
 
 function isFree(port: number): Promise<boolean> {

@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createPrng } from "../../../src/lib/prng.ts";
 import { type LinkFault, Links } from "../../e2e/cluster/harness/links.ts";
 import { PeerProxy } from "../../e2e/cluster/harness/peer-proxy.ts";
+import { until } from "../../support/harness/polling.ts";
+import { listenOnLoopback } from "../../support/harness/ports.ts";
 
 /** A fake member that records the bytes it receives and echoes them in upper case. */
 class EchoMember {
@@ -47,8 +48,7 @@ describe("PeerProxy (injects network faults between members)", () => {
   const peers: Peer[] = [];
 
   before(async () => {
-    member.server.listen(0, "127.0.0.1");
-    await once(member.server, "listening");
+    await listenOnLoopback(member.server);
     proxy = await PeerProxy.listen({
       name: "target",
       targetPort: (member.server.address() as AddressInfo).port,
@@ -75,16 +75,10 @@ describe("PeerProxy (injects network faults between members)", () => {
   const opened = async (id: string): Promise<Peer> => {
     const peer = new Peer(proxy.port, id);
     peers.push(peer);
-    await waitFor(() => peer.received.includes("POST"));
+    await until(() => peer.received.includes("POST"));
     peer.received = "";
     member.received = "";
     return peer;
-  };
-  const waitFor = async (holds: () => boolean): Promise<void> => {
-    for (let tries = 0; !holds(); tries++) {
-      assert.ok(tries < 200, "the condition did not hold within one second");
-      await sleep(5);
-    }
   };
   const assertRemains = async (holds: () => boolean): Promise<void> => {
     for (let i = 0; i < 10; i++) {
@@ -96,7 +90,7 @@ describe("PeerProxy (injects network faults between members)", () => {
   it("forwards bytes in both directions on a healthy link", async () => {
     const peer = await opened("a1");
     peer.socket.write("hello");
-    await waitFor(() => peer.received === "HELLO");
+    await until(() => peer.received === "HELLO");
     assert.equal(member.received, "hello");
   });
 
@@ -105,10 +99,10 @@ describe("PeerProxy (injects network faults between members)", () => {
     links.set(["a"], ["target"], { kind: "stall" });
     a.socket.write("from a");
     b.socket.write("from b");
-    await waitFor(() => b.received === "FROM B");
+    await until(() => b.received === "FROM B");
     await assertRemains(() => a.received === "");
     links.heal();
-    await waitFor(() => a.received === "FROM A");
+    await until(() => a.received === "FROM A");
   });
 
   it("discards data on a link that is set to drop it, and resets the connection when the link is restored", async () => {
@@ -117,34 +111,34 @@ describe("PeerProxy (injects network faults between members)", () => {
     peer.socket.write("lost");
     await assertRemains(() => member.received === "" && !peer.isReset);
     links.heal();
-    await waitFor(() => peer.isReset);
+    await until(() => peer.isReset);
     assert.equal(member.received, "");
   });
 
   it("resets existing and new connections on a link that is set to reset them", async () => {
     const old = await opened("a1");
     links.set(["a"], ["target"], { kind: "reset" });
-    await waitFor(() => old.isReset);
+    await until(() => old.isReset);
     const late = new Peer(proxy.port, "a1");
     peers.push(late);
-    await waitFor(() => late.isReset);
+    await until(() => late.isReset);
   });
 
   it("delivers requests but holds back responses if only the return direction of a link is stalled", async () => {
     const peer = await opened("a1");
     links.set(["target"], ["a"], { kind: "stall" });
     peer.socket.write("there");
-    await waitFor(() => member.received === "there");
+    await until(() => member.received === "there");
     await assertRemains(() => peer.received === "");
     links.heal();
-    await waitFor(() => peer.received === "THERE");
+    await until(() => peer.received === "THERE");
   });
 
   it("still forwards responses on a connection if only Raft messages are stalled in that direction", async () => {
     const peer = await opened("a1");
     links.set(["target"], ["a"], { kind: "stall" }, "messages");
     peer.socket.write("there");
-    await waitFor(() => peer.received === "THERE");
+    await until(() => peer.received === "THERE");
   });
 
   it("delays the bytes of a slow link and preserves their order", async () => {
@@ -156,7 +150,7 @@ describe("PeerProxy (injects network faults between members)", () => {
       peer.socket.write(piece);
       await sleep(2);
     }
-    await waitFor(() => member.received.length === 13);
+    await until(() => member.received.length === 13);
     assert.equal(member.received, "one two three");
     assert.ok(performance.now() - beganMs >= 60);
   });
@@ -171,7 +165,7 @@ describe("PeerProxy (injects network faults between members)", () => {
     });
     await assertRemains(() => !hasEnded);
     links.heal();
-    await waitFor(() => hasEnded);
+    await until(() => hasEnded);
   });
 
   it("stalls a connection whose sender is unknown only if the links from all members to the target are stalled", async () => {
@@ -182,13 +176,13 @@ describe("PeerProxy (injects network faults between members)", () => {
     });
     links.set(["a"], ["target"], { kind: "stall" });
     anonymous.write("GET /version HTTP/1.1\r\n\r\n");
-    await waitFor(() => response.includes("VERSION"));
+    await until(() => response.includes("VERSION"));
     response = "";
     links.set(["b"], ["target"], { kind: "stall" });
     anonymous.write("more");
     await assertRemains(() => response === "");
     links.heal();
-    await waitFor(() => response === "MORE");
+    await until(() => response === "MORE");
     anonymous.destroy();
   });
 });

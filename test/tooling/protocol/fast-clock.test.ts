@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect as connectTcp, createServer, type Socket } from "node:net";
 import { FastClock } from "../../protocol/hostile/fast-clock.ts";
+import { listenOnLoopback } from "../../support/harness/ports.ts";
 
 const LIMIT_MS = 10_000;
 const SPEEDUP = 100;
@@ -9,9 +10,8 @@ const SPEEDUP = 100;
 describe("FastClock (a sped-up clock for tests)", () => {
   it("fires an overdue timer only after socket data that arrived in time has been delivered", async () => {
     const clock = new FastClock(SPEEDUP);
-    const server = createServer().listen(0, "127.0.0.1");
-    await once(server, "listening");
-    const { port } = server.address() as { port: number };
+    const server = createServer();
+    const port = await listenOnLoopback(server);
     const client = connectTcp(port, "127.0.0.1");
     const [socket] = (await once(server, "connection")) as [Socket];
     const first = new Promise((resolve) => {

@@ -117,10 +117,3 @@ export async function startFakeServer(
 export function stopFakeServers(): void {
   for (const server of running.splice(0)) server.forceShutdown();
 }
-
-/** Returns a port that was free a moment ago, so that connections to it are refused. */
-export async function unusedPort(): Promise<number> {
-  const server = await startFakeServer({});
-  server.kill();
-  return server.port;
-}

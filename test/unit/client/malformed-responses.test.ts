@@ -1,9 +1,8 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { createServer, type ServerHttp2Stream } from "node:http2";
-import type { AddressInfo } from "node:net";
 import { gzipSync } from "node:zlib";
 import { connect } from "../../../src/client/index.ts";
+import { listenOnLoopback } from "../../support/harness/ports.ts";
 
 describe("The client with the installed version of grpc-js", () => {
   it("fails a call whose compressed response is corrupt, and stays usable (GHSA-99f4-grh7-6pcq)", async () => {
@@ -15,8 +14,7 @@ describe("The client with the installed version of grpc-js", () => {
       stream.on("wantTrailers", () => stream.sendTrailers({ "grpc-status": "0" }));
       stream.resume().end(Buffer.concat([Buffer.from([1, 0, 0, 0, message.length]), message]));
     });
-    await once(server.listen(0, "127.0.0.1"), "listening");
-    const client = connect({ endpoints: `127.0.0.1:${(server.address() as AddressInfo).port}` });
+    const client = connect({ endpoints: `127.0.0.1:${await listenOnLoopback(server)}` });
     try {
       for (message of [Buffer.from("no gzip at all"), whole.subarray(0, 12)])
         await assert.rejects(client.kv.put("a", "1"), /decompress/i);

@@ -3,7 +3,9 @@ import { type MetaStoreClient, MetaStoreError } from "../../../src/client/index.
 import { encodeSnapshotResponse } from "../../../src/codec/index.ts";
 import { grpcCode } from "../../../src/lib/errors.ts";
 import { startFakeNetwork, stopFakeNetworks } from "../../support/harness/fake-network.ts";
-import { openClients, type ReadScript, startFakeServer, unusedPort } from "./fake-server.ts";
+import { until } from "../../support/harness/polling.ts";
+import { freePort } from "../../support/harness/ports.ts";
+import { openClients, type ReadScript, startFakeServer } from "./fake-server.ts";
 
 function message(text: string, remainingBytes: number): Buffer {
   return encodeSnapshotResponse({
@@ -63,7 +65,7 @@ describe("The client's snapshot download", () => {
 
   it("tries the next endpoint if one is unreachable, unless the caller asked for that specific endpoint", async () => {
     const endpoint = await start(sending("here"));
-    const dead = `127.0.0.1:${await unusedPort()}`;
+    const dead = `127.0.0.1:${await freePort()}`;
     const client = open(`${dead},${endpoint}`);
     const download = client.maintenance.snapshot();
     assert.equal(await read(download), "here");
@@ -133,7 +135,7 @@ describe("The client's snapshot download", () => {
     );
     assert.equal(error.code, "CANCELLED");
     for await (const _ of client.maintenance.snapshot()) break;
-    while (cancelled < 2) await new Promise((resolve) => setTimeout(resolve, 5));
+    await until(() => cancelled >= 2);
     const early = new AbortController();
     const reading = failure(read(open(endpoint).maintenance.snapshot({ signal: early.signal })));
     // Abort while the connection is being established.
@@ -153,7 +155,7 @@ describe("The client's snapshot download", () => {
     const client = open(network.endpoint);
     for await (const _ of client.maintenance.snapshot()) break;
     client.setEndpoints(endpoint);
-    while (network.connections > 0) await new Promise((resolve) => setTimeout(resolve, 5));
+    await until(() => network.connections === 0);
   });
 
   it("fails with INTERNAL if a message cannot be decoded", async () => {

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
 import { encodeLeaseKeepAliveResponse, encodePutResponse } from "../../../src/codec/index.ts";
 import { startFakeNetwork, stopFakeNetworks } from "../../support/harness/fake-network.ts";
+import { listenOnLoopback } from "../../support/harness/ports.ts";
 import { openClients, startFakeServer } from "./fake-server.ts";
 
 const header = { clusterId: 1n, memberId: 1n, revision: 1, raftTerm: 1 };
@@ -15,7 +15,7 @@ describe("Failover from a starting member that accepts connections but does not 
 
   beforeEach(async () => {
     starting = createServer({ pauseOnConnect: true }, (socket) => waiting.push(socket));
-    await once(starting.listen(0, "127.0.0.1"), "listening");
+    await listenOnLoopback(starting);
     const { endpoint } = await startFakeServer({
       unary: { "KV/Put": () => encodePutResponse({ header, prevKv: undefined }) },
       duplex: {

@@ -4,7 +4,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { CompactedError, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
 import { decodeWatchRequest, type WatchRequest } from "../../../src/codec/index.ts";
 import { grpcCode } from "../../../src/lib/errors.ts";
-import { openClients, startFakeServer, unusedPort } from "./fake-server.ts";
+import { freePort } from "../../support/harness/ports.ts";
+import { openClients, startFakeServer } from "./fake-server.ts";
 import { put, respond, scripted } from "./fake-watch.ts";
 
 describe("MetaStoreClient.watch", () => {
@@ -278,7 +279,7 @@ describe("MetaStoreClient.watch", () => {
   });
 
   it('emits "disconnected" and keeps retrying while no server is reachable', async () => {
-    const port = await unusedPort();
+    const port = await freePort();
     const watcher = open(`127.0.0.1:${port}`).watch("a");
     const [error] = await once(watcher, "disconnected");
     assert.match(String(error), /ECONNREFUSED/);

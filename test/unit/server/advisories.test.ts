@@ -2,6 +2,7 @@
  * Regression tests for vulnerabilities and bugs published for etcd, Node or a library (see docs/internals/security-tests.md) that
  * need a complete server.
  */
+
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readdirSync } from "node:fs";
@@ -11,8 +12,8 @@ import { join } from "node:path";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
-import { until } from "../../e2e/cluster/harness/index.ts";
 import { freePorts } from "../../support/harness/index.ts";
+import { until } from "../../support/harness/polling.ts";
 import {
   type ApiClient,
   base64,
@@ -198,7 +199,7 @@ describe("Server, tested against known vulnerabilities and bugs", function () {
       await (await fetch(`http://${address}/metrics`)).text(),
     )?.[1];
   const untilNoWatchers = () =>
-    until("no watcher is left", 10_000, async () => (await watchers()) === "0" || undefined);
+    until(async () => (await watchers()) === "0" || undefined, "no watcher is left", 10_000);
 
   it("keeps serving when gateway watchers disconnect while events are being sent to them (etcd PR 19522)", async () => {
     const key = base64("busy");
@@ -252,10 +253,14 @@ describe("Server, tested against known vulnerabilities and bugs", function () {
     socket.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
     // Send SETTINGS, then a WINDOW_UPDATE that overflows the connection's window.
     socket.write(frame("000000040000000000" + "0000040800000000007fffffff"));
-    await until("the server has closed the connection", 15_000, () => {
-      socket.write(frame("0000080600000000000000000000000000"));
-      return socket.destroyed || undefined;
-    });
+    await until(
+      () => {
+        socket.write(frame("0000080600000000000000000000000000"));
+        return socket.destroyed || undefined;
+      },
+      "the server has closed the connection",
+      15_000,
+    );
     assert.ok(Buffer.concat(received).includes(frame("070000000000")), "GOAWAY");
   });
 
@@ -321,7 +326,7 @@ describe("Three-member cluster under write load", function () {
       }
     });
     const untilMore = (keys: string[], count = keys.length) =>
-      until("more writes", 10_000, () => keys.length > count + 10 || undefined);
+      until(() => keys.length > count + 10 || undefined, "more writes", 10_000);
     try {
       for (const client of [...clients, ...clients]) {
         await client.invoke("Auth/AuthEnable", {});
@@ -365,14 +370,14 @@ describe("Server with authentication, restarted from a snapshot", () => {
         await client.invoke("KV/Put", { key, lease: 7, value: "AAAA".repeat(300_000) }, { token });
       }
       const files = () => readdirSync(fixture.folder, { recursive: true }).join("\n");
-      await until("there is a snapshot", 10_000, () => /\.snap$/m.test(files()) || undefined);
+      await until(() => /\.snap$/m.test(files()) || undefined, "there is a snapshot", 10_000);
       client.close();
       await first.close();
       client = new GrpcApiClient((await fixture.start(flags)).addresses.client[0] ?? "");
       await assert.rejects(client.invoke("KV/Range", { key }), /user name is empty/);
       const isGone = async () =>
         (await client.invoke("KV/Range", { key }, { token }))["kvs"] === undefined || undefined;
-      await until("the key is gone", 20_000, isGone);
+      await until(isGone, "the key is gone", 20_000);
     } finally {
       client.close();
       await fixture.end();

@@ -15,7 +15,7 @@ import { PeerConnectionLimiter } from "../../../src/server/peer/peer-server.ts";
 import { RawNode } from "../../../src/server/raft/index.ts";
 import type { RunningServer } from "../../../src/server/server.ts";
 import { takeConnectionExceptions } from "../../support/harness/connection-exceptions.ts";
-import { freePorts } from "../../support/harness/ports.ts";
+import { freePort } from "../../support/harness/ports.ts";
 import { ServerFixture } from "./server-fixture.ts";
 
 const bug = new AssertionError("a planted bug");
@@ -78,7 +78,7 @@ describe("An exception while a member serves a connection", function () {
 
   before(async () => {
     fixture = new ServerFixture();
-    peerAddress = `127.0.0.1:${(await freePorts(1))[0]}`;
+    peerAddress = `127.0.0.1:${await freePort()}`;
     server = await fixture.start({
       port: 0,
       "listen-metrics-urls": "http://127.0.0.1:0",

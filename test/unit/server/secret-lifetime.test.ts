@@ -3,8 +3,8 @@ import { randomUUID } from "node:crypto";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { until } from "../../e2e/cluster/harness/index.ts";
 import { ServerProcess } from "../../support/harness/index.ts";
+import { until } from "../../support/harness/polling.ts";
 import { GatewayApiClient, GrpcApiClient } from "./api/api-clients.ts";
 import { failureOf } from "./api/auth-fixture.ts";
 
@@ -52,8 +52,10 @@ describe("Passwords sent to a server", function () {
       await client.invoke("Auth/Authenticate", { name, password: `${secret} second` });
     }
     process.kill(server.pid, "SIGUSR2");
-    await until("the heap snapshot file exists", 60_000, () =>
-      readdirSync(folder).find((file) => /heapsnapshot/.test(file)),
+    await until(
+      () => readdirSync(folder).find((file) => /heapsnapshot/.test(file)),
+      "the heap snapshot file exists",
+      60_000,
     );
     // The server responds only after it has finished writing the heap snapshot.
     outputs.push(await (await fetch(`http://${server.endpoint}/metrics`)).text());

@@ -6,8 +6,9 @@ import { limits } from "../../../src/lib/limits.ts";
 import { startServer } from "../../../src/server/server.ts";
 import { clusterVersionKnown } from "../../../src/server/state/index.ts";
 import { rocksSkipReason } from "../../contract/rocks-module.ts";
-import { until } from "../../e2e/cluster/harness/index.ts";
 import { freePorts } from "../../support/harness/index.ts";
+import { until } from "../../support/harness/polling.ts";
+import { freePort } from "../../support/harness/ports.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { usageError } from "./config/config-fixture.ts";
 import { ServerFixture, tlsFile } from "./server-fixture.ts";
@@ -197,8 +198,10 @@ describe("startServer", () => {
     for (const token of ["t", "another"]) {
       rmSync(join(fixture.folder, "second"), { recursive: true });
       const wiped = startServer(fixture.config(flags("second", second, token)));
-      await until("the wiped member is waiting for its peer", 5_000, () =>
-        existsSync(join(fixture.folder, "second", "member")),
+      await until(
+        () => existsSync(join(fixture.folder, "second", "member")),
+        "the wiped member is waiting for its peer",
+        5_000,
       );
       const stopFirst = new AbortController();
       const back = startServer(fixture.config(flags("first", first, "t")), stopFirst.signal);
@@ -226,7 +229,7 @@ describe("startServer", () => {
     };
     const waiting = startServer(fixture.config(mistyped), stopWaiting.signal);
     const isWaiting = () => existsSync(ownLog) && /could win an election/.test(readFileSync(ownLog, "utf8"));
-    await until("the member is waiting for its peer", 5_000, isWaiting);
+    await until(isWaiting, "the member is waiting for its peer", 5_000);
     stopWaiting.abort();
     await assert.rejects(waiting);
     assert.ok(existsSync(join(fixture.folder, "data", "member")));
@@ -327,10 +330,7 @@ describe("startServer", () => {
     });
     const client = fixture.connect(server);
     for (let i = 0; i < 10; i++) await client.kv.put("a", `${i}`);
-    const deadline = Date.now() + 10_000;
-    const isCompacted = () => fixture.logged().includes("completed auto periodic compaction");
-    while (!isCompacted() && Date.now() < deadline) await new Promise((resolve) => setTimeout(resolve, 50));
-    assert.ok(isCompacted());
+    await until(() => fixture.logged().includes("completed auto periodic compaction"));
     assert.ok(fixture.logged().some((message) => message.includes("unsafe-no-fsync")));
     for (const message of [
       "starting an etcd server",
@@ -345,7 +345,7 @@ describe("startServer", () => {
 
   it("responds to a write that is still waiting for the disk when the grace period of a shutdown ends", async function () {
     this.timeout(60_000);
-    const [port] = (await freePorts(1)) as [number];
+    const port = await freePort();
     const failpoints = { address: { host: "127.0.0.1", port }, terms: "" };
     const server = await startServer({ ...fixture.config(), failpoints });
     try {

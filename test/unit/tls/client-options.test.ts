@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
-import type { AddressInfo } from "node:net";
 import { createServer, type Server } from "node:tls";
 import { connectTls, type TlsMaterial, type TlsRules } from "../../../src/tls/index.ts";
-import { caFile, certificate, createCa, listenOnLoopback, serialsOf, threeLevels } from "./tls-fixture.ts";
+import { listenOnLoopback } from "../../support/harness/ports.ts";
+import { caFile, certificate, createCa, serialsOf, threeLevels } from "./tls-fixture.ts";
 
 const ca = await createCa("CA");
 const served = await certificate("server", { issuer: ca });
@@ -22,8 +22,7 @@ describe("An outgoing TLS connection", () => {
         socket.end(String(socket.getPeerCertificate().subject.CN));
       },
     );
-    await once(server.listen(0, "127.0.0.1"), "listening");
-    port = (server.address() as AddressInfo).port;
+    port = await listenOnLoopback(server);
   });
   after(() => server.close());
 

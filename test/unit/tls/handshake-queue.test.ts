@@ -10,6 +10,8 @@ import { SystemClock, type Timer } from "../../../src/lib/clock.ts";
 import { limits } from "../../../src/lib/limits.ts";
 import { queueHandshakes } from "../../../src/tls/handshake-queue.ts";
 import { costlyChain } from "../../support/harness/costly-chain.ts";
+import { until } from "../../support/harness/polling.ts";
+import { listenOnLoopback } from "../../support/harness/ports.ts";
 import { certificate } from "./tls-fixture.ts";
 
 const tlsFile = (name: string): Buffer =>
@@ -60,7 +62,7 @@ describe("queueHandshakes", () => {
       clock,
       idleTimeoutMs,
     );
-    await once(server.listen(0, "127.0.0.1"), "listening");
+    await listenOnLoopback(server);
   }
 
   afterEach(() => {
@@ -118,7 +120,7 @@ describe("queueHandshakes", () => {
     clock.endIteration();
     clock.endIteration();
     await Promise.all(clients.map((client) => once(client, "secureConnect")));
-    while (!clock.hasDeferred) await delay(1);
+    await until(() => clock.hasDeferred);
     assert.equal(completed, 0);
     clock.endIteration();
     assert.deepEqual([completed, clock.delaysMs.at(-1)], [1, 400]);
@@ -182,7 +184,7 @@ describe("queueHandshakes", () => {
     await listen(20);
     const { client, accepted } = await openConnection(false);
     const closed = once(client, "close");
-    while (!clock.hasDeferred) await delay(5);
+    await until(() => clock.hasDeferred);
     assert(!accepted.destroyed, "pending input must be read before the connection is closed");
     clock.endIteration();
     await closed;

@@ -13,7 +13,8 @@ import {
   connectTls,
   incompatibilitiesOf,
 } from "../../../src/tls/index.ts";
-import { certificate, createCa, listenOnLoopback, requireOpenssl } from "./tls-fixture.ts";
+import { listenOnLoopback } from "../../support/harness/ports.ts";
+import { certificate, createCa, requireOpenssl } from "./tls-fixture.ts";
 
 describe("A certificate that etcd accepts and OpenSSL rejects", () => {
   let folder: string;

@@ -12,7 +12,8 @@ import {
   type TlsMaterial,
   type Trust,
 } from "../../../src/tls/index.ts";
-import { caFile, certificate, createCa, listenOnLoopback, serialsOf } from "./tls-fixture.ts";
+import { listenOnLoopback } from "../../support/harness/ports.ts";
+import { caFile, certificate, createCa, serialsOf } from "./tls-fixture.ts";
 
 const [oldCa, newCa] = [await createCa("old"), await createCa("new")];
 const oldPair = await certificate("old member", { issuer: oldCa });

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
-import { type AddressInfo, connect as connectTcp } from "node:net";
+import { connect as connectTcp } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import { type ConnectionOptions, connect, createServer, type Server, type TLSSocket } from "node:tls";
 import { SystemClock } from "../../../src/lib/clock.ts";
@@ -15,6 +15,7 @@ import {
   type TlsSource,
   verifiedCommonName,
 } from "../../../src/tls/index.ts";
+import { listenOnLoopback } from "../../support/harness/ports.ts";
 import { caFile, canRenegotiate, certificate, createCa, serialsOf, threeLevels } from "./tls-fixture.ts";
 
 const ca = await createCa("CA");
@@ -50,9 +51,8 @@ describe("A TLS server (secureServer)", () => {
     };
     const log = { ...silentLogger, warn };
     secureServer(server, { source, endpoint: "peer", handshakeMsMax: 1_000, clock: new SystemClock(), log });
-    open.push(server.listen(0, "127.0.0.1"));
-    await once(server, "listening");
-    return { source, port: (server.address() as AddressInfo).port };
+    open.push(server);
+    return { source, port: await listenOnLoopback(server) };
   }
 
   it("accepts a client certificate signed by the CA, and exposes its common name", async () => {
@@ -165,9 +165,8 @@ describe("A TLS server (secureServer)", () => {
     it(`rejects renegotiation if client certificates are ${isClientCertRequired ? "required" : "not requested"}`, async () => {
       const source = { rules: { isClientCertRequired }, material: { ...pair, ca: Buffer.from(ca.cert) } };
       const server = createServer(listeningOptions(source, 10_000), (socket) => socket.on("error", () => {}));
-      open.push(server.listen(0, "127.0.0.1"));
-      await once(server, "listening");
-      assert.equal(await canRenegotiate((server.address() as AddressInfo).port, member), false);
+      open.push(server);
+      assert.equal(await canRenegotiate(await listenOnLoopback(server), member), false);
     });
   }
 

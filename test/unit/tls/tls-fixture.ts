@@ -4,7 +4,7 @@ import { execFileSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
-import { type AddressInfo, connect as connectTcp, type Server, type Socket } from "node:net";
+import { connect as connectTcp, type Socket } from "node:net";
 import { join } from "node:path";
 import { Duplex } from "node:stream";
 import { connect } from "node:tls";
@@ -90,12 +90,6 @@ export const caFile = (...cas: readonly CertifiedKey[]): Buffer =>
 
 export const serialsOf = (...certificates: readonly CertifiedKey[]): Set<string> =>
   new Set(certificates.map(({ cert }) => new X509Certificate(cert).serialNumber));
-
-/** Listens on a free loopback port and returns the port. */
-export async function listenOnLoopback(server: Server): Promise<number> {
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  return (server.address() as AddressInfo).port;
-}
 
 /** Sends a ClientHello, waits for the server's reply, and never continues the handshake. */
 export async function abandonHandshake(port: number): Promise<Socket> {

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import type { AddressInfo } from "node:net";
 import { connect, createServer, type TLSSocket } from "node:tls";
 import { admitConnection, certificateOf, verifiedCommonName } from "../../../src/tls/index.ts";
+import { listenOnLoopback } from "../../support/harness/ports.ts";
 import { certificate, createCa } from "./tls-fixture.ts";
 
 describe("admitConnection", () => {
@@ -11,8 +11,7 @@ describe("admitConnection", () => {
     const material = { ca: Buffer.from(ca.cert) };
     const known = await certificate("known", { issuer: ca });
     const server = createServer({ ...known, ca: ca.cert, requestCert: true, rejectUnauthorized: false });
-    await once(server.listen(0, "127.0.0.1"), "listening");
-    const { port } = server.address() as AddressInfo;
+    const port = await listenOnLoopback(server);
     try {
       for (const [shown, name] of [
         [known, "known"],

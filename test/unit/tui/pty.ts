@@ -6,6 +6,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { findProgram, noUserConfig } from "../../support/harness/index.ts";
+import { until } from "../../support/harness/polling.ts";
 
 /**
  * A Python script that creates a terminal of the given size, runs a command in it, and relays data between
@@ -142,14 +143,9 @@ export class PseudoTerminal {
   }
 
   async #until(isSo: () => boolean, what: string, timeoutMs: number): Promise<void> {
-    const endMs = performance.now() + timeoutMs;
-    while (!isSo()) {
-      if (performance.now() > endMs)
-        throw new Error(`${what} did not appear:\n${this.#output.slice(-3_000)}`);
-      if (this.#helper.exitCode !== null)
-        throw new Error(`the process exited before ${what}:\n${this.#output}`);
-      await new Promise((resolve) => setTimeout(resolve, 25));
-    }
+    const isDecided = () => isSo() || this.#helper.exitCode !== null;
+    await until(isDecided, () => `${what} appears:\n${this.#output.slice(-3_000)}`, timeoutMs);
+    if (!isSo()) throw new Error(`the process exited before ${what}:\n${this.#output}`);
   }
 
   async end(): Promise<TerminalEnd> {

@@ -13,6 +13,7 @@ import {
   type Watcher,
 } from "etcd3";
 import { ServerProcess } from "../../../support/harness/index.ts";
+import { until } from "../../../support/harness/polling.ts";
 
 // Set METASTORE_TEST_SERVER=etcd to run these tests against the etcd on the PATH.
 const kind = process.env["METASTORE_TEST_SERVER"] === "etcd" ? "etcd" : "metastore";
@@ -27,16 +28,8 @@ class Recorder {
   }
 
   async until(count: number): Promise<string[]> {
-    await eventually(`${count} events, saw ${this.seen.join(", ")}`, () => this.seen.length >= count);
+    await until(() => this.seen.length >= count, `${count} events, saw ${this.seen.join(", ")}`);
     return this.seen;
-  }
-}
-
-async function eventually(what: string, condition: () => boolean | Promise<boolean>, limitMs = 15_000) {
-  const deadline = Date.now() + limitMs;
-  while (!(await condition())) {
-    if (Date.now() > deadline) assert.fail(`timed out after ${limitMs} ms waiting for: ${what}`);
-    await sleep(20);
   }
 }
 
@@ -209,7 +202,7 @@ describe(`the npm etcd3 client against ${kind}`, function () {
     const client = fresh();
     const lease: Lease = client.lease(2, { autoKeepAlive: false });
     await lease.put("a").value("1");
-    await eventually("the key to be deleted", async () => (await client.get("a").string()) === null);
+    await until(async () => (await client.get("a").string()) === null, "the key to be deleted");
     await assert.rejects(lease.keepaliveOnce(), EtcdLeaseInvalidError);
   });
 

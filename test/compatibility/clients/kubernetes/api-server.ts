@@ -7,7 +7,7 @@ import type { IncomingMessage } from "node:http";
 import { Agent, request } from "node:https";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { freePorts } from "../../../support/harness/index.ts";
+import { freePort } from "../../../support/harness/ports.ts";
 import type { Store } from "./store.ts";
 
 const READY_MS_MAX = 120_000;
@@ -40,7 +40,7 @@ export class ApiServer {
    */
   static async start(program: string, folder: string, store: Store, user: string): Promise<ApiServer> {
     mkdirSync(folder, { recursive: true });
-    const [port] = (await freePorts(1)) as [number];
+    const port = await freePort();
     const file = (name: string, text: string): string => {
       const path = join(folder, name);
       writeFileSync(path, text, { mode: 0o600 });

@@ -6,10 +6,10 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { freePorts, repositoryRoot } from "../../../support/harness/index.ts";
+import { untilSucceeds } from "../../../support/harness/polling.ts";
 
 const program = join(repositoryRoot, "bin", "run.js");
 const HEALTHY_MS_MAX = 60_000;
-const POLL_MS = 250;
 const HOST = "127.0.0.1";
 
 interface Member {
@@ -110,16 +110,7 @@ export class Store {
   }
 
   async waitUntilHealthy(): Promise<void> {
-    const endMs = performance.now() + HEALTHY_MS_MAX;
-    for (;;) {
-      try {
-        await this.command("cluster", "health");
-        return;
-      } catch (error) {
-        if (performance.now() > endMs) throw error;
-        await sleep(POLL_MS);
-      }
-    }
+    await untilSucceeds(() => this.command("cluster", "health"), HEALTHY_MS_MAX);
   }
 
   /**

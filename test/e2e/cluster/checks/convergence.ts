@@ -5,8 +5,8 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { EventSeen, RevisionEvents } from "../../../support/checkers/index.ts";
+import { until } from "../../../support/harness/polling.ts";
 import type { Cluster, Member } from "../harness/index.ts";
-import { until } from "../harness/index.ts";
 import { Recorder } from "../workload/recorder.ts";
 import { WatchClient } from "../workload/watch-client.ts";
 
@@ -90,8 +90,10 @@ export async function readHistory(
   if (last <= after) return [];
   const running = watch.run();
   try {
-    await until(`${member.name} sends its history up to revision ${last}`, 10_000, () =>
-      recorder.log.last >= last ? true : undefined,
+    await until(
+      () => (recorder.log.last >= last ? true : undefined),
+      `${member.name} sends its history up to revision ${last}`,
+      10_000,
     );
   } finally {
     watch.stop();

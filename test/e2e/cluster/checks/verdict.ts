@@ -9,8 +9,8 @@ import {
   checkWatches,
   type Violation,
 } from "../../../support/checkers/index.ts";
+import { until } from "../../../support/harness/polling.ts";
 import type { Cluster } from "../harness/index.ts";
-import { until } from "../harness/index.ts";
 import type { Workload } from "../workload/workload.ts";
 import { converge, findHistoryDifference, readHistory } from "./convergence.ts";
 
@@ -64,8 +64,10 @@ export async function verifyRun(
   await converge(cluster, limitMs).catch((error: Error) => violate("equal hashes", error.message));
   const convergedMs = performance.now() - healedMs;
   const leaseLimitMs = LEASE_TTL_MS_MAX * 2 + LEASE_BOUND_MS;
-  await until("the keys of expired leases are deleted", leaseLimitMs, () =>
-    workload.leaseKeysLeft === 0 ? true : undefined,
+  await until(
+    () => (workload.leaseKeysLeft === 0 ? true : undefined),
+    "the keys of expired leases are deleted",
+    leaseLimitMs,
   ).catch((error: Error) => violate("lease: eventual expiry", error.message));
   const converged = await converge(cluster).catch((error: Error) => violate("equal hashes", error.message));
   const revision = converged?.revision ?? recorder.log.last;

@@ -5,13 +5,13 @@
 
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { createPrng } from "../../../../src/lib/prng.ts";
+import { until, untilSucceeds } from "../../../support/harness/polling.ts";
+import { freePort } from "../../../support/harness/ports.ts";
 import type { Storage } from "../../../support/harness/storages.ts";
 import { Links } from "./links.ts";
-import { type ClusterKind, Member, reservePort } from "./member.ts";
+import { type ClusterKind, Member } from "./member.ts";
 import { PeerProxy } from "./peer-proxy.ts";
-import { retryFor } from "./polling.ts";
 
 export interface ClusterOptions {
   readonly kind: ClusterKind;
@@ -111,13 +111,7 @@ export class Cluster {
   }
 
   async waitForLeader(limitMs = 15_000): Promise<Member> {
-    const deadlineMs = performance.now() + limitMs;
-    while (performance.now() < deadlineMs) {
-      const leader = await this.leader();
-      if (leader !== undefined) return leader;
-      await sleep(20);
-    }
-    throw new Error(`no leader within ${limitMs} ms`);
+    return until(() => this.leader(), "the cluster has a leader", limitMs);
   }
 
   /**
@@ -129,14 +123,14 @@ export class Cluster {
   async add(isLearner: boolean, limitMs = 20_000): Promise<Member> {
     const address = await this.#allocateAddress();
     try {
-      const listed = await retryFor(limitMs, async () => {
+      const listed = await untilSucceeds(async () => {
         const { admin } = await this.waitForLeader();
         const before = await admin.members();
         // An earlier attempt may have succeeded even though its response was lost.
         if (before.some(({ peerUrls }) => peerUrls.includes(address.url))) return before;
         await admin.memberAdd(address.url, isLearner);
         return admin.members();
-      });
+      }, limitMs);
       const urls = listed.flatMap(({ peerUrls, name }) => peerUrls.map((url) => ({ url, name })));
       // A member that has never started has no name in the list. The new member is identified by its URL.
       const initialCluster = urls
@@ -161,13 +155,13 @@ export class Cluster {
   async remove(member: Member, limitMs = 20_000): Promise<void> {
     const { id } = member;
     if (id === undefined) throw new Error(`the id of ${member.name} is unknown`);
-    await retryFor(limitMs, async () => {
+    await untilSucceeds(async () => {
       const leader = await this.waitForLeader();
       const other = leader !== member ? leader : this.upMembers.find((candidate) => candidate !== member);
       if (other === undefined) throw new Error(`no other member is running to remove ${member.name}`);
       if ((await other.admin.members()).every((listed) => listed.id !== id)) return;
       await other.admin.memberRemove(id);
-    });
+    }, limitMs);
     await this.discard(member);
   }
 
@@ -175,11 +169,11 @@ export class Cluster {
   async promote(member: Member, limitMs = 20_000): Promise<void> {
     const { id } = member;
     if (id === undefined) throw new Error(`the id of ${member.name} is unknown`);
-    await retryFor(limitMs, async () => {
+    await untilSucceeds(async () => {
       const { admin } = await this.waitForLeader();
       if ((await admin.members()).some((listed) => listed.id === id && !listed.isLearner)) return;
       await admin.memberPromote(id);
-    });
+    }, limitMs);
   }
 
   /** Kills the process and closes the proxy of a member that has been removed from the cluster. */
@@ -221,7 +215,7 @@ export class Cluster {
   async #allocateAddress(): Promise<PeerAddress> {
     this.#created += 1;
     const name = `m${this.#created}`;
-    const peerPort = await reservePort();
+    const peerPort = await freePort();
     if (this.#options.isProxied === false) return { name, peerPort, url: `http://127.0.0.1:${peerPort}` };
     const proxy = await PeerProxy.listen({
       name,
@@ -272,7 +266,7 @@ export class Cluster {
 
   async #learnIds(members: readonly Member[]): Promise<void> {
     for (const member of members) {
-      const { header } = await retryFor(10_000, () => member.admin.status(5_000));
+      const { header } = await untilSucceeds(() => member.admin.status(5_000), 10_000);
       if (header === undefined) throw new Error(`the status response of ${member.name} has no header`);
       member.id = header.memberId;
       this.#names.set(header.memberId.toString(16), member.name);

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { repositoryRoot } from "../../../support/harness/index.ts";
-import { reservePort } from "./member.ts";
+import { freePort } from "../../../support/harness/ports.ts";
 
 export interface CommandResult {
   readonly exitCode: number | null;
@@ -46,7 +46,7 @@ export class Hosts {
   static async prepare(folder: string, storage: string): Promise<Hosts> {
     const hosts = new Hosts(folder, storage);
     for (const host of [1, 2, 3, 4, 5, 6]) {
-      for (const port of [2379, 2380]) hosts.#ports.set(`10.0.0.${host}:${port}`, await reservePort());
+      for (const port of [2379, 2380]) hosts.#ports.set(`10.0.0.${host}:${port}`, await freePort());
     }
     return hosts;
   }

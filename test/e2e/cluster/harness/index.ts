@@ -5,5 +5,4 @@ export { readCommandBlocks, runbook } from "./command-blocks.ts";
 export { type CommandResult, Hosts } from "./hosts.ts";
 export { type LinkFault, type LinkScope, Links } from "./links.ts";
 export { type ClusterKind, Member } from "./member.ts";
-export { retryFor, until } from "./polling.ts";
 export { Terminal } from "./terminal.ts";

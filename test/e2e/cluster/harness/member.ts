@@ -1,7 +1,7 @@
 /** Runs one member of a `Cluster` as a child process. */
 
 import { join } from "node:path";
-import { findProgram, freePorts, repositoryRoot, ServerProcess } from "../../../support/harness/index.ts";
+import { findProgram, repositoryRoot, ServerProcess } from "../../../support/harness/index.ts";
 import { Admin } from "./admin.ts";
 
 /**
@@ -26,21 +26,6 @@ export interface MemberOptions {
   readonly program: string | undefined;
 }
 
-/**
- * Ports that this process has allocated. The operating system considers a port free until its server listens,
- * so it could return a port twice.
- */
-const reservedPorts = new Set<number>();
-
-export async function reservePort(): Promise<number> {
-  for (;;) {
-    const [port] = (await freePorts(1)) as [number];
-    if (reservedPorts.has(port)) continue;
-    reservedPorts.add(port);
-    return port;
-  }
-}
-
 /** A member process that can be killed, stopped, paused and restarted. */
 export class Member {
   readonly name: string;
@@ -63,16 +48,11 @@ export class Member {
   }
 
   static async prepare(options: MemberOptions): Promise<Member> {
-    for (;;) {
-      const process = await ServerProcess.prepare({
-        kind: "bare",
-        folder: options.folder,
-        bareCommand: (port) => commandLine(options, port),
-      });
-      if (reservedPorts.has(process.clientPort)) continue;
-      reservedPorts.add(process.clientPort);
-      return new Member(options, process);
-    }
+    const bareCommand = (port: number) => commandLine(options, port);
+    return new Member(
+      options,
+      await ServerProcess.prepare({ kind: "bare", folder: options.folder, bareCommand }),
+    );
   }
 
   get endpoint(): string {

@@ -4,7 +4,7 @@ import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createDeferred, type Deferred } from "../../../../src/lib/async/deferred.ts";
 import { repositoryRoot } from "../../../support/harness/index.ts";
-import { reservePort } from "./member.ts";
+import { freePort } from "../../../support/harness/ports.ts";
 
 const portPattern = /(?<=:|--port )\d{4}\b/g;
 
@@ -71,7 +71,7 @@ export class Terminal {
 
   async #onFreePorts(block: string): Promise<string> {
     for (const [port] of block.matchAll(portPattern)) {
-      if (!this.#ports.has(port)) this.#ports.set(port, await reservePort());
+      if (!this.#ports.has(port)) this.#ports.set(port, await freePort());
     }
     return block.replace(portPattern, (port) => String(this.#ports.get(port)));
   }

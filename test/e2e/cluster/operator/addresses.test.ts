@@ -2,8 +2,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { freePorts } from "../../../support/harness/index.ts";
-import { until } from "../harness/index.ts";
+import { until } from "../../../support/harness/polling.ts";
+import { freePort } from "../../../support/harness/ports.ts";
 import { OperatedMember } from "./operated-member.ts";
 
 const tlsFile = (name: string): string =>
@@ -53,10 +53,14 @@ describe("Changing peer URLs", function () {
       await first.client.cluster.memberUpdate(member.id, [second.url], { timeoutMs: 5_000 });
       const joining = { ...clusterOf([first, second]), "initial-cluster-state": "existing" };
       await second.start({ ...listenAt(second.url), ...joining, storage });
-      await until("both members are voters", 10_000, async () => {
-        const { members: listed } = await first.client.cluster.memberList({ timeoutMs: 5_000 });
-        return listed.every(({ isLearner }) => !isLearner) || undefined;
-      });
+      await until(
+        async () => {
+          const { members: listed } = await first.client.cluster.memberList({ timeoutMs: 5_000 });
+          return listed.every(({ isLearner }) => !isLearner) || undefined;
+        },
+        "both members are voters",
+        10_000,
+      );
       await second.put("c");
     });
   }
@@ -67,7 +71,7 @@ describe("Changing peer URLs", function () {
     const all = await startThree({ storage });
     const moved = new Map<OperatedMember, string>();
     for (const member of all) {
-      const [port] = (await freePorts(1)) as [number];
+      const port = await freePort();
       const url = `http://127.0.0.1:${port}`;
       moved.set(member, url);
       await all[2]!.client.cluster.memberUpdate(await member.id(), [url], { timeoutMs: 5_000 });
@@ -95,7 +99,7 @@ describe("Changing peer URLs", function () {
     all: readonly OperatedMember[],
   ): Promise<void> {
     const move = async (member: OperatedMember, scheme: "http" | "https"): Promise<void> => {
-      const [port] = (await freePorts(1)) as [number];
+      const port = await freePort();
       const url = `${scheme}://127.0.0.1:${port}`;
       const others = all.filter((each) => each !== member);
       await others[0]!.client.cluster.memberUpdate(await member.id(), [url], { timeoutMs: 5_000 });

@@ -6,8 +6,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "../../../../src/client/index.ts";
 import type { CertifiedKey } from "../../../../src/tls/index.ts";
 import { freePorts } from "../../../support/harness/index.ts";
+import { until } from "../../../support/harness/polling.ts";
 import { certificate, createCa } from "../../../unit/tls/tls-fixture.ts";
-import { until } from "../harness/index.ts";
 import { OperatedMember } from "./operated-member.ts";
 
 /** A client's trusted CAs, certificate and private key. */
@@ -69,11 +69,15 @@ describe("Certificate rotation", function () {
   }
 
   const waitForReloads = (times: number): Promise<unknown> =>
-    until(`all members have reloaded their certificates ${times} times`, 10_000, async () => {
-      // Each reload logs one line for the client certificates and one for the peer certificates.
-      const lines = members.map((member) => member.countInLog("reloaded the TLS certificates"));
-      return lines.every((count) => count >= 2 * times) || undefined;
-    });
+    until(
+      async () => {
+        // Each reload logs one line for the client certificates and one for the peer certificates.
+        const lines = members.map((member) => member.countInLog("reloaded the TLS certificates"));
+        return lines.every((count) => count >= 2 * times) || undefined;
+      },
+      `all members have reloaded their certificates ${times} times`,
+      10_000,
+    );
 
   it("replaces the CA and all certificates under load without a restart or a failed request", async () => {
     const [oldCa, newCa] = [await createCa("Old"), await createCa("New")];

@@ -7,7 +7,8 @@ import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { type Hosts, runbook, until } from "../harness/index.ts";
+import { until } from "../../../support/harness/polling.ts";
+import { type Hosts, runbook } from "../harness/index.ts";
 import type { Writers } from "./writers.ts";
 
 /** A running cluster of n1 to n3, its clients, and a function that reports progress. */
@@ -151,10 +152,14 @@ async function loseMajority({ hosts, writers }: IncidentContext): Promise<void> 
   const [, id] = /^(\w+), unstarted/m.exec(output) ?? assert.fail(output);
   const [, serveSecond = ""] = blockOf(section, 2).split("\n");
   await hosts.runBlock(`metastore member update ${id} --peer-urls ${peerUrl(2)}\n${serveSecond}`);
-  await until("n2 is promoted to voter", 20_000, async () => {
-    const { output } = await hosts.run("metastore member list");
-    return /n2.*false$/m.test(output);
-  });
+  await until(
+    async () => {
+      const { output } = await hosts.run("metastore member list");
+      return /n2.*false$/m.test(output);
+    },
+    "n2 is promoted to voter",
+    20_000,
+  );
 
   await hosts.runBlock(`metastore member add n3 --peer-urls ${peerUrl(3)} --learner`);
   await assertStartFails(hosts, third, /expects this member.*--initial-cluster-state=existing/s);
@@ -242,14 +247,18 @@ async function assertStartFails(hosts: Hosts, line: string, reason: RegExp): Pro
 
 /** Waits until the log of member `name` contains `text` at or after the character offset `after`. */
 async function waitForLogLine(hosts: Hosts, name: string, text: string, after = 0): Promise<void> {
-  await until(`${name} logs "${text}"`, 20_000, () => hosts.readLog(name).includes(text, after));
+  await until(() => hosts.readLog(name).includes(text, after), `${name} logs "${text}"`, 20_000);
 }
 
 async function waitUntilHealthy(hosts: Hosts): Promise<void> {
-  await until("all members are healthy", 20_000, async () => {
-    const { exitCode } = await hosts.run("metastore cluster health --cluster");
-    return exitCode === 0;
-  });
+  await until(
+    async () => {
+      const { exitCode } = await hosts.run("metastore cluster health --cluster");
+      return exitCode === 0;
+    },
+    "all members are healthy",
+    20_000,
+  );
 }
 
 async function revisionOf(hosts: Hosts, backup: string): Promise<number> {

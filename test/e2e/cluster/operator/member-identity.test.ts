@@ -3,10 +3,10 @@ import { execFile } from "node:child_process";
 import { cpSync, existsSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
-import { freePorts, RawClient, repositoryRoot, ServerProcess } from "../../../support/harness/index.ts";
-import { until } from "../harness/index.ts";
+import { RawClient, repositoryRoot, ServerProcess } from "../../../support/harness/index.ts";
+import { until } from "../../../support/harness/polling.ts";
+import { freePort } from "../../../support/harness/ports.ts";
 
 const program = [process.execPath, join(repositoryRoot, "bin", "run.js")];
 
@@ -49,7 +49,7 @@ describe("Member identity check at startup", function () {
       folder: join(folder, name),
       bareCommand: () => [],
     });
-    const [port] = (await freePorts(1)) as [number];
+    const port = await freePort();
     return { name, peerUrl: `http://127.0.0.1:${port}`, process, dataDir: join(folder, name, "data") };
   }
 
@@ -88,7 +88,7 @@ describe("Member identity check at startup", function () {
         log.lastIndexOf("ready to serve client requests") > log.lastIndexOf("listening for peer connections")
       );
     };
-    while (!started.every(isNamed)) await delay(20);
+    await until(() => started.every(isNamed));
   }
 
   /** Waits for the member to exit and returns its final error message. */
@@ -256,15 +256,15 @@ describe("Member identity check at startup", function () {
     await put(first, "old");
     for (const host of [first, second]) {
       await wipeAndRestart(host, "new-token");
-      await until("the member logs that it is waiting", 20_000, () => countWaitingLines(host) > 0);
+      await until(() => countWaitingLines(host) > 0, "the member logs that it is waiting", 20_000);
     }
     // The two empty members would form a majority, and the only member with data is down.
     await last.process.stop();
     const countBefore = countWaitingLines(second);
     await until(
+      () => countWaitingLines(second) > countBefore + 1,
       "the member repeats that it is waiting",
       20_000,
-      () => countWaitingLines(second) > countBefore + 1,
     );
     for (const { process } of [first, second]) {
       const client = new RawClient(process.endpoint);
@@ -281,13 +281,13 @@ describe("Member identity check at startup", function () {
     spawn("memory", ...hosts);
     await ready(...hosts);
     await wipeAndRestart(mistaken, "mistyped");
-    await until("the member logs that it is waiting", 20_000, () => countWaitingLines(mistaken) > 0);
+    await until(() => countWaitingLines(mistaken) > 0, "the member logs that it is waiting", 20_000);
     await put(second, "kept");
     await mistaken.process.stop();
     assert.doesNotMatch(logOf(mistaken), /\nError: /);
     const countBefore = countWaitingLines(mistaken);
     spawn("memory", { ...mistaken, token: "mistyped" });
-    await until("the member is waiting again", 20_000, () => countWaitingLines(mistaken) > countBefore);
+    await until(() => countWaitingLines(mistaken) > countBefore, "the member is waiting again", 20_000);
     await mistaken.process.kill();
     spawn("memory", mistaken);
     assert.match(await exitMessage(mistaken), /has already been bootstrapped/);
@@ -307,8 +307,10 @@ describe("Member identity check at startup", function () {
     for (const { dataDir } of hosts) rmSync(dataDir, { recursive: true });
     await restore(restored);
     spawn("memory", empty);
-    await until("the member has created its data directory", 20_000, () =>
-      existsSync(join(empty.dataDir, "member")),
+    await until(
+      () => existsSync(join(empty.dataDir, "member")),
+      "the member has created its data directory",
+      20_000,
     );
     spawn("memory", restored);
     assert.match(await exitMessage(empty), /expects this member.*--initial-cluster-state=existing/s);
@@ -381,8 +383,10 @@ describe("Member identity check at startup", function () {
     await ready(first);
     hosts.push(second);
     spawn("memory", second);
-    await until("the member of the first restore is rejected", 20_000, () =>
-      /rejected a peer connection/.test(logOf(first)),
+    await until(
+      () => /rejected a peer connection/.test(logOf(first)),
+      "the member of the first restore is rejected",
+      20_000,
     );
     await put(first, "real");
     assert.deepEqual(await keysAt(first), ["base", "real"]);

@@ -1,7 +1,8 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect, type MetaStoreClient } from "../../../../src/client/index.ts";
-import { freePorts, repositoryRoot, ServerProcess } from "../../../support/harness/index.ts";
+import { repositoryRoot, ServerProcess } from "../../../support/harness/index.ts";
+import { freePort } from "../../../support/harness/ports.ts";
 
 /**
  * A member process that a test can restart with different flags. Its data directory and client port stay the
@@ -27,7 +28,7 @@ export class OperatedMember {
       folder: join(folder, name),
       bareCommand: () => [],
     });
-    const [peerPort] = (await freePorts(1)) as [number];
+    const peerPort = await freePort();
     return new OperatedMember(name, peerPort, process);
   }
 

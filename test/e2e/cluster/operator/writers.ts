@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect, type MetaStoreClient, prefix } from "../../../../src/client/index.ts";
-import { until } from "../harness/index.ts";
+import { until } from "../../../support/harness/polling.ts";
 import { Recorder } from "../workload/recorder.ts";
 
 /**
@@ -51,8 +51,10 @@ export class Writers {
   async waitForProgress(limitMs = 20_000): Promise<void> {
     const before = [...this.#counts];
     // Two writes are needed because the first may already have been in flight.
-    await until("every client makes progress", limitMs, () =>
-      this.#counts.every((count, writer) => count >= before[writer]! + 2),
+    await until(
+      () => this.#counts.every((count, writer) => count >= before[writer]! + 2),
+      "every client makes progress",
+      limitMs,
     );
   }
 

@@ -6,8 +6,9 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { prefixEnd, RawClient } from "../../../support/harness/index.ts";
+import { until } from "../../../support/harness/polling.ts";
 import { converge } from "../checks/convergence.ts";
-import { Cluster, type Member, until } from "../harness/index.ts";
+import { Cluster, type Member } from "../harness/index.ts";
 import { clusterOptions, type ScenarioOptions, type ScenarioResult, withCluster } from "./scenario.ts";
 
 export interface CatchUpOptions extends ScenarioOptions {
@@ -40,13 +41,12 @@ export async function catchUp(options: CatchUpOptions): Promise<ScenarioResult> 
     const load = new Load(leader, writers);
     try {
       await until(
-        `${entries} entries are written`,
-        entries * 10 + 60_000,
         () => {
           load.throwIfFailed();
           return load.acknowledged >= entries ? true : undefined;
         },
-        100,
+        `${entries} entries are written`,
+        entries * 10 + 60_000,
       );
       const baseline = await load.rate(() => sleep(BASELINE_MS));
       options.log(
@@ -58,8 +58,6 @@ export async function catchUp(options: CatchUpOptions): Promise<ScenarioResult> 
       let caughtUpMs = Number.NaN;
       const during = await load.rate(async () => {
         caughtUpMs = await until(
-          "the follower has caught up",
-          CATCH_UP_LIMIT_MS,
           async () => {
             load.throwIfFailed();
             const [behind, ahead] = await Promise.all(
@@ -69,7 +67,8 @@ export async function catchUp(options: CatchUpOptions): Promise<ScenarioResult> 
             const lag = ahead.raftAppliedIndex - behind.raftAppliedIndex;
             return lag <= CAUGHT_UP_LAG_MAX ? performance.now() - beganMs : undefined;
           },
-          100,
+          "the follower has caught up",
+          CATCH_UP_LIMIT_MS,
         );
         // Measure for a minimum time, because the rate over a shorter interval is too noisy.
         await sleep(Math.max(0, MEASUREMENT_MS_MIN - caughtUpMs));

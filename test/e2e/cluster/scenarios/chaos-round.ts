@@ -7,8 +7,9 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createPrng } from "../../../../src/lib/prng.ts";
+import { until } from "../../../support/harness/polling.ts";
 import { type Verdict, verifyRun } from "../checks/verdict.ts";
-import { Cluster, until } from "../harness/index.ts";
+import { Cluster } from "../harness/index.ts";
 import { Nemesis } from "../nemesis/nemesis.ts";
 import type { OutcomeCounts } from "../workload/recorder.ts";
 import { Workload } from "../workload/workload.ts";
@@ -105,10 +106,14 @@ async function underFaults(
   await cluster.heal();
   const quietFromMs = performance.now();
   const violations: string[] = [];
-  const firstWriteMs = await until("a write is acknowledged", FIRST_WRITE_LIMIT_MS, () => {
-    const first = recorder.firstWriteAfter(healedMs);
-    return first === undefined ? undefined : first - healedMs;
-  }).catch((error: Error) => {
+  const firstWriteMs = await until(
+    () => {
+      const first = recorder.firstWriteAfter(healedMs);
+      return first === undefined ? undefined : first - healedMs;
+    },
+    "a write is acknowledged",
+    FIRST_WRITE_LIMIT_MS,
+  ).catch((error: Error) => {
     violations.push(`liveness: ${error.message}`);
     return Number.NaN;
   });

@@ -2,8 +2,9 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { createPrng } from "../../../../src/lib/prng.ts";
+import { until } from "../../../support/harness/polling.ts";
 import { verifyRun } from "../checks/verdict.ts";
-import { Cluster, until } from "../harness/index.ts";
+import { Cluster } from "../harness/index.ts";
 import { Prober } from "../workload/prober.ts";
 import { Workload } from "../workload/workload.ts";
 import {
@@ -41,7 +42,7 @@ export async function gracefulStop(options: GracefulStopOptions): Promise<Scenar
           const leader = await cluster.waitForLeader();
           const beganMs = performance.now();
           const stopping = leader.stop();
-          const elected = until("another member is the leader", 15_000, () => cluster.leader(), 5).then(
+          const elected = until(() => cluster.leader(), "another member is the leader", 15_000).then(
             () => performance.now() - beganMs,
           );
           const probing = prober.firstAcknowledged({ members: () => cluster.upMembers, limitMs: 15_000 });

@@ -7,8 +7,9 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createPrng } from "../../../../src/lib/prng.ts";
+import { until, untilSucceeds } from "../../../support/harness/polling.ts";
 import { verifyRun } from "../checks/verdict.ts";
-import { Cluster, type Member, retryFor, until } from "../harness/index.ts";
+import { Cluster, type Member } from "../harness/index.ts";
 import { Workload } from "../workload/workload.ts";
 import {
   clusterOptions,
@@ -131,9 +132,9 @@ class Upgrade {
     const late = await this.#cluster.add(true, READY_LIMIT_MS);
     const incompatible = /incompatible version: the cluster is at [\d.]+, which/;
     await until(
+      () => incompatible.test(logOf(late)) || undefined,
       "the old build logs that its version is incompatible",
       READY_LIMIT_MS,
-      () => incompatible.test(logOf(late)) || undefined,
     );
     log(`${late.name} is rejected on the old build`);
     await this.#start(late, after);
@@ -172,10 +173,10 @@ class Upgrade {
   }
 
   async #transferLeadershipTo(member: Member): Promise<void> {
-    await retryFor(READY_LIMIT_MS, async () => {
+    await untilSucceeds(async () => {
       const leader = await this.#cluster.waitForLeader();
       if (leader !== member) await leader.admin.moveLeader(member.id!);
-    });
+    }, READY_LIMIT_MS);
     this.transfers++;
     this.#options.log(`${member.name} is the leader`);
     await this.#waitOnePhase();
@@ -193,10 +194,14 @@ class Upgrade {
 
   async #waitForFinalVersion(members: readonly Member[]): Promise<void> {
     const wanted = this.#options.finalVersion;
-    await until(`all members are at ${wanted}`, AGREED_LIMIT_MS, async () => {
-      const found = await Promise.all(members.map(versionsOf));
-      return found.every(({ etcdcluster }) => etcdcluster === wanted) || undefined;
-    }).catch((error: Error) => this.violations.push(error.message));
+    await until(
+      async () => {
+        const found = await Promise.all(members.map(versionsOf));
+        return found.every(({ etcdcluster }) => etcdcluster === wanted) || undefined;
+      },
+      `all members are at ${wanted}`,
+      AGREED_LIMIT_MS,
+    ).catch((error: Error) => this.violations.push(error.message));
     this.#options.log(`the cluster version went from ${this.#initialVersion} to ${wanted}`);
   }
 

@@ -1,8 +1,8 @@
 /** Combines the key, lease and watch clients into the workload of a scenario. */
 
 import { createPrng } from "../../../../src/lib/prng.ts";
+import { until } from "../../../support/harness/polling.ts";
 import type { Cluster, Member } from "../harness/index.ts";
-import { until } from "../harness/index.ts";
 import { CALL_TIMEOUT_MS } from "./connections.ts";
 import { execute } from "./execute.ts";
 import { chaosMix, KEY_PREFIX, KEY_PREFIX_END, KeyClient, type OperationMix } from "./key-client.ts";
@@ -139,8 +139,10 @@ export class Workload {
   /** Stops the watches once the event log has reached `revision`. */
   async stopWatches(revision: number, limitMs = 20_000): Promise<void> {
     try {
-      await until(`the watch on all keys has seen revision ${revision}`, limitMs, () =>
-        this.recorder.log.last >= revision ? true : undefined,
+      await until(
+        () => (this.recorder.log.last >= revision ? true : undefined),
+        `the watch on all keys has seen revision ${revision}`,
+        limitMs,
       );
     } finally {
       for (const watcher of [this.#logWatcher, ...this.#watchers]) watcher.stop();

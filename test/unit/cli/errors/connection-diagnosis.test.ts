@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer as createHttpServer } from "node:http";
 import { createServer as createHttpsServer } from "node:https";
-import type { AddressInfo, Server } from "node:net";
+import type { Server } from "node:net";
 import { createServer as createTlsServer, type TlsOptions as ServerTls } from "node:tls";
 import { withDiagnosis } from "../../../../src/cli/errors/connection-diagnosis.ts";
 import { type ErrorReport, toErrorReport } from "../../../../src/cli/errors/error-report.ts";
 import * as library from "../../../../src/client/index.ts";
+import { listenOnLoopback } from "../../../support/harness/ports.ts";
 import { startFakeServer, stopFakeServers } from "../../client/fake-server.ts";
 
 const pem = (name: string): Buffer =>
@@ -22,9 +22,8 @@ describe("withDiagnosis (the CLI's explanation of connection failures)", () => {
   });
 
   async function listening(server: Server): Promise<string> {
-    servers.push(server.listen(0, "127.0.0.1"));
-    await once(server, "listening");
-    return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+    servers.push(server);
+    return `127.0.0.1:${await listenOnLoopback(server)}`;
   }
 
   const secure = (cert: string, more: ServerTls = {}): Promise<string> =>

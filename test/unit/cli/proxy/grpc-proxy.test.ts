@@ -5,7 +5,8 @@ import { GrpcProxy } from "../../../../src/cli/proxy/grpc-proxy.ts";
 import { ProxyUpstream } from "../../../../src/cli/proxy/proxy-upstream.ts";
 import { parseEndpoints } from "../../../../src/client/index.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
-import { caFile, createCa, listenOnLoopback, threeLevels } from "../../tls/tls-fixture.ts";
+import { listenOnLoopback } from "../../../support/harness/ports.ts";
+import { caFile, createCa, threeLevels } from "../../tls/tls-fixture.ts";
 
 const { root, intermediate, leaf } = await threeLevels();
 const otherCa = await createCa("other");

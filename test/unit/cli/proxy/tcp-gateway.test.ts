@@ -4,7 +4,7 @@ import { connect, createServer, type Server, type Socket } from "node:net";
 import { type GatewayTarget, TcpGateway } from "../../../../src/cli/proxy/tcp-gateway.ts";
 import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
-import { freePorts } from "../../../support/harness/ports.ts";
+import { freePort, freePorts } from "../../../support/harness/ports.ts";
 
 const host = "127.0.0.1";
 
@@ -166,7 +166,7 @@ describe("TcpGateway", () => {
   });
 
   it("closes the client connection if no server is reachable", async () => {
-    const [dead = 0] = await freePorts(1);
+    const dead = await freePort();
     const gateway = new TcpGateway({
       log: silentLogger,
       targets: [{ host, port: dead }],

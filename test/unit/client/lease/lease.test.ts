@@ -10,7 +10,8 @@ import {
   encodeLeaseKeepAliveResponse,
 } from "../../../../src/codec/index.ts";
 import { grpcCode } from "../../../../src/lib/errors.ts";
-import { type DuplexScript, openClients, startFakeServer, unusedPort } from "../fake-server.ts";
+import { freePort } from "../../../support/harness/ports.ts";
+import { type DuplexScript, openClients, startFakeServer } from "../fake-server.ts";
 import { uncaughtBy } from "../uncaught.ts";
 
 const header = { clusterId: 1n, memberId: 1n, revision: 1, raftTerm: 1 };
@@ -137,7 +138,7 @@ describe("The client's lease keep-alive", () => {
     const client = open({ endpoints: server.endpoint });
     assert.equal(await client.leases.keepAliveOnce(7n), 30);
     await assert.rejects(client.leases.keepAliveOnce(8n), { etcdCode: "leaseNotFound" });
-    const absent = open({ endpoints: `127.0.0.1:${await unusedPort()}`, retryRoundsMax: 1 });
+    const absent = open({ endpoints: `127.0.0.1:${await freePort()}`, retryRoundsMax: 1 });
     await assert.rejects(absent.leases.keepAliveOnce(7n), { code: "UNAVAILABLE", outcome: "not-applied" });
     const dying = await startFakeServer({
       duplex: { "Lease/LeaseKeepAlive": (call) => call.on("data", () => dying.kill()) },

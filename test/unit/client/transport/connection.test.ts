@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { promises as dns } from "node:dns";
 import { once } from "node:events";
-import { type AddressInfo, createServer, connect as dial } from "node:net";
+import { createServer, connect as dial } from "node:net";
 import { mock } from "node:test";
 import { setImmediate as nextIteration, setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
@@ -13,14 +13,9 @@ import {
   startUnreachableHost,
   stopFakeNetworks,
 } from "../../../support/harness/fake-network.ts";
+import { freePort, listenOnLoopback } from "../../../support/harness/ports.ts";
 import { skipIf } from "../../../support/harness/skip.ts";
-import {
-  type FakeServer,
-  openClients,
-  startFakeServer,
-  stopFakeServers,
-  unusedPort,
-} from "../fake-server.ts";
+import { type FakeServer, openClients, startFakeServer, stopFakeServers } from "../fake-server.ts";
 import { respond, scripted } from "../fake-watch.ts";
 
 const header = { clusterId: 1n, memberId: 2n, revision: 7, raftTerm: 3 };
@@ -115,7 +110,7 @@ describe("The client's Connection", () => {
 
   it("recovers if a connection is refused and the network then silently drops the attempt to reconnect", async () => {
     shortenWait();
-    const port = await unusedPort();
+    const port = await freePort();
     const network = await startFakeNetwork(port);
     const { kv } = open({ endpoints: network.endpoint, timeoutMs: 300 });
     // The call times out instead of failing with UNAVAILABLE if a retry starts just before its deadline.
@@ -151,9 +146,8 @@ describe("The client's Connection", () => {
       const server = dial(port, "127.0.0.1");
       for (const socket of [client, server]) socket.on("error", () => undefined);
       client.pipe(server).pipe(client);
-    }).listen(0, "127.0.0.1");
-    await once(busy, "listening");
-    const endpoints = `127.0.0.1:${(busy.address() as AddressInfo).port}`;
+    });
+    const endpoints = `127.0.0.1:${await listenOnLoopback(busy)}`;
     await open({ endpoints, timeoutMs: 5_000, connectTimeoutMs: 11_000 }).kv.get("a");
     busy.close();
   });

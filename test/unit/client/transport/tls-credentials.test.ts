@@ -4,8 +4,8 @@ import { readFileSync } from "node:fs";
 import type { AddressInfo } from "node:net";
 import { createServer, type TLSSocket } from "node:tls";
 import { connect } from "../../../../src/client/index.ts";
-import { caFile, listenOnLoopback, threeLevels } from "../../tls/tls-fixture.ts";
-import { unusedPort } from "../fake-server.ts";
+import { freePort, listenOnLoopback } from "../../../support/harness/ports.ts";
+import { caFile, threeLevels } from "../../tls/tls-fixture.ts";
 
 const pem = (name: string): Buffer =>
   readFileSync(new URL(`../../../support/fixtures/tls/${name}.pem`, import.meta.url));
@@ -64,7 +64,7 @@ describe("The client over TLS", () => {
 
   it("keeps retrying a watch if one endpoint is down and the other has an untrusted certificate", async () => {
     const { port } = server.address() as AddressInfo;
-    const gone = await unusedPort();
+    const gone = await freePort();
     const endpoints = [`127.0.0.1:${port}`, `127.0.0.1:${gone}`];
     // Unary calls also cause failovers, so a watch may or may not retry the same endpoint. Several clients
     // make that case likely.

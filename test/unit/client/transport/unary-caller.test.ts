@@ -9,7 +9,8 @@ import {
 } from "../../../../src/codec/index.ts";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { grpcCode } from "../../../../src/lib/errors.ts";
-import { openClients, Rejection, startFakeServer, unusedPort } from "../fake-server.ts";
+import { freePort } from "../../../support/harness/ports.ts";
+import { openClients, Rejection, startFakeServer } from "../fake-server.ts";
 import { respond, scripted } from "../fake-watch.ts";
 
 const header = { clusterId: 1n, memberId: 2n, revision: 7, raftTerm: 3 };
@@ -60,7 +61,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
     const server = await startFakeServer({
       unary: { "KV/Put": () => putDone, "KV/Range": () => emptyRange },
     });
-    const client = open({ endpoints: [`127.0.0.1:${await unusedPort()}`, server.endpoint] });
+    const client = open({ endpoints: [`127.0.0.1:${await freePort()}`, server.endpoint] });
     await client.kv.put("a", "1");
     await client.kv.get("a");
   });
@@ -245,7 +246,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
   });
 
   it("reports the endpoint and ECONNREFUSED after the last retry if nothing is listening", async () => {
-    const endpoint = `127.0.0.1:${await unusedPort()}`;
+    const endpoint = `127.0.0.1:${await freePort()}`;
     const { kv } = open({ endpoints: endpoint, retryRoundsMax: 3 });
     await assert.rejects(kv.put("a", "1"), (error: unknown) => {
       assert.ok(error instanceof MetaStoreError);
@@ -257,7 +258,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
   });
 
   it("reaches a server that starts while the call is being retried", async () => {
-    const port = await unusedPort();
+    const port = await freePort();
     const client = open({ endpoints: `127.0.0.1:${port}` });
     const pending = client.kv.put("a", "1");
     await sleep(200);
@@ -315,7 +316,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
   });
 
   it("ends a call immediately if it is aborted while no endpoint is reachable", async () => {
-    const { kv } = open({ endpoints: `127.0.0.1:${await unusedPort()}` });
+    const { kv } = open({ endpoints: `127.0.0.1:${await freePort()}` });
     const startedMs = performance.now();
     await assert.rejects(kv.get("a", { signal: AbortSignal.timeout(300) }), { code: "CANCELLED" });
     assert.ok(performance.now() - startedMs < 450);

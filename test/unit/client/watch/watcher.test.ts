@@ -5,6 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { connect, type MetaStoreClient, type Watcher } from "../../../../src/client/index.ts";
 import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
+import { until } from "../../../support/harness/polling.ts";
 import { startFakeServer, stopFakeServers } from "../fake-server.ts";
 import { put, respond, scripted, type WatchCall } from "../fake-watch.ts";
 import { uncaughtBy } from "../uncaught.ts";
@@ -181,7 +182,7 @@ describe("Watcher backpressure", () => {
       feed.send("slow", revision);
       await sleep(2);
     }
-    while (feed.cancelled.length === 0) await sleep(10);
+    await until(() => feed.cancelled.length > 0);
     assert.deepEqual(feed.cancelled, ["slow"]);
     feed.send("quick", 100);
     assert.deepEqual(await take(quick, 1), [100]);

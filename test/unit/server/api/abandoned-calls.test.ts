@@ -7,8 +7,9 @@ import { SystemClock } from "../../../../src/lib/clock.ts";
 import { createGrpcServer } from "../../../../src/server/api/grpc/index.ts";
 import type { ClientCall } from "../../../../src/server/node/index.ts";
 import { transportOptions } from "../../../contract/transport-fixture.ts";
+import { until } from "../../../support/harness/polling.ts";
 import { startTestNode, type TestNode } from "../../../support/test-node.ts";
-import { FakeApi, until } from "./fake-call.ts";
+import { FakeApi } from "./fake-call.ts";
 import { HttpFixture } from "./http/http-fixture.ts";
 import { putRequest } from "./requests.ts";
 

@@ -23,8 +23,9 @@ import {
   type Transport,
 } from "../../../../src/server/api/index.ts";
 import { transportOptions } from "../../../contract/transport-fixture.ts";
+import { until } from "../../../support/harness/polling.ts";
 import { startTestNode, stub, type TestNode } from "../../../support/test-node.ts";
-import { tableOptions, until } from "./fake-call.ts";
+import { tableOptions } from "./fake-call.ts";
 import { putRequest, rangeRequest, watchCreate } from "./requests.ts";
 
 const same = (message: Buffer): Buffer => message;

@@ -18,10 +18,11 @@ import { createHealthChecks } from "../../../../src/server/api/http/health.ts";
 import { Operations } from "../../../../src/server/api/index.ts";
 import { defaultConfig } from "../../../../src/server/config/index.ts";
 import { MetricsRegistry } from "../../../../src/server/metrics/registry.ts";
+import { until } from "../../../support/harness/polling.ts";
 import { assertExposed } from "../../../support/metrics.ts";
 import { startTestNode, type TestNode } from "../../../support/test-node.ts";
 import { createLoadingEngine } from "../mvcc/loading-engine.ts";
-import { FakeApi, FakeContext, type FakeStream, tableOptions, until } from "./fake-call.ts";
+import { FakeApi, FakeContext, type FakeStream, tableOptions } from "./fake-call.ts";
 import { putRequest, rangeRequest, txnRequest } from "./requests.ts";
 
 const KV = "/etcdserverpb.KV";

@@ -223,11 +223,3 @@ export class FakeApi {
     });
   }
 }
-
-export async function until(condition: () => boolean): Promise<void> {
-  const deadline = performance.now() + 15_000;
-  while (!condition()) {
-    assert.ok(performance.now() < deadline, `timed out waiting for ${condition}`);
-    await new Promise((resolve) => setTimeout(resolve, 2));
-  }
-}

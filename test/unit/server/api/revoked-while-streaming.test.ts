@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { until } from "../../../e2e/cluster/harness/index.ts";
+import { until } from "../../../support/harness/polling.ts";
 import { base64, type Call, type Json, published, routes } from "./api-clients.ts";
 import {
   AuthFixture,
@@ -55,9 +55,9 @@ async function waiting({ open, revoke, name }: Scenario): Promise<void> {
   await put(`${name}/first`, "");
   const call = open({ name: base64(name), lease: 1 });
   await until(
+    async () => (await fixture.root("KV/Range", spanOf(`${name}/1`)))["kvs"],
     "the user's key is in the queue",
     5_000,
-    async () => (await fixture.root("KV/Range", spanOf(`${name}/1`)))["kvs"],
   );
   await revoke();
   await fixture.root("KV/DeleteRange", spanOf(`${name}/first`));

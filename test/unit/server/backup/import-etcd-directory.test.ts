@@ -21,11 +21,11 @@ import { newClusterOf } from "../../../../src/server/bootstrap/cluster-bootstrap
 import { openMemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
 import { DataDir } from "../../../../src/server/storage/index.ts";
 import { rocksSkipReason } from "../../../contract/rocks-module.ts";
-import { until } from "../../../e2e/cluster/harness/index.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
 import { createState, inMemory } from "../../../simulation/members/state-member.ts";
 import { findProgram, freePorts, ServerProcess } from "../../../support/harness/index.ts";
+import { until } from "../../../support/harness/polling.ts";
 import { skip, skipIf } from "../../../support/harness/skip.ts";
 import { usageError } from "../config/config-fixture.ts";
 import { ServerFixture } from "../server-fixture.ts";
@@ -280,9 +280,9 @@ describe("Importing a data directory that etcdutl has restored", function () {
     etcd.spawn();
     try {
       await until(
+        () => sizeOf("member/wal/0.tmp") === sizeOf(segment) || undefined,
         "etcd has opened its log",
         20_000,
-        () => sizeOf("member/wal/0.tmp") === sizeOf(segment) || undefined,
       );
       const options = { fs: new NodeFs(), log: silentLogger, path: dataDir, engine: "memory" } as const;
       await assert.rejects(importEtcdDirectory(options), usageError(/etcd is running on it/));

@@ -5,14 +5,14 @@ import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import type { FailpointConfig } from "../../../../src/server/config/index.ts";
 import { openFailpoints } from "../../../../src/server/failpoints/open.ts";
-import { freePorts } from "../../../support/harness/index.ts";
+import { freePort } from "../../../support/harness/ports.ts";
 
 const open = (config: FailpointConfig) =>
   openFailpoints(config, new SystemClock(), createPrng(1), silentLogger);
 
 describe("FailpointServer", () => {
   it("lists, reads, sets and clears failpoints over gofail's HTTP API", async () => {
-    const [port] = (await freePorts(1)) as [number];
+    const port = await freePort();
     const hooks = await open({ address: { host: "127.0.0.1", port }, terms: "raftAfterSave=off" });
     const call = async (method: string, path: string, body?: string): Promise<string> => {
       const response = await fetch(`http://127.0.0.1:${port}/${path}`, {

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { messageType } from "../../../../src/server/raft/index.ts";
+import { until } from "../../../support/harness/polling.ts";
 import {
   isConnected,
   message,
@@ -11,7 +12,6 @@ import {
   startWithPeers,
   streamRequest,
   type TestMember,
-  until,
 } from "./peer-fixture.ts";
 
 const NOWHERE = "http://127.0.0.1:1";

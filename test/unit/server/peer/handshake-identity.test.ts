@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import { unknownIdentityInfo } from "../../../../src/server/node/index.ts";
 import { messageType } from "../../../../src/server/raft/index.ts";
-import { isConnected, message, PeerFixture, startWithPeers, type TestMember, until } from "./peer-fixture.ts";
+import { until } from "../../../support/harness/polling.ts";
+import { isConnected, message, PeerFixture, startWithPeers, type TestMember } from "./peer-fixture.ts";
 
 const identityWith = (
   clusterFingerprint: string,

@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import type { PeerNetwork } from "../../../../src/server/node/index.ts";
 import { describePeerNetwork } from "../../../contract/peer-network-suite.ts";
-import { PeerFixture, type TestMember, until } from "./peer-fixture.ts";
+import { until } from "../../../support/harness/polling.ts";
+import { PeerFixture, type TestMember } from "./peer-fixture.ts";
 
 describePeerNetwork("The socket-based peer network", async () => {
   const fixture = new PeerFixture();

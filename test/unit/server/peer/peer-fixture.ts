@@ -32,6 +32,7 @@ import {
 } from "../../../../src/server/raft/index.ts";
 import type { StateSnapshot } from "../../../../src/server/state/index.ts";
 import { type PeerFlags, peerConfig } from "../../../support/peer-config.ts";
+import { until } from "../../../support/harness/polling.ts";
 
 export const CLUSTER_ID = 0xfeed_0000_0000_0001n;
 
@@ -242,15 +243,6 @@ export function peersOf(members: readonly TestMember[], without: bigint): Peer[]
 
 export function isConnected(member: TestMember, peer: bigint): boolean {
   return member.network.connectedSinceMs(peer) !== undefined;
-}
-
-/** Polls until `isMet` returns true. On timeout, throws an error that names the awaited condition, `what`. */
-export async function until(isMet: () => boolean, what: string, timeoutMs = 5_000): Promise<void> {
-  const endMs = performance.now() + timeoutMs;
-  while (!isMet()) {
-    if (performance.now() > endMs) throw new Error(`timed out after ${timeoutMs} ms waiting for: ${what}`);
-    await delay(5);
-  }
 }
 
 /**

@@ -3,6 +3,8 @@ import { createServer } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import { unknownIdentityInfo } from "../../../../src/server/node/index.ts";
 import { decodeMembers } from "../../../../src/server/peer/admission/members-json.ts";
+import { until } from "../../../support/harness/polling.ts";
+import { listenOnLoopback } from "../../../support/harness/ports.ts";
 import {
   CLUSTER_ID,
   memberHeaders,
@@ -12,7 +14,6 @@ import {
   rawStream,
   streamRequest,
   type TestMember,
-  until,
 } from "./peer-fixture.ts";
 
 describe("The HTTP server on the peer port", () => {
@@ -206,8 +207,7 @@ describe("The HTTP server on the peer port", () => {
 
   it("fails with EADDRINUSE if one of its addresses is in use", async () => {
     const blocker = createServer();
-    await new Promise<void>((resolve) => blocker.listen(0, "127.0.0.1", resolve));
-    const { port } = blocker.address() as { port: number };
+    const port = await listenOnLoopback(blocker);
     const listen = [
       { host: "127.0.0.1", port: 0, isTls: false },
       { host: "127.0.0.1", port, isTls: false },

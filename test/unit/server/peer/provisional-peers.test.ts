@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { messageType } from "../../../../src/server/raft/index.ts";
+import { until } from "../../../support/harness/polling.ts";
 import {
   isConnected,
   message,
@@ -9,7 +10,6 @@ import {
   startWithPeers,
   stateOf,
   type TestMember,
-  until,
 } from "./peer-fixture.ts";
 
 describe("A member whose member list is out of date", () => {

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { messageType } from "../../../../src/server/raft/index.ts";
-import { isConnected, message, PeerFixture, startWithPeers, type TestMember, until } from "./peer-fixture.ts";
+import { until } from "../../../support/harness/polling.ts";
+import { isConnected, message, PeerFixture, startWithPeers, type TestMember } from "./peer-fixture.ts";
 
 const textsOf = (member: TestMember, text: string): string[] =>
   member.log.lines.filter((line) => line.message === text).map(({ fields }) => String(fields["reason"]));

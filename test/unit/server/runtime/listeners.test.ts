@@ -18,7 +18,7 @@ import { authChange } from "../../../../src/server/auth/index.ts";
 import { ServerMetrics } from "../../../../src/server/metrics/metrics.ts";
 import { type Listeners, openListeners } from "../../../../src/server/runtime/listeners.ts";
 import { openMemberTls } from "../../../../src/server/secrets/member-tls.ts";
-import { freePorts } from "../../../support/harness/ports.ts";
+import { freePort, listenOnLoopback } from "../../../support/harness/ports.ts";
 import { skipIf } from "../../../support/harness/skip.ts";
 import { startTestNode, type TestNode } from "../../../support/test-node.ts";
 import { certificate, createCa } from "../../tls/tls-fixture.ts";
@@ -183,7 +183,7 @@ describe("The server's set of listening ports", () => {
   });
 
   it("serves TLS and plaintext on one port that is listed as both https and http", async () => {
-    const [port] = await freePorts(1);
+    const port = await freePort();
     await listen({
       "listen-client-urls": `http://localhost:${port},https://localhost:${port}`,
       "cert-file": tlsFile("cert"),
@@ -216,11 +216,7 @@ describe("The server's set of listening ports", () => {
   });
 
   it("serves only gRPC on the client URLs if --listen-client-http-urls is set", async () => {
-    const http = createServer();
-    await new Promise<void>((resolve) => http.listen(0, "127.0.0.1", resolve));
-    const address = http.address();
-    const port = typeof address === "object" && address !== null ? address.port : 0;
-    await new Promise((resolve) => http.close(resolve));
+    const port = await freePort();
     const { addresses } = await listen({ "listen-client-http-urls": `http://127.0.0.1:${port}` });
     await put(addresses.client[0] ?? "");
     await assert.rejects(fetch(`http://${addresses.client[0]}/version`));
@@ -276,16 +272,10 @@ describe("The server's set of listening ports", () => {
 
   it("closes all listeners if one cannot be opened", async () => {
     const taken = createServer();
-    await new Promise<void>((resolve) => taken.listen(0, "127.0.0.1", resolve));
-    const address = taken.address();
-    const port = typeof address === "object" && address !== null ? address.port : 0;
-    const free = createServer();
-    await new Promise<void>((resolve) => free.listen(0, "127.0.0.1", resolve));
-    const other = free.address();
-    const freePort = typeof other === "object" && other !== null ? other.port : 0;
-    await new Promise((resolve) => free.close(resolve));
+    const port = await listenOnLoopback(taken);
+    const spare = await freePort();
     const flags = {
-      "listen-client-urls": `http://127.0.0.1:${freePort}`,
+      "listen-client-urls": `http://127.0.0.1:${spare}`,
       "listen-metrics-urls": `http://127.0.0.1:${port}`,
     };
     await assert.rejects(listen(flags), { code: "EADDRINUSE" });

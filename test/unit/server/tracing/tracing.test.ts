@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import { type AddressInfo, createServer, type Socket } from "node:net";
+import { createServer, type Socket } from "node:net";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import { grpcCode } from "../../../../src/lib/errors.ts";
 import { type LogFields, silentLogger } from "../../../../src/lib/logger.ts";
 import { openTracing, tracingPackages } from "../../../../src/server/tracing/tracing.ts";
+import { listenOnLoopback } from "../../../support/harness/ports.ts";
 import { startFakeServer, stopFakeServers } from "../../client/fake-server.ts";
 
 const exportPath = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
@@ -64,9 +64,8 @@ describe("openTracing", () => {
   it("closes within a timeout and warns once if the collector is unreachable or unresponsive", async function () {
     this.timeout(10_000);
     const sockets: Socket[] = [];
-    const silent = createServer((socket) => sockets.push(socket.resume())).listen(0, "127.0.0.1");
-    await once(silent, "listening");
-    const { port } = silent.address() as AddressInfo;
+    const silent = createServer((socket) => sockets.push(socket.resume()));
+    const port = await listenOnLoopback(silent);
     const reasons = {
       "127.0.0.1:1": /^[^\n{]*ECONNREFUSED[^\n]*$/,
       [`127.0.0.1:${port}`]: /^the OpenTelemetry collector did not respond in time during shutdown$/,

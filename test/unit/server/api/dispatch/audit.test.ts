@@ -13,8 +13,9 @@ import {
 import { fromUtf8 } from "../../../../../src/lib/bytes.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { authChange } from "../../../../../src/server/auth/index.ts";
+import { until } from "../../../../support/harness/polling.ts";
 import { startTestNode, type TestNode } from "../../../../support/test-node.ts";
-import { FakeApi, until } from "../fake-call.ts";
+import { FakeApi } from "../fake-call.ts";
 import { putRequest, watchCreate } from "../requests.ts";
 
 const PUT = "/etcdserverpb.KV/Put";

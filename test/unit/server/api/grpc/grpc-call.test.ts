@@ -4,7 +4,7 @@ import { frameFlag } from "../../../../../src/server/api/grpc/http2/frames.ts";
 import { defaultConfig } from "../../../../../src/server/config/index.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 import { createMemory } from "../../../../support/client-memory.ts";
-import { until } from "../fake-call.ts";
+import { until } from "../../../../support/harness/polling.ts";
 import { callOf, dataFrame, headersFrame, messageOf, requestFields, resetFrame } from "./frame-peer.ts";
 import { echoed, nothing, opened } from "./http2/connection-fixture.ts";
 

@@ -13,7 +13,7 @@ import type { ClientMemory } from "../../../../../src/server/api/memory/client-m
 import type { MethodHandler, Transport } from "../../../../../src/server/api/transport/transport.ts";
 import { transportOptions } from "../../../../contract/transport-fixture.ts";
 import { createMemory, fillResponses } from "../../../../support/client-memory.ts";
-import { until } from "../fake-call.ts";
+import { until } from "../../../../support/harness/polling.ts";
 
 /** Runs periodic timers 50 times as fast, so that slow readers are detected within a fraction of a second. */
 class FastClock extends SystemClock {

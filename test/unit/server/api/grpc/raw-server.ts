@@ -7,9 +7,10 @@ import {
   type IncomingHttpHeaders,
   type OutgoingHttpHeaders,
 } from "node:http2";
-import { type AddressInfo, createServer, type Socket } from "node:net";
+import { createServer, type Socket } from "node:net";
 import { type HeaderList, HpackDecoder } from "../../../../../src/server/api/grpc/hpack/hpack-decoder.ts";
 import { ResponseHeaderEncoder } from "../../../../../src/server/api/grpc/hpack/hpack-encoder.ts";
+import { listenOnLoopback } from "../../../../support/harness/ports.ts";
 
 const PREFACE_BYTES = 24;
 const FRAME_HEADER_BYTES = 9;
@@ -46,9 +47,7 @@ export async function connectNodeClient(
     sockets.push(socket);
     serve(socket, respond, requests);
   });
-  server.listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const session = connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, { settings });
+  const session = connect(`http://127.0.0.1:${await listenOnLoopback(server)}`, { settings });
   return {
     call: (headers) => callOn(session, headers, requests),
     async settings(headerTableSize) {

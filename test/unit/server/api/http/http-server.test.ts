@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { request as httpRequest, type IncomingMessage } from "node:http";
 import { request } from "node:https";
-import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import { connect, createServer, type Socket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
@@ -11,6 +11,7 @@ import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { HttpServer, type HttpServerOptions } from "../../../../../src/server/api/http/index.ts";
 import type { ConnectionLimiter } from "../../../../../src/server/api/transport/connection-limiter.ts";
 import { createMemory } from "../../../../support/client-memory.ts";
+import { listenOnLoopback } from "../../../../support/harness/ports.ts";
 import { HttpFixture } from "./http-fixture.ts";
 
 const timeoutScale = 0.015;
@@ -196,9 +197,7 @@ describe("HttpServer with a minimal request handler", () => {
   it("serves sockets that another listener hands to it, and applies its header timeout to them", async () => {
     const server = new HttpServer({ ...bare(), timeoutScale });
     const acceptor = createServer((socket) => server.serve(socket));
-    acceptor.listen(0, "127.0.0.1");
-    await once(acceptor, "listening");
-    const { port } = acceptor.address() as AddressInfo;
+    const port = await listenOnLoopback(acceptor);
     try {
       assert.equal(await server.listen(), 0);
       const good = connect(port, "127.0.0.1");

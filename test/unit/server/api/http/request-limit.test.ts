@@ -6,7 +6,7 @@ import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { HttpServer } from "../../../../../src/server/api/http/http-server.ts";
 import { createMemory } from "../../../../support/client-memory.ts";
-import { until } from "../fake-call.ts";
+import { until } from "../../../../support/harness/polling.ts";
 
 describe("An HTTP server that allows two requests in flight", () => {
   let endpoint: HttpServer;

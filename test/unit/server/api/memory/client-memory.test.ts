@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { connect } from "node:http2";
-import type { AddressInfo } from "node:net";
 import { PassThrough } from "node:stream";
 import { setImmediate } from "node:timers/promises";
 import { connect as connectTls, createServer, type TLSSocket } from "node:tls";
@@ -14,6 +13,7 @@ import { MemoryPool } from "../../../../../src/server/api/memory/memory-pool.ts"
 import { startServer } from "../../../../../src/server/server.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 import { createMemory, fillResponses, openAccount } from "../../../../support/client-memory.ts";
+import { listenOnLoopback } from "../../../../support/harness/ports.ts";
 import { ServerFixture } from "../../server-fixture.ts";
 
 describe("A pool of client memory at its limit", () => {
@@ -199,8 +199,7 @@ describe("The rule for slow readers", () => {
     const read = (name: string) =>
       readFileSync(new URL(`../../../../support/fixtures/tls/${name}`, import.meta.url));
     const server = createServer({ cert: read("localhost.cert.pem"), key: read("localhost.key.pem") });
-    await once(server.listen(0, "127.0.0.1"), "listening");
-    const client = connectTls({ port: (server.address() as AddressInfo).port, rejectUnauthorized: false });
+    const client = connectTls({ port: await listenOnLoopback(server), rejectUnauthorized: false });
     const [socket] = (await once(server, "secureConnection")) as [TLSSocket];
     const bytes = 32 << 20;
     socket.on("error", () => {}).write(Buffer.alloc(bytes));

@@ -14,6 +14,7 @@ import {
 } from "../../../../../src/server/api/transport/connection-limiter.ts";
 import type { MethodTable } from "../../../../../src/server/api/transport/transport.ts";
 import { transportOptions } from "../../../../contract/transport-fixture.ts";
+import { listenOnLoopback } from "../../../../support/harness/ports.ts";
 
 describe("ConnectionLimiter", () => {
   const warnings: string[] = [];
@@ -32,7 +33,7 @@ describe("ConnectionLimiter", () => {
       socket.on("data", (bytes) => socket.write(bytes));
     });
     limiter.attach(server);
-    await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+    await listenOnLoopback(server);
   });
   afterEach(() => {
     for (const client of clients.splice(0)) client.destroy();

@@ -10,21 +10,17 @@ import { limits } from "../../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { ConnectionLimiter, StartupListener } from "../../../../../src/server/api/index.ts";
 import { startServer } from "../../../../../src/server/server.ts";
+import { untilSucceeds } from "../../../../support/harness/polling.ts";
 import { freePorts } from "../../../../support/harness/ports.ts";
 import { ServerFixture, tlsFile } from "../../server-fixture.ts";
 
 /** Connects to a port, retrying until it is open. */
-async function reach(port: number): Promise<Socket> {
-  for (let tries = 0; ; tries++) {
+function reach(port: number): Promise<Socket> {
+  return untilSucceeds(async () => {
     const socket = dial(port, "127.0.0.1");
-    try {
-      await once(socket, "connect");
-      return socket.on("error", () => {});
-    } catch (error) {
-      if (tries === 200) throw error;
-      await sleep(10);
-    }
-  }
+    await once(socket, "connect");
+    return socket.on("error", () => {});
+  });
 }
 
 describe("Clients that connect while a member is starting", () => {

@@ -5,8 +5,10 @@ import { type AddressInfo, createServer } from "node:net";
 import { connect, type PeerCertificate } from "node:tls";
 import { credentialOf, isCertificateOf } from "../../../../../src/server/peer/admission/certificate-check.ts";
 import type { CertifiedKey, TlsSource } from "../../../../../src/tls/index.ts";
+import { until } from "../../../../support/harness/polling.ts";
+import { listenOnLoopback } from "../../../../support/harness/ports.ts";
 import { certificate, createCa } from "../../../tls/tls-fixture.ts";
-import { PeerFixture, startWithPeers, streamRequest, type TestMember, until } from "../peer-fixture.ts";
+import { PeerFixture, startWithPeers, streamRequest, type TestMember } from "../peer-fixture.ts";
 
 describe("The check of peer certificates", () => {
   const issueFor = async (name: string, ...hosts: readonly string[]): Promise<PeerCertificate> =>
@@ -166,7 +168,7 @@ describe("The check of peer certificates", () => {
       member.hasLeaderContact = false;
       startWithPeers(member, [{ ...member, id: 2n, url: "https://other.invalid:1" }]);
       const bait = createServer(() => dials++).unref();
-      await once(bait.listen(0, "127.0.0.1"), "listening");
+      await listenOnLoopback(bait);
       const claims = {
         "X-Metastore-Cluster-Mark": "y",
         "X-Metastore-Has-Started": "true",

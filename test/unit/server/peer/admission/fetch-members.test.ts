@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { createServer, type RequestListener, type Server } from "node:http";
-import type { AddressInfo } from "node:net";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { UsageError } from "../../../../../src/lib/errors.ts";
 import { unknownIdentityInfo } from "../../../../../src/server/node/index.ts";
 import { fetchMembers, findDuplicateProcess, peerLimits } from "../../../../../src/server/peer/index.ts";
+import { listenOnLoopback } from "../../../../support/harness/ports.ts";
 import { CLUSTER_ID, PeerFixture } from "../peer-fixture.ts";
 
 const clock = new SystemClock();
@@ -23,8 +23,7 @@ describe("Fetching the member list from peer URLs", () => {
   async function startServer(listener: RequestListener): Promise<string> {
     const server = createServer(listener);
     servers.push(server);
-    await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-    return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    return `http://127.0.0.1:${await listenOnLoopback(server)}`;
   }
 
   it("returns the members and the cluster id with all 64 bits of each id intact", async () => {

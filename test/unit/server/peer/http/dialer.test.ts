@@ -6,6 +6,7 @@ import { Dialer } from "../../../../../src/server/peer/http/dialer.ts";
 import { fetchMembers } from "../../../../../src/server/peer/index.ts";
 import { messageType } from "../../../../../src/server/raft/index.ts";
 import type { TlsSource } from "../../../../../src/tls/index.ts";
+import { until } from "../../../../support/harness/polling.ts";
 import {
   isConnected,
   message,
@@ -14,7 +15,6 @@ import {
   snapshotMessage,
   startWithPeers,
   stateOf,
-  until,
 } from "../peer-fixture.ts";
 
 const pem = (name: string): Buffer =>

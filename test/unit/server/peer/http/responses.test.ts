@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
 import { createServer, type Server } from "node:http";
-import type { AddressInfo } from "node:net";
 import { Duplex } from "node:stream";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { jsonResponse, send, sendRaw, textResponse } from "../../../../../src/server/peer/http/responses.ts";
-import { rawConnection, rawRequest, until } from "../peer-fixture.ts";
+import { until } from "../../../../support/harness/polling.ts";
+import { listenOnLoopback } from "../../../../support/harness/ports.ts";
+import { rawConnection, rawRequest } from "../peer-fixture.ts";
 
 describe("The HTTP response writer of the peer port", () => {
   let server: Server | undefined;
@@ -21,8 +22,7 @@ describe("The HTTP response writer of the peer port", () => {
       send(request, response, textResponse(500, "again"), new SystemClock());
     });
     server = opened;
-    await new Promise<void>((resolve) => opened.listen(0, "127.0.0.1", resolve));
-    return `http://127.0.0.1:${(opened.address() as AddressInfo).port}`;
+    return `http://127.0.0.1:${await listenOnLoopback(opened)}`;
   }
 
   it("sets Content-Type and Content-Length, and keeps the connection open", async () => {

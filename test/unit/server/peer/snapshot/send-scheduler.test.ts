@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
+import { until } from "../../../../support/harness/polling.ts";
 import {
   PeerFixture,
   peersOf,
@@ -7,7 +8,6 @@ import {
   startWithPeers,
   stateOf,
   type TestMember,
-  until,
 } from "../peer-fixture.ts";
 
 const endless = function* (): Generator<Buffer> {

@@ -5,6 +5,7 @@ import { crc32 } from "../../../../../src/lib/hash/crc32.ts";
 import { createDigest } from "../../../../../src/lib/hash/sha256.ts";
 import { encodeSnapshotRecord, FRAME_HEADER_BYTES } from "../../../../../src/server/peer/stream/frame.ts";
 import { messageType } from "../../../../../src/server/raft/index.ts";
+import { until } from "../../../../support/harness/polling.ts";
 import {
   memberHeaders,
   message,
@@ -13,7 +14,6 @@ import {
   rawConnection,
   snapshotMessage,
   type TestMember,
-  until,
 } from "../peer-fixture.ts";
 
 const head = encodeSnapshotRecord({ kind: "message", message: snapshotMessage(2n, 1n) });

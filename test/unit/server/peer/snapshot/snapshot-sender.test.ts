@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
 import { createServer, type RequestListener, type Server } from "node:http";
-import type { AddressInfo } from "node:net";
 import type { StateSnapshot } from "../../../../../src/server/state/index.ts";
-import { PeerFixture, snapshotMessage, stateOf, type TestMember, until } from "../peer-fixture.ts";
+import { until } from "../../../../support/harness/polling.ts";
+import { listenOnLoopback } from "../../../../support/harness/ports.ts";
+import { PeerFixture, snapshotMessage, stateOf, type TestMember } from "../peer-fixture.ts";
 
 describe("SnapshotSender", () => {
   const fixture = new PeerFixture();
@@ -24,8 +25,7 @@ describe("SnapshotSender", () => {
       listener(request, response);
     });
     servers.push(server);
-    await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-    return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    return `http://127.0.0.1:${await listenOnLoopback(server)}`;
   }
 
   async function sender(

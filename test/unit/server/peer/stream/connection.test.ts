@@ -6,7 +6,8 @@ import { decodeFrame, encodeFrame } from "../../../../../src/server/peer/stream/
 import { FrameReader } from "../../../../../src/server/peer/stream/frame-reader.ts";
 import { type Message, messageType } from "../../../../../src/server/raft/index.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
-import { message, PeerFixture, rawStream, type TestMember, until } from "../peer-fixture.ts";
+import { until } from "../../../../support/harness/polling.ts";
+import { message, PeerFixture, rawStream, type TestMember } from "../peer-fixture.ts";
 
 const noBounds = { messagesPerFrameMax: 100, entriesPerFrameMax: 100 };
 const frameOf = (...messages: Message[]): Buffer => encodeFrame({ messages, ping: 0, pong: 0 });

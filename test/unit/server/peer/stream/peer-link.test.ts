@@ -2,6 +2,8 @@ import assert from "node:assert/strict";
 import { mock } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { messageType } from "../../../../../src/server/raft/index.ts";
+import { until } from "../../../../support/harness/polling.ts";
+import { listenOnLoopback } from "../../../../support/harness/ports.ts";
 import {
   isConnected,
   message,
@@ -10,7 +12,6 @@ import {
   startWithPeers,
   streamAcceptance,
   type TestMember,
-  until,
 } from "../peer-fixture.ts";
 
 const heartbeat = (to = 2n) => message(messageType.heartbeat, 1n, to);
@@ -171,8 +172,7 @@ describe("The link to another member", () => {
       socket.write(streamAcceptance(2n, 1n));
       sockets.push(socket);
     });
-    await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-    const { port } = server.address() as { port: number };
+    const port = await listenOnLoopback(server);
     a.network.setPeers([{ id: 2n, peerUrls: [`http://127.0.0.1:${port}`] }]);
     a.network.start(a.handler);
     await until(() => isConnected(a, 2n), "connected");

@@ -1,11 +1,13 @@
 import assert from "node:assert/strict";
 import { createServer, type Server } from "node:http";
-import type { AddressInfo, Socket } from "node:net";
+import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { setTimeout as delay } from "node:timers/promises";
 import type { PeerLimits } from "../../../../../src/server/peer/limits.ts";
 import { encodeFrame } from "../../../../../src/server/peer/stream/frame.ts";
 import { messageType } from "../../../../../src/server/raft/index.ts";
+import { until } from "../../../../support/harness/polling.ts";
+import { listenOnLoopback } from "../../../../support/harness/ports.ts";
 import {
   isConnected,
   memberHeaders,
@@ -13,7 +15,6 @@ import {
   PeerFixture,
   streamAcceptance,
   type TestMember,
-  until,
 } from "../peer-fixture.ts";
 
 const NOWHERE = "http://127.0.0.1:1";
@@ -50,8 +51,7 @@ describe("A member connecting to a peer", () => {
       else acceptAndRespond(socket);
     });
     servers.push(server);
-    await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-    return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    return `http://127.0.0.1:${await listenOnLoopback(server)}`;
   }
 
   async function open(peerUrls: readonly string[], limits: Partial<PeerLimits> = {}): Promise<TestMember> {

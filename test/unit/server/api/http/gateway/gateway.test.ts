@@ -7,8 +7,8 @@ import { SystemClock } from "../../../../../../src/lib/clock.ts";
 import { SimpleTokens } from "../../../../../../src/server/api/credentials/simple-tokens.ts";
 import { authChange } from "../../../../../../src/server/auth/index.ts";
 import { createMemory } from "../../../../../support/client-memory.ts";
+import { until } from "../../../../../support/harness/polling.ts";
 import { stub } from "../../../../../support/test-node.ts";
-import { until } from "../../fake-call.ts";
 import { hasKey, putRequest } from "../../requests.ts";
 import { HttpFixture } from "../http-fixture.ts";
 

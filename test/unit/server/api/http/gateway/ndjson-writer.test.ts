@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { encodeLeaseKeepAliveResponse } from "../../../../../../src/codec/index.ts";
 import { lineOf, NdjsonWriter } from "../../../../../../src/server/api/http/gateway/ndjson-writer.ts";
 import { createMemory, openAccount } from "../../../../../support/client-memory.ts";
-import { until } from "../../fake-call.ts";
+import { until } from "../../../../../support/harness/polling.ts";
 import { FakeResponse } from "../fake-response.ts";
 
 const memory = createMemory();

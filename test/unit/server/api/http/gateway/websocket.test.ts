@@ -4,7 +4,7 @@ import type { IncomingMessage } from "node:http";
 import { type ClientOptions, WebSocket } from "ws";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { requestCapacityOf } from "../../../../../support/client-memory.ts";
-import { until } from "../../fake-call.ts";
+import { until } from "../../../../../support/harness/polling.ts";
 import { putRequest } from "../../requests.ts";
 import { type FixtureOptions, HttpFixture } from "../http-fixture.ts";
 

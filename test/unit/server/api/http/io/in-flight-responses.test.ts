@@ -11,6 +11,7 @@ import { limits } from "../../../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../../../src/lib/logger.ts";
 import { HttpServer } from "../../../../../../src/server/api/http/index.ts";
 import { createMemory } from "../../../../../support/client-memory.ts";
+import { until } from "../../../../../support/harness/polling.ts";
 
 const GRACE_MS = 20;
 const LARGE_BYTES = 30_000_000;
@@ -104,7 +105,7 @@ describe("An HTTP server with responses in flight", () => {
       client.on("data", (chunk: Buffer) => {
         bytes += chunk.length;
       });
-      while (!client.closed && bytes < LARGE_BYTES) await delay(5);
+      await until(() => client.closed || bytes >= LARGE_BYTES);
       return bytes;
     };
     assert.ok((await received(first)) < LARGE_BYTES);
@@ -144,8 +145,7 @@ describe("An HTTP server with responses in flight", () => {
     const client = await startRequest((_req, res) => res.end(Buffer.alloc(LARGE_BYTES)));
     await once(client, "readable");
     const closing = server.close(GRACE_MS);
-    while (clock.fireStopTimer === undefined) await delay(5);
-    clock.fireStopTimer();
+    (await until(() => clock.fireStopTimer))();
     await closing;
   });
 

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
-import { setTimeout as delay } from "node:timers/promises";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { requestCapacityOf } from "../../../../../support/client-memory.ts";
+import { until } from "../../../../../support/harness/polling.ts";
 import { HttpFixture } from "../http-fixture.ts";
 
 describe("The memory for HTTP request bodies", () => {
@@ -22,7 +22,7 @@ describe("The memory for HTTP request bodies", () => {
       await new Promise((resolve) => socket.write(part, resolve));
     }
     const quick = await fixture.call("PUT", "/quick", { body: part });
-    while (responses.length === 0) await delay(10);
+    await until(() => responses.length > 0);
     for (const socket of sockets) socket.destroy();
     await fixture.stop();
     assert.equal(quick.status, 204);

@@ -11,8 +11,9 @@ import {
 import { createDeferred } from "../../../../../../src/lib/async/deferred.ts";
 import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { grpcCode } from "../../../../../../src/lib/errors.ts";
+import { until } from "../../../../../support/harness/polling.ts";
 import { startTestNode, type TestNode } from "../../../../../support/test-node.ts";
-import { FakeApi, until } from "../../fake-call.ts";
+import { FakeApi } from "../../fake-call.ts";
 import { hasKey } from "../../requests.ts";
 
 const ELECTION = "/v3electionpb.Election";

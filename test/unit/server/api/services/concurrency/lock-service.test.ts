@@ -11,8 +11,9 @@ import { SimpleTokens } from "../../../../../../src/server/api/credentials/simpl
 import { type AuthChange, authChange, memberItself } from "../../../../../../src/server/auth/index.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { createMemory } from "../../../../../support/client-memory.ts";
+import { until } from "../../../../../support/harness/polling.ts";
 import { startTestNode, stub, type TestNode } from "../../../../../support/test-node.ts";
-import { FakeApi, FakeContext, tableOptions, until } from "../../fake-call.ts";
+import { FakeApi, FakeContext, tableOptions } from "../../fake-call.ts";
 import { hasKey, putRequest } from "../../requests.ts";
 
 describe("Lock service", () => {

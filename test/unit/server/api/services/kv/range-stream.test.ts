@@ -12,8 +12,9 @@ import {
 import { EMPTY, fromUtf8, OPEN_END } from "../../../../../../src/lib/bytes.ts";
 import { RequestError } from "../../../../../../src/lib/errors.ts";
 import { defaultConfig } from "../../../../../../src/server/config/index.ts";
+import { until } from "../../../../../support/harness/polling.ts";
 import { failReads, startTestNode, type TestNode } from "../../../../../support/test-node.ts";
-import { FakeApi, type FakeStream, until } from "../../fake-call.ts";
+import { FakeApi, type FakeStream } from "../../fake-call.ts";
 import { putRequest, rangeRequest } from "../../requests.ts";
 
 const PATH = "/etcdserverpb.KV/RangeStream";

@@ -12,8 +12,9 @@ import {
 } from "../../../../../../src/codec/index.ts";
 import { DecodeError, RequestError } from "../../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
+import { until } from "../../../../../support/harness/polling.ts";
 import { startTestNode, stub, type TestNode } from "../../../../../support/test-node.ts";
-import { FakeApi, type FakeStream, until } from "../../fake-call.ts";
+import { FakeApi, type FakeStream } from "../../fake-call.ts";
 import { putRequest } from "../../requests.ts";
 
 const LEASE = "/etcdserverpb.Lease";

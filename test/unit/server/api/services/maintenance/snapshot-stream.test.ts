@@ -12,9 +12,10 @@ import { silentLogger } from "../../../../../../src/lib/logger.ts";
 import { SpillFiles } from "../../../../../../src/server/api/index.ts";
 import { inspectBackup } from "../../../../../../src/server/backup/reader.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
+import { until } from "../../../../../support/harness/polling.ts";
 import { startTestNode, stub, type TestNode } from "../../../../../support/test-node.ts";
 import { fileOf } from "../../../backup/backup-fixture.ts";
-import { FakeApi, type FakeStream, until } from "../../fake-call.ts";
+import { FakeApi, type FakeStream } from "../../fake-call.ts";
 import { putRequest } from "../../requests.ts";
 
 const PATH = "/etcdserverpb.Maintenance/Snapshot";

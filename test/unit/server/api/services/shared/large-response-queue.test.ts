@@ -11,8 +11,9 @@ import {
 import { EMPTY, fromUtf8, OPEN_END } from "../../../../../../src/lib/bytes.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { createMemory, fillResponses } from "../../../../../support/client-memory.ts";
+import { until } from "../../../../../support/harness/polling.ts";
 import { startTestNode, type TestNode } from "../../../../../support/test-node.ts";
-import { FakeApi, until } from "../../fake-call.ts";
+import { FakeApi } from "../../fake-call.ts";
 import { putRequest, rangeRequest, txnRequest, watchCreate } from "../../requests.ts";
 
 const memory = createMemory();

@@ -6,8 +6,9 @@ import {
 } from "../../../../../../src/codec/index.ts";
 import { EMPTY, fromUtf8, toUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
+import { until } from "../../../../../support/harness/polling.ts";
 import { startTestNode, type TestNode } from "../../../../../support/test-node.ts";
-import { FakeApi, type FakeStream, until } from "../../fake-call.ts";
+import { FakeApi, type FakeStream } from "../../fake-call.ts";
 import { putRequest, watchCreate } from "../../requests.ts";
 
 const PATH = "/etcdserverpb.Watch/Watch";

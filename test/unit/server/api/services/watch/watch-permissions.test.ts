@@ -4,7 +4,7 @@ import { SystemClock } from "../../../../../../src/lib/clock.ts";
 import { silentLogger } from "../../../../../../src/lib/logger.ts";
 import { WatchPermissions } from "../../../../../../src/server/api/services/watch/watch-permissions.ts";
 import { AuthStore, authChange } from "../../../../../../src/server/auth/index.ts";
-import { until } from "../../fake-call.ts";
+import { until } from "../../../../../support/harness/polling.ts";
 
 describe("Rechecking the permissions of open watch streams", () => {
   it("reaches a stream within a second of a role change, even if 1,000 other streams are slow to check", async () => {

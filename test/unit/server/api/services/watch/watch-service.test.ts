@@ -9,8 +9,9 @@ import { OPEN_END, toUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { DecodeError, RequestError } from "../../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { defaultConfig } from "../../../../../../src/server/config/index.ts";
+import { until } from "../../../../../support/harness/polling.ts";
 import { startTestNode, stub, type TestNode } from "../../../../../support/test-node.ts";
-import { FakeApi, type FakeStream, until } from "../../fake-call.ts";
+import { FakeApi, type FakeStream } from "../../fake-call.ts";
 import { putRequest, watchCreate } from "../../requests.ts";
 
 const PATH = "/etcdserverpb.Watch/Watch";

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { limits } from "../../../../../../../src/lib/limits.ts";
+import { until } from "../../../../../../support/harness/polling.ts";
 import { AuthFixture } from "../../../auth-fixture.ts";
 
 describe("The routes under /v1/auth", function () {
@@ -99,7 +99,7 @@ describe("The routes under /v1/auth", function () {
     ];
     assert.ok(failures.every(({ status }) => status === 400 || status === 401));
     const audit = () => readFileSync(join(folder, "audit.log"), "utf8");
-    while (!audit().includes("me?access_token")) await sleep(10);
+    await until(() => audit().includes("me?access_token"));
     assert.match(audit(), /POST \/v1\/auth\/token.*"name":"bob"/);
     for (const secret of ["hunter2", token])
       assert.ok(!`${audit()}${JSON.stringify(failures)}`.includes(secret), secret);

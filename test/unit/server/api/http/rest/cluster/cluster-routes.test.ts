@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import type { MemberSample } from "../../../../../../../src/lib/rest/member-sample.ts";
 import { parseMetrics } from "../../../../../../../src/lib/rest/metrics-parser.ts";
 import type { ClusterStatus } from "../../../../../../../src/lib/rest/types.ts";
 import type { RunningServer } from "../../../../../../../src/server/server.ts";
+import { until } from "../../../../../../support/harness/polling.ts";
 import { freePorts } from "../../../../../../support/harness/ports.ts";
 import type { ServerFixture } from "../../../../server-fixture.ts";
 import { newServerFixture } from "../../../auth-fixture.ts";
@@ -32,16 +32,15 @@ describe("GET /v1/cluster", function () {
   after(() => fixture.end());
 
   /** Polls the first member until both members satisfy a condition, and returns them. */
-  async function membersOnce(isDone: (own: MemberSample, other: MemberSample) => boolean) {
-    for (;;) {
+  function membersOnce(isDone: (own: MemberSample, other: MemberSample) => boolean) {
+    return until(async () => {
       const response = await fetch(`http://${servers[0]?.addresses.client[0]}/v1/cluster`);
       assert.equal(response.status, 200);
       const { members } = (await response.json()) as ClusterStatus<MemberSample>;
       const [own, other] = members.toSorted((left, right) => left.name.localeCompare(right.name));
       assert.ok(own !== undefined && other !== undefined);
-      if (isDone(own, other)) return { own, other };
-      await sleep(50);
-    }
+      return isDone(own, other) && { own, other };
+    });
   }
 
   it("returns each member's own status and metrics", async () => {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import { limits } from "../../../../../../../src/lib/limits.ts";
 import { fillResponses } from "../../../../../../support/client-memory.ts";
-import { until } from "../../../fake-call.ts";
+import { until } from "../../../../../../support/harness/polling.ts";
 import { putRequest } from "../../../requests.ts";
 import { HttpFixture } from "../../http-fixture.ts";
 

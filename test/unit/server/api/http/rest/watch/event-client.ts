@@ -4,9 +4,9 @@ import { once } from "node:events";
 import { get, type IncomingMessage } from "node:http";
 import { createParser } from "eventsource-parser";
 import type { Clock } from "../../../../../../../src/lib/clock.ts";
+import { until } from "../../../../../../support/harness/polling.ts";
 import type { TestNode } from "../../../../../../support/test-node.ts";
 import type { Json } from "../../../api-clients.ts";
-import { until } from "../../../fake-call.ts";
 import { putRequest, txnRequest } from "../../../requests.ts";
 
 export interface ReceivedEvent {

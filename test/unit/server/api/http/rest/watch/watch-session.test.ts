@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { fromUtf8, prefixEnd } from "../../../../../../../src/lib/bytes.ts";
+import { until } from "../../../../../../support/harness/polling.ts";
 import type { TestNode } from "../../../../../../support/test-node.ts";
-import { until } from "../../../fake-call.ts";
 import { HttpFixture } from "../../http-fixture.ts";
 import { EventClient, putAll } from "./event-client.ts";
 
