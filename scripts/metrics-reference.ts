@@ -81,7 +81,7 @@ async function allMetrics(): Promise<MetricDescription[]> {
     });
     try {
       // The link to a peer and the HTTP handlers are created on demand.
-      await server.node.memberAdd(["http://127.0.0.1:1"], true);
+      await server.node.members.add(["http://127.0.0.1:1"], true);
       await (await fetch(`http://${server.addresses.client[0]}/metrics`)).text();
       return server.metrics.describe();
     } finally {

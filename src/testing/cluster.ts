@@ -137,7 +137,7 @@ class Cluster implements TestCluster {
     if (request.revision > node.kv.compactRevision)
       await explain(
         `compact(${request.revision})`,
-        node.propose({ kind: "compaction", request }, memberItself),
+        node.proposer.propose({ kind: "compaction", request }, memberItself),
       );
     await this.#waitUntilApplied("compact", node);
     return request.revision;
@@ -151,7 +151,7 @@ class Cluster implements TestCluster {
     const node = await this.#leaderNode("expireLease");
     await explain(
       `expireLease(${id}n)`,
-      node.propose({ kind: "leaseRevoke", request: { id } }, memberItself),
+      node.proposer.propose({ kind: "leaseRevoke", request: { id } }, memberItself),
     );
     await this.#waitUntilApplied("expireLease", node);
   }
@@ -159,7 +159,7 @@ class Cluster implements TestCluster {
   async advanceLeaseTime(durationMs: number): Promise<void> {
     checkArgument("advanceLeaseTime", "the duration", durationMs, integerRule(0, SKIP_MS_MAX));
     const node = await this.#leaderNode("advanceLeaseTime");
-    await explain(`advanceLeaseTime(${durationMs})`, node.skipLeaseTime(durationMs));
+    await explain(`advanceLeaseTime(${durationMs})`, node.leases.skipTime(durationMs));
     await this.#waitUntilApplied("advanceLeaseTime", node);
   }
 
@@ -209,7 +209,8 @@ class Cluster implements TestCluster {
    * counts as reachable.
    */
   get #hasMajority(): boolean {
-    const known = this.members.find((member) => member.isReachable && member.server)?.server?.node.voters;
+    const known = this.members.find((member) => member.isReachable && member.server)?.server?.node.raft
+      .confState.voters;
     const voters = known ?? this.members.map(({ id }) => id);
     const missing = this.members.filter(({ id, isReachable }) => !isReachable && voters.includes(id));
     return 2 * missing.length < voters.length;
@@ -232,7 +233,7 @@ class Cluster implements TestCluster {
         );
       }
       leader = this.#nodes.find(isLeader);
-      const isConfirmed = await leader?.readBarrier().then(
+      const isConfirmed = await leader?.reads.waitForReadIndex().then(
         () => true,
         () => false,
       );

@@ -388,11 +388,15 @@ export class Simulation {
    */
   async #changeMembersConcurrently(): Promise<void> {
     const leader = this.cluster.members().find(({ id, client }) => client?.leaderId === id);
-    const self = leader?.client?.members().find(({ id }) => id === leader.id);
+    const self = leader?.client?.state.membership.list().find(({ id }) => id === leader.id);
     if (leader === undefined || self === undefined) return;
     let responses = 0;
     const changes = [1, 2].map(async () => {
-      await this.transport.call(leader, (node) => node.memberUpdate(self.id, self.peerUrls), CALL_TIMEOUT_MS);
+      await this.transport.call(
+        leader,
+        (node) => node.members.update(self.id, self.peerUrls),
+        CALL_TIMEOUT_MS,
+      );
       responses++;
     });
     this.#track(Promise.all(changes).then(() => {}));

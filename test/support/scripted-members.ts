@@ -25,27 +25,29 @@ export class ScriptedMembers {
   error: Error | undefined;
 
   constructor(node: MemberNode) {
-    stub(node, {
-      members: () => [...this.list],
-      memberAdd: async (peerUrls, isLearner) => {
+    stub(node.state.membership, { list: () => [...this.list] });
+    stub(node.members, {
+      add: async (peerUrls, isLearner) => {
         this.#record("add", peerUrls, isLearner);
         const member = { id: 0x4dn, name: "", peerUrls: [...peerUrls], clientUrls: [], isLearner };
         this.list = [...this.list, member];
         return { member, members: [...this.list] };
       },
-      memberRemove: async (id) => {
+      remove: async (id) => {
         this.#record("remove", id);
         return this.#replace(id, () => []);
       },
-      memberUpdate: async (id, peerUrls) => {
+      update: async (id, peerUrls) => {
         this.#record("update", id, peerUrls);
         return this.#replace(id, (member) => [{ ...member, peerUrls: [...peerUrls] }]);
       },
-      memberPromote: async (id) => {
+      promote: async (id) => {
         this.#record("promote", id);
         return this.#replace(id, (member) => [{ ...member, isLearner: false }]);
       },
-      moveLeader: async (target) => {
+    });
+    stub(node.leaderTransfer, {
+      transferTo: async (target) => {
         this.#record("moveLeader", target);
         stub(node, { leaderId: target });
       },

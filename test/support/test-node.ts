@@ -27,9 +27,7 @@ import { SimClock } from "../simulation/environment/clock.ts";
 
 /** The node, with write access to its store and with records of what it was asked to do. */
 export type TestNode = {
-  readonly kv: Store;
   readonly commitTimes: CommitTimes;
-  readonly watchHub: WatchHub;
   /** The commands that were applied, apart from those that keep the leases' time. */
   readonly commands: Command[];
   /** Number of read barriers that were requested. */
@@ -163,5 +161,5 @@ export function failNextProposal(node: MemberNode, error: Error): void {
 }
 
 export async function raiseAlarm(node: MemberNode, memberId: bigint, alarm: number): Promise<void> {
-  await node.propose({ kind: "alarm", request: { action: alarmAction.activate, memberId, alarm } });
+  await node.proposer.propose({ kind: "alarm", request: { action: alarmAction.activate, memberId, alarm } });
 }

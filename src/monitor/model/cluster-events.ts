@@ -56,7 +56,7 @@ function changes(previous: ModelWithoutEvents, next: ModelWithoutEvents): EventT
         tone: "accent",
       });
       if (!isFine(member)) events.push(...stateEvents(member));
-    } else events.push(...memberChanges(known, member, next));
+    } else events.push(...members(known, member, next));
   }
   for (const { id, name } of previous.members) {
     if (!after.has(id)) events.push({ member: name, text: "was removed", tone: "warning" });
@@ -64,7 +64,7 @@ function changes(previous: ModelWithoutEvents, next: ModelWithoutEvents): EventT
   return [...events, ...leaderChanges(previous, next), ...alarmChanges(previous, next)];
 }
 
-function memberChanges(known: MemberModel, member: MemberModel, next: ModelWithoutEvents): EventText[] {
+function members(known: MemberModel, member: MemberModel, next: ModelWithoutEvents): EventText[] {
   const events: EventText[] = [];
   if (known.isLearner && !member.isLearner) {
     events.push({ member: member.name, text: "was promoted to voter", tone: "good" });

@@ -4,7 +4,7 @@
  */
 
 import type { Clock, Timer } from "../../lib/clock.ts";
-import type { ServerNode } from "../node/index.ts";
+import type { MemberNode } from "../node/index.ts";
 
 /**
  * Number of consecutive checks without a leader after which streams that require a leader are cancelled (the
@@ -18,14 +18,14 @@ const CHECKS_WITHOUT_LEADER_MAX = 3;
  * option are cancelled.
  */
 export class LeaderMonitor {
-  readonly #node: Pick<ServerNode, "leaderId">;
+  readonly #node: Pick<MemberNode, "leaderId">;
   readonly #clock: Clock;
   readonly #electionTimeoutMs: number;
   readonly #cancels = new Set<() => void>();
   #timer: Timer | undefined;
   #checksWithoutLeader = 0;
 
-  constructor(node: Pick<ServerNode, "leaderId">, clock: Clock, electionTimeoutMs: number) {
+  constructor(node: Pick<MemberNode, "leaderId">, clock: Clock, electionTimeoutMs: number) {
     this.#node = node;
     this.#clock = clock;
     this.#electionTimeoutMs = electionTimeoutMs;

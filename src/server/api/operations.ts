@@ -44,7 +44,7 @@ import {
   putCost,
   txnCost,
 } from "../mvcc/index.ts";
-import type { ApplyResults, MemberAdded, ServerNode } from "../node/index.ts";
+import type { ApplyResults, MemberAdded, MemberNode } from "../node/index.ts";
 import type { Command } from "../state/index.ts";
 import { Credentials } from "./credentials/credentials.ts";
 import type { JwtSettings } from "./credentials/jwt-tokens.ts";
@@ -105,7 +105,7 @@ export interface OperationsOptions extends GuardOptions {
  * fails with RequestError or StatusError.
  */
 export class Operations {
-  readonly node: ServerNode;
+  readonly node: MemberNode;
   readonly guard: RequestGuard;
   readonly credentials: Credentials;
   /** The registry in which the services and the REST routes declare their metrics. */
@@ -120,7 +120,7 @@ export class Operations {
    * Creates the object that checks and executes one member's client requests. Throws UsageError if the keys
    * configured for JWT authentication are unusable.
    */
-  constructor(node: ServerNode, options: OperationsOptions) {
+  constructor(node: MemberNode, options: OperationsOptions) {
     this.node = node;
     this.metrics = options.metrics ?? noMetrics;
     this.credentials = Credentials.of(node, options.config, options.jwt, options.memory);
@@ -142,7 +142,7 @@ export class Operations {
     const authorizedRead = () => this.authorizeRead(request, call, read);
     return request.serializable
       ? this.#readSerializable(authorizedRead)
-      : this.node.readBarrier().then(authorizedRead);
+      : this.node.reads.waitForReadIndex().then(authorizedRead);
   }
 
   /**
@@ -205,7 +205,7 @@ export class Operations {
       );
     return isSerializableTxn(request)
       ? this.#readSerializable(authorizedRead)
-      : this.node.readBarrier().then(authorizedRead);
+      : this.node.reads.waitForReadIndex().then(authorizedRead);
   }
 
   /**
@@ -241,7 +241,7 @@ export class Operations {
     const { authorizer } = this.node;
     if (!authorizer.users.isEnabled) {
       assertPossible();
-      const proposal = this.node.submitCommand<K>(command, undefined, call);
+      const proposal = this.node.proposer.submitCommand<K>(command, undefined, call);
       return call.audit?.track(proposal) ?? proposal;
     }
     // This permission check only keeps forbidden commands out of the Raft log. The authoritative check runs
@@ -254,7 +254,7 @@ export class Operations {
       (caller) => authorizer.assertCommand(command, proposerOf(caller)),
       (caller): MaybePromise<ApplyResults[K]> => {
         assertPossible();
-        const proposal = this.node.submitCommand<K>(command, proposerOf(caller), call);
+        const proposal = this.node.proposer.submitCommand<K>(command, proposerOf(caller), call);
         return call.audit?.track(proposal) ?? proposal.promise();
       },
     ) as ProposalResult<ApplyResults[K]>;
@@ -285,7 +285,7 @@ export class Operations {
     );
     if (ttl > limits.leaseTtlSecondsMax) throw new RequestError("leaseTtlTooLarge");
     const lease = await this.credentials.authorize(call, check, (caller) =>
-      this.node.leaseGrant(id, ttl, caller, call),
+      this.node.leases.grant(id, ttl, caller, call),
     );
     if (call.audit !== undefined) call.audit.result = { id: String(lease.id) };
     return lease;
@@ -311,7 +311,7 @@ export class Operations {
     return await this.credentials.authorize(
       call,
       (caller) => this.node.authorizer.assertLease(id, caller),
-      () => this.node.leaseRenew(id),
+      () => this.node.leases.renew(id),
     );
   }
 
@@ -319,7 +319,7 @@ export class Operations {
     { id, keys }: LeaseTimeToLiveRequest,
     call: CallContext,
   ): Promise<LeaseTimeToLiveResponse> {
-    const response = await this.node.leaseTimeToLive(id, keys);
+    const response = await this.node.leases.timeToLive(id, keys);
     // The response may come from the leader and list keys that this member has not applied yet.
     await this.#authorizeInSlices(call, (caller) =>
       this.node.authorizer.assertReadKeys(response.keys, caller),
@@ -331,8 +331,8 @@ export class Operations {
    * Returns the ids of all leases. The caller must have permission to read all keys that are attached to
    * them.
    */
-  async leases(call: CallContext): ReturnType<ServerNode["leases"]> {
-    const ids = await this.node.leases();
+  async leases(call: CallContext): Promise<bigint[]> {
+    const ids = await this.node.leases.list();
     await this.#authorizeInSlices(call, (caller) => this.node.authorizer.assertReadLeases(ids, caller));
     return ids;
   }
@@ -351,18 +351,18 @@ export class Operations {
 
   /** Returns the most recent change to a key that is still in the history. The read is linearizable. */
   async lastChange(key: ByteString, call: CallContext): Promise<LastChange | undefined> {
-    await this.node.readBarrier();
+    await this.node.reads.waitForReadIndex();
     return await this.authorizeRead({ key, rangeEnd: EMPTY }, call, () => this.node.kv.lastChange(key));
   }
 
   /** Adds a member to the cluster. If authentication is enabled, the caller must have the root role. */
   async memberAdd({ peerUrls, isLearner }: MemberAddRequest, call: CallContext): Promise<MemberAdded> {
     const urls = parsePeerUrls(peerUrls);
-    return await this.asRoot(call, () => this.node.memberAdd(urls, isLearner, call));
+    return await this.asRoot(call, () => this.node.members.add(urls, isLearner, call));
   }
 
   async memberRemove(id: bigint, call: CallContext): Promise<Member[]> {
-    return await this.asRoot(call, () => this.node.memberRemove(id, call));
+    return await this.asRoot(call, () => this.node.members.remove(id, call));
   }
 
   /**
@@ -371,11 +371,11 @@ export class Operations {
    */
   async memberUpdate({ id, peerUrls }: MemberUpdateRequest, call: CallContext): Promise<Member[]> {
     const urls = parsePeerUrls(peerUrls);
-    return await this.asRoot(call, () => this.node.memberUpdate(id, urls, call));
+    return await this.asRoot(call, () => this.node.members.update(id, urls, call));
   }
 
   async memberPromote(id: bigint, call: CallContext): Promise<Member[]> {
-    return await this.asRoot(call, () => this.node.memberPromote(id, call));
+    return await this.asRoot(call, () => this.node.members.promote(id, call));
   }
 
   /**
@@ -383,11 +383,11 @@ export class Operations {
    * list is this member's local view and may be out of date.
    */
   async members(isLinearizable: boolean, call: CallContext): Promise<readonly Member[]> {
-    if (isLinearizable) await this.node.readBarrier();
+    if (isLinearizable) await this.node.reads.waitForReadIndex();
     return await this.credentials.authorize(
       call,
       (caller) => this.node.authorizer.assertAuthenticated(caller),
-      () => this.node.members(),
+      () => this.node.state.membership.list(),
     );
   }
 
@@ -418,7 +418,7 @@ export class Operations {
 
   #retryFutureRevision<T>(error: unknown, read: () => MaybePromise<T>): Promise<T> {
     if (!(error instanceof RequestError && error.code === "futureRevision")) throw error;
-    return this.node.readBarrier().then(read, read);
+    return this.node.reads.waitForReadIndex().then(read, read);
   }
 }
 

@@ -12,7 +12,7 @@ import { limits } from "../../lib/limits.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { type Caller, memberItself } from "../auth/index.ts";
 import type { Config } from "../config/index.ts";
-import type { ServerNode } from "../node/index.ts";
+import type { MemberNode } from "../node/index.ts";
 import type { Credentials } from "./credentials/credentials.ts";
 import { LeaderMonitor } from "./leader-monitor.ts";
 import type { CallContext, ServerStream } from "./transport/transport.ts";
@@ -46,13 +46,13 @@ export interface GuardOptions {
  * credentials and, for writes, the storage quota.
  */
 export class RequestGuard {
-  readonly #node: ServerNode;
+  readonly #node: MemberNode;
   readonly #credentials: Credentials;
   readonly #log: Logger;
   readonly #leaderMonitor: LeaderMonitor;
   #raisingAlarm: Promise<void> | undefined;
 
-  constructor(node: ServerNode, credentials: Credentials, options: GuardOptions) {
+  constructor(node: MemberNode, credentials: Credentials, options: GuardOptions) {
     this.#node = node;
     this.#credentials = credentials;
     this.#log = options.log;
@@ -141,13 +141,13 @@ export class RequestGuard {
 
   async #raiseNoSpace(): Promise<void> {
     const { memberId } = this.#node;
-    const isRaised = this.#node
-      .alarms()
+    const isRaised = this.#node.state.alarms
+      .list()
       .some((alarm) => alarm.memberId === memberId && alarm.alarm === alarmType.noSpace);
     if (isRaised) return;
     try {
       const request = { action: alarmAction.activate, memberId, alarm: alarmType.noSpace };
-      await this.#node.propose({ kind: "alarm", request }, memberItself);
+      await this.#node.proposer.propose({ kind: "alarm", request }, memberItself);
       this.#log.warn("storage quota exceeded; raised the NOSPACE alarm", {
         quotaBytes: this.#node.quotaBytes,
       });

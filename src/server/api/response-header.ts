@@ -1,10 +1,10 @@
 /** Builds the `ResponseHeader` that most etcd responses carry. */
 
 import type { ResponseHeader } from "../../codec/index.ts";
-import type { ServerNode } from "../node/index.ts";
+import type { MemberNode } from "../node/index.ts";
 
 /** The cluster id, member id and Raft term, which appear in the header of an etcd response. */
-export type HeaderSource = Pick<ServerNode, "clusterId" | "memberId" | "term">;
+export type HeaderSource = Pick<MemberNode, "clusterId" | "memberId" | "term">;
 
 /**
  * Builds an etcd response header from the cluster id, the member id, the Raft term and the given revision.
@@ -20,7 +20,7 @@ export function headerAt(revision: number, node: HeaderSource): ResponseHeader {
  */
 export function completeHeader<T extends { header: ResponseHeader | undefined }>(
   response: T,
-  node: ServerNode,
+  node: MemberNode,
 ): T {
   const { header } = response;
   if (header === undefined) {

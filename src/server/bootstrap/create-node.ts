@@ -26,7 +26,7 @@ export function openNetwork(
   { identity, state, paths }: MemberStorage,
   node: () => MemberNode | undefined,
 ): Promise<SocketPeerNetwork> {
-  const members = (): readonly Member[] => node()?.members() ?? [];
+  const members = (): readonly Member[] => node()?.state.membership.list() ?? [];
   return createPeerNetwork({
     identity,
     clock,
@@ -46,7 +46,7 @@ export function openNetwork(
     versionKnown: clusterVersionKnown,
     status: () => ({
       members,
-      isRemoved: (id) => node()?.isRemoved(id) ?? false,
+      isRemoved: (id) => node()?.state.membership.isRemoved(id) ?? false,
       clusterVersion: state.clusterVersion,
       identityInfo: node()?.identityInfo ?? unknownIdentityInfo,
       isHealthy: (node()?.leaderId ?? 0n) !== 0n,

@@ -320,8 +320,8 @@ export class Applier {
   }
 
   #resolveProposal(command: Command, sequence: number, result: unknown): true {
-    if (command.kind === "leaseRevoke") this.#node?.leaseManager.revokeApplied(command.request.id);
-    else if (command.kind === "leaseGrant") this.#node?.leaseManager.grantApplied(command.ttl);
+    if (command.kind === "leaseRevoke") this.#node?.leases.revokeApplied(command.request.id);
+    else if (command.kind === "leaseGrant") this.#node?.leases.grantApplied(command.ttl);
     if (sequence > 0) this.#node?.proposals.resolve(sequence, result);
     return true;
   }

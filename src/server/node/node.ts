@@ -3,20 +3,17 @@
  * and stops them, and handles the events that concern several of them. See DESIGN.md.
  */
 
-import type { AlarmMember, LeaseGrantResponse, LeaseTimeToLiveResponse, Member } from "../../codec/index.ts";
 import { AssertionError } from "../../lib/assert.ts";
 import { andThen, type MaybePromise } from "../../lib/async/maybe-promise.ts";
-import type { Pending } from "../../lib/async/pending.ts";
 import { type Clock, type Timer, yieldToEventLoop } from "../../lib/clock.ts";
 import { type ErrorName, RequestError } from "../../lib/errors.ts";
 import { stopOnException } from "../../lib/exceptions/fatal-origin.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Prng } from "../../lib/prng.ts";
-import type { Caller } from "../auth/index.ts";
-import type { KvReader } from "../mvcc/index.ts";
-import { type Entry, type HardState, MemoryLog, RawNode } from "../raft/index.ts";
-import type { Authorizer, Command, CommitTimeReader, StateMachine } from "../state/index.ts";
+import type { Store } from "../mvcc/index.ts";
+import { type Entry, MemoryLog, type RawNode } from "../raft/index.ts";
+import type { Authorizer, CommitTimeReader, StateMachine } from "../state/index.ts";
 import type { DiskActivity } from "../storage/index.ts";
 import type { WatchHub } from "../watch/index.ts";
 import { Applier } from "./applier.ts";
@@ -35,7 +32,7 @@ import { ClusterVersionUpgrade } from "./membership/cluster-version-upgrade.ts";
 import { removedError } from "./membership/fatal-errors.ts";
 import { IdentityChecks } from "./membership/identity-checks.ts";
 import { LearnerAutoPromotion } from "./membership/learner-auto-promotion.ts";
-import { type MemberAdded, MemberChanges } from "./membership/member-changes.ts";
+import { MemberChanges } from "./membership/member-changes.ts";
 import { createPeerHandler } from "./peer-handler.ts";
 import type { PeerNetwork } from "./peer-network.ts";
 import { ForwardedProposals } from "./proposals/forwarded-proposals.ts";
@@ -46,11 +43,9 @@ import { RaftLoop } from "./raft-loop.ts";
 import { ReadIndexQueue } from "./read-index.ts";
 import { SnapshotTransfer } from "./snapshots/snapshot-transfer.ts";
 import { type SnapshotStore, Snapshotter } from "./snapshots/snapshotter.ts";
-import { catchUp, isPristineRaftState, publishAttributes } from "./startup.ts";
+import { catchUp, createRaft, isPristineRaftState, publishAttributes } from "./startup.ts";
 import { waitForCapacity } from "./store-capacity.ts";
 import type {
-  ApplyResults,
-  ClientCall,
   DiskStall,
   MemberWal,
   NodeEnvironment,
@@ -60,12 +55,8 @@ import type {
   NodeStart,
   NodeStats,
   NodeStorage,
-  ServerNode,
 } from "./types.ts";
 
-const APPLY_BYTES_MAX = 1_048_576;
-const APPEND_BYTES_MAX = 1_048_576;
-const INFLIGHT_BYTES_MAX = 64 * 1_048_576;
 /** Interval between scans for proposals that have timed out or were lost. */
 const PENDING_SCAN_MS = 250;
 
@@ -76,7 +67,7 @@ const storeReads = ["range", "readTxn", "lastChange", "changeAt", "hashKv"] as c
  * One member of a cluster. Each component holds the node, and calls its siblings through it. A component's constructor
  * must not use a sibling that is created after it.
  */
-export class MemberNode implements ServerNode {
+export class MemberNode {
   readonly memberId: bigint;
   readonly clusterId: bigint;
   readonly settings: NodeSettings;
@@ -108,8 +99,8 @@ export class MemberNode implements ServerNode {
   readonly forwarded = new ForwardedProposals(this);
   readonly applier: Applier;
   readonly reads: ReadIndexQueue;
-  readonly leaseManager: LeaseManager;
-  readonly memberChanges = new MemberChanges(this);
+  readonly leases: LeaseManager;
+  readonly members = new MemberChanges(this);
   readonly leaderTransfer = new LeaderTransfer(this);
   readonly forwarding = new LeaderForwarding(this);
   readonly peerRpc = new PeerRpc(this);
@@ -176,7 +167,7 @@ export class MemberNode implements ServerNode {
     if (snapshot !== undefined) this.stableLog.reset(snapshot.index, snapshot.term);
     this.stableLog.append(entries);
     this.identityInfo = new IdentityChecks(this, start.recovered);
-    this.raft = this.#createRaft(hardState, environment.raftLog ?? this.log);
+    this.raft = createRaft(this, hardState, environment.raftLog ?? this.log);
     this.raftLoop = new RaftLoop(this, start.recovered);
     const earlier = { memberId, applied: this.state.incarnationOf(memberId), entries };
     this.proposer = new Proposer(this, incarnationIdAt(this.clock.wallMs(), earlier));
@@ -187,7 +178,7 @@ export class MemberNode implements ServerNode {
       sizeBytesMax: settings.memory.proposalBytes,
     });
     this.applier = new Applier(this);
-    this.leaseManager = new LeaseManager(this);
+    this.leases = new LeaseManager(this);
     this.snapshotter = new Snapshotter(this);
     this.diskProgress = new DiskProgress(this);
     this.#noQuorumWarning = new NoQuorumWarning(this);
@@ -197,27 +188,6 @@ export class MemberNode implements ServerNode {
   #createStableLog(): MemoryLog {
     // Raft needs only a snapshot's metadata. `SnapshotTransfer` sends the data.
     return new MemoryLog(() => ({ metadata: this.state.position, data: new Uint8Array(0) }));
-  }
-
-  #createRaft(hardState: HardState, log: Logger): RawNode {
-    const { index: appliedIndex, confState } = this.state.position;
-    return new RawNode({
-      id: this.memberId,
-      electionTicks: this.electionTicks,
-      stableLog: this.stableLog,
-      // The disk engine may have applied entries beyond the last commit index that reached the WAL.
-      hardState: { ...hardState, commit: Math.max(hardState.commit, appliedIndex) },
-      confState,
-      applied: appliedIndex,
-      applyBytesMax: APPLY_BYTES_MAX,
-      uncommittedBytesMax: limits.proposalBytesInFlightMax,
-      maxSizePerMessage: this.settings.appendBytesMax ?? APPEND_BYTES_MAX,
-      inflightBytesMax: INFLIGHT_BYTES_MAX,
-      preVote: this.settings.isPreVote,
-      checkQuorum: true,
-      prng: this.prng,
-      log,
-    });
   }
 
   /** Connections call Raft and the store from their own stack, where an exception would only close the connection. */
@@ -242,13 +212,9 @@ export class MemberNode implements ServerNode {
     return this.raft.term;
   }
 
+  /** The id of the current leader, or 0n if there is none. */
   get leaderId(): bigint {
     return this.raft.leader;
-  }
-
-  /** The voters in the current Raft configuration. */
-  get voters(): readonly bigint[] {
-    return this.raft.confState.voters;
   }
 
   get isLearner(): boolean {
@@ -259,6 +225,7 @@ export class MemberNode implements ServerNode {
     return this.diskProgress.stall;
   }
 
+  /** The Raft commit index. */
   get raftIndex(): number {
     return this.raft.committed;
   }
@@ -267,10 +234,12 @@ export class MemberNode implements ServerNode {
     return this.state.appliedIndex;
   }
 
+  /** Size of the stored data, in bytes: keys with their history, leases and alarms. */
   get usedBytes(): number {
     return this.state.sizeBytes;
   }
 
+  /** The used fraction of the storage quota, or that of the memory budget that leases take if it is larger. */
   get quotaUsedRatio(): number {
     const { storeBytes } = this.settings.memory;
     return Math.max(this.chargedBytes / this.quotaBytes, this.state.leaseBytes / storeBytes);
@@ -293,7 +262,7 @@ export class MemberNode implements ServerNode {
     return this.state.clusterVersion;
   }
 
-  get kv(): KvReader {
+  get kv(): Store {
     return this.state.store;
   }
 
@@ -388,7 +357,7 @@ export class MemberNode implements ServerNode {
     this.#isStopped = true;
     for (const timer of this.#timers) timer.cancel();
     this.fastElection.stop();
-    this.leaseManager.stop();
+    this.leases.stop();
     this.reads.stop();
     this.proposals.rejectAll(new RequestError("stopped"));
     this.raftLoop.stop();
@@ -397,26 +366,10 @@ export class MemberNode implements ServerNode {
     await this.snapshotter.stop();
   }
 
-  propose<K extends Command["kind"]>(
-    command: Extract<Command, { kind: K }>,
-    caller?: Caller,
-    call?: ClientCall,
-  ): Promise<ApplyResults[K]> {
-    return this.proposer.propose<K>(command, caller, call);
-  }
-
-  submitCommand<K extends Command["kind"]>(
-    command: Extract<Command, { kind: K }>,
-    caller?: Caller,
-    call?: ClientCall,
-  ): Pending<ApplyResults[K]> {
-    return this.proposer.submitCommand<K>(command, caller, call);
-  }
-
-  readBarrier(): Promise<void> {
-    return this.reads.waitForReadIndex();
-  }
-
+  /**
+   * Returns whether a write that adds `costBytes` bytes fits in the storage quota. It also returns false if the leases
+   * have used up the member's memory budget.
+   */
   fitsQuota(costBytes: number): boolean {
     if (costBytes === 0 || this.quotaBytes === Number.POSITIVE_INFINITY) return true;
     const isAdmitted = this.chargedBytes + costBytes < this.quotaBytes && this.quotaUsedRatio < 1;
@@ -425,89 +378,6 @@ export class MemberNode implements ServerNode {
       this.quotaMonitor?.onQuotaRejected();
     }
     return isAdmitted;
-  }
-
-  alarms(): AlarmMember[] {
-    return this.state.alarms.list();
-  }
-
-  members(): Member[] {
-    return this.state.membership.list();
-  }
-
-  /** Returns whether the id belongs to a removed member. */
-  isRemoved(id: bigint): boolean {
-    return this.state.membership.isRemoved(id);
-  }
-
-  /** Proposes a newer cluster version if this member leads and all members support it. */
-  raiseClusterVersion(): void {
-    this.versionUpgrade.proposeIfSupported();
-  }
-
-  memberAdd(peerUrls: readonly string[], isLearner: boolean, call?: ClientCall): Promise<MemberAdded> {
-    return this.memberChanges.add(peerUrls, isLearner, call);
-  }
-
-  memberRemove(id: bigint, call?: ClientCall): Promise<Member[]> {
-    return this.memberChanges.remove(id, call);
-  }
-
-  memberUpdate(id: bigint, peerUrls: readonly string[], call?: ClientCall): Promise<Member[]> {
-    return this.memberChanges.update(id, peerUrls, call);
-  }
-
-  memberPromote(id: bigint, call?: ClientCall): Promise<Member[]> {
-    return this.memberChanges.promote(id, call);
-  }
-
-  moveLeader(target: bigint): Promise<void> {
-    return this.leaderTransfer.transferTo(target);
-  }
-
-  leaseGrant(id: bigint, ttl: number, caller?: Caller, call?: ClientCall): Promise<LeaseGrantResponse> {
-    return this.leaseManager.grant(id, ttl, caller, call);
-  }
-
-  leaseRenew(id: bigint): Promise<number> {
-    return this.leaseManager.renew(id);
-  }
-
-  leaseTimeToLive(id: bigint, keys: boolean): Promise<LeaseTimeToLiveResponse> {
-    return this.leaseManager.timeToLive(id, keys);
-  }
-
-  leases(): Promise<bigint[]> {
-    return this.leaseManager.list();
-  }
-
-  /** Moves lease time forward on the leader, for tests (see `LeaseManager.skipTime`). */
-  skipLeaseTime(durationMs: number): Promise<void> {
-    return this.leaseManager.skipTime(durationMs);
-  }
-
-  get leaseCount(): number {
-    return this.state.lessor.size;
-  }
-
-  statusReportOf(member: bigint, timeoutMs: number): Promise<Uint8Array> {
-    return this.peerRpc.statusReportOf(member, timeoutMs);
-  }
-
-  wallMsOf(member: bigint, timeoutMs: number): Promise<number> {
-    return this.peerRpc.wallMsOf(member, timeoutMs);
-  }
-
-  isConnectedTo(peer: bigint): boolean {
-    return this.network.connectedSinceMs(peer) !== undefined;
-  }
-
-  compactionFinished(): Promise<void> {
-    return this.state.store.compactionFinished();
-  }
-
-  openView() {
-    return { metadata: this.state.position, state: this.state.openView() };
   }
 
   /**
@@ -535,11 +405,11 @@ export class MemberNode implements ServerNode {
       readIndexesSlow: this.reads.slowTotal,
       leaderChanges: this.#leaderChanges,
       slowApplies: this.applier.slowTotal,
-      leasesGranted: this.leaseManager.grantedTotal,
-      leasesRenewed: this.leaseManager.renewedTotal,
-      leasesRevoked: this.leaseManager.revokedTotal,
-      leasesExpired: this.leaseManager.expiredTotal,
-      learnersPromoted: this.memberChanges.promotedTotal,
+      leasesGranted: this.leases.grantedTotal,
+      leasesRenewed: this.leases.renewedTotal,
+      leasesRevoked: this.leases.revokedTotal,
+      leasesExpired: this.leases.expiredTotal,
+      learnersPromoted: this.members.promotedTotal,
       isDefragmenting: this.#defragmentations > 0,
       isInstallingSnapshot: this.raftLoop.isInstalling,
     };
@@ -639,7 +509,7 @@ export class MemberNode implements ServerNode {
    */
   emptyEntryApplied(entry: Entry): void {
     if (entry.term !== this.raft.term) return;
-    if (this.raft.isLeader) this.leaseManager.promote(entry.term);
+    if (this.raft.isLeader) this.leases.promote(entry.term);
     this.#requeueFromEarlierTerms();
   }
 
@@ -674,7 +544,7 @@ export class MemberNode implements ServerNode {
   /** Called when this member's Raft role or its leader has changed. */
   leaderChanged(): void {
     // Lease deadlines that were kept in memory are void even if this member wins the next election.
-    if (!this.raft.isLeader) this.leaseManager.demote();
+    if (!this.raft.isLeader) this.leases.demote();
     if (this.raft.leader === this.#leaderId) return;
     this.#leaderId = this.raft.leader;
     if (this.#leaderId === 0n) this.log.info("lost the leader");

@@ -4,10 +4,15 @@
  */
 
 import { RequestError } from "../../lib/errors.ts";
+import { limits } from "../../lib/limits.ts";
+import type { Logger } from "../../lib/logger.ts";
 import { memberItself } from "../auth/index.ts";
-import { role } from "../raft/index.ts";
+import { type HardState, RawNode, role } from "../raft/index.ts";
 import type { MemberNode } from "./node.ts";
 
+const APPLY_BYTES_MAX = 1_048_576;
+const APPEND_BYTES_MAX = 1_048_576;
+const INFLIGHT_BYTES_MAX = 64 * 1_048_576;
 /** Term of the entries that bootstrap a cluster. Every election has a later term. */
 const BOOTSTRAP_TERM = 1;
 /**
@@ -23,6 +28,28 @@ const TICKS_LEFT_AT_START = 2;
  */
 export function isPristineRaftState(hasSnapshot: boolean, term: number): boolean {
   return !hasSnapshot && term <= BOOTSTRAP_TERM;
+}
+
+/** Creates Raft at the position that the member has recovered. */
+export function createRaft(node: MemberNode, hardState: HardState, log: Logger): RawNode {
+  const { index: appliedIndex, confState } = node.state.position;
+  return new RawNode({
+    id: node.memberId,
+    electionTicks: node.electionTicks,
+    stableLog: node.stableLog,
+    // The disk engine may have applied entries beyond the last commit index that reached the WAL.
+    hardState: { ...hardState, commit: Math.max(hardState.commit, appliedIndex) },
+    confState,
+    applied: appliedIndex,
+    applyBytesMax: APPLY_BYTES_MAX,
+    uncommittedBytesMax: limits.proposalBytesInFlightMax,
+    maxSizePerMessage: node.settings.appendBytesMax ?? APPEND_BYTES_MAX,
+    inflightBytesMax: INFLIGHT_BYTES_MAX,
+    preVote: node.settings.isPreVote,
+    checkQuorum: true,
+    prng: node.prng,
+    log,
+  });
 }
 
 /** Resolves once there is a leader and this member has applied everything that is committed. */

@@ -32,7 +32,7 @@ import {
 import { type Config, clientUrlsOf, type ListenAddress } from "../config/index.ts";
 import { AuditLog } from "../logging/index.ts";
 import type { ServerMetrics } from "../metrics/index.ts";
-import type { ServerNode } from "../node/index.ts";
+import type { MemberNode } from "../node/index.ts";
 import { readJwtKeys } from "../secrets/index.ts";
 import type { Tracing } from "../tracing/index.ts";
 import { HttpHandlers, type HttpHandlersOptions, type HttpSurface } from "./http-handlers.ts";
@@ -63,7 +63,7 @@ export interface Listeners {
 }
 
 export interface ListenersOptions {
-  readonly node: ServerNode;
+  readonly node: MemberNode;
   readonly config: Config;
   readonly metrics: ServerMetrics;
   readonly tls: TlsSource | undefined;

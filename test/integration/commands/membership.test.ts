@@ -105,8 +105,8 @@ describe("The CLI commands for membership and leadership", function () {
   it("replace a member even if the response to the promotion is lost", async () => {
     await startWithMemberNine();
     const { node, members } = fake;
-    const promote = node.memberPromote.bind(node);
-    node.memberPromote = async (id) => {
+    const promote = node.members.promote.bind(node);
+    node.members.promote = async (id) => {
       const isLearner = members.list.find((member) => member.id === id)?.isLearner === true;
       if (!isLearner) throw new RequestError("memberNotLearner");
       await promote(id);

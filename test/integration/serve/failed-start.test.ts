@@ -242,8 +242,8 @@ describe("A start that fails", function () {
       ignoreLease: false,
     };
     for (let i = 1; i < REVISION; i++)
-      await first.node.propose({ kind: "put", request: { ...request, key: fromUtf8(`key${i}`) } });
-    await first.node.memberAdd([url(1)], true);
+      await first.node.proposer.propose({ kind: "put", request: { ...request, key: fromUtf8(`key${i}`) } });
+    await first.node.members.add([url(1)], true);
     await first.close();
     // A member takes a snapshot of a short log only after it has replayed that log at its start.
     fs.rmSync(database, { recursive: true, force: true });
@@ -367,7 +367,7 @@ describe("A start that fails", function () {
           message: /--auto-tls/,
         });
         const server = await start(engine);
-        const memberCount = server.node.members().length;
+        const memberCount = server.node.state.membership.list().length;
         await server.close();
         assert.equal(memberCount, 2);
       });

@@ -203,8 +203,8 @@ export const nodeMutants: readonly Mutant[] = [
     number: 134,
     rule: "a deposed leader stops tracking lease deadlines",
     file: "node.ts",
-    from: "if (!this.raft.isLeader) this.leaseManager.demote();",
-    to: "if (this.isEnded) this.leaseManager.demote();",
+    from: "if (!this.raft.isLeader) this.leases.demote();",
+    to: "if (this.isEnded) this.leases.demote();",
     tests: scriptedPeerTests,
   },
   {

@@ -27,7 +27,10 @@ export const injectedBugs: readonly InjectedBug[] = [
   { name: "acknowledge before the write is durable", seams: { log: (log) => new EarlyAckLog(log) } },
   {
     name: "serve a read without ReadIndex",
-    seams: { client: (node) => withChanges(node, { readBarrier: async () => {} }) },
+    seams: {
+      client: (node) =>
+        withMethods(node, { reads: withMethods(node.reads, { waitForReadIndex: async () => {} }) }),
+    },
   },
   {
     name: "apply twice",
@@ -68,7 +71,9 @@ export const injectedBugs: readonly InjectedBug[] = [
   { name: "expire leases early on a new leader", seams: { lessor: () => new EarlyExpiryLessor() } },
   {
     name: "acknowledge a lease renewal without performing it",
-    seams: { client: (node) => withChanges(node, { leaseRenew: async () => 5 }) },
+    seams: {
+      client: (node) => withMethods(node, { leases: withMethods(node.leases, { renew: async () => 5 }) }),
+    },
   },
   {
     name: "acknowledge a write that was not proposed",
@@ -92,28 +97,18 @@ export const injectedBugs: readonly InjectedBug[] = [
   },
 ];
 
-/** Returns a proxy of the member with some methods replaced. */
-function withChanges(node: ClientSide, changes: Partial<ClientSide>): ClientSide {
-  return new Proxy(node, {
-    get(target, name) {
-      const changed = Reflect.get(changes, name);
-      if (changed !== undefined) return changed;
-      const value = Reflect.get(target, name);
-      return typeof value === "function" ? value.bind(target) : value;
-    },
-  });
-}
-
 function withForgottenWrites(node: ClientSide): ClientSide {
   let writes = 0;
-  const propose = async (command: Parameters<ClientSide["propose"]>[0]): Promise<unknown> => {
-    const result: unknown = await node.propose(command as never);
+  const propose = async (command: Parameters<ClientSide["proposer"]["propose"]>[0]): Promise<unknown> => {
+    const result: unknown = await node.proposer.propose(command as never);
     if (command.kind !== "txn" || ++writes % 40 !== 0) return result;
     // Report a revision that this write did not create.
     const { header } = result as { header: { revision: number } };
     return { ...(result as object), header: { ...header, revision: header.revision + 1 } };
   };
-  return withChanges(node, { propose: propose as ClientSide["propose"] });
+  return withMethods(node, {
+    proposer: withMethods(node.proposer, { propose: propose as ClientSide["proposer"]["propose"] }),
+  });
 }
 
 function withEagerProgress(node: ClientSide): ClientSide {
@@ -134,7 +129,7 @@ function withEagerProgress(node: ClientSide): ClientSide {
       },
     });
   };
-  return withChanges(node, { watchHub: { openStream } });
+  return withMethods(node, { watchHub: withMethods(node.watchHub, { openStream }) });
 }
 
 function withLateWatch(node: ClientSide): ClientSide {
@@ -147,9 +142,10 @@ function withLateWatch(node: ClientSide): ClientSide {
       },
     });
   };
-  return withChanges(node, { watchHub: { openStream } });
+  return withMethods(node, { watchHub: withMethods(node.watchHub, { openStream }) });
 }
 
+/** Returns a proxy of `target` with some methods or properties replaced. */
 function withMethods<T extends object>(target: T, changes: Partial<T>): T {
   return new Proxy(target, {
     get(object, name) {

@@ -156,7 +156,7 @@ export class Nemesis {
         const others = running.filter((other) => other !== member);
         if (others.length === 0) return;
         const target = random.pick(others).id;
-        void this.#request(member, "leader moves", (node) => node.moveLeader(target));
+        void this.#request(member, "leader moves", (node) => node.leaderTransfer.transferTo(target));
         return;
       }
     }
@@ -243,7 +243,7 @@ export class Nemesis {
   #changeMembership(member: FullMember): void {
     // Removing a member while another one is out of service could cost the cluster its quorum.
     if (this.#simulation.operator.isBusy) return;
-    const members = member.node?.members() ?? [];
+    const members = member.node?.state.membership.list() ?? [];
     const learners = members.filter(({ isLearner }) => isLearner);
     const voters = members.filter(({ isLearner }) => !isLearner);
     const random = this.#random;
@@ -252,7 +252,7 @@ export class Nemesis {
       const id = this.#simulation.cluster.takeId();
       const isLearner = random.chance(0.6);
       void this.#request(member, "members added", async (node) => {
-        const added = await node.memberAdd([peerUrlOf(id)], isLearner);
+        const added = await node.members.add([peerUrlOf(id)], isLearner);
         if (this.#simulation.isHealed) return;
         // Simulate a mistyped peer URL. A single-member cluster must stay available although the new member
         // never starts.
@@ -271,37 +271,37 @@ export class Nemesis {
       });
     } else if (draw === 1 && learners.length > 0) {
       const { id } = random.pick(learners);
-      void this.#request(member, "learners promoted", (node) => node.memberPromote(id));
+      void this.#request(member, "learners promoted", (node) => node.members.promote(id));
     } else if (draw === 2 && voters.length > 0) {
       // This may pick the last voter, whose removal must be rejected.
       const { id } = random.pick(voters);
-      void this.#request(member, "members removed", (node) => node.memberRemove(id));
+      void this.#request(member, "members removed", (node) => node.members.remove(id));
     } else if (draw === 3 && learners.length > 0) {
       const { id } = random.pick(learners);
-      void this.#request(member, "members removed", (node) => node.memberRemove(id));
+      void this.#request(member, "members removed", (node) => node.members.remove(id));
     }
   }
 
   /** Takes the next step of a rolling replacement: the newest member takes over leadership, the oldest leaves, one joins. */
   #continueReplacement(member: FullMember): void {
     const { operator, cluster, settings } = this.#simulation;
-    const members = member.node?.members() ?? [];
+    const members = member.node?.state.membership.list() ?? [];
     const isServing = (id: bigint): boolean => cluster.host(id)?.member?.client !== undefined;
     const [oldest, newest] = [members[0], members.at(-1)];
     if (operator.isBusy || operator.changesInFlight > 0 || oldest === undefined || newest === undefined)
       return;
     if (!members.every(({ id }) => isServing(id))) return;
     if (newest.isLearner) {
-      void this.#request(member, "learners promoted", (node) => node.memberPromote(newest.id));
+      void this.#request(member, "learners promoted", (node) => node.members.promote(newest.id));
     } else if (member.node?.leaderId !== newest.id) {
       const leader = cluster.host(member.node?.leaderId ?? 0n)?.member ?? member;
-      void this.#request(leader, "leader moves", (node) => node.moveLeader(newest.id));
+      void this.#request(leader, "leader moves", (node) => node.leaderTransfer.transferTo(newest.id));
     } else if (members.length > settings.members) {
-      void this.#request(member, "members removed", (node) => node.memberRemove(oldest.id));
+      void this.#request(member, "members removed", (node) => node.members.remove(oldest.id));
     } else {
       void this.#request(member, "members added", async (node) => {
         const id = cluster.takeId();
-        const added = await node.memberAdd([peerUrlOf(id)], true);
+        const added = await node.members.add([peerUrlOf(id)], true);
         const ids = added.members.map((each) => each.id);
         if (!this.#simulation.isHealed) cluster.add(flagsOf(id, ids, "existing"));
       });

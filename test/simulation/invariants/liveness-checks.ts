@@ -40,7 +40,7 @@ export class LivenessChecks {
 
   async run(members: readonly FullMember[]): Promise<void> {
     const learners = new Set(
-      members[0]?.node?.members().flatMap(({ id, isLearner }) => (isLearner ? [id] : [])),
+      members[0]?.node?.state.membership.list().flatMap(({ id, isLearner }) => (isLearner ? [id] : [])),
     );
     const voters = members.filter(({ id, client }) => client !== undefined && !learners.has(id));
     await this.#renewWhileLeaderMoves(voters);
@@ -60,7 +60,7 @@ export class LivenessChecks {
     const grant = (_: unknown, i: number) =>
       transport.call(
         leader,
-        (node) => node.leaseGrant(LEASE_FIRST + BigInt(i), LEASE_SECONDS),
+        (node) => node.leases.grant(LEASE_FIRST + BigInt(i), LEASE_SECONDS),
         CALL_TIMEOUT_MS,
       );
     const grants = await Promise.all(voters.map(grant));
@@ -71,8 +71,9 @@ export class LivenessChecks {
       transport.call(
         member,
         (node) => {
-          if (member === leader && next !== undefined) node.moveLeader(next.id).catch(() => {});
-          return node.leaseRenew(LEASE_FIRST + BigInt(i));
+          if (member === leader && next !== undefined)
+            node.leaderTransfer.transferTo(next.id).catch(() => {});
+          return node.leases.renew(LEASE_FIRST + BigInt(i));
         },
         CALL_TIMEOUT_MS,
       );

@@ -141,7 +141,7 @@ export class Cluster {
   namedIds(): bigint[] {
     const running = this.members().filter((member) => member.node !== undefined);
     const newest = running.sort((left, right) => right.node!.appliedIndex - left.node!.appliedIndex)[0];
-    return newest?.node?.members().map((member) => member.id) ?? [];
+    return newest?.node?.state.membership.list().map((member) => member.id) ?? [];
   }
 
   /** Adds and starts a member with an empty disk. */
@@ -458,7 +458,9 @@ export class Cluster {
         const { node, process } = member;
         const state = process.isKilled ? "down" : process.isPaused ? "paused" : "up";
         if (node === undefined) return `  member ${id}: ${state}, reading its disk`;
-        const members = node.members().map((other) => `${other.id}${other.isLearner ? "l" : ""}`);
+        const members = node.state.membership
+          .list()
+          .map((other) => `${other.id}${other.isLearner ? "l" : ""}`);
         return (
           `  member ${id}: ${state}, leader ${node.leaderId} in term ${node.term}, committed ${node.raftIndex}, ` +
           `applied ${node.appliedIndex}, members ${members}, ${member.client === undefined ? "not serving" : "serving"}`

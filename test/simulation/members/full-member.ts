@@ -266,12 +266,12 @@ export class FullMember {
     const plainNetwork = network.connect(
       identity.memberId,
       process,
-      (peer) => node?.isRemoved(peer) ?? false,
+      (peer) => node?.state.membership.isRemoved(peer) ?? false,
       { versionKnown, clusterVersion: () => state.clusterVersion },
       {
         url: flags.self.peerUrls[0]!,
         clusterId: identity.clusterId,
-        members: () => node?.members() ?? [],
+        members: () => node?.state.membership.list() ?? [],
         identityInfo,
         hasLeaderContact: () => node?.hasLeaderContact ?? false,
       },
@@ -452,7 +452,8 @@ export class FullMember {
     );
   }
 
-  #checkVoters({ voters }: MemberNode): void {
+  #checkVoters({ raft }: MemberNode): void {
+    const { voters } = raft.confState;
     const sorted = (ids: readonly bigint[]): string => ids.map(String).sort().join();
     const known = this.#voters().incoming;
     if (sorted(voters) === sorted(known)) return;
@@ -463,7 +464,7 @@ export class FullMember {
   }
 
   #voters(): Voters {
-    const voters = this.node?.members().filter(({ isLearner }) => !isLearner) ?? [];
+    const voters = this.node?.state.membership.list().filter(({ isLearner }) => !isLearner) ?? [];
     return { incoming: voters.map((member) => member.id), outgoing: [] };
   }
 

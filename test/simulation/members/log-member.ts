@@ -49,7 +49,7 @@ export function applyingNode(
     forwarded: { take: () => undefined },
     raft: { applyConfChange: () => state.position.confState },
     reads: { completeRoundIfApplied: none },
-    leaseManager: { grantApplied: none, revokeApplied: none },
+    leases: { grantApplied: none, revokeApplied: none },
     membersChanged: none,
     emptyEntryApplied: none,
     ...parts,

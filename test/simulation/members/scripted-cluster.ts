@@ -381,8 +381,8 @@ export class ScriptedCluster {
       status: () => {
         const { node } = member;
         return {
-          members: () => node.members(),
-          isRemoved: (peer) => node.isRemoved(peer),
+          members: () => node.state.membership.list(),
+          isRemoved: (peer) => node.state.membership.isRemoved(peer),
           identityInfo: node.identityInfo,
           clusterVersion: node.clusterVersion,
           isHealthy: true,
@@ -456,7 +456,10 @@ export class ScriptedCluster {
 
 export function put({ node }: ScriptedMember, key: string, value = "v") {
   const request = { lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
-  return node.propose({ kind: "put", request: { ...request, key: fromUtf8(key), value: fromUtf8(value) } });
+  return node.proposer.propose({
+    kind: "put",
+    request: { ...request, key: fromUtf8(key), value: fromUtf8(value) },
+  });
 }
 
 /** Returns the member's local key-value pairs in the range ["a", "z"). */

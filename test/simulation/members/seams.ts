@@ -6,32 +6,27 @@ import type { Lessor } from "../../../src/server/lease/index.ts";
 import type { CommitListener } from "../../../src/server/mvcc/index.ts";
 import type {
   IdentityInfo,
+  MemberNode,
   MemberWal,
   PeerNetwork,
   RecoveredState,
-  ServerNode,
 } from "../../../src/server/node/index.ts";
 import type { FetchMembers } from "../../../src/server/peer/index.ts";
 import type { StateMachine } from "../../../src/server/state/index.ts";
 
 /** The part of a member's API that simulated clients use. */
 export type ClientSide = Pick<
-  ServerNode,
-  | "propose"
-  | "readBarrier"
-  | "kv"
-  | "watchHub"
-  | "leaseGrant"
-  | "leaseRenew"
-  | "leaseTimeToLive"
-  | "memberAdd"
-  | "memberRemove"
-  | "memberPromote"
-  | "memberUpdate"
-  | "moveLeader"
+  MemberNode,
   | "memberId"
   | "leaderId"
+  | "state"
+  | "kv"
+  | "watchHub"
+  | "proposer"
+  | "reads"
+  | "leases"
   | "members"
+  | "leaderTransfer"
 >;
 
 /**

@@ -13,7 +13,7 @@ async function setUp() {
 }
 
 const put = (node: MemberNode, call: ClientCall) =>
-  node.propose<"put">({ kind: "put", request: putRequest("key", "old") }, undefined, call);
+  node.proposer.propose<"put">({ kind: "put", request: putRequest("key", "old") }, undefined, call);
 const timesOut = (write: Promise<unknown>) => assert.rejects(write, { code: "timeout" });
 
 describe("A write whose client has cancelled or timed out", () => {
@@ -25,10 +25,10 @@ describe("A write whose client has cancelled or timed out", () => {
     const { raftIndex } = leader.node;
     const writes = [
       put(node, call),
-      node.leaseGrant(7n, 60, undefined, call),
-      node.memberAdd([urlOf(4n)], true, call),
-      node.memberUpdate(leader.id, [urlOf(5n)], call),
-      node.memberRemove(follower.id, call),
+      node.leases.grant(7n, 60, undefined, call),
+      node.members.add([urlOf(4n)], true, call),
+      node.members.update(leader.id, [urlOf(5n)], call),
+      node.members.remove(follower.id, call),
     ].map(timesOut);
     await cluster.pass(10);
     call.isAbandoned = true;
@@ -48,7 +48,7 @@ describe("A write whose client has cancelled or timed out", () => {
       call.isAbandoned = true;
       cluster.passes = () => true;
       if (isLeaderReplaced) {
-        leader.node.moveLeader(follower.id).catch(() => {});
+        leader.node.leaderTransfer.transferTo(follower.id).catch(() => {});
         await cluster.until(() => follower.isLeader);
       }
       await cluster.settle(write);

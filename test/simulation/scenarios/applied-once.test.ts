@@ -32,7 +32,7 @@ describe("A snapshot that starts during a large range deletion", () => {
     assert.ok(isPaused);
     member.pause();
     const last = put(leader, "b", "v".repeat(1_200_000));
-    const deletion = leader.node.propose({
+    const deletion = leader.node.proposer.propose({
       kind: "deleteRange",
       request: { key: fromUtf8("a"), rangeEnd: fromUtf8("b"), prevKv: false },
     });
@@ -68,7 +68,7 @@ describe("A snapshot that starts during a large range deletion", () => {
     const behind = cluster.followers[0] as ScriptedMember;
     cluster.passes = (from, to) => from !== behind.id && to !== behind.id;
     for (let i = 0; i < 300; i++) await cluster.settle(put(leader, `a${1000 + i}`));
-    const deletion = leader.node.propose({
+    const deletion = leader.node.proposer.propose({
       kind: "deleteRange",
       request: { key: fromUtf8("a"), rangeEnd: fromUtf8("b"), prevKv: false },
     });
@@ -113,7 +113,7 @@ describe("A member that restarts twice after its wall clock was set back", () =>
     await cluster.until(() => member.isServing);
     await cluster.pass(3_000);
     if (member.isLeader) {
-      member.node.moveLeader(other.id).catch(() => {});
+      member.node.leaderTransfer.transferTo(other.id).catch(() => {});
       await cluster.until(() => other.isLeader);
       await cluster.pass(300);
     }
@@ -179,7 +179,7 @@ describe("A write that never reached the old leader", () => {
       cluster.passes = (from, to) => from !== origin.id && to !== origin.id;
       const write = put(origin, "a");
       await cluster.pass(5);
-      leader.node.moveLeader(next.id).catch(() => {});
+      leader.node.leaderTransfer.transferTo(next.id).catch(() => {});
       await cluster.until(() => next.isLeader);
       await cluster.pass(100);
       await cluster.settle(Promise.all(Array.from({ length: 300 }, (_, i) => put(next, `b${i}`))));

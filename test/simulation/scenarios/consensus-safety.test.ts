@@ -42,7 +42,7 @@ describe("A Raft term", () => {
     await cluster.pass(300);
     cluster.passes = (from, to, { type }) =>
       !(from === next.id && to === old.id && (type === messageType.app || type === messageType.heartbeat));
-    old.node.moveLeader(next.id).catch(() => {});
+    old.node.leaderTransfer.transferTo(next.id).catch(() => {});
     for (let passedMs = 0; passedMs < 500 && !next.isLeader; passedMs++) await cluster.pass(1);
     if (next.isLeader) put(next, "x", "first life").catch(() => {});
     await cluster.pass(20);
@@ -112,7 +112,7 @@ describe("A snapshot from the leader", () => {
       await cluster.begin();
       const behind = cluster.member(3n);
       if (behind.isLeader) {
-        behind.node.moveLeader(1n).catch(() => {});
+        behind.node.leaderTransfer.transferTo(1n).catch(() => {});
         await cluster.until(() => cluster.member(1n).isLeader);
         await cluster.pass(500);
       }
@@ -124,9 +124,9 @@ describe("A snapshot from the leader", () => {
       const from = behind.node.appliedIndex;
       cluster.passes = (sender, to) => sender !== behind.id && to !== behind.id;
       // A membership change is applied only once its commit index is durable, so later entries wait too.
-      await cluster.settle(leader.node.memberAdd([urlOf(4n)], true));
+      await cluster.settle(leader.node.members.add([urlOf(4n)], true));
       for (const key of ["a", "b", "c"]) await cluster.settle(put(leader, key));
-      await cluster.settle(leader.node.memberAdd([urlOf(5n)], true));
+      await cluster.settle(leader.node.members.add([urlOf(5n)], true));
       await cluster.settle(put(leader, "last"));
       await cluster.pass(20);
 
@@ -178,7 +178,7 @@ describe("The last voter", () => {
   it("cannot be removed, and keeps serving after the attempt", async () => {
     const cluster = new ScriptedCluster([1n]);
     await cluster.begin();
-    await assert.rejects(cluster.settle(cluster.leader.node.memberRemove(1n)), (error: RequestError) => {
+    await assert.rejects(cluster.settle(cluster.leader.node.members.remove(1n)), (error: RequestError) => {
       assert.equal(error.code, "memberNotEnoughStarted");
       return true;
     });
@@ -200,8 +200,8 @@ describe("The last voter", () => {
       isCut ||= entries.length > 0;
       return !wasCut;
     };
-    await cluster.settle(leader.node.memberRemove(other.id));
-    other.node.memberRemove(leader.id).catch(() => {});
+    await cluster.settle(leader.node.members.remove(other.id));
+    other.node.members.remove(leader.id).catch(() => {});
     await cluster.pass(3_000);
     await cluster.settle(put(leader, "still"));
     assert.deepEqual(leader.failures, []);
@@ -210,7 +210,7 @@ describe("The last voter", () => {
     await cluster.until(() => leader.isServing);
     assert.deepEqual(leader.failures, []);
     assert.deepEqual(
-      leader.node.members().map(({ id }) => id),
+      leader.node.state.membership.list().map(({ id }) => id),
       [leader.id],
     );
   });
@@ -227,17 +227,17 @@ describe("A membership change while another is in progress", () => {
       const { node } = origin === "leader" ? leader : follower;
       // Block replication, so that the first change cannot complete.
       cluster.passes = (_from, _to, { entries }) => entries.length === 0;
-      leader.node.memberAdd([urlOf(4n)], true).catch(() => {});
+      leader.node.members.add([urlOf(4n)], true).catch(() => {});
       await cluster.pass(5);
       const fromMs = cluster.clock.nowMs();
-      await assert.rejects(cluster.settle(node.memberAdd([urlOf(5n)], true)), {
+      await assert.rejects(cluster.settle(node.members.add([urlOf(5n)], true)), {
         code: "memberChangeUnderWay",
       });
       assert.ok(cluster.clock.nowMs() - fromMs < 100);
       cluster.passes = () => true;
-      await cluster.until(() => leader.node.members().length === 4);
-      await cluster.settle(node.memberAdd([urlOf(5n)], true));
-      assert.equal(leader.node.members().length, 5);
+      await cluster.until(() => leader.node.state.membership.list().length === 4);
+      await cluster.settle(node.members.add([urlOf(5n)], true));
+      assert.equal(leader.node.state.membership.list().length, 5);
     });
   }
 });

@@ -17,14 +17,14 @@ describe("A member that receives a snapshot while it is still applying older mem
       },
     }));
     await cluster.begin();
-    if (cluster.leader.id !== 1n) await cluster.settle(cluster.leader.node.moveLeader(1n));
+    if (cluster.leader.id !== 1n) await cluster.settle(cluster.leader.node.leaderTransfer.transferTo(1n));
     const leader = cluster.member(1n);
     const slow = cluster.member(SLOW);
     const cutOff = (from: bigint, to: bigint): boolean => from !== SLOW && to !== SLOW;
 
     cluster.passes = cutOff;
     for (const id of [4n, 5n]) {
-      await cluster.settle(leader.node.memberAdd([urlOf(id)], true));
+      await cluster.settle(leader.node.members.add([urlOf(id)], true));
       await cluster.start(id);
       await cluster.until(() => cluster.member(id).isServing);
     }
@@ -38,7 +38,7 @@ describe("A member that receives a snapshot while it is still applying older mem
     await cluster.pass(50);
 
     cluster.passes = cutOff;
-    for (const id of [4n, 5n]) await cluster.settle(leader.node.memberPromote(id));
+    for (const id of [4n, 5n]) await cluster.settle(leader.node.members.promote(id));
     for (let i = 0; i < 300; i++) await cluster.settle(put(leader, `k${i}`, "x".repeat(200)));
     cluster.passes = () => true;
     await cluster.until(() => slow.node.raftIndex > changesEnd + 200);
@@ -46,7 +46,7 @@ describe("A member that receives a snapshot while it is still applying older mem
     release();
     await cluster.until(() => slow.node.appliedIndex >= leader.node.appliedIndex);
 
-    assert.deepEqual([...slow.node.voters].sort(), [1n, 2n, 3n, 4n, 5n]);
+    assert.deepEqual([...slow.node.raft.confState.voters].sort(), [1n, 2n, 3n, 4n, 5n]);
     assert.deepEqual([...slow.state.position.confState.voters].sort(), [1n, 2n, 3n, 4n, 5n]);
   });
 });

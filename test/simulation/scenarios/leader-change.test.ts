@@ -61,7 +61,7 @@ describe("A forwarded write whose leader crashes", () => {
     assert.notEqual(origin.node.leaderId, leader.id);
     await cluster.settle(put(other, "b"));
     // Move leadership away from the originating member, which would recognize its own completed write.
-    origin.node.moveLeader(other.id).catch(() => {});
+    origin.node.leaderTransfer.transferTo(other.id).catch(() => {});
     await cluster.until(() => other.isLeader);
     await cluster.pass(300);
     // The old leader first learns of the new leader, and then forwards the queued proposal to it.
@@ -79,7 +79,7 @@ describe("A write that a follower forwards while the leader does not change", ()
   it("is applied once within two election timeouts if it is sent during a leadership transfer that fails", async () => {
     const { cluster, leader, origin, other } = await setUp();
     cluster.passes = (_from, _to, { type }) => type !== messageType.timeoutNow;
-    const transfer = leader.node.moveLeader(other.id).catch((error: Error) => error.message);
+    const transfer = leader.node.leaderTransfer.transferTo(other.id).catch((error: Error) => error.message);
     await cluster.pass(5);
     const fromMs = cluster.clock.nowMs();
     await cluster.settle(Promise.all(["a", "b", "c"].map((key) => put(origin, key))));
@@ -188,7 +188,7 @@ describe("A membership change forwarded to a leader whose disk then fails", () =
   it('fails with a timeout, not with a "change already in progress" error', async () => {
     const { cluster, leader, origin } = await setUp();
     leader.holdDisk();
-    const added = origin.node.memberAdd([urlOf(4n)], true).then(
+    const added = origin.node.members.add([urlOf(4n)], true).then(
       () => "done",
       (error: Error) => error.message,
     );
@@ -197,7 +197,7 @@ describe("A membership change forwarded to a leader whose disk then fails", () =
     await cluster.pass(10);
     cluster.kill(leader.id, "clean");
     assert.match(await cluster.settle(added), /request timed out/);
-    await cluster.until(() => origin.node.members().length === 4);
+    await cluster.until(() => origin.node.state.membership.list().length === 4);
   });
 });
 
@@ -209,7 +209,7 @@ describe("Removing the leader", () => {
     cluster.passes = (from, to, { type, commit }) =>
       type === messageType.appResp ? to === leader.id : from !== leader.id || commit <= raftIndex;
     put(leader, "a").catch(() => {});
-    const removal = origin.node.memberRemove(leader.id);
+    const removal = origin.node.members.remove(leader.id);
     removal.catch(() => {});
     await cluster.until(() => origin.node.leaderId !== leader.id && origin.node.leaderId !== 0n);
     await cluster.pass(200);

@@ -9,11 +9,11 @@ describe("Renewing a revoked lease", () => {
     await cluster.begin();
     const { leader } = cluster;
     const [follower] = cluster.followers as [ScriptedMember];
-    await cluster.settle(leader.node.leaseGrant(7n, 60));
-    assert.equal(await cluster.settle(leader.node.leaseRenew(7n)), 60);
+    await cluster.settle(leader.node.leases.grant(7n, 60));
+    assert.equal(await cluster.settle(leader.node.leases.renew(7n)), 60);
     leader.holdDisk();
-    await cluster.settle(follower.node.propose({ kind: "leaseRevoke", request: { id: 7n } }));
-    const renewal = leader.node.leaseRenew(7n);
+    await cluster.settle(follower.node.proposer.propose({ kind: "leaseRevoke", request: { id: 7n } }));
+    const renewal = leader.node.leases.renew(7n);
     await cluster.pass(100);
     leader.releaseDisk();
     const ttl = await cluster.settle(renewal);
@@ -26,12 +26,12 @@ describe("A lease that reuses the id of an expired lease", () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n]);
     await cluster.begin();
     const { leader, followers } = cluster;
-    await cluster.settle(leader.node.leaseGrant(7n, 2));
+    await cluster.settle(leader.node.leases.grant(7n, 2));
     for (const follower of followers) follower.holdDisk();
     // The revocation is proposed after 2 s, times out 7 s later, and would be proposed again after another 7
     // s.
     await cluster.pass(13_000);
-    const grant = leader.node.leaseGrant(7n, 60);
+    const grant = leader.node.leases.grant(7n, 60);
     await cluster.pass(5_000);
     for (const follower of followers) follower.releaseDisk();
     await cluster.settle(grant);
@@ -51,11 +51,11 @@ for (const hasDatabase of [false, true]) {
       await cluster.begin();
       const { leader } = cluster;
       const [follower] = cluster.followers as [ScriptedMember];
-      await cluster.settle(follower.node.leaseGrant(7n, ttls.old));
+      await cluster.settle(follower.node.leases.grant(7n, ttls.old));
       await cluster.pass(delayMs);
       leader.holdDisk();
-      await cluster.settle(follower.node.propose({ kind: "leaseRevoke", request: { id: 7n } }));
-      await cluster.settle(follower.node.leaseGrant(7n, ttls.new));
+      await cluster.settle(follower.node.proposer.propose({ kind: "leaseRevoke", request: { id: 7n } }));
+      await cluster.settle(follower.node.leases.grant(7n, ttls.new));
       return { cluster, leader, follower };
     }
 
@@ -74,8 +74,8 @@ for (const hasDatabase of [false, true]) {
       const { cluster, leader, follower } = await regranted({ old: 5, new: 600 }, 1_900);
       await cluster.pass(800);
       leader.releaseDisk();
-      await cluster.settle(leader.node.moveLeader(follower.id));
-      const { ttl } = await cluster.settle(follower.node.leaseTimeToLive(7n, false));
+      await cluster.settle(leader.node.leaderTransfer.transferTo(follower.id));
+      const { ttl } = await cluster.settle(follower.node.leases.timeToLive(7n, false));
       assert.ok(ttl > 590, `${ttl} s remain of 600 s`);
     });
 
@@ -86,7 +86,7 @@ for (const hasDatabase of [false, true]) {
       it(`is renewed with its own TTL if the old lease ${condition}`, async () => {
         const { cluster, leader, follower } = await regranted(ttls, 1_900);
         await cluster.pass(200);
-        const renewal = follower.node.leaseRenew(7n);
+        const renewal = follower.node.leases.renew(7n);
         await cluster.pass(100);
         leader.releaseDisk();
         assert.equal(await cluster.settle(renewal), ttls.new);
@@ -100,12 +100,12 @@ describe("An expired lease", () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n]);
     await cluster.begin();
     const { node } = cluster.leader;
-    await cluster.settle(node.leaseGrant(7n, 2));
+    await cluster.settle(node.leases.grant(7n, 2));
     await cluster.pass(1_900);
     let isGranted = false;
     const grant = async (): Promise<void> => {
       while (!isGranted)
-        await node.leaseGrant(7n, 60).then(
+        await node.leases.grant(7n, 60).then(
           () => (isGranted = true),
           () => {},
         );
@@ -123,8 +123,8 @@ async function setUp() {
   const old = cluster.leader;
   const [next] = cluster.followers as [ScriptedMember];
   await cluster.pass(100_000);
-  old.node.moveLeader(next.id).catch(() => {});
-  const grant = old.node.leaseGrant(7n, TTL);
+  old.node.leaderTransfer.transferTo(next.id).catch(() => {});
+  const grant = old.node.leases.grant(7n, TTL);
   await cluster.until(() => next.isLeader);
   return { cluster, next, grant };
 }
@@ -133,7 +133,7 @@ describe("A lease that is granted during a leader change", () => {
   it("has no more than the requested TTL", async () => {
     const { cluster, next, grant } = await setUp();
     await cluster.settle(grant);
-    const { ttl } = await cluster.settle(next.node.leaseTimeToLive(7n, false));
+    const { ttl } = await cluster.settle(next.node.leases.timeToLive(7n, false));
     assert.ok(ttl <= TTL, `${ttl} s remain of ${TTL} s`);
   });
 
@@ -143,21 +143,21 @@ describe("A lease that is granted during a leader change", () => {
     const old = cluster.leader;
     const [next, third] = cluster.followers as [ScriptedMember, ScriptedMember];
     await cluster.pass(100_000);
-    old.node.moveLeader(next.id).catch(() => {});
-    const grant = old.node.leaseGrant(7n, TTL);
+    old.node.leaderTransfer.transferTo(next.id).catch(() => {});
+    const grant = old.node.leases.grant(7n, TTL);
     cluster.clock.runDeferred();
     // The old leader pauses for two seconds, during which the new leader grants a lease.
     old.pause();
     await cluster.until(() => next.isLeader);
     await cluster.pass(1_000);
-    await cluster.settle(next.node.leaseGrant(8n, 60));
+    await cluster.settle(next.node.leases.grant(8n, 60));
     await cluster.pass(1_000);
     old.resume();
     await cluster.settle(grant);
-    next.node.moveLeader(third.id).catch(() => {});
+    next.node.leaderTransfer.transferTo(third.id).catch(() => {});
     await cluster.until(() => third.isLeader);
     await cluster.pass(3_000);
-    const { ttl } = await cluster.settle(third.node.leaseTimeToLive(8n, false));
+    const { ttl } = await cluster.settle(third.node.leases.timeToLive(8n, false));
     assert.ok(ttl > 50, `${ttl} s remain of 60 s, after 6 s`);
   });
 
@@ -174,10 +174,10 @@ describe("A lease that is granted during a leader change", () => {
     let grant: Promise<unknown> | undefined;
     old.resume(() => {
       old.handler?.receive([makeMessage(heartbeat)]);
-      grant = old.node.leaseGrant(7n, TTL);
+      grant = old.node.leases.grant(7n, TTL);
     });
     await cluster.settle(grant as Promise<unknown>);
-    const { ttl } = await cluster.settle(next.node.leaseTimeToLive(7n, false));
+    const { ttl } = await cluster.settle(next.node.leases.timeToLive(7n, false));
     assert.ok(ttl <= TTL, `${ttl} s remain of ${TTL} s`);
   });
 });
@@ -193,12 +193,12 @@ describe("A lease grant that an isolated leader could not replicate before it wa
     const old = cluster.leader;
     await cluster.pass(100_000);
     cluster.passes = (from, to) => from !== old.id && to !== old.id;
-    const grant = old.node.leaseGrant(7n, TTL);
+    const grant = old.node.leases.grant(7n, TTL);
     await cluster.until(() => cluster.members.some((each) => each !== old && each.isLeader));
     const next = cluster.members.find((each) => each !== old && each.isLeader) as ScriptedMember;
     // The new leader's lease clock starts only once it has applied the first entry of its term.
     await cluster.pass(1_000);
-    await cluster.settle(next.node.leaseGrant(8n, 60));
+    await cluster.settle(next.node.leases.grant(8n, 60));
     const healedMs = cluster.clock.nowMs();
     cluster.passes = () => true;
     return { cluster, old, next, grant, healedMs };
@@ -220,9 +220,9 @@ describe("A lease grant that an isolated leader could not replicate before it wa
     const { cluster, old, next, grant } = await deposed();
     await cluster.settle(grant);
     const third = cluster.members.find((each) => each !== old && each !== next) as ScriptedMember;
-    next.node.moveLeader(third.id).catch(() => {});
+    next.node.leaderTransfer.transferTo(third.id).catch(() => {});
     await cluster.until(() => third.isLeader);
-    const { ttl } = await cluster.settle(third.node.leaseTimeToLive(8n, false));
+    const { ttl } = await cluster.settle(third.node.leases.timeToLive(8n, false));
     assert.ok(ttl > 50, `${ttl} s remain of 60 s`);
   });
 });

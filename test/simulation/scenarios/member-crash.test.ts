@@ -74,7 +74,7 @@ async function runWorkload(fs: SimFs, commands: readonly Command[], seed: number
       while (outstanding < OUTSTANDING_MAX && proposed < commands.length) {
         outstanding++;
         proposed++;
-        member.node.propose(commands[proposed - 1]! as never).then(onResult, onError);
+        member.node.proposer.propose(commands[proposed - 1]! as never).then(onResult, onError);
       }
       await nextIteration();
     }

@@ -11,7 +11,7 @@ describe("The leader of a two-member cluster", () => {
     const [other] = cluster.followers as [ScriptedMember];
     // Both logs contain the change, but the leader does not know that yet.
     cluster.passes = (from, _to, { type }) => !(from === other.id && type === messageType.appResp);
-    leader.node.memberRemove(other.id).catch(() => {});
+    leader.node.members.remove(other.id).catch(() => {});
     const index = leader.node.raftIndex + 1;
     await cluster.pass(10);
     // The change is committed while a write stalls on the leader's disk.
@@ -52,9 +52,9 @@ describe("A membership change that would break the quorum", () => {
     cluster.onSend = (from, { type }) => {
       isCutOff ||= from === late.id && type === messageType.appResp;
     };
-    await cluster.settle(leader.node.memberRemove(gone.id));
-    assert.equal(late.node.members().length, 4, "the member must not have applied the removal");
-    const rejected = assert.rejects(late.node.memberRemove(late.id), /unhealthy cluster/);
+    await cluster.settle(leader.node.members.remove(gone.id));
+    assert.equal(late.node.state.membership.list().length, 4, "the member must not have applied the removal");
+    const rejected = assert.rejects(late.node.members.remove(late.id), /unhealthy cluster/);
     await cluster.pass(50);
     cluster.passes = () => true;
     await cluster.settle(rejected);
@@ -66,17 +66,17 @@ describe("A membership change that would break the quorum", () => {
     await cluster.begin();
     const lone = cluster.member(1n);
     await cluster.settle(lone.node.publish([]));
-    await cluster.settle(lone.node.memberAdd(["http://127.0.0.1:2382"], true));
+    await cluster.settle(lone.node.members.add(["http://127.0.0.1:2382"], true));
     const learner = await cluster.start(2n);
     await cluster.until(() => learner.isServing);
     await cluster.settle(learner.node.publish([]));
     await cluster.pass(200);
     cluster.kill(2n, "clean");
-    await assert.rejects(cluster.settle(lone.node.memberPromote(2n)), /in sync with leader/);
+    await assert.rejects(cluster.settle(lone.node.members.promote(2n)), /in sync with leader/);
     await cluster.settle(put(lone, "a"));
     await cluster.start(2n);
     await cluster.pass(100);
-    assert.equal((await cluster.settle(lone.node.memberPromote(2n))).length, 2);
+    assert.equal((await cluster.settle(lone.node.members.promote(2n))).length, 2);
   });
 });
 
@@ -87,10 +87,10 @@ describe("A leader that has been removed from the cluster", () => {
     const left = cluster.leader;
     const [removed] = cluster.followers as [ScriptedMember];
     // Remove the follower and concurrently transfer leadership to it.
-    left.node.memberRemove(removed.id).catch(() => {});
-    left.node.moveLeader(removed.id).catch(() => {});
-    await cluster.until(() => removed.isLeader && removed.node.members().length === 1);
-    await cluster.until(() => left.node.members().length === 1);
+    left.node.members.remove(removed.id).catch(() => {});
+    left.node.leaderTransfer.transferTo(removed.id).catch(() => {});
+    await cluster.until(() => removed.isLeader && removed.node.state.membership.list().length === 1);
+    await cluster.until(() => left.node.state.membership.list().length === 1);
     await cluster.pass(5);
     // From now on, a firewall between the members refuses connections.
     cluster.passes = () => false;
@@ -98,7 +98,7 @@ describe("A leader that has been removed from the cluster", () => {
     await cluster.until(() => left.isLeader);
     await cluster.settle(put(left, "a"));
     const revision = left.state.store.currentRevision;
-    const read = removed.node.readBarrier().then(
+    const read = removed.node.reads.waitForReadIndex().then(
       () => removed.state.store.currentRevision,
       () => undefined,
     );
@@ -126,11 +126,11 @@ describe("A write sent by a member that is later removed", () => {
     await cluster.until(() => cluster.members.some((each) => each !== old && each.isLeader));
     if (!next.isLeader) {
       const leader = cluster.members.find((each) => each !== old && each.isLeader);
-      leader?.node.moveLeader(next.id).catch(() => {});
+      leader?.node.leaderTransfer.transferTo(next.id).catch(() => {});
       await cluster.until(() => next.isLeader);
       await cluster.pass(300);
     }
-    await cluster.settle(next.node.memberRemove(origin.id));
+    await cluster.settle(next.node.members.remove(origin.id));
     await cluster.settle(put(next, "a", "new"));
     await cluster.pass(2_000);
     const before = await read(next);

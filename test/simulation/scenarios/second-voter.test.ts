@@ -6,7 +6,7 @@ describe("A voter added to a single-voter cluster", () => {
     const cluster = new ScriptedCluster([1n]);
     await cluster.begin();
     const first = cluster.member(1n);
-    const { member } = await cluster.settle(first.node.memberAdd([urlOf(2n)], false));
+    const { member } = await cluster.settle(first.node.members.add([urlOf(2n)], false));
     assert.equal(member.isLearner, true);
     await cluster.settle(put(first, "a"));
 
@@ -33,8 +33,8 @@ describe("A voter added to a single-voter cluster", () => {
     await cluster.until(() => !second.node.isLearner);
     const late = await join(cluster, 3n, true);
     cluster.passes = (_from, to) => to !== 3n;
-    await cluster.settle(first.node.memberRemove(2n));
-    const added = late.node.memberAdd([urlOf(4n)], false);
+    await cluster.settle(first.node.members.remove(2n));
+    const added = late.node.members.add([urlOf(4n)], false);
     added.catch(() => {});
     await cluster.until(() => first.state.membership.get(4n) !== undefined);
     assert.deepEqual(first.state.position.confState.voters, [1n]);
@@ -44,7 +44,7 @@ describe("A voter added to a single-voter cluster", () => {
 });
 
 async function join(cluster: ScriptedCluster, id: bigint, isLearner: boolean): Promise<ScriptedMember> {
-  await cluster.settle(cluster.member(1n).node.memberAdd([urlOf(id)], isLearner));
+  await cluster.settle(cluster.member(1n).node.members.add([urlOf(id)], isLearner));
   const member = await cluster.start(id);
   await cluster.until(() => member.isServing);
   await cluster.settle(member.node.publish([]));

@@ -63,10 +63,10 @@ async function keepAlive(cluster: ScriptedCluster, member: ScriptedMember, ttl: 
   const { clock } = cluster;
   const renewedMs: number[] = [];
   const renew = async (): Promise<void> => {
-    if ((await member.node.leaseRenew(LEASE).catch(() => 0)) > 0) renewedMs.push(clock.nowMs());
+    if ((await member.node.leases.renew(LEASE).catch(() => 0)) > 0) renewedMs.push(clock.nowMs());
     clock.after((ttl * 1_000) / 3, renew);
   };
-  await cluster.settle(member.node.leaseGrant(LEASE, ttl));
+  await cluster.settle(member.node.leases.grant(LEASE, ttl));
   await cluster.settle(renew());
   return renewedMs;
 }
@@ -106,7 +106,7 @@ describe("a cluster with one sick disk", () => {
   it("replaces a leader whose log hangs and expires leases, if the followers run an older build", async () => {
     const { cluster, leader, near } = await begin();
     cluster.followers.forEach(removeDiskCalls);
-    await cluster.settle(near.node.leaseGrant(LEASE, 3));
+    await cluster.settle(near.node.leases.grant(LEASE, 3));
     leader.holdDisk();
     keepWriting(cluster, near);
     await cluster.until(() => !leader.isLeader, 2 * ELECTION_MS);
@@ -159,10 +159,12 @@ describe("a cluster with one sick disk", () => {
     const release = holdDatabase(near);
     await cluster.settle(put(leader, "key"));
     await cluster.pass(1_500);
-    await assert.rejects(cluster.settle(leader.node.moveLeader(near.id)), { code: "leaderTransferTimeout" });
+    await assert.rejects(cluster.settle(leader.node.leaderTransfer.transferTo(near.id)), {
+      code: "leaderTransferTimeout",
+    });
     release();
     await cluster.pass(300);
-    await cluster.settle(leader.node.moveLeader(near.id));
+    await cluster.settle(leader.node.leaderTransfer.transferTo(near.id));
   });
 });
 
@@ -191,7 +193,7 @@ describe("a cluster whose disks are equally slow", () => {
 
   it("expires a lease that is not renewed", async () => {
     const { cluster, near } = await begin();
-    await cluster.settle(near.node.leaseGrant(LEASE, 2));
+    await cluster.settle(near.node.leases.grant(LEASE, 2));
     for (const member of cluster.members) slowDown(cluster, member, 2_000);
     keepWriting(cluster, near);
     await cluster.until(() => !near.state.lessor.has(LEASE), 10_000);

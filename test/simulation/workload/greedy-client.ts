@@ -104,7 +104,7 @@ export class GreedyClient {
       const oldRead: RequestOp = { case: "range", request: rangeRequest("p", "q", node.kv.currentRevision) };
       const command = { kind: "txn" as const, request: { ...rest, success: [...success, oldRead] } };
       try {
-        const { responses, ...result } = await node.propose<"txn">(command);
+        const { responses, ...result } = await node.proposer.propose<"txn">(command);
         return txnResponse({ ...result, responses: responses.slice(0, success.length) });
       } catch (error) {
         // Another client compacted the revision. Nothing was written, so retry with the put alone.
@@ -152,7 +152,7 @@ export class GreedyClient {
     const request = this.#random.chance(0.5) ? ranges : txnOf([{ case: "txn", request: ranges }]);
     const outcome = await transport.call(
       member,
-      (node) => node.propose<"txn">({ kind: "txn", request }),
+      (node) => node.proposer.propose<"txn">({ kind: "txn", request }),
       CALL_TIMEOUT_MS,
     );
     if (outcome.kind === "rejected") counts.add("greedy transactions rejected");

@@ -28,26 +28,26 @@ export interface Recorder {
 export async function perform(node: ClientSide, request: ModelRequest): Promise<ModelResponse> {
   switch (request.kind) {
     case "range": {
-      await node.readBarrier();
+      await node.reads.waitForReadIndex();
       const result = node.kv.range(rangeRequest(request.key, request.rangeEnd, request.revision));
       const response = result instanceof Promise ? await result : result;
       return { kind: "range", revision: response.header?.revision ?? 0, kvs: response.kvs.map(keyValueSeen) };
     }
     case "txn":
-      return txnResponse(await node.propose<"txn">({ kind: "txn", request: txnRequest(request) }));
+      return txnResponse(await node.proposer.propose<"txn">({ kind: "txn", request: txnRequest(request) }));
     case "leaseGrant": {
-      const { header } = await node.leaseGrant(leaseId(request.lease), request.ttlSeconds);
+      const { header } = await node.leases.grant(leaseId(request.lease), request.ttlSeconds);
       return { kind: "done", revision: header?.revision ?? 0 };
     }
     case "leaseRevoke": {
-      const { header } = await node.propose<"leaseRevoke">({
+      const { header } = await node.proposer.propose<"leaseRevoke">({
         kind: "leaseRevoke",
         request: { id: leaseId(request.lease) },
       });
       return { kind: "done", revision: header?.revision ?? 0 };
     }
     case "compaction": {
-      const { header } = await node.propose<"compaction">({
+      const { header } = await node.proposer.propose<"compaction">({
         kind: "compaction",
         request: { revision: request.revision, physical: false },
       });

@@ -110,7 +110,7 @@ export class LeaseClient {
     const at = open.renewals.push(renewal) - 1;
     const outcome = await transport.call(
       member,
-      (node) => node.leaseRenew(leaseId(open.lease)),
+      (node) => node.leases.renew(leaseId(open.lease)),
       CALL_TIMEOUT_MS,
     );
     if (outcome.kind !== "completed") return;
@@ -123,7 +123,7 @@ export class LeaseClient {
     const member = transport.pick(this.#random);
     if (member === undefined) return;
     const callMs = time.nowMs;
-    const work = (node: ClientSide) => node.leaseTimeToLive(leaseId(open.lease), false);
+    const work = (node: ClientSide) => node.leases.timeToLive(leaseId(open.lease), false);
     const outcome = await transport.call(member, work, CALL_TIMEOUT_MS);
     if (outcome.kind !== "completed") return;
     const { ttl, grantedTtl } = outcome.value;

@@ -150,7 +150,9 @@ export class Operator implements OperatorHooks {
       host?.member?.client !== undefined &&
       !host.member.process.isPaused &&
       named.every(
-        (each) => each?.member?.node?.members().find(({ id }) => id === host.id)?.name === `m${host.id}`,
+        (each) =>
+          each?.member?.node?.state.membership.list().find(({ id }) => id === host.id)?.name ===
+          `m${host.id}`,
       );
     return voters.length < 3 ? [] : named.filter(isEligible);
   }
@@ -162,7 +164,7 @@ export class Operator implements OperatorHooks {
   #voters(): bigint[] {
     const nodes = this.#simulation.cluster.members().flatMap(({ node }) => node ?? []);
     const [newest] = nodes.sort((left, right) => right.appliedIndex - left.appliedIndex);
-    const members = newest?.members() ?? [];
+    const members = newest?.state.membership.list() ?? [];
     return members.filter(({ isLearner }) => !isLearner).map(({ id }) => id);
   }
 
@@ -361,16 +363,16 @@ export class Operator implements OperatorHooks {
     const id = cluster.takeId();
     const promote = (): void => {
       cluster.startNamed();
-      if (!this.#simulation.isHealed) this.#retryUntilDone((node) => node.memberPromote(id));
+      if (!this.#simulation.isHealed) this.#retryUntilDone((node) => node.members.promote(id));
     };
     this.#retryUntilDone(
-      (node) => node.memberRemove(host.id),
+      (node) => node.members.remove(host.id),
       () => {
         counts.add("members replaced");
         host.isRemoved = true;
         this.#unrepaired = undefined;
         if (!this.#simulation.isHealed)
-          this.#retryUntilDone((node) => node.memberAdd([peerUrlOf(id)], true), promote);
+          this.#retryUntilDone((node) => node.members.add([peerUrlOf(id)], true), promote);
       },
     );
   }

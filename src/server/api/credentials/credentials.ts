@@ -9,7 +9,7 @@ import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
 import { secretBytes } from "../../../lib/secure-random.ts";
 import { type AuthChange, authChange, type Caller, memberItself } from "../../auth/index.ts";
 import type { Config } from "../../config/index.ts";
-import type { ServerNode } from "../../node/index.ts";
+import type { MemberNode } from "../../node/index.ts";
 import type { ClientMemory } from "../memory/client-memory.ts";
 import type { CallContext } from "../transport/transport.ts";
 import { type JwtSettings, JwtTokens } from "./jwt-tokens.ts";
@@ -21,7 +21,7 @@ const TOKEN_KEY_BYTES = 32;
 const QUEUED_NAME_LENGTH_MAX = 256;
 
 interface CredentialsOptions {
-  readonly node: Pick<ServerNode, "authorizer" | "readBarrier" | "propose" | "memberId" | "wallMsOf">;
+  readonly node: Pick<MemberNode, "authorizer" | "reads" | "proposer" | "memberId" | "peerRpc">;
   readonly tokens: Tokens;
   readonly passwords: Passwords;
   readonly config: Config;
@@ -91,7 +91,7 @@ export class Credentials {
     const { node, tokens } = this.#options;
     const caller = await tokens.verify(token);
     if (caller !== undefined && this.#isCurrent(caller)) return caller;
-    await node.readBarrier();
+    await node.reads.waitForReadIndex();
     if (!node.authorizer.users.isEnabled) return undefined;
     const later = caller ?? (await tokens.verify(token));
     if (later === undefined || !this.#isCurrent(later)) throw new RequestError("authTokenInvalid");
@@ -136,7 +136,7 @@ export class Credentials {
     if (!(rejection instanceof RequestError)) throw rejection;
     // If the read barrier fails, for example without a quorum, the rejection from the local permission check
     // stands.
-    await this.#options.node.readBarrier().catch(() => {
+    await this.#options.node.reads.waitForReadIndex().catch(() => {
       throw rejection;
     });
     return await retry();
@@ -151,13 +151,13 @@ export class Credentials {
    */
   async authenticate(name: string, password: string, call: PasswordCall): Promise<string> {
     const { node, tokens, passwords } = this.#options;
-    await node.readBarrier();
+    await node.reads.waitForReadIndex();
     const { users } = node.authorizer;
     for (;;) {
       if (!users.isEnabled) throw new RequestError("authNotEnabled");
       // State that was restored from an etcd backup has authentication enabled but no token key.
       if (users.tokenKey === EMPTY)
-        await node.propose<"auth">({ kind: "auth", change: enableAuthChange() }, memberItself);
+        await node.proposer.propose<"auth">({ kind: "auth", change: enableAuthChange() }, memberItself);
       const user = users.user(name);
       // An unknown user name can be megabytes long, so a long one is rejected before it can wait in the queue
       // of password checks.

@@ -4,13 +4,15 @@
  */
 
 import type { Clock } from "../../../lib/clock.ts";
-import type { ServerNode } from "../../node/index.ts";
+import type { MemberNode } from "../../node/index.ts";
 
 /** Time for which the measured offset of a member's clock is reused. */
 const OFFSET_TTL_MS = 5_000;
 const MEASURE_TIMEOUT_MS = 500;
 
-export type ClockPeers = Pick<ServerNode, "memberId" | "wallMsOf">;
+export type ClockPeers = Pick<MemberNode, "memberId"> & {
+  readonly peerRpc: Pick<MemberNode["peerRpc"], "wallMsOf">;
+};
 
 interface Measurement {
   readonly startMs: number;
@@ -41,7 +43,7 @@ export class MemberClocks {
     const last = this.#measurements.get(member);
     const startMs = this.#clock.nowMs();
     if (last !== undefined && startMs - last.startMs < OFFSET_TTL_MS) return last.offsetMs;
-    const offsetMs = this.#peers.wallMsOf(member, MEASURE_TIMEOUT_MS).then(
+    const offsetMs = this.#peers.peerRpc.wallMsOf(member, MEASURE_TIMEOUT_MS).then(
       (wallMs) => wallMs - this.#clock.nowMs(),
       () => last?.offsetMs,
     );

@@ -5,13 +5,13 @@
 
 import { memoryUsage } from "node:process";
 import { descriptorsMax } from "../../../lib/fs/fd-limit.ts";
-import type { ServerNode } from "../../node/index.ts";
+import type { MemberNode } from "../../node/index.ts";
 
 /**
  * Returns the body of GET /debug/vars. The names are those of etcd's expvar page, limited to the values that
  * have an equivalent here. Sizes are in bytes.
  */
-export function debugVars(node: ServerNode): Readonly<Record<string, unknown>> {
+export function debugVars(node: MemberNode): Readonly<Record<string, unknown>> {
   const { rss, heapTotal, heapUsed, external } = memoryUsage();
   return {
     file_descriptor_limit: descriptorsMax(),

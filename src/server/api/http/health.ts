@@ -10,7 +10,7 @@ import { isException } from "../../../lib/exceptions/connection-boundary.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { Metrics } from "../../../lib/metrics/metrics.ts";
 import { diskStallText } from "../../../lib/rest/member-sample.ts";
-import type { ServerNode } from "../../node/index.ts";
+import type { MemberNode } from "../../node/index.ts";
 import { sendBody, sendPlainError } from "./errors.ts";
 
 /** Limits on the unknown check names that one request, which may be anonymous, copies into the log. */
@@ -36,7 +36,7 @@ export interface HealthChecks {
   serveSingle(kind: CheckKind, name: string, query: URLSearchParams, res: ServerResponse): Promise<boolean>;
 }
 
-export function createHealthChecks(node: ServerNode, metrics: Metrics, log: Logger): HealthChecks {
+export function createHealthChecks(node: MemberNode, metrics: Metrics, log: Logger): HealthChecks {
   const checks = checksOf(node);
   const successes = metrics.counter(
     "etcd_server_health_success",
@@ -110,14 +110,14 @@ export function createHealthChecks(node: ServerNode, metrics: Metrics, log: Logg
   };
 }
 
-function checksOf(node: ServerNode): Record<CheckKind, readonly Check[]> {
+function checksOf(node: MemberNode): Record<CheckKind, readonly Check[]> {
   return {
     livez: [{ name: "serializable_read", run: () => readLocal(node) }],
     readyz: [
       {
         name: "data_corruption",
         run: async () => {
-          const isCorrupt = node.alarms().some(({ alarm }) => alarm === alarmType.corrupt);
+          const isCorrupt = node.state.alarms.list().some(({ alarm }) => alarm === alarmType.corrupt);
           if (isCorrupt) throw new StatusError(grpcCode.dataLoss, "alarm activated: CORRUPT");
         },
       },
@@ -132,7 +132,7 @@ function checksOf(node: ServerNode): Record<CheckKind, readonly Check[]> {
         name: "linearizable_read",
         run: async () => {
           assertDiskProgress(node);
-          await node.readBarrier();
+          await node.reads.waitForReadIndex();
           await readLocal(node);
         },
       },
@@ -182,9 +182,9 @@ export function isGet(req: IncomingMessage, res: ServerResponse): boolean {
   return false;
 }
 
-async function unhealthyReason(node: ServerNode, query: URLSearchParams): Promise<string | undefined> {
+async function unhealthyReason(node: MemberNode, query: URLSearchParams): Promise<string | undefined> {
   const excluded = new Set(query.getAll("exclude"));
-  for (const { alarm } of node.alarms()) {
+  for (const { alarm } of node.state.alarms.list()) {
     const name =
       alarm === alarmType.noSpace ? "NOSPACE" : alarm === alarmType.corrupt ? "CORRUPT" : "UNKNOWN";
     if (!excluded.has(name)) return `ALARM ${name}`;
@@ -195,7 +195,7 @@ async function unhealthyReason(node: ServerNode, query: URLSearchParams): Promis
   // No extra timeout is needed: the member's request timeout applies to the read, and the probe has its own
   // deadline.
   const failure = await failureOf(async () => {
-    if (!isSerializable) await node.readBarrier();
+    if (!isSerializable) await node.reads.waitForReadIndex();
     await readLocal(node);
   });
   return failure === undefined ? undefined : `RANGE ERROR:${failure}`;
@@ -212,10 +212,10 @@ async function failureOf(run: () => Promise<void>): Promise<string | undefined> 
 }
 
 /** Throws if the disk has stalled. A read would not show that, because it either needs no disk or hangs too. */
-function assertDiskProgress({ diskStall }: ServerNode): void {
+function assertDiskProgress({ diskStall }: MemberNode): void {
   if (diskStall !== undefined) throw new StatusError(grpcCode.unavailable, diskStallText(diskStall));
 }
 
-async function readLocal(node: ServerNode): Promise<void> {
+async function readLocal(node: MemberNode): Promise<void> {
   await node.kv.range(createRangeRequest({ limit: 1, serializable: true, keysOnly: true }));
 }

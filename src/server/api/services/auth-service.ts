@@ -36,7 +36,7 @@ export function createAuthService(context: ServiceContext): Handlers<"etcdserver
 
   /** Catches up with the leader, and returns the caller. */
   const catchUp = async (call: CallContext): Promise<Caller | undefined> => {
-    await node.readBarrier();
+    await node.reads.waitForReadIndex();
     return await credentials.identifyCaller(call);
   };
   const propose = async (change: AuthChange, call: CallContext): Promise<Buffer> => {
@@ -46,7 +46,7 @@ export function createAuthService(context: ServiceContext): Handlers<"etcdserver
 
   return {
     AuthStatus: async () => {
-      await node.readBarrier();
+      await node.reads.waitForReadIndex();
       const { isEnabled: enabled, revision: authRevision } = users;
       return encodeAuthStatusResponse({ header: header(), enabled, authRevision });
     },

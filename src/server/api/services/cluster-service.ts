@@ -7,7 +7,7 @@ import type { ServiceContext } from "./shared/service-context.ts";
 
 /** Creates the handlers of etcd's Cluster service, which lists, adds, updates, promotes and removes members. */
 export function createClusterService(context: ServiceContext): Handlers<"etcdserverpb.Cluster"> {
-  // As in etcd, the response headers carry no revision. ServerNode checks whether a change is safe.
+  // As in etcd, the response headers carry no revision. MemberChanges checks whether a change is safe.
   const { node, operations } = context;
 
   const header = () => headerAt(0, node);

@@ -21,7 +21,7 @@ export function createHistoryService({ node }: ServiceContext): Handlers<"metast
         `the request asks for the commit times of ${revisions.length} revisions, but the limit is ${limits.commitTimesPerRequestMax}`,
       );
     }
-    await node.readBarrier();
+    await node.reads.waitForReadIndex();
     if (node.clusterVersion < clusterVersionCommitTimes) {
       throw new StatusError(
         grpcCode.unimplemented,

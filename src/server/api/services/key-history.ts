@@ -57,7 +57,7 @@ export async function readHistory(
   { memory, valueBytesMax, waitForTurn }: HistoryOptions,
 ): Promise<HistoryPage> {
   const { node } = operations;
-  await node.readBarrier();
+  await node.reads.waitForReadIndex();
   // Besides its contents, a page loads the value that fills it and the value that shows whether more follow.
   const reservedBytes = limits.httpPageBytesMax + 2 * valueBytesMax;
   return await operations.authorizeRead({ key: request.key, rangeEnd: EMPTY }, call, async () => {

@@ -137,27 +137,27 @@ export class PeerRpc {
    */
   async handleCall(method: string, body: Uint8Array): Promise<Uint8Array> {
     const node = this.#node;
-    const { forwarding, leaseManager, memberChanges } = node;
+    const { forwarding, leases, members } = node;
     switch (method) {
       case methods.leaseRenew: {
         const { id } = decodeLeaseKeepAliveRequest(body);
-        const ttl = await forwarding.runLocally(() => leaseManager.renewAsLeader(id));
+        const ttl = await forwarding.runLocally(() => leases.renewAsLeader(id));
         return encodeLeaseKeepAliveResponse({ header: undefined, id, ttl });
       }
       case methods.leaseTimeToLive: {
         const { id, keys } = decodeLeaseTimeToLiveRequest(body);
-        const response = await forwarding.runLocally(() => leaseManager.timeToLiveAsLeader(id, keys));
+        const response = await forwarding.runLocally(() => leases.timeToLiveAsLeader(id, keys));
         return encodeLeaseTimeToLiveResponse(response);
       }
       case methods.memberPromote: {
         const id = BigInt.asUintN(64, decodeLeaseKeepAliveRequest(body).id);
-        const changed = await forwarding.runLocally(() => memberChanges.promoteAsLeader(id));
+        const changed = await forwarding.runLocally(() => members.promoteAsLeader(id));
         return encodeMemberListResponse({ header: undefined, members: changed });
       }
       case methods.memberChange: {
         const change = decodeConfChange(body);
         const changed = await forwarding.runLocally(() =>
-          memberChanges.proposeAsLeader(change.type, change.nodeId, decodeForwardedChange(change)),
+          members.proposeAsLeader(change.type, change.nodeId, decodeForwardedChange(change)),
         );
         return encodeMemberListResponse({ header: undefined, members: changed });
       }

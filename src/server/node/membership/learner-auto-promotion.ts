@@ -46,10 +46,10 @@ export class LearnerAutoPromotion {
   }
 
   async #promote(id: bigint): Promise<void> {
-    const { memberChanges, log } = this.#node;
+    const { members, log } = this.#node;
     this.#isPromoting = true;
     try {
-      await memberChanges.promoteAsLeader(id);
+      await members.promoteAsLeader(id);
       log.info(
         "promoted a new member to voter; it was a learner only until it had caught up with the leader",
         { peer: id.toString(16) },

@@ -16,7 +16,7 @@ import { putRequest } from "./requests.ts";
 /** Makes writes wait forever, as they would without a leader. Returns the list that collects their calls. */
 function holdWrites(node: TestNode): ClientCall[] {
   const calls: ClientCall[] = [];
-  node.submitCommand = (_command, _caller, call) => {
+  node.proposer.submitCommand = (_command, _caller, call) => {
     calls.push(call!);
     return new Pending();
   };

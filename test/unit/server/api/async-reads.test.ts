@@ -82,9 +82,9 @@ describe("The client API, when the store reads from disk asynchronously", () => 
     await assert.rejects(range("a", ahead), { code: "futureRevision" });
     await assert.rejects(api.call(`${KV}/Txn`, txn), { code: "futureRevision" });
     assert.equal(node.barriers, 2);
-    const { readBarrier } = node;
-    node.readBarrier = async () => {
-      node.readBarrier = readBarrier;
+    const { waitForReadIndex } = node.reads;
+    node.reads.waitForReadIndex = async () => {
+      node.reads.waitForReadIndex = waitForReadIndex;
       await put("a", "2");
     };
     const { responses, header } = decodeTxnResponse(await api.call(`${KV}/Txn`, txn));

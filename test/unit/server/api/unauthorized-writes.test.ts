@@ -30,7 +30,7 @@ describe("A client without write permission", () => {
       authChange("userAdd", { name: "alice", passwordHash: "$" }),
       authChange("enable", { tokenKey: fromUtf8("key") }),
     ])
-      await node.propose({ kind: "auth", change });
+      await node.proposer.propose({ kind: "auth", change });
   });
   afterEach(() => {
     node.watchHub.close();
@@ -66,9 +66,12 @@ describe("A client without write permission", () => {
   it("cannot fill the quota with leases if it has no role", async () => {
     stub(node, { quotaBytes: 100_000 });
     await call("Lease/LeaseGrant", "alice");
-    await node.propose({ kind: "put", request: putRequest("large", "x".repeat(10_000)) }, memberItself);
+    await node.proposer.propose(
+      { kind: "put", request: putRequest("large", "x".repeat(10_000)) },
+      memberItself,
+    );
     await assert.rejects(call("Lease/LeaseGrant", "alice"), /permission denied/);
     await call("KV/Put", "root");
-    assert.deepEqual(node.alarms(), []);
+    assert.deepEqual(node.state.alarms.list(), []);
   });
 });

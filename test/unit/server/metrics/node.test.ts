@@ -45,7 +45,7 @@ describe("registerNodeMetrics", () => {
       assert.ok(text.includes(`${line}\n`), line);
     }
     stub(node, { leaderId: 0n });
-    await node.propose({
+    await node.proposer.propose({
       kind: "alarm",
       request: { action: alarmAction.deactivate, memberId: 0xabn, alarm: alarmType.noSpace },
     });

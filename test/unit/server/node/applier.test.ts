@@ -37,7 +37,7 @@ function setUp() {
         return state.position.confState;
       },
     },
-    leaseManager: {
+    leases: {
       grantApplied: (ttl) => seen.push(`granted ${ttl}`),
       revokeApplied: (id) => seen.push(`revoked ${id}`),
     },

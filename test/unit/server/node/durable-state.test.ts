@@ -48,13 +48,13 @@ async function contentOf(fixture: NodeFixture): Promise<unknown> {
     hash,
     leases,
     stats: store.stats(),
-    members: fixture.node.members(),
+    members: fixture.node.state.membership.list(),
   };
 }
 
 async function run(fixture: NodeFixture, commands: readonly Command[]): Promise<unknown[]> {
   const results = commands.map((command) =>
-    fixture.node.propose(command as never).then(
+    fixture.node.proposer.propose(command as never).then(
       (result: unknown) => result,
       (error: Error) => error.message,
     ),
@@ -89,7 +89,7 @@ describe("A member that stores its data on disk", function () {
       await disk.settle(disk.put("a1", "1"));
       await disk.pass(500);
       const request = { key: fromUtf8("a"), rangeEnd: fromUtf8("b"), prevKv: false };
-      const deleted = disk.node.propose({ kind: "deleteRange", request });
+      const deleted = disk.node.proposer.propose({ kind: "deleteRange", request });
       await disk.settle(Promise.all([deleted, addAbsentVoter(disk.node)]));
       await disk.pass(500);
       const fs = disk.fs.reboot("clean", { seed: 2 });

@@ -109,12 +109,12 @@ export class NodeFixture {
   }
 
   put(key: string, value = "v", lease = 0n) {
-    return this.node.propose({ kind: "put", request: putRequest(key, value, lease) });
+    return this.node.proposer.propose({ kind: "put", request: putRequest(key, value, lease) });
   }
 
   /** Returns a lease's remaining time in seconds, or -1 if it does not exist. */
   async ttl(id: bigint): Promise<number> {
-    return (await this.settle(this.node.leaseTimeToLive(id, false))).ttl;
+    return (await this.settle(this.node.leases.timeToLive(id, false))).ttl;
   }
 
   value(key: string): string | undefined {

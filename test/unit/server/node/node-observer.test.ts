@@ -45,7 +45,7 @@ describe("A member's metrics reporting", () => {
   it("reports each applied or rejected command, and the TTL of each granted lease", async () => {
     await fixture.settle(fixture.put("a"));
     await assert.rejects(fixture.settle(fixture.put("a", "v", 99n)), { code: "leaseNotFound" });
-    await fixture.settle(fixture.node.leaseGrant(7n, 60));
+    await fixture.settle(fixture.node.leases.grant(7n, 60));
     assert.deepEqual(observer.recorded, [
       "put applied",
       "put rejected",
@@ -71,7 +71,10 @@ describe("A member's metrics reporting", () => {
   it("reports that a defragmentation has finished", async () => {
     for (let i = 0; i < 3; i++) await fixture.settle(fixture.put("a", `${i}`));
     await fixture.settle(
-      fixture.node.propose<"compaction">({ kind: "compaction", request: { revision: 3, physical: false } }),
+      fixture.node.proposer.propose<"compaction">({
+        kind: "compaction",
+        request: { revision: 3, physical: false },
+      }),
     );
     await fixture.settle(fixture.node.defragment());
     assert.equal(observer.recorded.at(-1), "defragmented");

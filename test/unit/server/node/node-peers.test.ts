@@ -31,14 +31,18 @@ describe("A member that is suspended because a peer suggests that its data is ou
     const { node } = fixture;
     const request = { key: fromUtf8("k"), value: fromUtf8("v"), lease: 0n };
     const flags = { prevKv: false, ignoreValue: false, ignoreLease: false };
-    const put = () => node.propose({ kind: "put", request: { ...request, ...flags } });
+    const put = () => node.proposer.propose({ kind: "put", request: { ...request, ...flags } });
     const outcomeOf = async (work: Promise<unknown>): Promise<string> => {
       const outcome = work.then(() => "done", String);
       await fixture.pass(600);
       return await outcome;
     };
     const before = node.raftIndex;
-    for (const work of [put, () => node.readBarrier(), () => node.memberAdd(["http://m2:2380"], true)]) {
+    for (const work of [
+      put,
+      () => node.reads.waitForReadIndex(),
+      () => node.members.add(["http://m2:2380"], true),
+    ]) {
       network.handler.mustStop({ kind: "suspended", durationMs: 60_000 });
       assert.match(await outcomeOf(work()), /no leader/);
     }
@@ -102,10 +106,10 @@ describe("MemberNode in a cluster of three", () => {
   }
 
   it("forwards a lease grant without setting the lease's start time once it is no longer the leader", async () => {
-    await fixture.settle(fixture.node.leaseGrant(1n, 60));
+    await fixture.settle(fixture.node.leases.grant(1n, 60));
     depose();
     await follow(300);
-    fixture.node.leaseGrant(2n, 60).catch(() => {});
+    fixture.node.leases.grant(2n, 60).catch(() => {});
     await follow(100);
     const grants = forwarded().filter(({ kind }) => kind === "leaseGrant");
     assert.deepEqual(
@@ -124,15 +128,15 @@ describe("MemberNode in a cluster of three", () => {
   }
 
   it("forwards pending lease requests to the new leader if it loses leadership while confirming it with ReadIndex", async () => {
-    await fixture.settle(fixture.node.leaseGrant(1n, 60));
-    await fixture.settle(fixture.node.leaseRenew(1n));
+    await fixture.settle(fixture.node.leases.grant(1n, 60));
+    await fixture.settle(fixture.node.leases.renew(1n));
     network.isCooperative = false;
     // The leader change fails the round in progress, and the new leader confirms the next round.
-    fixture.node.readBarrier().catch(() => {});
+    fixture.node.reads.waitForReadIndex().catch(() => {});
     await fixture.pass(50);
     const completed: string[] = [];
-    for (const id of [1n, 7n]) fixture.node.leaseRenew(id).then(() => completed.push(`renewed ${id}`));
-    fixture.node.leaseTimeToLive(1n, false).then(() => completed.push("time to live"));
+    for (const id of [1n, 7n]) fixture.node.leases.renew(id).then(() => completed.push(`renewed ${id}`));
+    fixture.node.leases.timeToLive(1n, false).then(() => completed.push("time to live"));
     depose();
     await follow(100);
     await confirmReads();
@@ -146,20 +150,20 @@ describe("MemberNode in a cluster of three", () => {
   });
 
   it("forwards a lease renewal to the new leader after losing leadership, even if the lease has expired by its own clock", async () => {
-    await fixture.settle(fixture.node.leaseGrant(1n, 2));
+    await fixture.settle(fixture.node.leases.grant(1n, 2));
     await fixture.pass(1_950);
     network.isCooperative = false;
     await fixture.pass(100);
-    fixture.node.leaseRenew(1n).catch(() => {});
+    fixture.node.leases.renew(1n).catch(() => {});
     depose();
     await follow(300);
     assert.deepEqual(network.calls, [{ peer: OTHER, method: "lease-renew" }]);
   });
 
   it("forwards a lease renewal to the new leader if it loses leadership before the renewal is committed", async () => {
-    await fixture.settle(fixture.node.leaseGrant(1n, 60));
+    await fixture.settle(fixture.node.leases.grant(1n, 60));
     network.isCooperative = false;
-    fixture.node.leaseRenew(1n).catch(() => {});
+    fixture.node.leases.renew(1n).catch(() => {});
     await fixture.pass(50);
     depose();
     await follow(300);
@@ -170,15 +174,15 @@ describe("MemberNode in a cluster of three", () => {
     network.isCooperative = false;
     depose();
     // The grant is made before the Raft loop has run another cycle.
-    fixture.node.leaseGrant(1n, 60).catch(() => {});
+    fixture.node.leases.grant(1n, 60).catch(() => {});
     await follow(100);
     assert.deepEqual(forwardedLeaseTimes(), [-1]);
   });
 
   it("does not set the start time of a new lease while it is transferring leadership", async () => {
     network.isCooperative = false;
-    fixture.node.moveLeader(OTHER).catch(() => {});
-    fixture.node.leaseGrant(1n, 60).catch(() => {});
+    fixture.node.leaderTransfer.transferTo(OTHER).catch(() => {});
+    fixture.node.leases.grant(1n, 60).catch(() => {});
     await fixture.pass(50);
     depose();
     await follow(100);
@@ -200,11 +204,11 @@ describe("MemberNode in a cluster of three", () => {
   });
 
   it("forwards a lease's first renewal to the new leader if the renewal arrives during a leadership transfer", async () => {
-    await fixture.settle(fixture.node.leaseGrant(1n, 60));
+    await fixture.settle(fixture.node.leases.grant(1n, 60));
     network.isCooperative = false;
-    fixture.node.moveLeader(OTHER).catch(() => {});
+    fixture.node.leaderTransfer.transferTo(OTHER).catch(() => {});
     let rejection: string | undefined;
-    fixture.node.leaseRenew(1n).catch((error: Error) => {
+    fixture.node.leases.renew(1n).catch((error: Error) => {
       rejection = error.message;
     });
     await fixture.pass(200);
@@ -215,9 +219,9 @@ describe("MemberNode in a cluster of three", () => {
   });
 
   it("forwards only the lease renewal request, and not the Raft command prepared for it, if it has just lost leadership", async () => {
-    await fixture.settle(fixture.node.leaseGrant(1n, 60));
+    await fixture.settle(fixture.node.leases.grant(1n, 60));
     // The lease has a fixed deadline, so the renewal needs a leaseFloat command first.
-    fixture.node.leaseRenew(1n).catch(() => {});
+    fixture.node.leases.renew(1n).catch(() => {});
     depose();
     await follow(300);
     assert.deepEqual(forwarded(), []);
@@ -225,7 +229,7 @@ describe("MemberNode in a cluster of three", () => {
   });
 
   it("rejects a peer's request for a lease's remaining TTL if it is no longer the leader", async () => {
-    await fixture.settle(fixture.node.leaseGrant(1n, 60));
+    await fixture.settle(fixture.node.leases.grant(1n, 60));
     const body = encodeLeaseTimeToLiveRequest({ id: 1n, keys: false });
     const callPeer = () => network.handler.handleCall(THIRD, "lease-time-to-live", body);
     await fixture.settle(callPeer());
@@ -263,7 +267,7 @@ describe("MemberNode in a cluster of three", () => {
     depose();
     await follow(100);
     let isServed = false;
-    fixture.node.readBarrier().then(
+    fixture.node.reads.waitForReadIndex().then(
       () => {
         isServed = true;
       },
@@ -286,10 +290,10 @@ describe("MemberNode in a cluster of three", () => {
   });
 
   it("returns a lease's remaining time only after a quorum confirms its leadership", async () => {
-    await fixture.settle(fixture.node.leaseGrant(1n, 60));
+    await fixture.settle(fixture.node.leases.grant(1n, 60));
     network.isCooperative = false;
     let ttlSeconds: number | undefined;
-    fixture.node.leaseTimeToLive(1n, false).then(({ ttl }) => {
+    fixture.node.leases.timeToLive(1n, false).then(({ ttl }) => {
       ttlSeconds = ttl;
     });
     await fixture.pass(400);
@@ -336,7 +340,7 @@ describe("MemberNode in a cluster of three", () => {
 
   it("transfers leadership before its own removal and forwards the removal to the new leader", async () => {
     const before = fixture.node.raftIndex;
-    fixture.node.memberRemove(ID).catch(() => {});
+    fixture.node.members.remove(ID).catch(() => {});
     await fixture.pass(300);
     assert.deepEqual(
       network.of(messageType.timeoutNow).map(({ to }) => to),
@@ -379,7 +383,7 @@ describe("MemberNode in a cluster of three", () => {
     ]);
     await follow(500);
     assert.deepEqual(
-      fixture.node.members().map((member) => member.id),
+      fixture.node.state.membership.list().map((member) => member.id),
       [OTHER, THIRD],
     );
     assert.equal(fixture.member.failures.length, 0);

@@ -21,7 +21,7 @@ describe("MemberNode as a single-member cluster", () => {
   it("becomes the leader immediately and publishes its name and client URLs", () => {
     assert.equal(fixture.node.leaderId, simIdentity.memberId);
     assert.ok(fixture.clock.nowMs() < 1_000, "startup must not wait for an election timeout");
-    assert.deepEqual(fixture.node.members(), [
+    assert.deepEqual(fixture.node.state.membership.list(), [
       {
         id: simIdentity.memberId,
         name: "sim",
@@ -61,9 +61,9 @@ describe("MemberNode as a single-member cluster", () => {
 
   it("shows an acknowledged write to a later linearizable read", async () => {
     const write = fixture.put("a", "1");
-    const barrier = fixture.node.readBarrier();
+    const barrier = fixture.node.reads.waitForReadIndex();
     await fixture.settle(Promise.all([write, barrier]));
-    await fixture.settle(fixture.node.readBarrier());
+    await fixture.settle(fixture.node.reads.waitForReadIndex());
     assert.equal(fixture.value("a"), "1");
   });
 
@@ -80,7 +80,7 @@ describe("MemberNode as a single-member cluster", () => {
 
   it("rejects commands beyond proposalsInFlightMax and completes the accepted ones", async () => {
     const taken = Array.from({ length: limits.proposalsInFlightMax }, () =>
-      fixture.node.propose({ kind: "leaseTick", leaseTimeMs: 0, fixed: [] }),
+      fixture.node.proposer.propose({ kind: "leaseTick", leaseTimeMs: 0, fixed: [] }),
     );
     assert.equal(fixture.node.stats().proposalsPending, limits.proposalsInFlightMax);
     await assert.rejects(fixture.put("a"), /too many requests/);
@@ -136,34 +136,34 @@ describe("MemberNode as a single-member cluster", () => {
   });
 
   it("rejects pending and later requests with 'server stopped' after stop()", async () => {
-    const waiting = [fixture.put("a"), fixture.node.readBarrier()].map((each) =>
+    const waiting = [fixture.put("a"), fixture.node.reads.waitForReadIndex()].map((each) =>
       assert.rejects(each, stopped),
     );
     await fixture.node.stop();
     await Promise.all(waiting);
     await assert.rejects(fixture.put("b"), stopped);
-    await assert.rejects(fixture.node.readBarrier(), stopped);
+    await assert.rejects(fixture.node.reads.waitForReadIndex(), stopped);
     await fixture.node.stop();
     assert.deepEqual(fixture.member.failures, []);
   });
 
   it("keeps keys, leases, alarms and members across a restart", async () => {
-    await fixture.settle(fixture.node.leaseGrant(5n, 100));
+    await fixture.settle(fixture.node.leases.grant(5n, 100));
     await fixture.settle(fixture.put("a", "1", 5n));
     const raise = { action: alarmAction.activate, memberId: 1n, alarm: alarmType.noSpace };
-    await fixture.settle(fixture.node.propose({ kind: "alarm", request: raise }));
+    await fixture.settle(fixture.node.proposer.propose({ kind: "alarm", request: raise }));
     const before = await fixture.settle(digestOf(fixture.member.state));
-    const members = fixture.node.members();
+    const members = fixture.node.state.membership.list();
     const { term } = fixture.node;
     await fixture.restart();
     assert.equal(await fixture.settle(digestOf(fixture.member.state)), before);
-    assert.deepEqual(fixture.node.members(), members);
-    assert.deepEqual(await fixture.settle(fixture.node.leases()), [5n]);
-    assert.deepEqual(fixture.node.alarms(), [{ memberId: 1n, alarm: alarmType.noSpace }]);
+    assert.deepEqual(fixture.node.state.membership.list(), members);
+    assert.deepEqual(await fixture.settle(fixture.node.leases.list()), [5n]);
+    assert.deepEqual(fixture.node.state.alarms.list(), [{ memberId: 1n, alarm: alarmType.noSpace }]);
     assert.ok(fixture.node.term > term);
     await assert.rejects(fixture.settle(fixture.put("b")), /database space exceeded/);
     const clear = { ...raise, action: alarmAction.deactivate };
-    await fixture.settle(fixture.node.propose({ kind: "alarm", request: clear }));
+    await fixture.settle(fixture.node.proposer.propose({ kind: "alarm", request: clear }));
     await fixture.settle(fixture.put("b"));
   });
 
@@ -180,7 +180,7 @@ describe("MemberNode as a single-member cluster", () => {
   it("publishes a new name and new client URLs after a restart", async () => {
     await fixture.restart({ settings: { name: "renamed" } });
     await fixture.settle(fixture.node.publish(["https://a:1", "https://b:2"]));
-    const [member] = fixture.node.members();
+    const [member] = fixture.node.state.membership.list();
     assert.deepEqual([member?.name, member?.clientUrls], ["renamed", ["https://a:1", "https://b:2"]]);
   });
 
@@ -200,21 +200,21 @@ describe("MemberNode as a single-member cluster", () => {
   it("counts leases and alarms against the quota", async () => {
     await fixture.restart({ settings: { quotaBytes: 10_000 } });
     const before = fixture.node.usedBytes;
-    for (let id = 1n; id <= 50n; id++) await fixture.settle(fixture.node.leaseGrant(id, 60));
+    for (let id = 1n; id <= 50n; id++) await fixture.settle(fixture.node.leases.grant(id, 60));
     assert.equal(fixture.node.usedBytes, before + 50 * leaseCostBytes);
     assert.equal(fixture.node.fitsQuota(5_000), false);
-    await fixture.settle(fixture.node.propose({ kind: "leaseRevoke", request: { id: 7n } }));
+    await fixture.settle(fixture.node.proposer.propose({ kind: "leaseRevoke", request: { id: 7n } }));
     const raise = { action: alarmAction.activate, memberId: 0n, alarm: alarmType.corrupt };
-    await fixture.settle(fixture.node.propose({ kind: "alarm", request: raise }));
+    await fixture.settle(fixture.node.proposer.propose({ kind: "alarm", request: raise }));
     assert.equal(fixture.node.usedBytes, before + 49 * leaseCostBytes + alarmCostBytes);
   });
 
   it("resolves compactionFinished only after the compacted records are removed", async () => {
     for (let i = 0; i < 20; i++) await fixture.settle(fixture.put("a", `${i}`));
     await fixture.settle(
-      fixture.node.propose({ kind: "compaction", request: { revision: 21, physical: true } }),
+      fixture.node.proposer.propose({ kind: "compaction", request: { revision: 21, physical: true } }),
     );
-    await fixture.settle(fixture.node.compactionFinished());
+    await fixture.settle(fixture.node.kv.compactionFinished());
     assert.equal(fixture.node.kv.stats().records, 1);
     await fixture.settle(fixture.node.defragment());
   });
@@ -269,7 +269,7 @@ describe("Leases on a single MemberNode", () => {
   });
 
   it("expire and delete their keys after the TTL, and not before", async () => {
-    await fixture.settle(fixture.node.leaseGrant(1n, 5));
+    await fixture.settle(fixture.node.leases.grant(1n, 5));
     await fixture.settle(fixture.put("a", "v", 1n));
     await fixture.pass(4_900);
     assert.equal(fixture.value("a"), "v");
@@ -282,7 +282,7 @@ describe("Leases on a single MemberNode", () => {
 
   it("keep their remaining time across a restart, to within a second, and never expire early", async () => {
     for (const kind of ["close", "crash"] as const) {
-      await fixture.settle(fixture.node.leaseGrant(1n, 60));
+      await fixture.settle(fixture.node.leases.grant(1n, 60));
       await fixture.settle(fixture.put("a", "v", 1n));
       await fixture.pass(20_000);
       if (kind === "close") await fixture.restart();
@@ -297,10 +297,10 @@ describe("Leases on a single MemberNode", () => {
   });
 
   it("get their full TTL after a restart if they were renewed recently", async () => {
-    await fixture.settle(fixture.node.leaseGrant(1n, 60));
+    await fixture.settle(fixture.node.leases.grant(1n, 60));
     for (let i = 0; i < 3; i++) {
       await fixture.pass(15_000);
-      assert.equal(await fixture.settle(fixture.node.leaseRenew(1n)), 60);
+      assert.equal(await fixture.settle(fixture.node.leases.renew(1n)), 60);
     }
     await fixture.pass(10_000);
     await fixture.crash();
@@ -308,14 +308,14 @@ describe("Leases on a single MemberNode", () => {
     assert.ok(left >= 59 && left <= 60, `${left} s left`);
     assert.equal(fixture.node.stats().leasesRenewed, 0);
     await fixture.pass(59_000);
-    assert.deepEqual(await fixture.settle(fixture.node.leases()), [1n]);
+    assert.deepEqual(await fixture.settle(fixture.node.leases.list()), [1n]);
     await fixture.pass(2_500);
-    assert.deepEqual(await fixture.settle(fixture.node.leases()), []);
+    assert.deepEqual(await fixture.settle(fixture.node.leases.list()), []);
   });
 
   it("do not get their full TTL back at a restart if their last renewal was long ago", async () => {
-    await fixture.settle(fixture.node.leaseGrant(1n, 60));
-    await fixture.settle(fixture.node.leaseRenew(1n));
+    await fixture.settle(fixture.node.leases.grant(1n, 60));
+    await fixture.settle(fixture.node.leases.renew(1n));
     await fixture.pass(40_000);
     await fixture.crash();
     const left = await fixture.ttl(1n);
@@ -323,11 +323,11 @@ describe("Leases on a single MemberNode", () => {
   });
 
   it("get a server-generated id that differs from the ids generated before a restart", async () => {
-    const { id: first } = await fixture.settle(fixture.node.leaseGrant(0n, 60));
-    await fixture.settle(fixture.node.propose({ kind: "leaseRevoke", request: { id: first } }));
+    const { id: first } = await fixture.settle(fixture.node.leases.grant(0n, 60));
+    await fixture.settle(fixture.node.proposer.propose({ kind: "leaseRevoke", request: { id: first } }));
     await fixture.pass(1_000);
     await fixture.restart();
-    const { id: second } = await fixture.settle(fixture.node.leaseGrant(0n, 60));
+    const { id: second } = await fixture.settle(fixture.node.leases.grant(0n, 60));
     assert.ok(first > 0n && second > 0n);
     assert.notEqual(first, second);
   });
@@ -341,26 +341,26 @@ describe("Leases on a MemberNode with the smallest --max-request-bytes", () => {
   beforeEach(async () => {
     fixture = new NodeFixture();
     await fixture.start({ settings: { requestSizeBytesMax: limits.requestSizeBytesMin } });
-    for (const id of ids) await fixture.settle(fixture.node.leaseGrant(id, 20));
+    for (const id of ids) await fixture.settle(fixture.node.leases.grant(id, 20));
   });
 
   it("can be renewed 200 at a time without exceeding the request size limit", async () => {
-    const ttls = await fixture.settle(Promise.all(ids.map((id) => fixture.node.leaseRenew(id))));
+    const ttls = await fixture.settle(Promise.all(ids.map((id) => fixture.node.leases.renew(id))));
     assert.deepEqual(new Set(ttls), new Set([20]));
   });
 
   it("can still be renewed and still expire after 200 leases have gone without renewal at the same time", async () => {
-    for (const id of ids) await fixture.settle(fixture.node.leaseRenew(id));
+    for (const id of ids) await fixture.settle(fixture.node.leases.renew(id));
     await fixture.pass(12_000);
     const before = fixture.node.raftIndex;
-    const renewal = fixture.node.leaseRenew(ids[0] as bigint);
+    const renewal = fixture.node.leases.renew(ids[0] as bigint);
     await fixture.pass(30_000);
     // The log gets one revocation per lease and one lease clock tick per second.
     assert.ok(
       fixture.node.raftIndex - before < ids.length + 60,
       `${fixture.node.raftIndex - before} entries`,
     );
-    assert.deepEqual(await fixture.settle(fixture.node.leases()), []);
+    assert.deepEqual(await fixture.settle(fixture.node.leases.list()), []);
     assert.equal(await fixture.settle(renewal), 20);
   });
 });
@@ -380,10 +380,10 @@ describe("Snapshots of a single MemberNode", () => {
     const segments = await files(fixture, "wal");
     assert.ok(!segments.includes(firstSegment ?? ""), `${firstSegment} is still there: ${segments}`);
     const before = await fixture.settle(digestOf(fixture.member.state));
-    const members = fixture.node.members();
+    const members = fixture.node.state.membership.list();
     await fixture.restart();
     assert.equal(await fixture.settle(digestOf(fixture.member.state)), before);
-    assert.deepEqual(fixture.node.members(), members);
+    assert.deepEqual(fixture.node.state.membership.list(), members);
     await fixture.settle(fixture.put("after", "1"));
     await fixture.crash();
     assert.equal(fixture.value("after"), "1");
@@ -411,7 +411,7 @@ describe("MemberNode when a fatal error occurs", () => {
     const operation = (await operationsOfStart()) + 1;
     const fixture = new NodeFixture(new SimFs({ seed: 1, failAt: { operation, code: "EIO" } }));
     await fixture.start();
-    const rejected = [fixture.put("a"), fixture.put("b"), fixture.node.readBarrier()].map((each) =>
+    const rejected = [fixture.put("a"), fixture.put("b"), fixture.node.reads.waitForReadIndex()].map((each) =>
       each.then(
         () => "succeeded",
         (error: Error) => error.message,
@@ -420,7 +420,7 @@ describe("MemberNode when a fatal error occurs", () => {
     const [first, second] = await fixture.settle(Promise.all(rejected));
     assert.deepEqual([first, second], [stopped.message, stopped.message]);
     await assert.rejects(fixture.put("c"), stopped);
-    await assert.rejects(fixture.node.readBarrier(), stopped);
+    await assert.rejects(fixture.node.reads.waitForReadIndex(), stopped);
     await fixture.pass(2_000);
     assert.deepEqual(
       fixture.member.failures.map((error) => error.name),

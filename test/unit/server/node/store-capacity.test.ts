@@ -29,13 +29,13 @@ const putKeys = (fixture: NodeFixture, count: number, value: string, lease = 0n)
 
 function deleteAll(fixture: NodeFixture) {
   const request = { key: fromUtf8("key/"), rangeEnd: fromUtf8("key0"), prevKv: false };
-  return fixture.settle(fixture.node.propose({ kind: "deleteRange", request }));
+  return fixture.settle(fixture.node.proposer.propose({ kind: "deleteRange", request }));
 }
 
 async function compact(fixture: NodeFixture): Promise<void> {
   const request = { revision: fixture.node.kv.currentRevision, physical: false };
-  await fixture.settle(fixture.node.propose({ kind: "compaction", request }));
-  await fixture.settle(fixture.node.compactionFinished());
+  await fixture.settle(fixture.node.proposer.propose({ kind: "compaction", request }));
+  await fixture.settle(fixture.node.kv.compactionFinished());
 }
 
 describe("A member with limited memory", () => {
@@ -122,7 +122,7 @@ describe("A member with limited memory", () => {
       { memory: { ...memory, storeBytes: 10_000 } },
       new SimDiskDatabase({ seed: 1 }),
     );
-    const { id } = await fixture.settle(fixture.node.leaseGrant(0n, 600));
+    const { id } = await fixture.settle(fixture.node.leases.grant(0n, 600));
     await putKeys(fixture, 100, "x");
     assert.equal(fixture.node.fitsQuota(300), true);
     await putKeys(fixture, 100, "x", id);
@@ -130,7 +130,7 @@ describe("A member with limited memory", () => {
     await deleteAll(fixture);
     assert.equal(fixture.node.fitsQuota(300), true);
     await putKeys(fixture, 100, "x", id);
-    await fixture.settle(fixture.node.propose({ kind: "leaseRevoke", request: { id } }));
+    await fixture.settle(fixture.node.proposer.propose({ kind: "leaseRevoke", request: { id } }));
     assert.equal(fixture.node.fitsQuota(300), true);
   });
 });

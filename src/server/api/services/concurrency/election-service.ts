@@ -100,7 +100,7 @@ class Observer {
    */
   async run(name: ByteString): Promise<never> {
     const { node, credentials } = this.#context;
-    await node.readBarrier();
+    await node.reads.waitForReadIndex();
     // As for a watch, the user is identified once, so the stream may outlast the token.
     this.#caller = await credentials.identifyCaller(this.#stream.context);
     for (let revision = CURRENT_REVISION; ; ) {

@@ -244,7 +244,7 @@ export class WaitQueue {
    */
   async #read(request: RangeRequest, caller: Caller | undefined): Promise<RangeResponse> {
     const { node } = this.#context;
-    if (!request.serializable) await node.readBarrier();
+    if (!request.serializable) await node.reads.waitForReadIndex();
     node.authorizer.assertRead(request, caller);
     return completeHeader(await node.kv.range(request), node);
   }
@@ -260,7 +260,7 @@ export class WaitQueue {
   async #remove(name: ByteString, waiter: EnqueuedWaiter): Promise<void> {
     const { node, log } = this.#context;
     try {
-      await node.propose<"txn">({ kind: "txn", request: cleanupOf(name, waiter) }, memberItself);
+      await node.proposer.propose<"txn">({ kind: "txn", request: cleanupOf(name, waiter) }, memberItself);
     } catch (error) {
       log.warn(
         "could not delete the key of a failed Lock or Campaign call; it may remain until its lease ends",
@@ -275,7 +275,7 @@ export class WaitQueue {
    */
   async #revoke(lease: bigint, error: unknown): Promise<void> {
     try {
-      await this.#context.node.propose<"leaseRevoke">(
+      await this.#context.node.proposer.propose<"leaseRevoke">(
         { kind: "leaseRevoke", request: { id: lease } },
         memberItself,
       );

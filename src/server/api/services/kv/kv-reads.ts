@@ -16,7 +16,7 @@ import { andThen, type MaybePromise } from "../../../../lib/async/maybe-promise.
 import { EMPTY } from "../../../../lib/bytes.ts";
 import { RequestError } from "../../../../lib/errors.ts";
 import { isPage } from "../../../mvcc/index.ts";
-import type { ServerNode } from "../../../node/index.ts";
+import type { MemberNode } from "../../../node/index.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
 import type { Sized } from "../../memory/response-pool.ts";
 import { completeHeader } from "../../response-header.ts";
@@ -46,14 +46,14 @@ const unsortedAndUnfiltered = {
  * Serves Range requests and read-only transactions from the local store and returns the encoded responses.
  */
 export class KvReads {
-  readonly #node: ServerNode;
+  readonly #node: MemberNode;
   readonly #memory: ClientMemory;
   readonly #valueBytesMax: number;
   readonly #encoder: RangeEncoder;
   readonly #complete = <T extends RangeResponse | TxnResponse>(response: T): T =>
     completeHeader(response, this.#node);
 
-  constructor(node: ServerNode, memory: ClientMemory, valueBytesMax: number, encoder: RangeEncoder) {
+  constructor(node: MemberNode, memory: ClientMemory, valueBytesMax: number, encoder: RangeEncoder) {
     this.#node = node;
     this.#memory = memory;
     this.#valueBytesMax = valueBytesMax;

@@ -36,7 +36,7 @@ export function createKvService(context: ServiceContext): Handlers<"etcdserverpb
         return encodeCompactionResponse(completeHeader(response, node));
       } finally {
         // Wait even if the proposal failed, because an earlier compaction may still be running.
-        if (request.physical) await node.compactionFinished();
+        if (request.physical) await node.kv.compactionFinished();
       }
     },
   };

@@ -29,7 +29,7 @@ export function createRangeStream(context: ServiceContext): Handlers<"etcdserver
 
   const serve = async (request: RangeRequest, stream: ServerStream): Promise<void> => {
     assertValidRangeStream(request);
-    if (!request.serializable) await node.readBarrier();
+    if (!request.serializable) await node.reads.waitForReadIndex();
     if (request.countOnly) {
       const response = await operations.readPart(request, stream.context, () => node.kv.range(request));
       completeHeader(response, node);

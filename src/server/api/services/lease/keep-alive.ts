@@ -95,7 +95,7 @@ export class KeepAliveCall {
       (caller) => node.authorizer.assertLease(id, caller),
       () => {
         this.#isAdmitted = true;
-        return node.leaseRenew(id);
+        return node.leases.renew(id);
       },
     );
   }

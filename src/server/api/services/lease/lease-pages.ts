@@ -45,14 +45,14 @@ export async function readLeases(
 ): Promise<LeasePage> {
   const { node } = operations;
   // LeaseLeases lists the local state, which may lack a lease that the client has just been granted.
-  await node.readBarrier();
+  await node.reads.waitForReadIndex();
   const all = await operations.leases(call);
   const request = { after: after === undefined ? undefined : BigInt.asUintN(64, after), limit };
   const page = await runSliced(selectPage(unsigned(all), request), () => yieldToEventLoop(clock));
   const ids = page.items.map((id) => BigInt.asIntN(64, id));
   const leases: LeaseTimeToLiveResponse[] = [];
   for (let at = 0; at < ids.length; at += LOOKUPS_IN_FLIGHT) {
-    const lookups = ids.slice(at, at + LOOKUPS_IN_FLIGHT).map((id) => node.leaseTimeToLive(id, false));
+    const lookups = ids.slice(at, at + LOOKUPS_IN_FLIGHT).map((id) => node.leases.timeToLive(id, false));
     leases.push(...(await Promise.all(lookups)).filter(exists));
   }
   return { leases, count: all.length, next: page.more ? ids.at(-1) : undefined };

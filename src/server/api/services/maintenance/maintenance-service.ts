@@ -21,7 +21,7 @@ import {
 } from "../../../../codec/index.ts";
 import { errorTable, grpcCode, isDiskFull, RequestError, StatusError } from "../../../../lib/errors.ts";
 import { diskStallText } from "../../../../lib/rest/member-sample.ts";
-import type { ServerNode } from "../../../node/index.ts";
+import type { MemberNode } from "../../../node/index.ts";
 import { clusterVersionText } from "../../../state/index.ts";
 import type { Handlers } from "../../dispatch/rpc-table.ts";
 import { mapResult } from "../../operations.ts";
@@ -90,7 +90,9 @@ export function createMaintenanceService(context: ServiceContext): Handlers<"etc
      */
     MoveLeader: (request) => {
       if (node.leaderId !== node.memberId) throw new RequestError("notLeader");
-      return node.moveLeader(request.targetId).then(() => encodeHeaderOnlyResponse({ header: undefined }));
+      return node.leaderTransfer
+        .transferTo(request.targetId)
+        .then(() => encodeHeaderOnlyResponse({ header: undefined }));
     },
 
     Downgrade: (request) => encodeDowngradeResponse(handleDowngrade(request, node)),
@@ -102,7 +104,7 @@ export function createMaintenanceService(context: ServiceContext): Handlers<"etc
  * Handles the Downgrade RPC. Every target version is rejected, because no etcd release can read this server's
  * data directory. A request to cancel a downgrade succeeds.
  */
-function handleDowngrade({ action, version }: DowngradeRequest, node: ServerNode): DowngradeResponse {
+function handleDowngrade({ action, version }: DowngradeRequest, node: MemberNode): DowngradeResponse {
   // To move to etcd, restore a backup there.
   if (action === downgradeAction.cancel) {
     const [minor = ""] = /^\d+\.\d+/.exec(clusterVersionText(node.clusterVersion)) ?? [];
@@ -115,11 +117,11 @@ function handleDowngrade({ action, version }: DowngradeRequest, node: ServerNode
 }
 
 /** Throws if a request to raise an alarm names an unknown alarm type or an unknown member. */
-function assertRaisable({ memberId, alarm }: AlarmRequest, node: ServerNode): void {
+function assertRaisable({ memberId, alarm }: AlarmRequest, node: MemberNode): void {
   // etcd accepts both. Member id 0 is allowed: it means that the members' data differs and the corrupt member
   // is unknown.
   if (!Object.values<number>(alarmType).includes(alarm)) throw new RequestError("alarmTypeUnknown");
-  if (memberId !== 0n && !node.members().some(({ id }) => id === memberId))
+  if (memberId !== 0n && !node.state.membership.list().some(({ id }) => id === memberId))
     throw new RequestError("memberNotFound");
 }
 
@@ -127,12 +129,12 @@ function assertRaisable({ memberId, alarm }: AlarmRequest, node: ServerNode): vo
  * Returns the size that etcd's status fields and metrics report for the database, in bytes. As in etcd, it includes the
  * history and is what the quota counts. All of it is in use, because a defragmentation frees none of the quota.
  */
-export function dbSizeOf(node: Pick<ServerNode, "chargedBytes">): number {
+export function dbSizeOf(node: Pick<MemberNode, "chargedBytes">): number {
   return EMPTY_STORE_BYTES + node.chargedBytes;
 }
 
 /** Returns the response to a Status request. */
-export function statusOf(node: ServerNode): StatusResponse {
+export function statusOf(node: MemberNode): StatusResponse {
   const dbSize = dbSizeOf(node);
   return {
     header: headerAt(node.kv.currentRevision, node),
@@ -155,9 +157,9 @@ export function statusOf(node: ServerNode): StatusResponse {
  * Returns the `errors` field of a Status response. It lists the active alarms, a stalled disk, and "etcdserver: no leader" if
  * this member knows no leader.
  */
-function statusErrors(node: ServerNode): string[] {
+function statusErrors(node: MemberNode): string[] {
   const errors: string[] = node.leaderId === 0n ? [errorTable.noLeader.text] : [];
-  for (const alarm of node.alarms()) errors.push(alarmText(alarm));
+  for (const alarm of node.state.alarms.list()) errors.push(alarmText(alarm));
   if (node.diskStall !== undefined) errors.push(diskStallText(node.diskStall));
   return errors;
 }

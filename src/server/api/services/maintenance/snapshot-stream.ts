@@ -52,7 +52,8 @@ async function sendSnapshot(stream: ServerStream, context: ServiceContext): Prom
   const { node, clock, log, spillFiles } = context;
   const assertStillRoot = rootCheck(stream, context);
   const startMs = clock.nowMs();
-  const { metadata, state } = node.openView();
+  const metadata = node.state.position;
+  const state = node.state.openView();
   const version = clusterVersionText(node.clusterVersion);
   const note: BackupMetadata = {
     storageVersion: version,

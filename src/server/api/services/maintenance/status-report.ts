@@ -2,7 +2,7 @@
 
 import type { MemberMetrics, MemberStatus } from "../../../../lib/rest/member-sample.ts";
 import { parsedFamilies, parseMetrics } from "../../../../lib/rest/metrics-parser.ts";
-import type { ServerNode } from "../../../node/index.ts";
+import type { MemberNode } from "../../../node/index.ts";
 import { statusOf } from "./maintenance-service.ts";
 
 /**
@@ -13,7 +13,7 @@ import { statusOf } from "./maintenance-service.ts";
  *   report has only the status.
  */
 export async function createStatusReport(
-  node: ServerNode,
+  node: MemberNode,
   renderMetrics: (families: readonly string[]) => Promise<string>,
 ): Promise<Uint8Array> {
   const metrics: MemberMetrics | undefined = await renderMetrics(parsedFamilies).then(

@@ -3,7 +3,7 @@
 import type { Clock } from "../../../../lib/clock.ts";
 import type { Logger } from "../../../../lib/logger.ts";
 import type { Config } from "../../../config/index.ts";
-import type { ServerNode } from "../../../node/index.ts";
+import type { MemberNode } from "../../../node/index.ts";
 import type { Credentials } from "../../credentials/credentials.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
 import type { Operations } from "../../operations.ts";
@@ -12,7 +12,7 @@ import type { SpillFiles } from "./spill-files.ts";
 
 /** The dependencies and settings that all gRPC services share. */
 export interface ServiceContext {
-  readonly node: ServerNode;
+  readonly node: MemberNode;
   readonly guard: RequestGuard;
   readonly operations: Operations;
   readonly credentials: Credentials;

@@ -9,7 +9,7 @@ import { createMemory } from "../../../../support/client-memory.ts";
 
 const TTL_MS = 60_000;
 const caller = { user: "älice", checkedAt: 7 };
-const alone = { memberId: 1n, wallMsOf: () => Promise.reject(new Error("not connected")) };
+const alone = { memberId: 1n, peerRpc: { wallMsOf: () => Promise.reject(new Error("not connected")) } };
 
 class SetClock extends SystemClock {
   lateMs = 0;
@@ -113,8 +113,10 @@ describe("Simple tokens", () => {
       const tokens = new SimpleTokens(usersWith(), createMemory(clock), TTL_MS, {
         memberId: 2n,
         // The issuer responds only once.
-        wallMsOf: async (member) =>
-          asked.push(member) === 1 ? issuerClock.wallMs() : await alone.wallMsOf(),
+        peerRpc: {
+          wallMsOf: async (member) =>
+            asked.push(member) === 1 ? issuerClock.wallMs() : await alone.peerRpc.wallMsOf(),
+        },
       });
       const token = await issuer.issue(caller);
       assert.deepEqual(await Promise.all([tokens.verify(token), tokens.verify(token)]), [caller, caller]);

@@ -50,8 +50,14 @@ describe("The audit log", () => {
         "/etcdserverpb.Auth/UserAdd",
         encodeAuthUserAddRequest({ ...user, options: undefined, hashedPassword: "" }),
       );
-    await node.propose({ kind: "auth", change: authChange("userGrantRole", { name: "root", role: "root" }) });
-    await node.propose({ kind: "auth", change: authChange("enable", { tokenKey: fromUtf8("key") }) });
+    await node.proposer.propose({
+      kind: "auth",
+      change: authChange("userGrantRole", { name: "root", role: "root" }),
+    });
+    await node.proposer.propose({
+      kind: "auth",
+      change: authChange("enable", { tokenKey: fromUtf8("key") }),
+    });
     const logins = users.map((user) =>
       api.call("/etcdserverpb.Auth/Authenticate", encodeAuthenticateRequest(user)),
     );

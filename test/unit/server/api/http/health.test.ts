@@ -73,7 +73,7 @@ describe("GET /health", () => {
 
   it("does not respond while the linearizable read is blocked", async () => {
     const barrier = createDeferred<void>();
-    fixture.node.readBarrier = () => barrier.promise;
+    fixture.node.reads.waitForReadIndex = () => barrier.promise;
     let hasResponded = false;
     const response = fixture.call("GET", "/health").then((got) => {
       hasResponded = true;
@@ -178,7 +178,7 @@ describe("GET /livez and /readyz", () => {
 describe("createHealthChecks", () => {
   it("rethrows an AssertionError instead of reporting it as a failed check", async () => {
     const node = await startTestNode();
-    node.readBarrier = () => Promise.reject(new AssertionError("impossible"));
+    node.reads.waitForReadIndex = () => Promise.reject(new AssertionError("impossible"));
     const checks = createHealthChecks(node, noMetrics, silentLogger);
     const response = {} as Parameters<typeof checks.serveHealth>[1];
     await assert.rejects(checks.serveHealth(new URLSearchParams(), response), AssertionError);

@@ -42,7 +42,7 @@ describe("The gRPC service that maps revisions to commit times (History)", () =>
   });
 
   it("waits for a linearizable read barrier (ReadIndex) before it looks up commit times", async () => {
-    node.readBarrier = async () => {
+    node.reads.waitForReadIndex = async () => {
       await Promise.resolve();
       node.commitTimes.record(5_000);
     };

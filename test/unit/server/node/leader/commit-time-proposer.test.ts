@@ -21,7 +21,7 @@ for (const hasDatabase of [false, true]) {
     }
 
     async function upgrade(): Promise<void> {
-      cluster.leader.node.raiseClusterVersion();
+      cluster.leader.node.versionUpgrade.proposeIfSupported();
       await cluster.until(() => cluster.members.every(({ state }) => state.commitTimes.size > 0));
       await cluster.pass(200);
     }
@@ -37,7 +37,7 @@ for (const hasDatabase of [false, true]) {
     async function assertOnEveryMember(writes: readonly Awaited<ReturnType<typeof write>>[]): Promise<void> {
       await cluster.until(() => cluster.members.every(({ isServing }) => isServing));
       for (const { id, node, state, failures } of cluster.members) {
-        await cluster.settle(node.readBarrier());
+        await cluster.settle(node.reads.waitForReadIndex());
         for (const { revision, beforeMs, afterMs } of writes) {
           const found = [beforeMs - 5, afterMs].map((timeMs) => node.commitTimes.revisionAt(timeMs));
           assert.deepEqual(found, [revision - 1, revision], `member ${id}`);

@@ -20,12 +20,12 @@ function setUp(parts: NodeParts): PeerRpc {
 describe("Peer RPC", () => {
   it("returns the leader's results for lease renewal, time to live and member promotion", async () => {
     const remote = setUp({
-      leaseManager: {
+      leases: {
         renewAsLeader: async (id) => (id === -5n ? 30 : 0),
         timeToLiveAsLeader: async (id, keys) =>
           id === -5n && keys ? timeToLive : { ...timeToLive, ttl: -1 },
       },
-      memberChanges: { promoteAsLeader: async (id) => (id === member.id ? [member] : []) },
+      members: { promoteAsLeader: async (id) => (id === member.id ? [member] : []) },
     });
     assert.equal(await remote.leaseRenew(1n, -5n), 30);
     assert.deepEqual(await remote.leaseTimeToLive(1n, -5n, true), timeToLive);
@@ -42,7 +42,9 @@ describe("Peer RPC", () => {
     });
     const change = { type: confChangeType.addNode, nodeId: 5n, context };
     const remote = setUp({
-      memberChanges: { proposeAsLeader: async (_type, id, { peerUrls }) => [{ ...member, id, peerUrls: [...peerUrls] }] },
+      members: {
+        proposeAsLeader: async (_type, id, { peerUrls }) => [{ ...member, id, peerUrls: [...peerUrls] }],
+      },
     });
     const [added] = await remote.memberChange(1n, change);
     assert.deepEqual([added?.id, added?.peerUrls], [5n, ["http://a:1"]]);
@@ -58,7 +60,7 @@ describe("Peer RPC", () => {
 
   it("rejects with the leader's error", async () => {
     const remote = setUp({
-      leaseManager: { renewAsLeader: () => Promise.reject(new RequestError("notLeader")) },
+      leases: { renewAsLeader: () => Promise.reject(new RequestError("notLeader")) },
     });
     await assert.rejects(remote.leaseRenew(1n, 1n), { code: "notLeader" });
   });

@@ -37,7 +37,7 @@ function setUp() {
     raft: raw,
     state: { membership },
     network: { connectedSinceMs: () => (fixture.isConnected ? 0 : undefined) },
-    memberChanges: {
+    members: {
       promoteAsLeader: async () => {
         fixture.promoted++;
         if (fixture.failure !== undefined) throw fixture.failure;

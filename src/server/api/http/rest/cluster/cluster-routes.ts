@@ -1,7 +1,7 @@
 /** The route `GET /v1/cluster`, which returns the status and metrics of all members. */
 
 import { z } from "zod";
-import type { ServerNode } from "../../../../node/index.ts";
+import type { MemberNode } from "../../../../node/index.ts";
 import { defineRoute, type Route } from "../route.ts";
 import { hexIdSchema } from "../schemas.ts";
 import { memberSampleSchema } from "./sample-schema.ts";
@@ -18,7 +18,7 @@ const clusterStatusSchema = z
   .meta({ id: "ClusterStatus", description: "The status of all members of a cluster." });
 
 /** One collector for each member in this process. All ports of a member share it. */
-const collectors = new WeakMap<ServerNode, StatusCollector>();
+const collectors = new WeakMap<MemberNode, StatusCollector>();
 
 const getCluster = defineRoute({
   method: "GET",

@@ -7,7 +7,7 @@ import type { Clock } from "../../../../../lib/clock.ts";
 import { RequestError } from "../../../../../lib/errors.ts";
 import { limits } from "../../../../../lib/limits.ts";
 import type { ClusterStatus } from "../../../../../lib/rest/types.ts";
-import type { ServerNode } from "../../../../node/index.ts";
+import type { MemberNode } from "../../../../node/index.ts";
 import { type memberSampleSchema, type memberSchema, statusReportSchema } from "./sample-schema.ts";
 
 /** A `MemberSample` in JSON, in which undefined fields are absent. */
@@ -24,13 +24,13 @@ const timedOutText = "request timed out";
  * depend on the number of callers.
  */
 export class StatusCollector {
-  readonly #node: ServerNode;
+  readonly #node: MemberNode;
   readonly #clock: Clock;
   #running: Promise<ClusterStatus<Sample>> | undefined;
   #latest: ClusterStatus<Sample> | undefined;
   #startedMs = 0;
 
-  constructor(node: ServerNode, clock: Clock) {
+  constructor(node: MemberNode, clock: Clock) {
     this.#node = node;
     this.#clock = clock;
   }
@@ -60,14 +60,16 @@ export class StatusCollector {
       clusterId: node.clusterId.toString(16),
       memberId: node.memberId.toString(16),
       time: new Date(this.#clock.wallMs()).toISOString(),
-      alarms: node
-        .alarms()
+      alarms: node.state.alarms
+        .list()
         .filter(({ alarm }) => alarm === alarmType.noSpace || alarm === alarmType.corrupt)
         .map(({ memberId, alarm }) => ({
           memberId: memberId.toString(16),
           type: alarm === alarmType.noSpace ? "NOSPACE" : "CORRUPT",
         })),
-      members: await Promise.all(sortedById(node.members()).map((member) => this.#sample(member))),
+      members: await Promise.all(
+        sortedById(node.state.membership.list()).map((member) => this.#sample(member)),
+      ),
     };
   }
 
@@ -77,7 +79,7 @@ export class StatusCollector {
     const startMs = this.#clock.nowMs();
     let report: Uint8Array;
     try {
-      report = await this.#node.statusReportOf(member.id, limits.clusterStatusTimeoutMs);
+      report = await this.#node.peerRpc.statusReportOf(member.id, limits.clusterStatusTimeoutMs);
     } catch (error) {
       if (!(error instanceof RequestError)) throw error;
       const failure = this.#failureText(member, error);
@@ -93,7 +95,8 @@ export class StatusCollector {
   }
 
   #failureText({ id, name }: Member, error: RequestError): string {
-    if (!this.#node.isConnectedTo(id)) return name === "" ? "not started" : "not connected";
+    if (this.#node.network.connectedSinceMs(id) === undefined)
+      return name === "" ? "not started" : "not connected";
     if (error.code === "timeout") return timedOutText;
     if (error.code === "timeoutConnectionLost")
       return "connected, but no status; it may run an older release";

@@ -4,7 +4,7 @@ import { createRangeRequest, type KeyValue, type RangeRequest } from "../../../.
 import { type ByteString, EMPTY, keyAfter, OPEN_END, prefixEnd } from "../../../../../lib/bytes.ts";
 import { limits } from "../../../../../lib/limits.ts";
 import type { KeyList } from "../../../../../lib/rest/types.ts";
-import type { ServerNode } from "../../../../node/index.ts";
+import type { MemberNode } from "../../../../node/index.ts";
 import { clusterVersionCommitTimes } from "../../../../state/index.ts";
 import { readChunk } from "../../../services/kv/range-stream.ts";
 import { LARGE_BYTES } from "../../io/chunked-json.ts";
@@ -171,7 +171,7 @@ function rangeRequest(range: Pick<RangeRequest, "key" | "rangeEnd">, options: Re
 }
 
 /** Returns the revision that `revision` or `at` selects, or 0 for the current one. */
-function selectedRevision(node: ServerNode, { revision = 0, at }: ReadOptions): number {
+function selectedRevision(node: MemberNode, { revision = 0, at }: ReadOptions): number {
   if (at === undefined) return revision;
   if (node.clusterVersion < clusterVersionCommitTimes) {
     const message = "the cluster does not record commit times yet, because it is not fully upgraded";

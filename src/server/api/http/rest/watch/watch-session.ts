@@ -120,7 +120,7 @@ export class WatchSession {
     const { operations, query } = this.#request;
     const { node } = operations;
     // After the barrier, this member has every revision that the client can have seen on another member.
-    await node.readBarrier();
+    await node.reads.waitForReadIndex();
     await this.#authorize();
     const { currentRevision, compactRevision } = node.kv;
     const revision = query.revision === undefined ? currentRevision : query.revision - 1;

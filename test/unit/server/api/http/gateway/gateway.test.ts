@@ -100,7 +100,7 @@ describe("The JSON gateway", () => {
       authChange("userGrantRole", { name: "root", role: "root" }),
       authChange("enable", { tokenKey: fromUtf8("key") }),
     ])
-      await fixture.node.propose({ kind: "auth", change });
+      await fixture.node.proposer.propose({ kind: "auth", change });
     const tokens = new SimpleTokens(
       fixture.node.authorizer.users,
       createMemory(new SystemClock()),
@@ -188,7 +188,7 @@ describe("The JSON gateway", () => {
   it("sends a large response to a client that half-closed the connection after its request", async () => {
     const value = "x".repeat(700_000);
     for (const key of ["k1", "k2", "k3"])
-      await fixture.node.propose<"put">({ kind: "put", request: putRequest(key, value) });
+      await fixture.node.proposer.propose<"put">({ kind: "put", request: putRequest(key, value) });
     const body = JSON.stringify({ key: base64("k"), range_end: base64("l") });
     const socket = connect({ port: fixture.port, host: "127.0.0.1", allowHalfOpen: true });
     // HTTP/1.0 keeps chunked encoding out of the response.
@@ -202,7 +202,7 @@ describe("The JSON gateway", () => {
     await until(() => lines.length === 1);
     const sizes = [1, 100_000, 2, 3, 200_000, 4];
     for (const size of sizes)
-      await fixture.node.propose<"put">({ kind: "put", request: putRequest("a", "x".repeat(size)) });
+      await fixture.node.proposer.propose<"put">({ kind: "put", request: putRequest("a", "x".repeat(size)) });
     const values = () =>
       lines
         .slice(1)
@@ -238,7 +238,10 @@ describe("The JSON gateway", () => {
       ["b", 6, "x".repeat(1 << 20)],
     ] as const) {
       for (let i = 0; i < count; i++)
-        await fixture.node.propose<"put">({ kind: "put", request: putRequest(`${prefix}/${i}`, value) });
+        await fixture.node.proposer.propose<"put">({
+          kind: "put",
+          request: putRequest(`${prefix}/${i}`, value),
+        });
       const all = { key: base64(`${prefix}/`), range_end: base64(`${prefix}0`) };
       const { status, json } = await post("/v3/kv/range", all);
       assert.deepEqual([status, (json["kvs"] as []).length], [200, count]);
@@ -288,7 +291,7 @@ describe("The JSON gateway", () => {
       [manySmall, ""],
     ] as const) {
       for (let i = 0; i < count; i++)
-        await fixture.node.propose<"put">({ kind: "put", request: putRequest(`k${i}`, text) });
+        await fixture.node.proposer.propose<"put">({ kind: "put", request: putRequest(`k${i}`, text) });
       const all = { key: base64("k"), range_end: base64("l"), prev_kv: true };
       let deleted = 0;
       const { status, json } = await post("/v3/kv/deleterange", all);

@@ -57,7 +57,7 @@ describe("The JSON gateway over WebSocket", () => {
   }
 
   const put = (value: string) =>
-    fixture.node.propose<"put">({ kind: "put", request: putRequest("a", value) });
+    fixture.node.proposer.propose<"put">({ kind: "put", request: putRequest("a", value) });
   const watchers = (): number => fixture.node.watchHub.watcherCount;
 
   it("sends each watch response as one text message, and cancels the watch when the client closes", async () => {

@@ -21,7 +21,7 @@ describe("Pipelined HTTP requests", () => {
 
   it("are discarded if the connection is closed for queuing more than httpPipelinedRequestsMax of them", async () => {
     const barrier = createDeferred<void>();
-    fixture.node.readBarrier = () => barrier.promise;
+    fixture.node.reads.waitForReadIndex = () => barrier.promise;
     const get = "GET /k HTTP/1.1\r\nHost: a\r\n\r\n";
     const put = "PUT /k HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\n1";
     const closed = fixture.raw(get + put + get.repeat(limits.httpPipelinedRequestsMax));

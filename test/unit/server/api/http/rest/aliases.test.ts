@@ -173,7 +173,7 @@ describe("The key aliases on --port", () => {
     });
 
     it("show the lease of a key in hexadecimal", async () => {
-      await fixture.node.leaseGrant(0xabcn, 60);
+      await fixture.node.leases.grant(0xabcn, 60);
       fixture.node.kv.put({
         key: fromBytes(Buffer.from("k")),
         value: fromBytes(Buffer.from("v")),
@@ -401,7 +401,7 @@ describe("The key aliases on --port", () => {
       const response = await put("/k", "a value that does not fit");
       assert.equal(response.status, 429);
       assert.match(response.text, /database space exceeded\n.*compact/);
-      assert.equal(fixture.node.alarms()[0]?.alarm, alarmType.noSpace);
+      assert.equal(fixture.node.state.alarms.list()[0]?.alarm, alarmType.noSpace);
     });
 
     it("are 413 for a request that is too large and 503 for a storage failure", async () => {

@@ -11,7 +11,7 @@ describe("GET /v1/history/KEY", () => {
   before(async () => {
     fixture = await HttpFixture.start();
     const { node } = fixture;
-    await node.leaseGrant(-1n, 60);
+    await node.leases.grant(-1n, 60);
     node.kv.put({ ...putRequest("", "é"), key });
     node.commitTimes.record(Date.parse(time));
     await node.kv.deleteRange({ key, rangeEnd: EMPTY, prevKv: false });

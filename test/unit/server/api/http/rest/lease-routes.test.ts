@@ -14,7 +14,7 @@ describe("The routes under /v1/leases", () => {
 
   it("grant a lease with status 201, and report the TTL that was granted and not the one requested", async () => {
     const { status, headers, text } = await fixture.call("POST", "/v1/leases", { body: '{"ttlSeconds":1}' });
-    const id = (await fixture.node.leases())[0]?.toString(16);
+    const id = (await fixture.node.leases.list())[0]?.toString(16);
     assert.deepEqual(
       [status, headers.location, JSON.parse(text)],
       [201, `/v1/leases/${id}`, { id, ttlSeconds: 2, remainingSeconds: 2 }],
@@ -30,11 +30,11 @@ describe("The routes under /v1/leases", () => {
       '{"ttlSeconds":9000000001}',
     ])
       assert.equal((await json("POST", "", body)).status, 400, body);
-    assert.equal(fixture.node.leaseCount, 0);
+    assert.equal(fixture.node.state.lessor.size, 0);
   });
 
   it("list the leases in pages, without their keys", async () => {
-    for (const id of [-1n, 0xabn]) await fixture.node.leaseGrant(id, 60);
+    for (const id of [-1n, 0xabn]) await fixture.node.leases.grant(id, 60);
     fixture.node.kv.put({ ...putRequest("k", ""), lease: 0xabn });
     const { leases, ...page } = await json("GET", "?limit=1");
     assert.deepEqual(page, { count: 2, next: "ab" });
@@ -44,7 +44,7 @@ describe("The routes under /v1/leases", () => {
   });
 
   it("return a lease's keys in sorted pages, or no keys with keys=false", async () => {
-    await fixture.node.leaseGrant(1n, 60);
+    await fixture.node.leases.grant(1n, 60);
     for (const key of ["c", "é", "a"]) fixture.node.kv.put({ ...putRequest(key, ""), lease: 1n });
     const page = async (query: string) => {
       const { keys, keyCount, more } = await json("GET", `/1?${query}`);
@@ -56,7 +56,7 @@ describe("The routes under /v1/leases", () => {
   });
 
   it("report 0 remaining seconds for a lease that has expired but is not revoked yet", async () => {
-    fixture.node.leaseTimeToLive = async (id) => ({
+    fixture.node.leases.timeToLive = async (id) => ({
       header: undefined,
       id,
       ttl: -1,
@@ -67,7 +67,7 @@ describe("The routes under /v1/leases", () => {
   });
 
   it("renew and revoke a lease, and return 404 for it afterwards", async () => {
-    await fixture.node.leaseGrant(1n, 60);
+    await fixture.node.leases.grant(1n, 60);
     fixture.node.kv.put({ ...putRequest("k", ""), lease: 1n });
     assert.deepEqual(await json("POST", "/1/keepalive"), { id: "1", ttlSeconds: 60, remainingSeconds: 60 });
     const { status, headers } = await fixture.call("DELETE", "/v1/leases/1");

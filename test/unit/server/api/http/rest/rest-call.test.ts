@@ -23,7 +23,7 @@ describe("The REST API and its aliases with authentication enabled", () => {
       authChange("userGrantRole", { name: "alice", role: "r" }),
       authChange("enable", { tokenKey: fromUtf8("key") }),
     ])
-      await fixture.node.propose({ kind: "auth", change });
+      await fixture.node.proposer.propose({ kind: "auth", change });
   });
   after(() => fixture.stop());
 

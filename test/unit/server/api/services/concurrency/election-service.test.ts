@@ -26,7 +26,7 @@ describe("Election service", () => {
   beforeEach(async () => {
     node = await startTestNode();
     api = new FakeApi(node);
-    for (const id of [0xa1n, 0xb2n]) await node.leaseGrant(id, 100);
+    for (const id of [0xa1n, 0xb2n]) await node.leases.grant(id, 100);
   });
 
   const campaign = async (lease: bigint, value: string): Promise<LeaderKey> => {
@@ -59,7 +59,7 @@ describe("Election service", () => {
     const first = await campaign(0xa1n, "n1");
     const second = campaign(0xb2n, "n2");
     await until(() => hasKey(node, "primary/b2"));
-    await node.propose<"leaseRevoke">({ kind: "leaseRevoke", request: { id: 0xb2n } });
+    await node.proposer.propose<"leaseRevoke">({ kind: "leaseRevoke", request: { id: 0xb2n } });
     const rejected = assert.rejects(second, rejection("election: session is expired"));
     await resign(first);
     await rejected;
@@ -151,7 +151,7 @@ describe("Election service", () => {
     const stream = api.stream(`${ELECTION}/Observe`, encodeLeaderRequest({ name }));
     await until(() => stream.sent.length === 1);
     const barrier = createDeferred<void>();
-    node.readBarrier = () => barrier.promise;
+    node.reads.waitForReadIndex = () => barrier.promise;
     await resign(first);
     for (const value of ["B", "C"]) await resign(await campaign(0xb2n, value));
     barrier.resolve();
@@ -168,10 +168,13 @@ describe("Election service", () => {
     const stream = api.stream(`${ELECTION}/Observe`, encodeLeaderRequest({ name }));
     await until(() => stream.sent.length === 1);
     const barrier = createDeferred<void>();
-    node.readBarrier = () => barrier.promise;
+    node.reads.waitForReadIndex = () => barrier.promise;
     await resign(first);
     const { rev } = await campaign(0xb2n, "B");
-    await node.propose<"compaction">({ kind: "compaction", request: { revision: rev, physical: false } });
+    await node.proposer.propose<"compaction">({
+      kind: "compaction",
+      request: { revision: rev, physical: false },
+    });
     barrier.resolve();
     await until(() => stream.sent.length === 2);
     assert.equal(decodeLeaderResponse(stream.sent[1]!).kv?.value, "B");
@@ -181,7 +184,7 @@ describe("Election service", () => {
   it("keeps the leader's key attached to its original lease, even if a Proclaim request names another lease", async () => {
     const leader = await campaign(0xa1n, "A");
     for (const lease of [0n, 0xb2n]) await proclaim({ ...leader, lease }, "A2");
-    await node.propose<"leaseRevoke">({ kind: "leaseRevoke", request: { id: 0xa1n } });
+    await node.proposer.propose<"leaseRevoke">({ kind: "leaseRevoke", request: { id: 0xa1n } });
     assert.equal(hasKey(node, leader.key), false);
   });
 

@@ -23,7 +23,7 @@ describe("Lock service", () => {
   beforeEach(async () => {
     node = await startTestNode();
     api = new FakeApi(node);
-    for (const id of [0xa1n, 0xb2n, 0xc3n]) await node.leaseGrant(id, 100);
+    for (const id of [0xa1n, 0xb2n, 0xc3n]) await node.leases.grant(id, 100);
   });
 
   const newestLease = (): bigint =>
@@ -72,7 +72,7 @@ describe("Lock service", () => {
   });
 
   it("makes a Lock call wait if another client took the lock by writing a key directly under the lock's prefix", async () => {
-    await node.propose<"put">({ kind: "put", request: putRequest("db/ff", "") });
+    await node.proposer.propose<"put">({ kind: "put", request: putRequest("db/ff", "") });
     let isGiven = false;
     const given = lock(0xa1n).then(() => {
       isGiven = true;
@@ -123,11 +123,11 @@ describe("Lock service", () => {
 
   it("keeps a newly acquired lock held when a duplicate Lock call with the same lease is cancelled at the same time", async () => {
     const { retry, late, context } = await startLateCall();
-    const propose = node.propose.bind(node);
-    node.propose = (async (...args: Parameters<typeof propose>) => {
+    const propose = node.proposer.propose.bind(node);
+    node.proposer.propose = (async (...args: Parameters<typeof propose>) => {
       if (args[1] === memberItself) await Promise.all([unlock("db/a1"), retry]);
       return await propose(...args);
-    }) as typeof node.propose;
+    }) as typeof node.proposer.propose;
     context.cancel();
     await assert.rejects(late, StatusError);
     assert.equal((await retry).key, "db/b2");
@@ -148,7 +148,7 @@ describe("Lock service", () => {
     await lock(0xa1n);
     const waiting = lock(0xb2n);
     await until(() => holds("db/b2"));
-    await node.propose<"leaseRevoke">({ kind: "leaseRevoke", request: { id: 0xb2n } });
+    await node.proposer.propose<"leaseRevoke">({ kind: "leaseRevoke", request: { id: 0xb2n } });
     const rejected = assert.rejects(waiting, {
       grpc: grpcCode.unknown,
       message: "mutex: session is expired",
@@ -160,7 +160,7 @@ describe("Lock service", () => {
   it("grants a new lease if the Lock request names none, and rejects a request that names an unknown lease", async () => {
     const { key } = await lock(0n);
     assert.equal(key, `db/${newestLease().toString(16)}`);
-    assert.equal((await node.leaseTimeToLive(newestLease(), false)).grantedTtl, 60);
+    assert.equal((await node.leases.timeToLive(newestLease(), false)).grantedTtl, 60);
     await assert.rejects(lock(0xddn), { code: "leaseNotFound" });
   });
 
@@ -168,7 +168,7 @@ describe("Lock service", () => {
     stub(node, { quotaBytes: node.usedBytes + 2_000 });
     await assert.rejects(lock(0n, new FakeContext(), "x".repeat(5_000)), { code: "noSpace" });
     assert.notEqual(newestLease(), 0xc3n);
-    assert.equal((await node.leaseTimeToLive(newestLease(), false)).grantedTtl, 0);
+    assert.equal((await node.leases.timeToLive(newestLease(), false)).grantedTtl, 0);
   });
 
   it("succeeds when unlocking a key that does not exist", async () => {
@@ -182,15 +182,15 @@ describe("Lock service", () => {
     await until(() => newestLease() !== 0xc3n && holds(`db/${newestLease().toString(16)}`));
     context.cancel();
     await assert.rejects(waiting, StatusError);
-    assert.equal((await node.leaseTimeToLive(newestLease(), false)).grantedTtl, 0);
+    assert.equal((await node.leases.timeToLive(newestLease(), false)).grantedTtl, 0);
   });
 
   describe("with authentication", () => {
     const clock = new SimClock();
     const permission = { permType: 2, key: fromUtf8("db/"), rangeEnd: fromUtf8("db0") };
-    const change = (each: AuthChange) => node.propose({ kind: "auth", change: each }, memberItself);
+    const change = (each: AuthChange) => node.proposer.propose({ kind: "auth", change: each }, memberItself);
     const release = () =>
-      node.propose<"leaseRevoke">({ kind: "leaseRevoke", request: { id: 0xa1n } }, memberItself);
+      node.proposer.propose<"leaseRevoke">({ kind: "leaseRevoke", request: { id: 0xa1n } }, memberItself);
 
     /** Starts a Lock call of the user "alice" behind a holder, and resolves when it waits. */
     async function startWaiter() {

@@ -35,9 +35,12 @@ describe("Reads from the disk engine", () => {
     node = await startTestNode({ engine });
     api = new FakeApi(node);
     for (let i = 0; i < KEYS; i++) {
-      await node.propose({ kind: "put", request: putRequest(`k${i + 10}`, "v".repeat(VALUE_BYTES)) });
+      await node.proposer.propose({
+        kind: "put",
+        request: putRequest(`k${i + 10}`, "v".repeat(VALUE_BYTES)),
+      });
     }
-    await node.propose({ kind: "put", request: putRequest("small", "1") });
+    await node.proposer.propose({ kind: "put", request: putRequest("small", "1") });
     await engine.sync();
     peak = instrument(node);
   });

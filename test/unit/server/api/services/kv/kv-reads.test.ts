@@ -42,8 +42,8 @@ for (const kind of ["memory", "disk"] as const) {
         engine: kind === "memory" ? new MemoryEngine() : await DiskEngine.open(options),
       });
       api = new FakeApi(node);
-      await node.propose({ kind: "txn", request: putsOf(0, SMALL_KEYS) });
-      await node.propose({ kind: "txn", request: putsOf(SMALL_KEYS, KEYS, "v".repeat(100_000)) });
+      await node.proposer.propose({ kind: "txn", request: putsOf(0, SMALL_KEYS) });
+      await node.proposer.propose({ kind: "txn", request: putsOf(SMALL_KEYS, KEYS, "v".repeat(100_000)) });
     });
 
     it("returns the same result as the store, whichever queue a request is assigned to", async () => {
@@ -87,7 +87,7 @@ for (const kind of ["memory", "disk"] as const) {
         const response = await api.call("/etcdserverpb.KV/Txn", encodeTxnRequest(txnOf({ success })));
         assert.ok(response.length > 5_000_000);
       }
-      await node.propose({ kind: "txn", request: putsOf(KEYS, KEYS + 20, "v".repeat(100_000)) });
+      await node.proposer.propose({ kind: "txn", request: putsOf(KEYS, KEYS + 20, "v".repeat(100_000)) });
       const removal = encodeDeleteRangeRequest(deleteOf(keyOf(KEYS), keyOf(KEYS + 20), true));
       assert.ok((await api.call("/etcdserverpb.KV/DeleteRange", removal)).length > 2_000_000);
       released.resolve();

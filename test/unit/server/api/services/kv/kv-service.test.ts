@@ -69,14 +69,14 @@ describe("KV service", () => {
     assert.equal(node.barriers, 1);
     failReads(node, new RequestError("timeout"));
     await assert.rejects(api.call(`${KV}/Range`, future), { code: "futureRevision" });
-    const { readBarrier } = node;
-    node.readBarrier = async () => {
-      node.readBarrier = readBarrier;
+    const { waitForReadIndex } = node.reads;
+    node.reads.waitForReadIndex = async () => {
+      node.reads.waitForReadIndex = waitForReadIndex;
       await put("a", "2");
     };
     assert.equal(decodeRangeResponse(await api.call(`${KV}/Range`, future)).kvs[0]?.value, fromUtf8("2"));
-    node.readBarrier = async () => {
-      node.readBarrier = readBarrier;
+    node.reads.waitForReadIndex = async () => {
+      node.reads.waitForReadIndex = waitForReadIndex;
       await put("a", "3");
     };
     const request = rangeRequest("a", { serializable: true, revision: 4 });
@@ -216,16 +216,16 @@ describe("KV service", () => {
       assert.deepEqual(node.commands, [
         { kind: "alarm", request: { action: 1, memberId: node.memberId, alarm: alarmType.noSpace } },
       ]);
-      assert.deepEqual(node.alarms(), [{ memberId: node.memberId, alarm: alarmType.noSpace }]);
+      assert.deepEqual(node.state.alarms.list(), [{ memberId: node.memberId, alarm: alarmType.noSpace }]);
     });
 
     it("still rejects writes if raising the NOSPACE alarm fails, and retries the alarm on the next write", async () => {
       failNextProposal(node, new RequestError("timeout"));
       await api.rejects(`${KV}/Put`, encodePutRequest(putRequest("a", "x")), "noSpace");
-      assert.deepEqual(node.alarms(), []);
+      assert.deepEqual(node.state.alarms.list(), []);
       await api.rejects(`${KV}/Put`, encodePutRequest(putRequest("a", "x")), "noSpace");
       assert.equal(node.commands.length, 1);
-      assert.equal(node.alarms().length, 1);
+      assert.equal(node.state.alarms.list().length, 1);
     });
 
     it("still serves deletes and reads", async () => {
@@ -244,7 +244,7 @@ describe("KV service", () => {
       api.call(`${KV}/Compact`, encodeCompactionRequest({ revision, physical }));
 
     it("waits for the old revisions to be removed only if the request sets physical=true", async () => {
-      const waits = mock.method(node, "compactionFinished");
+      const waits = mock.method(node.kv, "compactionFinished");
       await put("a", "1");
       await put("a", "2");
       const response = decodeCompactionResponse(await compact(2, false));
@@ -256,7 +256,7 @@ describe("KV service", () => {
     });
 
     it("waits for the running compaction before it rejects a physical=true request for an already compacted revision", async () => {
-      const waits = mock.method(node, "compactionFinished");
+      const waits = mock.method(node.kv, "compactionFinished");
       await put("a", "1");
       await compact(2, false);
       await api.rejects(

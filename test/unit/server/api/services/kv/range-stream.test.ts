@@ -172,7 +172,7 @@ describe("KV.RangeStream", () => {
     it(`catches up with the leader if a serializable request asks for a revision that the member lacks (countOnly: ${countOnly})`, async () => {
       const request = rangeRequest("k00000", { serializable: true, revision: 2, countOnly });
       assert.equal(await endOf(request), "futureRevision");
-      node.readBarrier = async () => fill(1);
+      node.reads.waitForReadIndex = async () => fill(1);
       assert.equal((await read(request)).at(-1)?.count, 1);
     });
   }

@@ -12,7 +12,7 @@ describe("readLeases", () => {
   let node: TestNode;
   beforeEach(async () => {
     node = await startTestNode();
-    for (const id of [7n, -2n, 3n, 5n]) await node.leaseGrant(id, 60);
+    for (const id of [7n, -2n, 3n, 5n]) await node.leases.grant(id, 60);
   });
 
   async function read(limit: number, after?: bigint) {
@@ -33,7 +33,7 @@ describe("readLeases", () => {
   });
 
   it("leaves out a lease that is revoked during the read, but keeps one that has only run out of time", async () => {
-    node.leaseTimeToLive = async (id) => ({
+    node.leases.timeToLive = async (id) => ({
       header: undefined,
       id,
       ttl: -1,

@@ -95,7 +95,7 @@ describe("Lease service", () => {
     const count = 25_000;
     for (let granted = 0; granted < count; granted += 1_000) {
       const ids = Array.from({ length: 1_000 }, (_, i) => granted + i + 1);
-      await Promise.all(ids.map((id) => node.leaseGrant(BigInt(id), 100 + id)));
+      await Promise.all(ids.map((id) => node.leases.grant(BigInt(id), 100 + id)));
     }
     const query = () => api.call(`${LEASE}/LeaseLeases`, Buffer.alloc(0));
     for (const response of await Promise.all([query(), query()])) {
@@ -126,7 +126,7 @@ describe("Lease service", () => {
 
     it("responds in request order even if the renewals finish out of order", async () => {
       const renewals: ((ttl: number) => void)[] = [];
-      node.leaseRenew = () => new Promise((resolve) => renewals.push(resolve));
+      node.leases.renew = () => new Promise((resolve) => renewals.push(resolve));
       const stream = api.open(`${LEASE}/LeaseKeepAlive`);
       for (const id of [1n, 2n, 3n]) stream.receive(keepAlive(id));
       node.kv.put(putRequest("a", "1"));
@@ -145,7 +145,7 @@ describe("Lease service", () => {
     });
 
     it("ends the stream with the error of the first failed renewal", async () => {
-      node.leaseRenew = () => Promise.reject(new RequestError("notPrimaryLessor"));
+      node.leases.renew = () => Promise.reject(new RequestError("notPrimaryLessor"));
       const stream = api.open(`${LEASE}/LeaseKeepAlive`);
       stream.receive(keepAlive(1n));
       stream.receive(keepAlive(2n));
@@ -163,7 +163,7 @@ describe("Lease service", () => {
     it("stops reading while too many renewals are pending or the client is not reading", async () => {
       let open = 0;
       const renewals: (() => void)[] = [];
-      node.leaseRenew = () => {
+      node.leases.renew = () => {
         open++;
         return new Promise((resolve) => renewals.push(() => resolve(5)));
       };
@@ -192,7 +192,7 @@ describe("Lease service", () => {
 
     it("limits each stream to one pending renewal when the member-wide limit (keepAlivesInFlightMax) is reached", async () => {
       const renewals: ((ttl: number) => void)[] = [];
-      node.leaseRenew = () => new Promise((resolve) => renewals.push(resolve));
+      node.leases.renew = () => new Promise((resolve) => renewals.push(resolve));
       const flood = (count: number) => {
         const stream = api.open(`${LEASE}/LeaseKeepAlive`);
         for (let i = 0; i < count; i++) stream.receive(keepAlive(1n));
@@ -212,7 +212,7 @@ describe("Lease service", () => {
 
     it("sends nothing after the client cancels the call", async () => {
       let resolveRenewal: (ttl: number) => void = () => {};
-      node.leaseRenew = () =>
+      node.leases.renew = () =>
         new Promise((resolve) => {
           resolveRenewal = resolve;
         });

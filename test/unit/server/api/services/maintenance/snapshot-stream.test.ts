@@ -30,15 +30,15 @@ describe("The Maintenance.Snapshot RPC, which streams a backup", () => {
   beforeEach(async () => {
     node = await startTestNode();
     openViews = 0;
-    const openView = node.openView.bind(node);
-    node.openView = () => {
-      const { metadata, state } = openView();
+    const openView = node.state.openView.bind(node.state);
+    node.state.openView = () => {
+      const state = openView();
       openViews++;
       const close = (): void => {
         openViews--;
         state.close();
       };
-      return { metadata, state: { ...state, close } };
+      return { ...state, close };
     };
     clock = new SimClock();
     // Timers are simulated, but deferred callbacks use the real event loop.

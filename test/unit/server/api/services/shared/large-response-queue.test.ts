@@ -53,7 +53,7 @@ describe("Large responses", () => {
 
   it("to unary calls are delayed while the memory for unread responses is used up", async () => {
     const api = new FakeApi(node, { memory });
-    for (let i = 1; i <= 5_000; i++) await node.leaseGrant(BigInt(i), 100);
+    for (let i = 1; i <= 5_000; i++) await node.leases.grant(BigInt(i), 100);
     node.kv.put(putRequest("large", "v".repeat(100_000)));
     for (let i = 0; i < 5; i++) node.kv.put(putRequest("k".repeat(300_000) + i, "v", { lease: 1n }));
     const range = { key: fromUtf8("large"), rangeEnd: EMPTY };

@@ -24,8 +24,8 @@ describe("Collection of all members' status", () => {
     cluster.list = cluster.list.filter(({ id }) => id <= 9n);
     respond = () => createStatusReport(node, async () => "");
     calls = 0;
-    stub(node, {
-      isConnectedTo: () => true,
+    stub(node, { network: { ...node.network, connectedSinceMs: () => 0 } });
+    stub(node.peerRpc, {
       statusReportOf: (member, timeoutMs) => {
         if (member !== OTHER) return createStatusReport(node, async () => "");
         calls++;
@@ -103,7 +103,7 @@ describe("Collection of all members' status", () => {
   it("distinguishes members that run an older release, are down, or have never started", async () => {
     respond = () => Promise.reject(new RequestError("timeoutConnectionLost"));
     assert.match((await sampleOfOther()).failure ?? "", /older release/);
-    stub(node, { isConnectedTo: () => false });
+    stub(node.network, { connectedSinceMs: () => undefined });
     assert.equal((await sampleOfOther()).failure, "not connected");
     cluster.list = cluster.list.map((member) => ({ ...member, name: "", clientUrls: [] }));
     const { failure, endpoint } = await sampleOfOther();

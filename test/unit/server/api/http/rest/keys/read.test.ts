@@ -43,7 +43,7 @@ describe("Reading keys over REST", () => {
       const count = 5;
       const barrier = createDeferred<void>();
       let waitingCount = 0;
-      fixture.node.readBarrier = () => {
+      fixture.node.reads.waitForReadIndex = () => {
         if (++waitingCount === count) barrier.resolve();
         return barrier.promise;
       };
@@ -62,7 +62,7 @@ describe("Reading keys over REST", () => {
     const count = Math.ceil(fixture.memory.diskReads.keys.bytesMax / 1_572_864) + 5;
     const [barrier, disk] = [createDeferred<void>(), createDeferred<void>()];
     let [waitingCount, loadingCount] = [0, 0];
-    fixture.node.readBarrier = () => {
+    fixture.node.reads.waitForReadIndex = () => {
       if (++waitingCount === count) barrier.resolve();
       return barrier.promise;
     };

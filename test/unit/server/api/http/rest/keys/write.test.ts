@@ -17,13 +17,13 @@ describe("Writing keys over REST", () => {
 
   it("attaches a key to a new lease with ?ttl, rounded up to whole seconds", async () => {
     const { headers } = await put("k?ttl=1m500ms");
-    const [id = 0n] = await fixture.node.leases();
-    assert.equal((await fixture.node.leaseTimeToLive(id, false)).grantedTtl, 61);
+    const [id = 0n] = await fixture.node.leases.list();
+    assert.equal((await fixture.node.leases.timeToLive(id, false)).grantedTtl, 61);
     assert.deepEqual([headers["x-metastore-lease"], await leaseOf("k")], [id.toString(16), id.toString(16)]);
   });
 
   it("uses an existing lease with ?lease, keeps it with ?keepLease, and otherwise detaches the key", async () => {
-    await fixture.node.leaseGrant(-1n, 60);
+    await fixture.node.leases.grant(-1n, 60);
     await put("k?lease=ffffffffffffffff");
     assert.equal((await put("k?keepLease")).status, 204);
     assert.equal(await leaseOf("k"), "ffffffffffffffff");
@@ -63,13 +63,13 @@ describe("Writing keys over REST", () => {
   it("revokes the new lease if the precondition of the put fails", async () => {
     assert.equal((await put("k?ttl=1h", { "if-match": "*" })).status, 412);
     assert.equal(fixture.node.commands[0]?.kind, "leaseGrant");
-    assert.equal(fixture.node.leaseCount, 0);
+    assert.equal(fixture.node.state.lessor.size, 0);
   });
 
   it("keeps the new lease if the put may have been applied", async () => {
     const { node } = fixture;
-    const submit = node.submitCommand.bind(node);
-    node.submitCommand = ((...args: Parameters<typeof submit>) => {
+    const submit = node.proposer.submitCommand.bind(node);
+    node.proposer.submitCommand = ((...args: Parameters<typeof submit>) => {
       const result = submit(...args);
       if (args[0].kind === "put") throw new RequestError("timeout");
       return result;

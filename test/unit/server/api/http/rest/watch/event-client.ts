@@ -96,7 +96,7 @@ export class EventClient {
 /** Writes `value` to all `keys` in one revision. */
 export async function putAll(node: TestNode, keys: readonly string[], value = "v"): Promise<void> {
   const success = keys.map((key) => ({ case: "put" as const, request: putRequest(key, value) }));
-  await node.propose({ kind: "txn", request: txnRequest({ success }) });
+  await node.proposer.propose({ kind: "txn", request: txnRequest({ success }) });
 }
 
 /** Stops `clock` from running periodic timers. Returns a function that runs each of them once. */

@@ -27,7 +27,7 @@ describe("GET /v1/watch", () => {
   const resume = (target: string, id = "") => watch(target, { "last-event-id": id });
   const put = (...keys: string[]) => putAll(fixture.node, keys);
   const compact = (revision: number) =>
-    fixture.node.propose({ kind: "compaction", request: { revision, physical: false } });
+    fixture.node.proposer.propose({ kind: "compaction", request: { revision, physical: false } });
 
   describe("events", () => {
     it("sends a ready event, then the changes to the watched key and no others", async () => {
@@ -35,7 +35,7 @@ describe("GET /v1/watch", () => {
       await put("ab");
       await put("a");
       const request = { key: fromUtf8("a"), rangeEnd: EMPTY, prevKv: false };
-      await fixture.node.propose({ kind: "deleteRange", request });
+      await fixture.node.proposer.propose({ kind: "deleteRange", request });
       await client.received(3);
       assert.equal(client.response.headers["content-type"], "text/event-stream");
       assert.equal(
@@ -47,8 +47,8 @@ describe("GET /v1/watch", () => {
     });
 
     it("sends the initial values before ready, and omits all values with keysOnly", async () => {
-      await fixture.node.leaseGrant(0xabn, 60);
-      await fixture.node.propose({ kind: "put", request: putRequest("a", "v", { lease: 0xabn }) });
+      await fixture.node.leases.grant(0xabn, 60);
+      await fixture.node.proposer.propose({ kind: "put", request: putRequest("a", "v", { lease: 0xabn }) });
       const client = await (await watch("?prefix&initial&keysOnly&previous")).received(2);
       await put("a");
       await client.received(3);
@@ -66,7 +66,7 @@ describe("GET /v1/watch", () => {
     it("escapes line breaks in a value so that they cannot inject events, and sends a non-UTF-8 key in base64", async () => {
       const client = await watch("%FF");
       const value = "\n\nevent: compacted\r\rdata: {}\n\n";
-      await fixture.node.propose({
+      await fixture.node.proposer.propose({
         kind: "put",
         request: putRequest("", value, { key: "\xff" as ByteString }),
       });
@@ -84,7 +84,7 @@ describe("GET /v1/watch", () => {
     });
 
     it("catches up with the leader before it resumes at an id that this member has not reached", async () => {
-      fixture.node.readBarrier = () => put("c");
+      fixture.node.reads.waitForReadIndex = () => put("c");
       assert.deepEqual((await (await resume("?prefix", "2")).received(1)).summary, ["ready 2"]);
     });
 
@@ -254,7 +254,7 @@ describe("GET /v1/watch", () => {
         authChange("userGrantRole", { name: "root", role: "root" }),
         authChange("enable", { tokenKey: fromUtf8("key") }),
       ])
-        await fixture.node.propose({ kind: "auth", change });
+        await fixture.node.proposer.propose({ kind: "auth", change });
     });
 
     it("ends the stream at the first heartbeat after its token has expired, and rejects the reconnect with 401", async () => {

@@ -48,7 +48,7 @@ class Members {
   constructor(fixtures: readonly HttpFixture[]) {
     this.fixtures = fixtures;
     const { node } = fixtures[1] as HttpFixture;
-    node.readBarrier = () =>
+    node.reads.waitForReadIndex = () =>
       this.#inOrder(async () => {
         for (const each of this.#unapplied.splice(0)) await apply(node, each);
       });
@@ -84,7 +84,10 @@ class Members {
 async function apply(node: TestNode, each: Write): Promise<void> {
   if ("put" in each) return await putAll(node, each.put);
   const key = fromUtf8(each.deletePrefix);
-  await node.propose({ kind: "deleteRange", request: { key, rangeEnd: prefixEnd(key), prevKv: false } });
+  await node.proposer.propose({
+    kind: "deleteRange",
+    request: { key, rangeEnd: prefixEnd(key), prevKv: false },
+  });
 }
 
 /** Reconnects as an EventSource does, and compares all events that it received with the members' history. */
@@ -98,7 +101,7 @@ async function follow(members: Members, { isInitial, connections }: Scenario): P
     const client = await open(member, bytes);
     // Ensure that there are enough events to reach the cut.
     await members.commit({ put: keys });
-    await members.fixtures[member]?.node.readBarrier();
+    await members.fixtures[member]?.node.reads.waitForReadIndex();
     await client.closed();
     events.push(...client.events);
     id = client.lastEventId ?? id;
