@@ -5,7 +5,7 @@ import { limits } from "../../../../../../../src/lib/limits.ts";
 import { SimpleTokens } from "../../../../../../../src/server/api/credentials/simple-tokens.ts";
 import { authChange } from "../../../../../../../src/server/auth/index.ts";
 import { watchCatchUpLimits } from "../../../../../../../src/server/watch/index.ts";
-import { fillResponses } from "../../../../../../support/client-memory.ts";
+import { createMemory, fillResponses } from "../../../../../../support/client-memory.ts";
 import { until } from "../../../../../../support/harness/polling.ts";
 import { failReads, stub } from "../../../../../../support/test-node.ts";
 import { putRequest } from "../../../requests.ts";
