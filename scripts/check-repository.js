@@ -18,7 +18,9 @@ function checkFolderSizes(files) {
   const counts = new Map();
   for (const path of files.keys()) {
     const folder = posix.dirname(path);
-    if (path.startsWith("src/") && isSource(path)) counts.set(folder, (counts.get(folder) ?? 0) + 1);
+    // The layout of src/commands is the tree of commands, so its files cannot be grouped.
+    if (path.startsWith("src/") && isSource(path) && folder !== "src/commands")
+      counts.set(folder, (counts.get(folder) ?? 0) + 1);
   }
   return [...counts].flatMap(([folder, count]) => {
     const max = folder === "src/server" ? SERVER_FOLDER_FILES_MAX : FOLDER_FILES_MAX;

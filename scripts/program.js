@@ -36,7 +36,12 @@ export async function buildProgram(root) {
     format: "cjs",
     minifyWhitespace: true,
     external: ["rocksdb-native"],
-    define: { "import.meta.url": "moduleUrl" },
+    define: {
+      "import.meta.url": "moduleUrl",
+      BUNDLED_COMMAND_FILES: JSON.stringify(
+        readdirSync(join(source, "commands"), { recursive: true }).sort(),
+      ),
+    },
     // The module wrapper is part of the file, because adding it at startup would copy several megabytes of
     // text.
     banner: {

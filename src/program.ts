@@ -1,86 +1,27 @@
-/** The table of all commands, and the function that bin/run.js and bin/dev.mjs call to run one. */
+/** Finds the commands in src/commands, and exports the function that bin/run.js and bin/dev.mjs call to run one. */
 
+import { readdirSync } from "node:fs";
 import { type CommandTable, main, type PackageOptions } from "./cli/main.ts";
 
-/** Maps each command name to its module, which is loaded only when the command runs. */
-export const commands: CommandTable = {
-  "alarm disarm": () => import("./commands/alarm/disarm.ts"),
-  "alarm list": () => import("./commands/alarm/list.ts"),
-  "auth disable": () => import("./commands/auth/disable.ts"),
-  "auth enable": () => import("./commands/auth/enable.ts"),
-  "auth status": () => import("./commands/auth/status.ts"),
-  batch: () => import("./commands/batch.ts"),
-  bench: () => import("./commands/bench/index.ts"),
-  browse: () => import("./commands/browse/index.ts"),
-  "cert init": () => import("./commands/cert/init.ts"),
-  "cert status": () => import("./commands/cert/status.ts"),
-  "cluster health": () => import("./commands/cluster/health.ts"),
-  "cluster status": () => import("./commands/cluster/status.ts"),
-  compact: () => import("./commands/compact.ts"),
-  completion: () => import("./commands/completion/index.ts"),
-  "context add": () => import("./commands/context/add.ts"),
-  "context list": () => import("./commands/context/list.ts"),
-  "context remove": () => import("./commands/context/remove.ts"),
-  "context show": () => import("./commands/context/show.ts"),
-  "context use": () => import("./commands/context/use.ts"),
-  defrag: () => import("./commands/defrag.ts"),
-  del: () => import("./commands/del.ts"),
-  diff: () => import("./commands/diff/index.ts"),
-  du: () => import("./commands/du/index.ts"),
-  edit: () => import("./commands/edit/index.ts"),
-  elect: () => import("./commands/elect/index.ts"),
-  export: () => import("./commands/export/index.ts"),
-  doctor: () => import("./commands/doctor/index.ts"),
-  gateway: () => import("./commands/gateway.ts"),
-  get: () => import("./commands/get.ts"),
-  "grpc-proxy": () => import("./commands/grpc-proxy.ts"),
-  help: () => import("./commands/help.ts"),
-  history: () => import("./commands/history/index.ts"),
-  import: () => import("./commands/import/index.ts"),
-  "leader move": () => import("./commands/leader/move.ts"),
-  "leader show": () => import("./commands/leader/show.ts"),
-  "lease grant": () => import("./commands/lease/grant.ts"),
-  "lease keep-alive": () => import("./commands/lease/keep-alive.ts"),
-  "lease list": () => import("./commands/lease/list.ts"),
-  "lease revoke": () => import("./commands/lease/revoke.ts"),
-  "lease show": () => import("./commands/lease/show.ts"),
-  lock: () => import("./commands/lock/index.ts"),
-  ls: () => import("./commands/ls/index.ts"),
-  "member add": () => import("./commands/member/add.ts"),
-  "member list": () => import("./commands/member/list.ts"),
-  "member promote": () => import("./commands/member/promote.ts"),
-  "member remove": () => import("./commands/member/remove.ts"),
-  "member replace": () => import("./commands/member/replace.ts"),
-  "member update": () => import("./commands/member/update.ts"),
-  mirror: () => import("./commands/mirror/index.ts"),
-  playground: () => import("./commands/playground.ts"),
-  put: () => import("./commands/put.ts"),
-  "role add": () => import("./commands/role/add.ts"),
-  "role grant": () => import("./commands/role/grant.ts"),
-  "role list": () => import("./commands/role/list.ts"),
-  "role remove": () => import("./commands/role/remove.ts"),
-  "role revoke": () => import("./commands/role/revoke.ts"),
-  "role show": () => import("./commands/role/show.ts"),
-  rollback: () => import("./commands/rollback/index.ts"),
-  serve: () => import("./commands/serve.ts"),
-  "snapshot ls": () => import("./commands/snapshot/ls.ts"),
-  "snapshot restore": () => import("./commands/snapshot/restore.ts"),
-  "snapshot save": () => import("./commands/snapshot/save.ts"),
-  "snapshot status": () => import("./commands/snapshot/status.ts"),
-  tree: () => import("./commands/tree/index.ts"),
-  txn: () => import("./commands/txn.ts"),
-  "user add": () => import("./commands/user/add.ts"),
-  "user grant": () => import("./commands/user/grant.ts"),
-  "user list": () => import("./commands/user/list.ts"),
-  "user password": () => import("./commands/user/password.ts"),
-  "user remove": () => import("./commands/user/remove.ts"),
-  "user revoke": () => import("./commands/user/revoke.ts"),
-  "user show": () => import("./commands/user/show.ts"),
-  version: () => import("./commands/version.ts"),
-  wait: () => import("./commands/wait/index.ts"),
-  "wal dump": () => import("./commands/wal/dump.ts"),
-  watch: () => import("./commands/watch.ts"),
-};
+/** The entries of src/commands. Only the build defines this, because the bundle has no such folder. */
+declare const BUNDLED_COMMAND_FILES: readonly string[] | undefined;
+
+const files =
+  typeof BUNDLED_COMMAND_FILES === "undefined"
+    ? readdirSync(new URL("./commands", import.meta.url), { recursive: true, encoding: "utf8" })
+    : BUNDLED_COMMAND_FILES;
+
+/**
+ * Maps each command name to its module, which is loaded only when the command runs. The path of a file is the name of
+ * its command, so `lease/grant.ts` is "lease grant". The bundler includes every file that the import can match.
+ */
+export const commands: CommandTable = Object.fromEntries(
+  files
+    .filter((file) => file.endsWith(".ts"))
+    .map((file) => file.slice(0, -".ts".length).replaceAll("\\", "/"))
+    .sort()
+    .map((path) => [path.replaceAll("/", " "), () => import(`./commands/${path}.ts`)]),
+);
 
 /** Runs one command line and resolves with its exit code. */
 export const runProgram = (argv: readonly string[], options: PackageOptions): Promise<number> =>

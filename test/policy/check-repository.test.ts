@@ -17,6 +17,10 @@ describe("The repository check", () => {
     assert.match(await problemsIn(folderWith("src/server", 4)), /^src\/server: has 4 source files/);
   });
 
+  it("accepts any number of top-level commands", async () => {
+    assert.equal(await problemsIn(folderWith("src/commands", 17)), "");
+  });
+
   it("reports a hand-written file with more than 600 lines", async () => {
     assert.equal(
       await problemsIn({ "a.ts": "f();\n".repeat(600), "b.generated.ts": "f();\n".repeat(601) }),

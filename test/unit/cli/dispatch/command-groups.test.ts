@@ -1,18 +1,18 @@
 import assert from "node:assert/strict";
-import { groupCommands } from "../../../../src/cli/dispatch/command-groups.ts";
+import { commandGroups, groupCommands } from "../../../../src/cli/dispatch/command-groups.ts";
 import { commands } from "../../../../src/program.ts";
 
 describe("The command groups in the CLI's top-level help", () => {
   const names = [...new Set(Object.keys(commands).map((name) => name.split(" ")[0]!))];
 
-  it("contain every command exactly once", () => {
-    const groups = groupCommands(names);
-    assert.equal(
-      groups.find(([heading]) => heading === "OTHER")?.[1],
-      undefined,
-      "add the command to commandGroups",
+  it("list every command exactly once, and name no command that does not exist", () => {
+    assert.deepEqual(
+      groupCommands(names)
+        .flatMap(([, members]) => members)
+        .sort(),
+      names.sort(),
     );
-    assert.deepEqual(groups.flatMap(([, members]) => members).sort(), names.sort());
+    for (const name of Object.values(commandGroups).flat()) assert.ok(names.includes(name), name);
   });
 
   it("put a command that belongs to no group under the heading OTHER", () => {

@@ -9,9 +9,9 @@ import {
   separatorFlag,
   toEntryRecord,
   treeLines,
-} from "../../cli/browse/index.ts";
-import { ConnectedCommand, toLine, wholeNumberFlag } from "../../cli/index.ts";
-import { fromUtf8, toBytes } from "../../lib/bytes.ts";
+} from "../cli/browse/index.ts";
+import { ConnectedCommand, toLine, wholeNumberFlag } from "../cli/index.ts";
+import { fromUtf8, toBytes } from "../lib/bytes.ts";
 
 export default class Tree extends ConnectedCommand {
   static override summary = "Show the keys under a prefix as a tree.";

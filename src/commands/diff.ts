@@ -9,13 +9,13 @@ import {
   parseRevisionRange,
   parseSince,
   revisionSince,
-} from "../../cli/history/index.ts";
-import { ConnectedCommand, type Output, toLine } from "../../cli/index.ts";
-import { ListPrinter } from "../../cli/output/list-printer.ts";
-import { withProgress } from "../../cli/terminal/progress.ts";
-import type { KeyTarget, MetaStoreError, Namespace } from "../../client/index.ts";
-import { UsageError } from "../../lib/errors.ts";
-import { limits } from "../../lib/limits.ts";
+} from "../cli/history/index.ts";
+import { ConnectedCommand, type Output, toLine } from "../cli/index.ts";
+import { ListPrinter } from "../cli/output/list-printer.ts";
+import { withProgress } from "../cli/terminal/progress.ts";
+import type { KeyTarget, MetaStoreError, Namespace } from "../client/index.ts";
+import { UsageError } from "../lib/errors.ts";
+import { limits } from "../lib/limits.ts";
 
 export default class Diff extends ConnectedCommand {
   static override summary = "Show how the keys under a prefix have changed.";

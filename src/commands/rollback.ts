@@ -10,12 +10,12 @@ import {
   Rollback,
   runRollback,
   stepsPerTxnDefault,
-} from "../../cli/history/index.ts";
-import { ConnectedCommand } from "../../cli/index.ts";
-import { confirm, yesFlag } from "../../cli/terminal/confirm.ts";
-import type { MetaStoreError } from "../../client/index.ts";
-import { UsageError } from "../../lib/errors.ts";
-import { limits } from "../../lib/limits.ts";
+} from "../cli/history/index.ts";
+import { ConnectedCommand } from "../cli/index.ts";
+import { confirm, yesFlag } from "../cli/terminal/confirm.ts";
+import type { MetaStoreError } from "../client/index.ts";
+import { UsageError } from "../lib/errors.ts";
+import { limits } from "../lib/limits.ts";
 
 export default class RollbackCommand extends ConnectedCommand {
   static override summary = "Restore a key or a prefix to an earlier state.";

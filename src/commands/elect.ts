@@ -1,9 +1,9 @@
 /** Implements `metastore elect`, which campaigns in a leader election or observes it. */
 
 import { Args, Flags } from "@oclif/core";
-import { type Output, toJsonField, toLine } from "../../cli/index.ts";
-import { HolderCommand, holderFlags, holderHelp, splitCommand } from "../../cli/scripting/index.ts";
-import { UsageError } from "../../lib/errors.ts";
+import { type Output, toJsonField, toLine } from "../cli/index.ts";
+import { HolderCommand, holderFlags, holderHelp, splitCommand } from "../cli/scripting/index.ts";
+import { UsageError } from "../lib/errors.ts";
 
 export default class Elect extends HolderCommand {
   static override summary = "Run a command as the elected leader, or observe an election.";

@@ -1,8 +1,8 @@
 /** Implements `metastore mirror`, which copies a prefix to another cluster and keeps the copy current. */
 
 import { Flags } from "@oclif/core";
-import { diagnoseConnection } from "../../cli/errors/connection-diagnosis.ts";
-import { type ConnectionFlagValues, connectionFlags, flagsForCluster } from "../../cli/flags.ts";
+import { diagnoseConnection } from "../cli/errors/connection-diagnosis.ts";
+import { type ConnectionFlagValues, connectionFlags, flagsForCluster } from "../cli/flags.ts";
 import {
   BaseCommand,
   CommandError,
@@ -15,7 +15,7 @@ import {
   toConnectOptionsFor,
   toJsonField,
   toLine,
-} from "../../cli/index.ts";
+} from "../cli/index.ts";
 import {
   assertDistinct,
   type Clusters,
@@ -25,10 +25,10 @@ import {
   readHeader,
   runMirror,
   verify,
-} from "../../cli/mirror/index.ts";
-import { ListPrinter } from "../../cli/output/list-printer.ts";
-import { confirm, yesFlag } from "../../cli/terminal/confirm.ts";
-import * as library from "../../client/index.ts";
+} from "../cli/mirror/index.ts";
+import { ListPrinter } from "../cli/output/list-printer.ts";
+import { confirm, yesFlag } from "../cli/terminal/confirm.ts";
+import * as library from "../client/index.ts";
 
 /**
  * Minimum interval between the messages that say how far the mirror is behind its source. It applies only to text

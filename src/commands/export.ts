@@ -1,16 +1,16 @@
 /** Implements `metastore export`, which writes the keys under a prefix to stdout, a file or a directory. */
 
 import { Flags } from "@oclif/core";
-import { ConnectedCommand, countText, wholeNumberFlag } from "../../cli/index.ts";
-import { withProgress } from "../../cli/terminal/progress.ts";
+import { ConnectedCommand, countText, wholeNumberFlag } from "../cli/index.ts";
+import { withProgress } from "../cli/terminal/progress.ts";
 import {
   exportToFile,
   exportToStdout,
   formatOfFile,
   textFormats,
   writeDirectory,
-} from "../../cli/transfer/index.ts";
-import { limits } from "../../lib/limits.ts";
+} from "../cli/transfer/index.ts";
+import { limits } from "../lib/limits.ts";
 
 export default class Export extends ConnectedCommand {
   static override summary = "Write the keys under a prefix, at one revision, in a form that import reads.";

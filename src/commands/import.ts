@@ -2,11 +2,11 @@
 
 import { createReadStream } from "node:fs";
 import { Args, Flags } from "@oclif/core";
-import { ConnectedCommand, countText, type Output, takeStdin, toJsonField, toLine } from "../../cli/index.ts";
-import { ListPrinter } from "../../cli/output/list-printer.ts";
-import { confirm, yesFlag } from "../../cli/terminal/confirm.ts";
-import { withProgress } from "../../cli/terminal/progress.ts";
-import { unifiedDiff } from "../../cli/terminal/unified-diff.ts";
+import { ConnectedCommand, countText, type Output, takeStdin, toJsonField, toLine } from "../cli/index.ts";
+import { ListPrinter } from "../cli/output/list-printer.ts";
+import { confirm, yesFlag } from "../cli/terminal/confirm.ts";
+import { withProgress } from "../cli/terminal/progress.ts";
+import { unifiedDiff } from "../cli/terminal/unified-diff.ts";
 import {
   applyPlan,
   formatOfFile,
@@ -19,10 +19,10 @@ import {
   Spool,
   type TextFormat,
   textFormats,
-} from "../../cli/transfer/index.ts";
-import { toBytes } from "../../lib/bytes.ts";
-import { UsageError } from "../../lib/errors.ts";
-import { limits } from "../../lib/limits.ts";
+} from "../cli/transfer/index.ts";
+import { toBytes } from "../lib/bytes.ts";
+import { UsageError } from "../lib/errors.ts";
+import { limits } from "../lib/limits.ts";
 
 /** Maximum number of keys that are listed before the user is asked to confirm their deletion. */
 const LISTED_KEYS_MAX = 20;

@@ -1,7 +1,7 @@
 /** Implements `metastore bench`, which measures the throughput and latency of puts, gets or watches. */
 
 import { Args, Flags } from "@oclif/core";
-import { type Load, prepare, reportLines, reportRecord, runLoad, workloads } from "../../cli/bench/index.ts";
+import { type Load, prepare, reportLines, reportRecord, runLoad, workloads } from "../cli/bench/index.ts";
 import {
   CommandError,
   ConnectedCommand,
@@ -9,10 +9,10 @@ import {
   exitCode,
   parseDuration,
   wholeNumberFlag,
-} from "../../cli/index.ts";
-import { Progress } from "../../cli/terminal/progress.ts";
-import { UsageError } from "../../lib/errors.ts";
-import { secretBytes } from "../../lib/secure-random.ts";
+} from "../cli/index.ts";
+import { Progress } from "../cli/terminal/progress.ts";
+import { UsageError } from "../lib/errors.ts";
+import { secretBytes } from "../lib/secure-random.ts";
 
 const LEASE_TTL_SECONDS = 30;
 const CLIENTS_MAX = 10_000;

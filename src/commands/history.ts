@@ -9,10 +9,10 @@ import {
   toEventRecord,
   toLine,
   wholeNumberFlag,
-} from "../../cli/index.ts";
-import { ListPrinter } from "../../cli/output/list-printer.ts";
-import type { HistoryChange } from "../../client/index.ts";
-import { UsageError } from "../../lib/errors.ts";
+} from "../cli/index.ts";
+import { ListPrinter } from "../cli/output/list-printer.ts";
+import type { HistoryChange } from "../client/index.ts";
+import { UsageError } from "../lib/errors.ts";
 
 export default class History extends ConnectedCommand {
   static override summary = "List the changes of a key, newest first.";

@@ -1,9 +1,9 @@
 /** Implements `metastore edit`, which changes a value in the user's editor. */
 
 import { Flags } from "@oclif/core";
-import { editKey } from "../../cli/browse/index.ts";
-import { ConnectedCommand, keyArg } from "../../cli/index.ts";
-import { UsageError } from "../../lib/errors.ts";
+import { editKey } from "../cli/browse/index.ts";
+import { ConnectedCommand, keyArg } from "../cli/index.ts";
+import { UsageError } from "../lib/errors.ts";
 
 export default class Edit extends ConnectedCommand {
   static override summary = "Change a value in your editor.";

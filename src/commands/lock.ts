@@ -1,7 +1,7 @@
 /** Implements `metastore lock`, which holds a lock while a command runs or until it is interrupted. */
 
 import { Args } from "@oclif/core";
-import { ExitWith, exitCode, toLine } from "../../cli/index.ts";
+import { ExitWith, exitCode, toLine } from "../cli/index.ts";
 import {
   HolderCommand,
   holderFlags,
@@ -9,8 +9,8 @@ import {
   runWatchdog,
   splitCommand,
   watchdogArgument,
-} from "../../cli/scripting/index.ts";
-import { UsageError } from "../../lib/errors.ts";
+} from "../cli/scripting/index.ts";
+import { UsageError } from "../lib/errors.ts";
 
 export default class Lock extends HolderCommand {
   static override summary = "Run a command while holding a lock.";

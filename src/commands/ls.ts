@@ -1,9 +1,9 @@
 /** Implements `metastore ls`, which lists one level of keys like a directory. */
 
-import { depthFlag, Hierarchy, prefixArg, separatorFlag, toEntryRecord } from "../../cli/browse/index.ts";
-import { ConnectedCommand, toLine, wholeNumberFlag } from "../../cli/index.ts";
-import { ListPrinter } from "../../cli/output/list-printer.ts";
-import { fromUtf8, toBytes } from "../../lib/bytes.ts";
+import { depthFlag, Hierarchy, prefixArg, separatorFlag, toEntryRecord } from "../cli/browse/index.ts";
+import { ConnectedCommand, toLine, wholeNumberFlag } from "../cli/index.ts";
+import { ListPrinter } from "../cli/output/list-printer.ts";
+import { fromUtf8, toBytes } from "../lib/bytes.ts";
 
 export default class Ls extends ConnectedCommand {
   static override summary = "List the keys and sub-prefixes under a prefix.";

@@ -1,7 +1,7 @@
 /** Implements `metastore doctor`, which examines a cluster and prints each problem with its fix. */
 
-import { commandLines, diagnose, exitCodeOf, reportRecord, reportText } from "../../cli/doctor/index.ts";
-import { ConnectedCommand, ExitWith, exitCode } from "../../cli/index.ts";
+import { commandLines, diagnose, exitCodeOf, reportRecord, reportText } from "../cli/doctor/index.ts";
+import { ConnectedCommand, ExitWith, exitCode } from "../cli/index.ts";
 
 /** Maximum line width of the `metastore doctor` report on a terminal, in columns. Longer lines are hard to read. */
 const columnsMax = 100;

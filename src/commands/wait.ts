@@ -1,9 +1,9 @@
 /** Implements `metastore wait`, which waits until a key exists, has a value or is absent. */
 
 import { Flags } from "@oclif/core";
-import { ConnectedCommand, keyArg, parseDuration, toPutRecord } from "../../cli/index.ts";
-import { waitForKey } from "../../cli/scripting/index.ts";
-import { UsageError } from "../../lib/errors.ts";
+import { ConnectedCommand, keyArg, parseDuration, toPutRecord } from "../cli/index.ts";
+import { waitForKey } from "../cli/scripting/index.ts";
+import { UsageError } from "../lib/errors.ts";
 
 export default class Wait extends ConnectedCommand {
   static override summary = "Wait until a key exists, has a value or is absent.";

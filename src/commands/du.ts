@@ -1,11 +1,11 @@
 /** Implements `metastore du`, which shows the number and size of keys by sub-prefix. */
 
-import { depthFlag, prefixArg, separatorFlag, usageOf } from "../../cli/browse/index.ts";
-import { ConnectedCommand, formatSize, toJsonField, toLine, wholeNumberFlag } from "../../cli/index.ts";
-import { ListPrinter } from "../../cli/output/list-printer.ts";
-import { withProgress } from "../../cli/terminal/progress.ts";
-import { fromUtf8, toBytes } from "../../lib/bytes.ts";
-import { limits } from "../../lib/limits.ts";
+import { depthFlag, prefixArg, separatorFlag, usageOf } from "../cli/browse/index.ts";
+import { ConnectedCommand, formatSize, toJsonField, toLine, wholeNumberFlag } from "../cli/index.ts";
+import { ListPrinter } from "../cli/output/list-printer.ts";
+import { withProgress } from "../cli/terminal/progress.ts";
+import { fromUtf8, toBytes } from "../lib/bytes.ts";
+import { limits } from "../lib/limits.ts";
 
 export default class Du extends ConnectedCommand {
   static override summary = "Show the number and size of keys by sub-prefix.";
