@@ -3,25 +3,26 @@
  * and the HTTP APIs decode a request, call `Operations`, and encode the result.
  */
 
-import type {
-  DeleteRangeRequest,
-  DeleteRangeResponse,
-  LeaseGrantRequest,
-  LeaseGrantResponse,
-  LeaseRevokeRequest,
-  LeaseRevokeResponse,
-  LeaseTimeToLiveRequest,
-  LeaseTimeToLiveResponse,
-  Member,
-  MemberAddRequest,
-  MemberUpdateRequest,
-  PutRequest,
-  PutResponse,
-  RangeRequest,
-  TxnRequest,
-  TxnResponse,
+import { isIP } from "node:net";
+import {
+  alarmAction,
+  type DeleteRangeRequest,
+  type DeleteRangeResponse,
+  type LeaseGrantRequest,
+  type LeaseGrantResponse,
+  type LeaseRevokeRequest,
+  type LeaseRevokeResponse,
+  type LeaseTimeToLiveRequest,
+  type LeaseTimeToLiveResponse,
+  type Member,
+  type MemberAddRequest,
+  type MemberUpdateRequest,
+  type PutRequest,
+  type PutResponse,
+  type RangeRequest,
+  type TxnRequest,
+  type TxnResponse,
 } from "../../codec/index.ts";
-import { alarmAction } from "../../codec/index.ts";
 import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { Pending } from "../../lib/async/pending.ts";
 import { runSliced, type Steps } from "../../lib/async/time-slicing.ts";
@@ -50,7 +51,6 @@ import { Credentials } from "./credentials/credentials.ts";
 import type { JwtSettings } from "./credentials/jwt-tokens.ts";
 import type { ClientMemory } from "./memory/client-memory.ts";
 import type { Sized } from "./memory/response-pool.ts";
-import { parsePeerUrls } from "./peer-urls.ts";
 import { type GuardOptions, RequestGuard } from "./request-guard.ts";
 import { completeHeader } from "./response-header.ts";
 import { KvReads } from "./services/kv/kv-reads.ts";
@@ -424,4 +424,33 @@ export class Operations {
 
 function isAlarmListing(command: Command): boolean {
   return command.kind === "alarm" && command.request.action === alarmAction.get;
+}
+
+const socketPattern = /^unixs?:\/\/[^\s\0]+$/;
+const peerUrlPattern = /^(https?):\/\/(\[[0-9a-fA-F:.]+\]|[A-Za-z0-9._-]+):(\d{1,5})$/;
+
+/**
+ * Returns the URLs trimmed and sorted, which is how every member stores them.
+ *
+ * There must be at least one URL and no duplicates. Each is either an http or https URL with a host, a port
+ * and no path, or a Unix socket URL.
+ *
+ * @throws RequestError `memberUrlsTooMany` or `memberUrlsInvalid`.
+ */
+export function parsePeerUrls(urls: readonly string[]): string[] {
+  if (urls.length > limits.peerUrlsMax || urls.some((url) => url.length > limits.peerUrlCharactersMax))
+    throw new RequestError("memberUrlsTooMany");
+  const parsed = urls.map((url) => url.trim());
+  const isDistinct = new Set(parsed.map((url) => url.toLowerCase())).size === parsed.length;
+  if (parsed.length === 0 || !isDistinct || !parsed.every(isPeerUrl)) {
+    throw new RequestError("memberUrlsInvalid");
+  }
+  return parsed.sort();
+}
+
+function isPeerUrl(url: string): boolean {
+  if (socketPattern.test(url)) return true;
+  const [, , host = "", port = ""] = peerUrlPattern.exec(url) ?? [];
+  const isHost = host.startsWith("[") ? isIP(host.slice(1, -1)) === 6 : host !== "";
+  return isHost && Number(port) >= 1 && Number(port) <= 65_535;
 }

@@ -8,8 +8,8 @@ import { type ByteString, EMPTY, toBytes } from "../../../lib/bytes.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import type { AuthStore, Caller } from "../../auth/index.ts";
+import type { MemberNode } from "../../node/index.ts";
 import type { ClientMemory } from "../memory/client-memory.ts";
-import { type ClockPeers, MemberClocks } from "./member-clocks.ts";
 import { TokenCache, type Tokens } from "./tokens.ts";
 
 type Users = Pick<AuthStore, "tokenKey" | "revision" | "user">;
@@ -110,4 +110,54 @@ function signature(key: ByteString, passwordHash: string, text: string): string 
 function isEqualInConstantTime(given: string, right: string): boolean {
   const [left, other] = [Buffer.from(given, "utf8"), Buffer.from(right, "utf8")];
   return left.length === other.length && timingSafeEqual(left, other);
+}
+
+/** Time for which the measured offset of a member's clock is reused. */
+const OFFSET_TTL_MS = 5_000;
+const MEASURE_TIMEOUT_MS = 500;
+
+type ClockPeers = Pick<MemberNode, "memberId"> & {
+  readonly peerRpc: Pick<MemberNode["peerRpc"], "wallMsOf">;
+};
+
+interface Measurement {
+  readonly startMs: number;
+  /** The member's wall-clock time minus this member's monotonic time. Undefined if the member has never responded. */
+  readonly offsetMs: Promise<number | undefined>;
+}
+
+/**
+ * Tells the time on the other members. The age of a token is measured on the clock of the member that issued it, so
+ * that tokens work even if the members' clocks disagree.
+ */
+class MemberClocks {
+  readonly #peers: ClockPeers;
+  readonly #clock: Clock;
+  readonly #measurements = new Map<bigint, Measurement>();
+
+  constructor(peers: ClockPeers, clock: Clock) {
+    this.#peers = peers;
+    this.#clock = clock;
+  }
+
+  /**
+   * Returns the wall-clock time of a member, in milliseconds since the Unix epoch. If the member does not respond,
+   * the time follows from its last response, or else from the local clock.
+   */
+  async wallMsOf(member: bigint): Promise<number> {
+    const offsetMs = member === this.#peers.memberId ? undefined : await this.#offsetOf(member);
+    return offsetMs === undefined ? this.#clock.wallMs() : this.#clock.nowMs() + offsetMs;
+  }
+
+  #offsetOf(member: bigint): Measurement["offsetMs"] {
+    const last = this.#measurements.get(member);
+    const startMs = this.#clock.nowMs();
+    if (last !== undefined && startMs - last.startMs < OFFSET_TTL_MS) return last.offsetMs;
+    const offsetMs = this.#peers.peerRpc.wallMsOf(member, MEASURE_TIMEOUT_MS).then(
+      (wallMs) => wallMs - this.#clock.nowMs(),
+      () => last?.offsetMs,
+    );
+    this.#measurements.set(member, { startMs, offsetMs });
+    return offsetMs;
+  }
 }

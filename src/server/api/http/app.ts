@@ -5,16 +5,19 @@
 
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import { hostname } from "node:os";
+import { memoryUsage } from "node:process";
+import type { RequestHandler } from "express";
 import express, { type NextFunction, type Request, type Response } from "express";
 import { grpcCode } from "../../../lib/errors.ts";
+import { descriptorsMax } from "../../../lib/fs/fd-limit.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { Metrics } from "../../../lib/metrics/metrics.ts";
+import type { MemberNode } from "../../node/index.ts";
 import { clusterVersionText } from "../../state/index.ts";
 import { YieldQueue } from "../memory/yield-queue.ts";
 import { ETCD_API_VERSION } from "../version.ts";
 import { createConsoleRouter, readConsoleFiles } from "./console.ts";
 import { corsHeaders, hostCheck } from "./cors-and-host-check.ts";
-import { debugVars } from "./debug-vars.ts";
 import { closeOnException, sendBody, sendError, sendPlainError, toHttpError } from "./errors.ts";
 import { createGateway, type GatewayHandler, type GatewayOptions } from "./gateway/gateway.ts";
 import { type CheckKind, createHealthChecks, isGet } from "./health.ts";
@@ -24,7 +27,6 @@ import { requestMemoryOf } from "./request-limit.ts";
 import { createAliases } from "./rest/aliases.ts";
 import { createRestApi } from "./rest/rest-api.ts";
 import type { RestServices } from "./rest/route.ts";
-import { isStartPageRequest, startPage } from "./start-page.ts";
 
 /** The registry behind `/metrics`. `render` rejects if a metric cannot be collected. */
 export interface MetricsPage extends Metrics {
@@ -201,4 +203,75 @@ function notFound(res: Response): void {
 
 function handleError(error: unknown, req: IncomingMessage, res: ServerResponse, log: Logger): void {
   if (!closeOnException(req, error, log)) sendError(req, res, toHttpError(error, log));
+}
+
+/**
+ * Returns the body of GET /debug/vars. The names are those of etcd's expvar page, limited to the values that
+ * have an equivalent here. Sizes are in bytes.
+ */
+function debugVars(node: MemberNode): Readonly<Record<string, unknown>> {
+  const { rss, heapTotal, heapUsed, external } = memoryUsage();
+  return {
+    file_descriptor_limit: descriptorsMax(),
+    memstats: { Alloc: heapUsed + external, Sys: rss, HeapAlloc: heapUsed, HeapSys: heapTotal },
+    "raft.status": {
+      id: node.memberId.toString(16),
+      term: node.term,
+      lead: node.leaderId.toString(16),
+      commit: node.raftIndex,
+      applied: node.appliedIndex,
+    },
+  };
+}
+
+const paths =
+  '<a href="/health">/health</a>, <a href="/version">/version</a>, <a href="/metrics">/metrics</a>';
+
+const consoleText =
+  '<p><a href="/ui">Open the web console</a> to see the cluster, its keys and its leases.</p>\n';
+
+const texts = {
+  client:
+    "<p>This port serves the etcd v3 API. Connect with <code>metastore get KEY</code>, <code>etcdctl get KEY</code> or any etcd " +
+    "client library. Over plain HTTP, use the REST API, starting with <code>GET /v1/keys/KEY</code>.</p>",
+  keys:
+    "<p>This port serves the REST API under <code>/v1</code>, and short paths for keys. Read a key with <code>GET /KEY</code>, write it with <code>PUT /KEY</code> (the request " +
+    'body is the value) and delete it with <code>DELETE /KEY</code>. <a href="/?prefix&amp;keysOnly">List the keys</a>.</p>',
+};
+
+function pageOf(text: string): string {
+  return `<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<title>MetaStore</title>
+<style>body { font: 1rem/1.5 system-ui, sans-serif; max-width: 40rem; margin: 3rem auto; padding: 0 1rem }</style>
+<h1>MetaStore</h1>
+${text}
+<p>Status of this member: ${paths}.</p>
+</html>
+`;
+}
+
+/** Returns whether a request is `GET /` from a client that accepts HTML. */
+function isStartPageRequest({ url, method, headers }: IncomingMessage): boolean {
+  return (
+    url === "/" && (method === "GET" || method === "HEAD") && /\btext\/html\b/i.test(headers.accept ?? "")
+  );
+}
+
+/**
+ * Returns middleware that serves the start page for `GET /` if the client accepts HTML. All other requests
+ * pass through.
+ */
+function startPage(surface: keyof typeof texts, hasConsole: boolean): RequestHandler {
+  const page = pageOf((hasConsole ? consoleText : "") + texts[surface]);
+  return (req, res, next) => {
+    if (!isStartPageRequest(req)) {
+      next();
+      return;
+    }
+    res.setHeader("X-Content-Type-Options", "nosniff");
+    res.setHeader("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'");
+    sendBody(res, "text/html; charset=utf-8", page);
+  };
 }

@@ -9,6 +9,7 @@ import {
   type RequestListener,
   type Server,
   type ServerOptions,
+  type ServerResponse,
 } from "node:http";
 import { createServer as createTlsServer } from "node:https";
 import { type AddressInfo, Server as NetServer, Socket } from "node:net";
@@ -27,9 +28,7 @@ import type { WaitForPendingWrites } from "../transport/transport.ts";
 import { declaredLength } from "./io/body.ts";
 import { hasResponse, hasSentBytes, InFlightResponses } from "./io/in-flight-responses.ts";
 import { scheduleInput, sliceBufferedInput } from "./io/input-slicing.ts";
-import { inRequestOrder } from "./io/pipelining.ts";
 import { handshakeResponse, SelectiveUpgradeRequest } from "./io/upgrade.ts";
-import { exposeWriteProgress } from "./io/write-progress.ts";
 import { RequestLimit } from "./request-limit.ts";
 
 /** A listen address: a host and port, or the path of a Unix socket. */
@@ -209,4 +208,67 @@ function createSecureServer(
 
 function isAddressInfo(address: string | AddressInfo | null): address is AddressInfo {
   return typeof address === "object" && address !== null;
+}
+
+interface Connection {
+  last: ServerResponse;
+  /** Number of requests received on this HTTP connection whose responses have not finished yet. */
+  open: number;
+}
+
+/**
+ * Wraps a listener so that the requests of one connection run one at a time.
+ *
+ * Node dispatches pipelined requests concurrently and only orders the responses, so a read could miss the
+ * write sent before it (RFC 9112, section 9.3.2). A connection with more than
+ * `limits.httpPipelinedRequestsMax` unfinished requests is closed.
+ */
+function inRequestOrder(listener: RequestListener): RequestListener {
+  const connections = new WeakMap<Socket, Connection>();
+  return (req, res) => {
+    const { socket } = req;
+    const connection = connections.get(socket) ?? { last: res, open: 0 };
+    const before = connection.last;
+    connection.last = res;
+    connection.open += 1;
+    connections.set(socket, connection);
+    if (connection.open > limits.httpPipelinedRequestsMax) {
+      socket.destroy();
+      return;
+    }
+    res.once("close", () => {
+      connection.open -= 1;
+    });
+    // The first request on a connection starts immediately. A pipelined request starts when the previous
+    // response has closed.
+    if (connection.open === 1) {
+      listener(req, res);
+      return;
+    }
+    before.once("close", () => {
+      // Skip a queued request if the client has disconnected.
+      if (!socket.destroyed) listener(req, res);
+    });
+  };
+}
+
+/** Node's undocumented socket handle. A TLS handle refers to the underlying TCP handle as `_parent`. */
+interface Handle {
+  readonly _parent?: Handle;
+  /** Number of bytes that have been written to the socket but that the kernel has not accepted yet. */
+  readonly writeQueueSize?: number;
+}
+
+/**
+ * Keeps Node from timing out a TLS connection as idle while the client is slowly reading a large write.
+ *
+ * Node detects write progress by watching the socket handle's `writeQueueSize`. On a TLS handle, that value
+ * stays constant until the whole write is sent. This function makes it report the value of the underlying TCP
+ * handle instead.
+ */
+export function exposeWriteProgress(socket: Duplex): void {
+  const handle = (socket as { readonly _handle?: Handle | null })._handle;
+  const parent = handle?._parent;
+  if (parent !== undefined)
+    Object.defineProperty(handle, "writeQueueSize", { get: () => parent.writeQueueSize });
 }

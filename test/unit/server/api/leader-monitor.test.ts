@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { type Clock, SystemClock } from "../../../../src/lib/clock.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
 import { Operations } from "../../../../src/server/api/index.ts";
-import { LeaderMonitor } from "../../../../src/server/api/leader-monitor.ts";
+import { LeaderMonitor } from "../../../../src/server/api/request-guard.ts";
 import { startTestNode, stub } from "../../../support/test-node.ts";
 import { FakeStream, tableOptions } from "./fake-call.ts";
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { RequestError } from "../../../../src/lib/errors.ts";
 import { limits } from "../../../../src/lib/limits.ts";
-import { parsePeerUrls } from "../../../../src/server/api/peer-urls.ts";
+import { parsePeerUrls } from "../../../../src/server/api/operations.ts";
 
 describe("parsePeerUrls", () => {
   it("accepts http and https URLs with a host and port, and returns them trimmed and sorted", () => {

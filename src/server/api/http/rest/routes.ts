@@ -8,7 +8,7 @@ import { keyRoutes } from "./keys/key-routes.ts";
 import { leaseRoutes } from "./lease-routes.ts";
 import { openApiRoute } from "./openapi.ts";
 import type { Route } from "./route.ts";
-import { txnRoutes } from "./txn/txn-routes.ts";
+import { txnRoutes } from "./txn-routes.ts";
 import { watchRoutes } from "./watch/watch-routes.ts";
 
 /** All REST routes, in the order in which the API reference lists them. */

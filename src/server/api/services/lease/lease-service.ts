@@ -5,17 +5,19 @@
 
 import {
   encodeLeaseGrantResponse,
+  encodeLeaseLeasesResponse,
   encodeLeaseRevokeResponse,
   encodeLeaseTimeToLiveResponse,
+  type ResponseHeader,
 } from "../../../../codec/index.ts";
+import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
 import type { Handlers } from "../../dispatch/rpc-table.ts";
 import { mapResult } from "../../operations.ts";
 import { completeHeader, headerAt } from "../../response-header.ts";
-import { areLongKeys, partsOfTimeToLive } from "../shared/chunked-encoder.ts";
-import { LargeResponseQueue } from "../shared/large-response-queue.ts";
+import { areLongKeys, partsOfTimeToLive, type ResponseParts } from "../shared/chunked-encoder.ts";
+import { type Call, LargeResponseQueue } from "../shared/large-response-queue.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
 import { KeepAliveCall } from "./keep-alive.ts";
-import { LeaseListEncoder } from "./lease-list.ts";
 
 /**
  * Creates the handlers of the `etcdserverpb.Lease` gRPC service, which grants, renews, revokes and lists
@@ -46,4 +48,56 @@ export function createLeaseService(context: ServiceContext): Handlers<"etcdserve
         .leases(call)
         .then(async (ids) => listEncoder.encode(headerAt(node.kv.currentRevision, node), ids, call)),
   };
+}
+
+/** Number of lease ids encoded per event-loop iteration, which takes a few milliseconds. */
+const IDS_PER_BATCH = 2_000;
+
+/**
+ * Encodes the list of all leases (the LeaseLeases response) in small steps, so that it does not block the
+ * event loop.
+ */
+export class LeaseListEncoder {
+  // Requests that get the same array of lease ids share its encoded bytes. Only the header is encoded per
+  // request.
+
+  readonly #clock: Clock;
+  readonly #queue: LargeResponseQueue;
+  readonly #encoded = new WeakMap<readonly bigint[], Promise<Buffer>>();
+
+  constructor(clock: Clock, queue: LargeResponseQueue) {
+    this.#clock = clock;
+    this.#queue = queue;
+  }
+
+  async encode(header: ResponseHeader, ids: readonly bigint[], call: Call): Promise<Buffer> {
+    let leases = this.#encoded.get(ids);
+    if (leases === undefined) {
+      leases = this.#encodeInBatches(ids);
+      this.#encoded.set(ids, leases);
+    }
+    const parts = [encodeLeaseLeasesResponse({ header, leases: [] }), await leases];
+    return ids.length <= IDS_PER_BATCH
+      ? Buffer.concat(parts)
+      : this.#queue.enqueue(() => afterYield(parts), call);
+  }
+
+  async #encodeInBatches(ids: readonly bigint[]): Promise<Buffer> {
+    const parts: Buffer[] = [];
+    for (let from = 0; from < ids.length; from += IDS_PER_BATCH) {
+      if (from > 0) await yieldToEventLoop(this.#clock);
+      const leases = ids.slice(from, from + IDS_PER_BATCH).map((id) => ({ id }));
+      parts.push(encodeLeaseLeasesResponse({ header: undefined, leases }));
+    }
+    return Buffer.concat(parts);
+  }
+}
+
+/**
+ * Returns a generator that yields once and then returns the buffers of an encoded response. The yield lets
+ * the event loop run before the buffers are concatenated.
+ */
+function* afterYield(parts: Buffer[]): ResponseParts {
+  yield;
+  return parts;
 }

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { FairQueue } from "../../../../../src/server/api/credentials/fair-queue.ts";
+import { FairQueue } from "../../../../../src/server/api/credentials/passwords.ts";
 
 /** An item's first two characters are its path. */
 const pathOf = (item: string): string[] => [...item.slice(0, 2)];

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { EMPTY, fromUtf8 } from "../../../../../src/lib/bytes.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
+import { type HistoryRequest, readHistory } from "../../../../../src/server/api/http/rest/history-routes.ts";
 import { Operations } from "../../../../../src/server/api/index.ts";
-import { type HistoryRequest, readHistory } from "../../../../../src/server/api/services/key-history.ts";
 import { startTestNode, type TestNode } from "../../../../support/test-node.ts";
 import { createLoadingEngine } from "../../mvcc/loading-engine.ts";
 import { FakeContext, tableOptions } from "../fake-call.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { decodeLeaseLeasesResponse } from "../../../../../../src/codec/index.ts";
 import { SystemClock } from "../../../../../../src/lib/clock.ts";
-import { LeaseListEncoder } from "../../../../../../src/server/api/services/lease/lease-list.ts";
+import { LeaseListEncoder } from "../../../../../../src/server/api/services/lease/lease-service.ts";
 import { LargeResponseQueue } from "../../../../../../src/server/api/services/shared/large-response-queue.ts";
 import { createMemory } from "../../../../../support/client-memory.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { joinCommand } from "../../../../../../../src/server/api/http/rest/cluster/join-command.ts";
+import { joinCommand } from "../../../../../../../src/server/api/http/rest/cluster/member-routes.ts";
 import { load } from "../../../../config/config-fixture.ts";
 
 function member(id: bigint, name: string) {

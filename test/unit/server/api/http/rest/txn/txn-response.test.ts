@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { parseTxn } from "../../../../../../../src/cli/input/txn-file.ts";
-import { txnJson, txnResultSchema } from "../../../../../../../src/server/api/http/rest/txn/txn-routes.ts";
+import { parseTxn } from "../../../../../../../src/commands/txn.ts";
+import { txnJson, txnResultSchema } from "../../../../../../../src/server/api/http/rest/txn-routes.ts";
 import { startTestNode } from "../../../../../../support/test-node.ts";
 import { putRequest } from "../../../requests.ts";
 

@@ -4,24 +4,24 @@
  */
 
 import { z } from "zod";
-import type { KeyValue, RequestOp, ResponseOp, TxnRequest, TxnResponse } from "../../../../../codec/index.ts";
-import { toTxnRequest, txnSchema } from "../../../../../codec/json/txn-document.ts";
-import { assert } from "../../../../../lib/assert.ts";
-import { grpcCode, UsageError } from "../../../../../lib/errors.ts";
-import { limits } from "../../../../../lib/limits.ts";
-import { silentLogger } from "../../../../../lib/logger.ts";
-import { rpcByPath } from "../../../dispatch/rpc-table.ts";
-import type { TxnForm } from "../../../services/kv/range-encoder.ts";
-import { bytesOfTxn, measureTxn } from "../../../services/shared/chunked-encoder.ts";
-import { toStatus } from "../../../transport/status.ts";
-import { sendBody } from "../../errors.ts";
-import { sendLargeResponse } from "../../gateway/large-response.ts";
-import { LARGE_BYTES } from "../../io/chunked-json.ts";
-import { schemaHint } from "../input.ts";
-import { invalidRequest, ProblemError } from "../problem.ts";
-import { recordAs } from "../rest-call.ts";
-import { defineRoute, type RestRequest, type Route } from "../route.ts";
-import { jsonKeyValue, keyValueSchema } from "../schemas.ts";
+import type { KeyValue, RequestOp, ResponseOp, TxnRequest, TxnResponse } from "../../../../codec/index.ts";
+import { toTxnRequest, txnSchema } from "../../../../codec/json/txn-document.ts";
+import { assert } from "../../../../lib/assert.ts";
+import { grpcCode, UsageError } from "../../../../lib/errors.ts";
+import { limits } from "../../../../lib/limits.ts";
+import { silentLogger } from "../../../../lib/logger.ts";
+import { rpcByPath } from "../../dispatch/rpc-table.ts";
+import type { TxnForm } from "../../services/kv/range-encoder.ts";
+import { bytesOfTxn, measureTxn } from "../../services/shared/chunked-encoder.ts";
+import { toStatus } from "../../transport/status.ts";
+import { sendBody } from "../errors.ts";
+import { sendLargeResponse } from "../gateway/large-response.ts";
+import { LARGE_BYTES } from "../io/chunked-json.ts";
+import { schemaHint } from "./input.ts";
+import { invalidRequest, ProblemError } from "./problem.ts";
+import { recordAs } from "./rest-call.ts";
+import { defineRoute, type RestRequest, type Route } from "./route.ts";
+import { jsonKeyValue, keyValueSchema } from "./schemas.ts";
 
 const rpc = "/etcdserverpb.KV/Txn";
 
