@@ -4,10 +4,10 @@
  */
 
 import { createDeferred } from "../lib/async/deferred.ts";
-import { FROM_HEADER, type RunningServer } from "../server/index.ts";
+import type { FsFile, OpenOptions } from "../lib/fs/fs.ts";
+import { FROM_HEADER, NodeFs, type RunningServer } from "../server/index.ts";
 import { Incarnation, type IncarnationOptions } from "./incarnation.ts";
 import { type Route, TcpProxy } from "./proxy.ts";
-import { ScratchFs } from "./scratch-fs.ts";
 import type { TestMember } from "./types.ts";
 
 /** Size of a WAL segment. A new segment is filled with zeros, so a small one makes the start faster. */
@@ -184,4 +184,21 @@ export class Member implements TestMember {
     this.#clientProxy.update();
     for (const member of this.#host.members) member.#peerProxy.update();
   }
+}
+
+/**
+ * Uses the real file system, but skips fsync. The data survives the restart of a member, which is all that a
+ * test cluster needs, but not a power failure.
+ */
+class ScratchFs extends NodeFs {
+  constructor() {
+    super(process.platform, false);
+  }
+
+  override async open(path: string, options: OpenOptions): Promise<FsFile> {
+    const file = await super.open(path, { ...options, durable: false });
+    return Object.assign(file, { sync: async () => {} });
+  }
+
+  override async syncDirectory(): Promise<void> {}
 }

@@ -1,6 +1,7 @@
 /** The last lines of the terminal dashboard: keyboard shortcuts, messages and prompts. */
 
-import { formatAge } from "../../monitor/index.ts";
+import { type ClusterModel, formatAge } from "../../monitor/index.ts";
+import type { MoveDialog } from "../screen-state.ts";
 import type { ScreenView, Size } from "../screen-store.ts";
 import {
   fitLine,
@@ -11,7 +12,6 @@ import {
   toned,
   wrapLine,
 } from "../styled-line.ts";
-import { dialogQuestion } from "./dialog.ts";
 
 export interface Footer {
   readonly lines: readonly StyledLine[];
@@ -85,4 +85,13 @@ export function visiblePrompt(lines: readonly StyledLine[], { columns, rows }: S
     lines: messageLines(toned("Enlarge the terminal, or press Esc.", "warning"), columns),
     isVisible: false,
   };
+}
+
+/** Returns the question that confirms a leadership transfer, or the progress message once it is confirmed. */
+function dialogQuestion({ phase, targetName }: MoveDialog, model: ClusterModel | undefined): string {
+  const leader = model?.members.find(({ id }) => id === model.leaderId);
+  const move = `leadership${leader === undefined ? "" : ` from ${leader.name}`} to ${targetName}`;
+  return phase === "running"
+    ? `moving ${move} ...`
+    : `Move ${move}? Type ${targetName} and press Enter; Esc cancels.`;
 }

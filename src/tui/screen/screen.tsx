@@ -1,6 +1,7 @@
 /** The React components that arrange the dashboard's panels. */
 
-import { Box } from "ink";
+import chalk from "chalk";
+import { Box, Transform } from "ink";
 import { type Layout, layoutOf, windowOf } from "../layout.ts";
 import { latencyLines, memberChartLines, throughputLines } from "../panels/charts.ts";
 import { compactLines } from "../panels/compact.ts";
@@ -14,8 +15,7 @@ import { divide, dividerColumns, framed, rule, sideBySide } from "../panels/rule
 import { alarmLines, dataLines, spaceLines } from "../panels/space.ts";
 import { selectedMember } from "../screen-state.ts";
 import type { ScreenView, Size } from "../screen-store.ts";
-import { plain, type StyledLine } from "../styled-line.ts";
-import { Lines } from "./line.tsx";
+import { plain, type StyledLine, type Tone } from "../styled-line.ts";
 
 /** Renders one frame of the dashboard. */
 export function Screen({ view }: { readonly view: ScreenView }) {
@@ -179,4 +179,38 @@ function middleRule(width: number, title: string, above: readonly number[]): Sty
 
 function bottomRule(width: number): StyledLine {
   return rule({ width, ends: ["└", "┘"], above: [], below: [], titles: [] });
+}
+
+const styles: Record<Tone, (text: string) => string> = {
+  good: chalk.green,
+  warning: chalk.yellow,
+  bad: chalk.red,
+  dim: chalk.dim,
+  accent: chalk.cyan,
+  title: chalk.bold,
+  selected: chalk.inverse,
+};
+
+/**
+ * Renders lines of text one below the other. If `isStale` is set, all text is grey to show that the data is
+ * out of date.
+ */
+function Lines({ lines, isStale }: { readonly lines: readonly StyledLine[]; readonly isStale: boolean }) {
+  return (
+    <Box flexDirection="column" flexShrink={0}>
+      {lines.map((line, row) => (
+        // biome-ignore lint/suspicious/noArrayIndexKey: a row of the screen is its position
+        <Line key={row} line={line} isStale={isStale} />
+      ))}
+    </Box>
+  );
+}
+
+/**
+ * Renders one line of the dashboard, which must already fit the terminal's width. The text bypasses the layout
+ * step of the Ink library, which would leak memory by caching every distinct text that it measures.
+ */
+function Line({ line, isStale }: { readonly line: StyledLine; readonly isStale: boolean }) {
+  const styled = line.map(({ text, tone }) => (isStale ? styles.dim : tone ? styles[tone] : String)(text));
+  return <Transform transform={() => styled.join("")}>-</Transform>;
 }
