@@ -17,7 +17,6 @@ export {
 export { joinInstructions, shellFlag, shellWord } from "./cluster/join-instructions.ts";
 export { type FoundLeader, findLeader } from "./cluster/leader.ts";
 export { findMember, hasStarted, memberLabel, parsePeerUrls, toMemberRecord } from "./cluster/members.ts";
-export { assertReplaceable, findReplacement } from "./cluster/replace-plan.ts";
 export {
   alarmRecord,
   alarmText,
@@ -45,15 +44,12 @@ export {
 export { parseLeaseId } from "./input/lease-id.ts";
 export { newPasswordFlags, newPasswordOf } from "./input/new-password.ts";
 export { linesOfStdin, readInput, takeStdin } from "./input/stdin.ts";
-export { parseTxn, readTxnText, type TxnFormat } from "./input/txn-file.ts";
 export { splitWords, withLineNumber } from "./input/txn-text.ts";
 export { MemberChangeCommand, memberArg } from "./member-command.ts";
 export { printAlarms } from "./output/alarm-printer.ts";
 export { toJsonField, toLine, toText } from "./output/escape.ts";
 export { type JsonRecord, toEventRecord, toHexId, toPutRecord } from "./output/json-records.ts";
 export { type Output, wantsColor } from "./output/output.ts";
-export { WatchPrinter } from "./output/watch-printer.ts";
 export { programName, withProgramName } from "./program-name.ts";
-export { requestText } from "./request-text.ts";
 export { stopRequested } from "./signals.ts";
 export { notifySystemdReady } from "./systemd.ts";

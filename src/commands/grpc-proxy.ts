@@ -3,15 +3,20 @@
  * cluster.
  */
 
+import { X509Certificate } from "node:crypto";
+import type { SecureVersion } from "node:tls";
+import { isDeepStrictEqual } from "node:util";
 import { Args, Flags } from "@oclif/core";
+import { type ConnectionFlagValues, toTlsOptions } from "../cli/flags.ts";
 import { ConnectedCommand, notifySystemdReady, parseDuration, stopRequested } from "../cli/index.ts";
 import { parseListenAddress } from "../cli/input/listen-address.ts";
+import { readCaFile, readPair } from "../cli/input/pem-files.ts";
 import { GrpcProxy } from "../cli/proxy/grpc-proxy.ts";
-import { dropUnsupportedFlags, ignoredFlags, ignoredFlagsIn } from "../cli/proxy/proxy-flags.ts";
+import type { ProxyTls } from "../cli/proxy/proxy-listener.ts";
 import { ProxyMembers } from "../cli/proxy/proxy-members.ts";
-import { assertNoCommonName, startCertificateReload, tlsOf, tlsVersions } from "../cli/proxy/proxy-tls.ts";
 import { ProxyUpstream } from "../cli/proxy/proxy-upstream.ts";
 import { assertNoSelfEndpoint, isSelfEndpoint } from "../cli/proxy/self-address.ts";
+import type { ConnectOptions, TlsOptions } from "../client/index.ts";
 import { SystemClock } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
 import { containUncaughtExceptions } from "../lib/exceptions/uncaught-exceptions.ts";
@@ -19,6 +24,79 @@ import { limits } from "../lib/limits.ts";
 import { errorLogger } from "../lib/logger.ts";
 
 const HTTP2_SETTING_MAX = 2 ** 32 - 1;
+
+const tlsVersions: Readonly<Record<string, SecureVersion>> = {
+  "TLS1.2": "TLSv1.2",
+  "TLS1.3": "TLSv1.3",
+};
+
+/** Flags of `etcd grpc-proxy` that are harmless to ignore. */
+const ignoredValues = [
+  "data-dir",
+  "metrics-addr",
+  "max-recv-bytes",
+  "max-send-bytes",
+  "dial-keepalive-time",
+  "dial-keepalive-timeout",
+  "resolver-ttl",
+  "self-signed-cert-validity",
+  "grpc-keepalive-interval",
+  "grpc-keepalive-min-time",
+  "grpc-keepalive-timeout",
+] as const;
+const ignoredSwitches = [
+  "debug",
+  "enable-pprof",
+  "experimental-enable-grpc-logging",
+  "permit-without-stream",
+] as const;
+/**
+ * Flags of `etcd grpc-proxy` that this proxy rejects. It does not implement them, and ignoring them would
+ * silently drop behaviour that the user relies on.
+ */
+const unsupportedFlags = [
+  "auto-tls",
+  "client-crl-file",
+  "discovery-srv",
+  "discovery-srv-name",
+  "experimental-leasing-prefix",
+  "experimental-serializable-ordering",
+  "insecure-discovery",
+  "listen-cipher-suites",
+  "namespace",
+  "resolver-prefix",
+] as const;
+
+/**
+ * Flags that are accepted and ignored, so that systemd units and scripts written for etcd's proxy work
+ * unchanged.
+ */
+const ignoredFlags = {
+  ...Object.fromEntries(ignoredValues.map((name) => [name, Flags.string({ hidden: true })])),
+  ...Object.fromEntries(ignoredSwitches.map((name) => [name, Flags.boolean({ hidden: true })])),
+};
+
+function ignoredFlagsIn(flags: Readonly<Record<string, unknown>>): string[] {
+  return [...ignoredValues, ...ignoredSwitches].filter((name) => flags[name] !== undefined);
+}
+
+/**
+ * Removes from `argv` the flags of `etcd grpc-proxy` that this proxy does not support, if they are written as
+ * `--flag=false` or `--flag=`. This runs before argument parsing, because the flags can appear with or
+ * without a value.
+ * @throws UsageError if an unsupported flag appears in any other form.
+ */
+function dropUnsupportedFlags(argv: readonly string[]): string[] {
+  return argv.filter((word) => {
+    const [, name = "", value] = /^--?([a-z][a-z-]*)(?:=(.*))?$/s.exec(word) ?? [];
+    if (!(unsupportedFlags as readonly string[]).includes(name)) return true;
+    if (value === "false" || value === "") return false;
+    throw new UsageError(
+      `this proxy does not support --${name}`,
+      "omit the unsupported flag, or connect clients directly to the members instead of the proxy",
+    );
+  });
+}
 
 export default class GrpcProxyCommand extends ConnectedCommand {
   static override readonly isService = true;
@@ -146,4 +224,90 @@ For compatibility with etcd, "grpc-proxy start" is also accepted. etcd's --names
     members.close();
     if (failure !== undefined) throw failure;
   }
+}
+
+const RELOAD_INTERVAL_MS = 5_000;
+const pemFlags = { ca: "--trusted-ca-file", cert: "--cert-file", key: "--key-file" };
+
+interface ListenerFlags {
+  readonly "cert-file"?: string | undefined;
+  readonly "key-file"?: string | undefined;
+  readonly "trusted-ca-file"?: string | undefined;
+  readonly "tls-min-version": string;
+  readonly "tls-max-version": string;
+}
+
+export async function tlsOf(flags: ListenerFlags): Promise<ProxyTls | undefined> {
+  const { "cert-file": cert, "key-file": key, "trusted-ca-file": ca } = flags;
+  if (cert === undefined || key === undefined) {
+    if (cert === key && ca === undefined) return undefined;
+    throw new UsageError(
+      "TLS requires both --cert-file and --key-file",
+      "specify both --cert-file and --key-file, or omit all TLS files",
+    );
+  }
+  return {
+    ...(await readPair(cert, key, pemFlags)),
+    ca: ca === undefined ? undefined : await readCaFile(ca, pemFlags),
+    minVersion: tlsVersions[flags["tls-min-version"]]!,
+    maxVersion: tlsVersions[flags["tls-max-version"]]!,
+  };
+}
+
+/** The TLS settings for the client-facing listener and for the connections to members. */
+type Certificates = readonly [ProxyTls | undefined, TlsOptions | undefined];
+
+interface CertificateUsers {
+  readonly proxy: GrpcProxy;
+  readonly upstream: ProxyUpstream;
+  readonly members: ProxyMembers;
+}
+
+/**
+ * Periodically rereads the certificate files and applies them if they have changed. Files that fail
+ * validation, such as a key that does not match its certificate yet, are reported and the previous
+ * certificates stay in use.
+ */
+function startCertificateReload(
+  flags: ListenerFlags & ConnectionFlagValues,
+  first: Certificates,
+  { proxy, upstream, members }: CertificateUsers,
+  warn: (text: string) => void,
+): NodeJS.Timeout {
+  let lastWarning = "";
+  let last = first;
+  const reload = async (): Promise<void> => {
+    const listening = await tlsOf(flags);
+    const dialling = await toTlsOptions(flags, { environment: process.env, context: {} });
+    if (isDeepStrictEqual([listening, dialling], last)) return;
+    if (dialling !== undefined) assertNoCommonName({ tls: dialling });
+    last = [listening, dialling];
+    members.setTls(dialling);
+    lastWarning = "";
+    await Promise.all([listening && proxy.setTls(listening), upstream.setTls(dialling)]);
+  };
+  return setInterval(() => {
+    reload().catch(({ message }: Error) => {
+      if (message !== lastWarning)
+        warn(`certificate reload failed; keeping the previous certificates: ${message}`);
+      lastWarning = message;
+    });
+  }, RELOAD_INTERVAL_MS);
+}
+
+/**
+ * Throws UsageError if the proxy's client certificate has a common name (CN). Members can treat the CN as a
+ * user name, so every client of the proxy would be authenticated as that user.
+ */
+function assertNoCommonName({ tls }: ConnectOptions): void {
+  if (tls?.cert === undefined || !hasCommonName(tls.cert)) return;
+  throw new UsageError(
+    "the --cert certificate has a common name, so every client of the proxy would be authenticated as that user",
+    "set --cert to a certificate whose subject has no common name (CN)",
+  );
+}
+
+/** Returns whether the certificate's subject has a common name in any position. */
+function hasCommonName(cert: Buffer | string): boolean {
+  return [new X509Certificate(cert).toLegacyObject().subject?.CN].flat().some(Boolean);
 }

@@ -1,16 +1,10 @@
 /** Implements `metastore tree`, which draws the keys under a prefix as a tree. */
 
 import { Flags } from "@oclif/core";
-import {
-  depthFlag,
-  Hierarchy,
-  type HierarchyEntry,
-  prefixArg,
-  separatorFlag,
-  toEntryRecord,
-  treeLines,
-} from "../cli/browse/index.ts";
-import { ConnectedCommand, toLine, wholeNumberFlag } from "../cli/index.ts";
+import { type HierarchyEntry, type Levels, subPrefixesOf } from "../cli/browse/hierarchy.ts";
+import { depthFlag, Hierarchy, prefixArg, separatorFlag, toEntryRecord } from "../cli/browse/index.ts";
+import { ConnectedCommand, wholeNumberFlag } from "../cli/index.ts";
+import { toLine } from "../cli/output/escape.ts";
 import { fromUtf8, toBytes } from "../lib/bytes.ts";
 
 export default class Tree extends ConnectedCommand {
@@ -57,4 +51,32 @@ export default class Tree extends ConnectedCommand {
     if (more) out.notice(`Only the first ${flags.limit} leaves are shown. Use --depth, or raise --limit.`);
     out.remark(`rev ${revision}`);
   }
+}
+
+/**
+ * Returns the lines that `tree` prints below its root. `entries` must be in key order. A key that ends with
+ * the separator, such as `a/`, has an empty name inside `a/`, which is drawn as `""`.
+ */
+export function treeLines(entries: readonly HierarchyEntry[], levels: Levels): string[] {
+  const nodes: { level: number; name: string }[] = [];
+  let open: readonly string[] = [];
+  for (const { type, path } of entries) {
+    const parents = subPrefixesOf(path, levels);
+    for (const [level, each] of (type === "key" ? [...parents, path] : parents).entries()) {
+      if (level < parents.length && each === open[level]) continue;
+      const name = toBytes(each).subarray((parents[level - 1] ?? levels.prefix).length);
+      nodes.push({ level, name: toLine(name) || '""' });
+    }
+    open = parents;
+  }
+  // A node's branch depends on whether a sibling follows, so the lines are built from the last to the first.
+  const hasSibling: boolean[] = [];
+  const lines = nodes.reverse().map(({ level, name }) => {
+    const trunk = Array.from({ length: level }, (_, above) => (hasSibling[above] ? "│   " : "    ")).join("");
+    const branch = hasSibling[level] ? "├── " : "└── ";
+    hasSibling.length = level;
+    hasSibling[level] = true;
+    return trunk + branch + name;
+  });
+  return lines.reverse();
 }

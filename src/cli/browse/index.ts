@@ -3,5 +3,3 @@
 export { editKey } from "./edit.ts";
 export { depthFlag, prefixArg, separatorFlag } from "./flags.ts";
 export { Hierarchy, type HierarchyEntry, toEntryRecord } from "./hierarchy.ts";
-export { treeLines } from "./tree.ts";
-export { usageOf } from "./usage.ts";

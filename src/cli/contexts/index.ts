@@ -7,7 +7,6 @@ import { configPathOf } from "./config-path.ts";
 
 export { readContexts, updateConfig } from "./config-file.ts";
 export { contextNamed } from "./context.ts";
-export { contextFlags, toContext } from "./context-flags.ts";
 export { contextInUse, contextRecord, contextTable } from "./summary.ts";
 
 export const configFlags = { config: connectionFlags.config };

@@ -4,13 +4,12 @@
  */
 
 import type { MetaStoreError } from "../../client/index.ts";
-import { readOnlyText } from "../../lib/errors.ts";
+import { type ErrorName, readOnlyText } from "../../lib/errors.ts";
+import { suggest } from "../dispatch/suggestion.ts";
 import { escapeControls, escapeJsonControls } from "../output/escape.ts";
 import { withProgramName } from "../program-name.ts";
 import { CommandError, type ExitCode, exitCode } from "./exit-codes.ts";
 import type { ExplainedError } from "./explained-error.ts";
-import { memberErrorTexts } from "./member-errors.ts";
-import { parserErrorText, unwrapParserMessage } from "./parser-errors.ts";
 import { requestErrorTexts } from "./request-errors.ts";
 
 /** An error as it is shown to the user or script that ran the command. */
@@ -245,4 +244,148 @@ const socketCauses = new Map([
 function connectionCause(message: string): string {
   for (const [code, cause] of socketCauses) if (message.includes(code)) return cause;
   return message;
+}
+
+/** Messages and hints for etcd errors that concern cluster members, by error name. */
+const memberErrorTexts: Partial<Readonly<Record<ErrorName, { message: string; hint: string }>>> = {
+  memberNotFound: {
+    message: "no such member",
+    hint: "metastore member list shows the current members; the id of a removed member is never reused",
+  },
+  memberExists: {
+    message: "a member with that id already exists",
+    hint: 'check "metastore member list", and retry in a second',
+  },
+  peerUrlExists: {
+    message: "another member already uses one of these peer URLs",
+    hint: "metastore member list shows each member's peer URLs",
+  },
+  memberUrlsInvalid: {
+    message: "invalid peer URLs",
+    hint: "use http://HOST:PORT, without a path",
+  },
+  memberNotLearner: {
+    message: "only a learner can be promoted",
+    hint: "metastore member list shows which members are learners",
+  },
+  learnerNotReady: {
+    message: "the learner has not caught up with the leader yet, or too few members are connected",
+    hint: "metastore cluster status --once shows the learner's lag; retry when it is small",
+  },
+  learnerTooMany: {
+    message: "the cluster already has the maximum number of learners",
+    hint: "promote or remove a learner first, or start the servers with a larger --max-learners",
+  },
+  learner: {
+    message: "a learner cannot serve this request",
+    hint: 'use a voting member in --endpoints; see "metastore member list"',
+  },
+  memberNotEnoughStarted: {
+    message: "the change would leave too few started members for a quorum",
+    hint: 'start or remove the members that "metastore member list" shows as unstarted',
+  },
+  unhealthy: {
+    message: "the cluster is not healthy enough for this change",
+    hint: 'find the unreachable member with "metastore cluster health --cluster", then start it, or remove it with "metastore member remove" before adding another. A member counts as healthy after it has been connected for 5 seconds',
+  },
+  notLeader: {
+    message: "the request must be sent to the leader, but the contacted member is not the leader",
+    hint: "metastore leader show",
+  },
+  badLeaderTransferee: {
+    message: "leadership can only be transferred to a voting member",
+    hint: "metastore member list",
+  },
+  leaderTransferTimeout: {
+    message: "the leadership transfer failed or timed out",
+    hint: "metastore cluster status --once shows whether the target member is lagging",
+  },
+};
+
+/**
+ * An error from oclif's argument parser. It may list the invalid flags or arguments, and those that the
+ * command accepts.
+ */
+interface ParserError extends Error {
+  readonly flags?: readonly string[];
+  readonly args?: readonly (string | { readonly name: string })[];
+  readonly parse?: {
+    readonly input?: {
+      readonly flags?: Readonly<Record<string, { readonly hidden?: boolean; readonly aliases?: string[] }>>;
+      readonly args?: Readonly<Record<string, unknown>>;
+    };
+  };
+}
+
+const helpHint = "add --help to the command to see its arguments and flags";
+const dashHint = 'if a key or value starts with a dash, put "--" before it';
+
+/** Returns the message and hint for an error from oclif's parser. */
+function parserErrorText(error: ParserError): { readonly message: string; readonly hint: string } {
+  const { flags, args, parse } = error;
+  if (flags?.[0] !== undefined) return unknownFlagText(flags[0], parse?.input ?? {});
+  if (error.message.startsWith("Unexpected argument") && typeof args?.[0] === "string") {
+    const hint = "quote keys and values that contain spaces";
+    return { message: `unexpected argument ${JSON.stringify(args[0])}`, hint };
+  }
+  if (error.message.startsWith("Missing ") && args !== undefined) {
+    const names = args.map((arg) => (typeof arg === "string" ? arg : arg.name).toUpperCase());
+    return { message: `missing ${names.join(" and ")}`, hint: helpHint };
+  }
+  return { message: plainMessage(error.message), hint: helpHint };
+}
+
+function unknownFlagText(
+  given: string,
+  { flags = {}, args = {} }: NonNullable<NonNullable<ParserError["parse"]>["input"]>,
+): { readonly message: string; readonly hint: string } {
+  const flag = given.replace(/=.*$/s, "");
+  const names = Object.entries(flags)
+    .filter(([, { hidden }]) => hidden !== true)
+    .flatMap(([name, { aliases = [] }]) => [name, ...aliases]);
+  const nearest = flag.startsWith("--") ? suggest(flag.slice(2), names) : undefined;
+  const message = `unknown flag ${flag}`;
+  if (nearest !== undefined) return { message, hint: `--${nearest}` };
+  return { message, hint: Object.keys(args).length > 0 ? `${dashHint}; ${helpHint}` : helpHint };
+}
+
+/**
+ * Search-and-replace rules that reword the error messages of oclif's argument parser. They are applied in
+ * order.
+ */
+const replacements: readonly (readonly [RegExp, string])[] = [
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: colours are control sequences
+  [/\u001b\[[\d;]*m/g, ""],
+  [/^The following errors? occurred:\s*/, ""],
+  [/Missing required flag (\S+)/g, "missing required flag --$1"],
+  [/Flag (--\S+) expects a value/, "$1 requires a value"],
+  [/Expected (--\S+?)=(.*) to be one of: (.*)/, "invalid value $2 for $1; expected one of: $3"],
+  [/(--[\w-]+)=.* cannot also be provided when using (--[\w-]+)/g, "$1 and $2 cannot be used together"],
+  [/\s*\n\s*/g, "; "],
+];
+
+/**
+ * A search-and-replace rule that rewords oclif's error for an invalid integer flag. The rule takes the flag's
+ * name from the "Parsing --flag" prefix of the message, so it must run before that prefix is removed.
+ */
+const integerWording = [
+  /^Parsing (--\S+)\s+Expected an integer (.*) but received: (.*)/,
+  "$1 must be an integer $2, but got $3",
+] as const;
+
+function plainMessage(message: string): string {
+  return replacements
+    .reduce(
+      (text, [pattern, words]) => text.replace(pattern, words),
+      unwrapParserMessage(message.replace(...integerWording)),
+    )
+    .trim();
+}
+
+/**
+ * Removes the "Parsing --flag" prefix and the --help remark that oclif adds to an error thrown while it
+ * parses a flag.
+ */
+function unwrapParserMessage(message: string): string {
+  return message.replace(/^Parsing --\S+\s+/, "").replace(/\nSee more help with --help$/, "");
 }

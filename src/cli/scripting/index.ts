@@ -3,5 +3,4 @@
 export { ChangeRunner, parseDebounce } from "./change-runner.ts";
 export { HolderCommand, holderFlags, holderHelp } from "./holder-command.ts";
 export { splitCommand } from "./split-command.ts";
-export { waitForKey } from "./wait-for-key.ts";
 export { runWatchdog, watchdogArgument } from "./watchdog.ts";

@@ -2,12 +2,12 @@
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
+import { readdirSync, readFileSync } from "node:fs";
 import { constants } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isatty } from "node:tty";
 import { secretBytes } from "../../lib/secure-random.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
-import { hasVariable, listProcesses, type ProcessInfo, readProcess } from "./process-table.ts";
 import type { CommandLine } from "./split-command.ts";
 
 /** Maximum time between SIGTERM and SIGKILL, in milliseconds. */
@@ -200,4 +200,59 @@ function startError(program: string, { code, message }: NodeJS.ErrnoException): 
       : [code === "EACCES" ? "permission denied" : message, "check that the file is an executable program"];
   const reportCode = code === "E2BIG" ? "COMMAND_TOO_LARGE" : "COMMAND_NOT_STARTED";
   return new CommandError(reportCode, exitCode.commandNotStarted, `${start}: ${reason}`, hint);
+}
+
+/** The fields of /proc/PID/stat that job control needs. On systems other than Linux, no process is found. */
+interface ProcessInfo {
+  readonly pid: number;
+  readonly parent: number;
+  readonly group: number;
+  readonly session: number;
+  /** True if the process is in the foreground process group of its controlling terminal. */
+  readonly isForeground: boolean;
+  /** The pid and the start time, which identify the process even if its pid is reused. */
+  readonly identity: string;
+}
+
+/** Returns a running process, or undefined if it has exited, is a zombie or is not visible. */
+function readProcess(pid: number | "self"): ProcessInfo | undefined {
+  const stat = readProcFile(pid, "stat");
+  if (stat === "") return undefined;
+  // The second field is the program's name in parentheses, which may itself contain spaces and parentheses.
+  const rest = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+  // The numbers of the fields are those in proc_pid_stat(5).
+  const field = (number: number): number => Number(rest[number - 3]);
+  // A process whose main thread has exited is shown as a zombie while its other threads run.
+  if (rest[0] === "Z" && field(20) <= 1) return undefined;
+  const id = Number.parseInt(stat, 10);
+  return {
+    pid: id,
+    parent: field(4),
+    group: field(5),
+    session: field(6),
+    isForeground: field(5) === field(8),
+    identity: `${id}@${field(22)}`,
+  };
+}
+
+/** Returns all running processes, or undefined if /proc does not describe this process's PID namespace. */
+function listProcesses(): ProcessInfo[] | undefined {
+  if (readProcess("self")?.pid !== process.pid) return undefined;
+  return readdirSync("/proc")
+    .filter((name) => /^\d+$/.test(name))
+    .flatMap((name) => readProcess(Number(name)) ?? []);
+}
+
+/** Returns true if the process was started with an environment variable of this name. */
+function hasVariable(pid: number, name: string): boolean {
+  return `\0${readProcFile(pid, "environ")}`.includes(`\0${name}=`);
+}
+
+function readProcFile(pid: number | "self", name: string): string {
+  if (process.platform !== "linux") return "";
+  try {
+    return readFileSync(`/proc/${pid}/${name}`, "latin1");
+  } catch {
+    return "";
+  }
 }

@@ -1,7 +1,6 @@
 /** The logic of `export` and `import`. */
 
 export { applyPlan } from "./apply.ts";
-export { exportToFile, exportToStdout } from "./export.ts";
 export { readDirectory, writeDirectory } from "./formats/directory.ts";
 export { formatOfFile, readEntries, type TextFormat, textFormats } from "./formats/index.ts";
 export { leaseModes, makePlan, type Plan } from "./plan.ts";

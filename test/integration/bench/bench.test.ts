@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
-import { reportRecord, runLoad } from "../../../src/cli/bench/index.ts";
 import { allKeys, type MetaStoreClient } from "../../../src/client/index.ts";
+import { reportRecord, runLoad } from "../../../src/commands/bench.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { startCli } from "../mirror/support.ts";

@@ -4,15 +4,11 @@ import assert from "node:assert/strict";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Connected } from "../../../src/cli/base-command.ts";
-import {
-  editKey,
-  Hierarchy,
-  type HierarchyEntry,
-  treeLines,
-  usageOf,
-} from "../../../src/cli/browse/index.ts";
+import { editKey, Hierarchy, type HierarchyEntry } from "../../../src/cli/browse/index.ts";
 import { formatErrorReport, toErrorReport } from "../../../src/cli/errors/error-report.ts";
 import * as library from "../../../src/client/index.ts";
+import { usageOf } from "../../../src/commands/du.ts";
+import { treeLines } from "../../../src/commands/tree.ts";
 import { fromUtf8 } from "../../../src/lib/bytes.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { cleanUp, temporaryFolder } from "../support/cli-process.ts";

@@ -1,8 +1,8 @@
 /** Migrates from a busy etcd with real `mirror` processes. METASTORE_FULL=1 uses 100,000 keys. */
 
 import assert from "node:assert/strict";
-import { runLoad } from "../../../src/cli/bench/index.ts";
 import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
+import { runLoad } from "../../../src/commands/bench.ts";
 import { findProgram, ServerProcess } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { skipIf } from "../../support/harness/skip.ts";

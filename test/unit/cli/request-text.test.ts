@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { requestText } from "../../../src/cli/request-text.ts";
+import { requestText } from "../../../src/commands/wal/dump.ts";
 
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { inspect } from "node:util";
 import { clientPemFlags, readCaFile } from "../../../src/cli/input/pem-files.ts";
 import { withEnvironment } from "../../../src/client/client.ts";
-import { parseTxn } from "../../../src/cli/input/txn-file.ts";
 import { connect } from "../../../src/client/index.ts";
+import { parseTxn } from "../../../src/commands/txn.ts";
 
 const secret = "987654";
 const pem = `-----BEGIN PRIVATE KEY-----\n${secret}\n-----END PRIVATE KEY-----\n`;

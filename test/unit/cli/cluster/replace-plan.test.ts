@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { assertReplaceable } from "../../../../src/cli/cluster/replace-plan.ts";
 import type { Member } from "../../../../src/client/index.ts";
+import { assertReplaceable } from "../../../../src/commands/member/replace.ts";
 
 function members(count: number, learner?: bigint): Member[] {
   return Array.from({ length: count }, (_, i) => ({

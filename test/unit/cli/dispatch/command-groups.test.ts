@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { commandGroups, groupCommands } from "../../../../src/cli/dispatch/command-groups.ts";
+import { commandGroups, groupCommands } from "../../../../src/cli/dispatch/help.ts";
 import { commands } from "../../../../src/program.ts";
 
 describe("The command groups in the CLI's top-level help", () => {

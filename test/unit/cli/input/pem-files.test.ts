@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { findMembers } from "../../../../src/cli/cluster/discovery.ts";
 import { clientPemFlags, readCaFile, readPair } from "../../../../src/cli/input/pem-files.ts";
-import { tlsOf } from "../../../../src/cli/proxy/proxy-tls.ts";
+import { tlsOf } from "../../../../src/commands/grpc-proxy.ts";
 import { UsageError } from "../../../../src/lib/errors.ts";
 
 const pem = (name: string): string =>

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { isUtf8 } from "node:buffer";
 import fc from "fast-check";
-import { parseTxn, readTxnText } from "../../../../src/cli/input/txn-file.ts";
 import {
   parseCompare,
   parseOperation,
@@ -10,6 +9,7 @@ import {
 } from "../../../../src/cli/input/txn-text.ts";
 import { toLine } from "../../../../src/cli/output/escape.ts";
 import { allKeys, between, compare, op, prefix } from "../../../../src/client/index.ts";
+import { parseTxn, readTxnText } from "../../../../src/commands/txn.ts";
 
 const operationOf = async (line: string) => (await parseTxn(`\n${line}`, "text")).success[0];
 

@@ -16,8 +16,6 @@ import fc from "fast-check";
 import { Output } from "../../../../src/cli/output/output.ts";
 import type { Entry } from "../../../../src/cli/transfer/formats/entry.ts";
 import {
-  exportToFile,
-  exportToStdout,
   readDirectory,
   readEntries,
   type TextFormat,
@@ -25,6 +23,7 @@ import {
   writeDirectory,
 } from "../../../../src/cli/transfer/index.ts";
 import { KeyValue } from "../../../../src/client/index.ts";
+import { exportToFile, exportToStdout } from "../../../../src/commands/export.ts";
 import type { ByteString } from "../../../../src/lib/bytes.ts";
 
 /** Keys and values as Latin-1 text, so that any bytes can be written down. */
