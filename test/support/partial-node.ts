@@ -4,6 +4,7 @@
  */
 
 import { silentLogger } from "../../src/lib/logger.ts";
+import { noMetrics } from "../../src/lib/metrics/metrics.ts";
 import { defaultConfig } from "../../src/server/config/index.ts";
 import type { MemberNode } from "../../src/server/node/index.ts";
 import { SimClock } from "../simulation/environment/clock.ts";
@@ -32,6 +33,7 @@ export function partialNode(parts: NodeParts): MemberNode {
   parts.requestTimeoutMs ??= 7_000;
   parts.clock ??= new SimClock();
   parts.log ??= silentLogger;
+  parts.metrics ??= noMetrics;
   parts.raftLoop ??= { wake() {} };
   return parts as unknown as MemberNode;
 }

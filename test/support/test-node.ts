@@ -73,6 +73,7 @@ export async function startTestNode(options: TestNodeOptions = {}): Promise<Test
       prng: createPrng(1),
       log: silentLogger,
       network: noPeers,
+      metrics,
       watchHub,
       newMemberId: () => 0x4dn,
       onFatal: (error) => assert.fail(error),

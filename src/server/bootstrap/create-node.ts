@@ -3,7 +3,6 @@
 import type { Member } from "../../codec/index.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { createStatusReport, ETCD_API_VERSION } from "../api/index.ts";
-import { registerNodeMetrics, registerTimings } from "../metrics/index.ts";
 import { MemberNode, unknownIdentityInfo } from "../node/index.ts";
 import { createPeerNetwork, PeerMetrics, type SocketPeerNetwork } from "../peer/index.ts";
 import { clusterVersionKnown } from "../state/index.ts";
@@ -98,7 +97,7 @@ export function createNode(
       network,
       watchHub,
       newMemberId: memberIdGenerator(clock),
-      observer: registerTimings(metrics),
+      metrics,
       failpoints: failpointHooks,
       onFatal,
     },
@@ -113,7 +112,6 @@ export function createNode(
       initialPeers: begin === undefined || begin.kind === "restart" ? [] : begin.members,
     },
   );
-  registerNodeMetrics(metrics, node);
   node.createStatusReport = () => createStatusReport(node, (names) => metrics.renderFamilies(names));
   return node;
 }

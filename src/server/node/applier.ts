@@ -8,11 +8,14 @@ import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { doublingBounds, type Histogram, noMetrics, type Series } from "../../lib/metrics/metrics.ts";
 import { hasOnlyCurrentKeys } from "../mvcc/index.ts";
 import { type ConfChange, type Entry, entryType } from "../raft/index.ts";
 import {
   type Command,
   type CommandId,
+  type CommandKind,
+  commandKinds,
   type DedupVerdict,
   decodeCommandEntry,
   decodeConfChangeEntry,
@@ -29,6 +32,12 @@ import type { MemberNode } from "./node.ts";
  * added once the batch needs this many lookups.
  */
 const BATCH_PREFETCH_MAX = 512;
+
+/** The `op` labels of etcd_server_apply_duration_seconds that are not simply the capitalized kind of command. */
+const operationNames: Partial<Record<CommandKind, string>> = {
+  memberAttributes: "ClusterMemberAttrSet",
+  clusterVersion: "ClusterVersionSet",
+};
 
 /**
  * Consecutive log commands whose keys are loaded from the disk engine together, before the commands are
@@ -60,14 +69,43 @@ export class Applier {
   /** Undefined in an offline replay, in which nothing waits for a result. */
   readonly #node: MemberNode | undefined;
   #isStopped = false;
-  /** Number of commands that took longer than `--warning-apply-duration` to apply. */
-  slowTotal = 0;
+  readonly slowTotal: Series;
+  readonly #loadSeconds: Histogram;
+  readonly #applySeconds = new Map<CommandKind, { succeeded: Histogram; failed: Histogram }>();
 
   constructor(context: MemberNode | OfflineContext) {
     this.#state = context.state;
     this.#clock = context.clock;
     this.#log = context.log;
     this.#node = "proposals" in context ? context : undefined;
+    const metrics = this.#node?.metrics ?? noMetrics;
+    metrics.gaugeFrom(
+      "etcd_server_proposals_applied_total",
+      "Index of the last Raft log entry that this member has applied.",
+      () => this.#state.appliedIndex,
+    );
+    this.slowTotal = metrics.counter(
+      "etcd_server_slow_apply_total",
+      "Number of commands that took longer than --warning-apply-duration to apply.",
+    );
+    this.#loadSeconds = metrics.histogram(
+      "metastore_apply_load_duration_seconds",
+      "Time to prefetch the records for a batch of commands from disk before applying it, in seconds.",
+      doublingBounds(0.0001, 18),
+    );
+    const applySeconds = metrics.histogramFamily(
+      "etcd_server_apply_duration_seconds",
+      "Time to apply one command to the state machine, in seconds.",
+      ["version", "op", "success"],
+      doublingBounds(0.0001, 20),
+    );
+    for (const kind of commandKinds) {
+      const op = operationNames[kind] ?? kind.charAt(0).toUpperCase() + kind.slice(1);
+      this.#applySeconds.set(kind, {
+        succeeded: applySeconds({ version: "v3", op, success: "true" }),
+        failed: applySeconds({ version: "v3", op, success: "false" }),
+      });
+    }
   }
 
   /**
@@ -124,7 +162,7 @@ export class Applier {
       const batch = this.#batchFrom(entries, at);
       const startMs = this.#clock.nowMs();
       const loaded = await this.#prefetch(loader, batch);
-      if (batch.prefetches.length > 0) this.#node?.observer?.loaded(this.#clock.nowMs() - startMs);
+      if (batch.prefetches.length > 0) this.#loadSeconds.observe((this.#clock.nowMs() - startMs) / 1e3);
       if (this.#isStopped) return;
       // A single transaction may access more than fits in memory, and must still be applied.
       const count = Math.max(1, loaded);
@@ -243,9 +281,10 @@ export class Applier {
 
   #recordApplied(entry: Entry, { kind }: Command, succeeded: boolean, startMs: number): number {
     const endMs = this.#clock.nowMs();
-    this.#node?.observer?.applied(kind, succeeded, endMs - startMs);
+    const seconds = this.#applySeconds.get(kind);
+    (succeeded ? seconds?.succeeded : seconds?.failed)?.observe((endMs - startMs) / 1e3);
     if (this.#node !== undefined && endMs - startMs > this.#node.settings.slowApplyMs) {
-      this.slowTotal++;
+      this.slowTotal.value++;
       this.#log.warn("apply request took too long", { kind, index: entry.index, tookMs: endMs - startMs });
     }
     return endMs;

@@ -10,6 +10,7 @@ import { type ErrorName, RequestError } from "../../lib/errors.ts";
 import { stopOnException } from "../../lib/exceptions/fatal-origin.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { type Metrics, noMetrics, type Series } from "../../lib/metrics/metrics.ts";
 import type { Prng } from "../../lib/prng.ts";
 import type { Store } from "../mvcc/index.ts";
 import { type Entry, MemoryLog, type RawNode } from "../raft/index.ts";
@@ -27,6 +28,7 @@ import { LeaderTransfer } from "./leader/leader-transfer.ts";
 import { LeaseManager } from "./leader/lease-manager.ts";
 import { NoQuorumWarning } from "./leader/no-quorum-warning.ts";
 import { PeerRpc } from "./leader/peer-rpc.ts";
+import { Defragmenter } from "./maintenance/defragmenter.ts";
 import type { QuotaMonitor } from "./maintenance/quota-monitor.ts";
 import { ClusterVersionUpgrade } from "./membership/cluster-version-upgrade.ts";
 import { removedError } from "./membership/fatal-errors.ts";
@@ -50,10 +52,8 @@ import type {
   MemberWal,
   NodeEnvironment,
   NodeFailpoints,
-  NodeObserver,
   NodeSettings,
   NodeStart,
-  NodeStats,
   NodeStorage,
 } from "./types.ts";
 
@@ -81,7 +81,7 @@ export class MemberNode {
   readonly network: PeerNetwork;
   readonly watchHub: WatchHub;
   readonly newMemberId: NodeEnvironment["newMemberId"];
-  readonly observer: NodeObserver | undefined;
+  readonly metrics: Metrics;
   readonly failpoints: NodeFailpoints | undefined;
 
   readonly state: StateMachine;
@@ -96,23 +96,24 @@ export class MemberNode {
   readonly raftLoop: RaftLoop;
   readonly proposer: Proposer;
   readonly proposals: PendingProposals;
-  readonly forwarded = new ForwardedProposals(this);
+  readonly forwarded: ForwardedProposals;
   readonly applier: Applier;
   readonly reads: ReadIndexQueue;
   readonly leases: LeaseManager;
-  readonly members = new MemberChanges(this);
-  readonly leaderTransfer = new LeaderTransfer(this);
-  readonly forwarding = new LeaderForwarding(this);
-  readonly peerRpc = new PeerRpc(this);
-  readonly commitTimeProposer = new CommitTimeProposer(this);
-  readonly fastElection = new FastElection(this);
-  readonly versionUpgrade = new ClusterVersionUpgrade(this);
+  readonly members: MemberChanges;
+  readonly leaderTransfer: LeaderTransfer;
+  readonly forwarding: LeaderForwarding;
+  readonly peerRpc: PeerRpc;
+  readonly commitTimeProposer: CommitTimeProposer;
+  readonly fastElection: FastElection;
+  readonly versionUpgrade: ClusterVersionUpgrade;
   readonly identityInfo: IdentityChecks;
   readonly snapshotter: Snapshotter;
-  readonly snapshotTransfer = new SnapshotTransfer(this);
+  readonly snapshotTransfer: SnapshotTransfer;
+  readonly defragmenter: Defragmenter;
   readonly diskProgress: DiskProgress;
-  readonly diskFailover = new DiskFailover(this);
-  readonly #autoPromotion = new LearnerAutoPromotion(this);
+  readonly diskFailover: DiskFailover;
+  readonly #autoPromotion: LearnerAutoPromotion;
   readonly #noQuorumWarning: NoQuorumWarning;
   /** Set once the member's background tasks have started. */
   quotaMonitor: QuotaMonitor | undefined;
@@ -133,8 +134,7 @@ export class MemberNode {
   #failure: Error | undefined;
   #isStopped = false;
   #suspendedUntilMs = Number.NEGATIVE_INFINITY;
-  #leaderChanges = 0;
-  #defragmentations = 0;
+  readonly #leaderChanges: Series;
 
   constructor(settings: NodeSettings, environment: NodeEnvironment, storage: NodeStorage, start: NodeStart) {
     const { memberId, clusterId } = storage.identity;
@@ -150,7 +150,7 @@ export class MemberNode {
     this.network = environment.network;
     this.watchHub = environment.watchHub;
     this.newMemberId = environment.newMemberId;
-    this.observer = environment.observer;
+    this.metrics = environment.metrics ?? noMetrics;
     this.failpoints = environment.failpoints;
     this.#onFatal = environment.onFatal;
     this.state = storage.state;
@@ -171,17 +171,37 @@ export class MemberNode {
     this.raftLoop = new RaftLoop(this, start.recovered);
     const earlier = { memberId, applied: this.state.incarnationOf(memberId), entries };
     this.proposer = new Proposer(this, incarnationIdAt(this.clock.wallMs(), earlier));
-    this.proposals = new PendingProposals(this.clock, {
-      timeoutMs: this.requestTimeoutMs,
-      retryAfterMs: settings.electionTimeoutMs / 2,
-      countMax: limits.proposalsInFlightMax,
-      sizeBytesMax: settings.memory.proposalBytes,
-    });
+    this.proposals = new PendingProposals(
+      this.clock,
+      {
+        timeoutMs: this.requestTimeoutMs,
+        retryAfterMs: settings.electionTimeoutMs / 2,
+        countMax: limits.proposalsInFlightMax,
+        sizeBytesMax: settings.memory.proposalBytes,
+      },
+      this.metrics,
+    );
     this.applier = new Applier(this);
     this.leases = new LeaseManager(this);
     this.snapshotter = new Snapshotter(this);
     this.diskProgress = new DiskProgress(this);
     this.#noQuorumWarning = new NoQuorumWarning(this);
+    this.forwarded = new ForwardedProposals(this);
+    this.members = new MemberChanges(this);
+    this.leaderTransfer = new LeaderTransfer(this);
+    this.forwarding = new LeaderForwarding(this);
+    this.peerRpc = new PeerRpc(this);
+    this.commitTimeProposer = new CommitTimeProposer(this);
+    this.fastElection = new FastElection(this);
+    this.versionUpgrade = new ClusterVersionUpgrade(this);
+    this.snapshotTransfer = new SnapshotTransfer(this);
+    this.diskFailover = new DiskFailover(this);
+    this.#autoPromotion = new LearnerAutoPromotion(this);
+    this.defragmenter = new Defragmenter(this);
+    this.#leaderChanges = this.metrics.counter(
+      "etcd_server_leader_changes_seen_total",
+      "Number of leader changes that this member has observed.",
+    );
     this.#stopOnExceptions();
   }
 
@@ -381,41 +401,6 @@ export class MemberNode {
   }
 
   /**
-   * Waits for a running compaction, then defragments the disk engine. With the memory engine, it only waits
-   * for the compaction.
-   */
-  async defragment(): Promise<void> {
-    const startMs = this.clock.nowMs();
-    this.#defragmentations++;
-    try {
-      await this.failpoints?.beforeDefragment?.();
-      await this.state.store.compactionFinished();
-      await this.durable?.defragment();
-    } finally {
-      this.#defragmentations--;
-    }
-    this.observer?.defragmented(this.clock.nowMs() - startMs);
-  }
-
-  stats(): NodeStats {
-    return {
-      proposalsPending: this.proposals.pending,
-      proposalsFailed: this.proposals.failedTotal,
-      readIndexesFailed: this.reads.failedTotal,
-      readIndexesSlow: this.reads.slowTotal,
-      leaderChanges: this.#leaderChanges,
-      slowApplies: this.applier.slowTotal,
-      leasesGranted: this.leases.grantedTotal,
-      leasesRenewed: this.leases.renewedTotal,
-      leasesRevoked: this.leases.revokedTotal,
-      leasesExpired: this.leases.expiredTotal,
-      learnersPromoted: this.members.promotedTotal,
-      isDefragmenting: this.#defragmentations > 0,
-      isInstallingSnapshot: this.raftLoop.isInstalling,
-    };
-  }
-
-  /**
    * Stops the member after a fatal error. Rejects the pending proposals and linearizable reads, and calls
    * `onFatal` once.
    */
@@ -549,7 +534,7 @@ export class MemberNode {
     this.#leaderId = this.raft.leader;
     if (this.#leaderId === 0n) this.log.info("lost the leader");
     else {
-      this.#leaderChanges++;
+      this.#leaderChanges.value++;
       this.#leaderSinceMs = this.clock.nowMs();
       this.log.info("leader elected", { name: this.#nameOf(this.#leaderId), term: this.raft.term });
     }
@@ -569,7 +554,7 @@ export class MemberNode {
    */
   #timeoutReason(sinceMs: number): ErrorName {
     const lostMs = this.#leaderSinceMs - 2 * this.settings.electionTimeoutMs;
-    if (this.#leaderChanges > 1 && sinceMs > lostMs && sinceMs < this.#leaderSinceMs)
+    if (this.#leaderChanges.value > 1 && sinceMs > lostMs && sinceMs < this.#leaderSinceMs)
       return "timeoutLeaderFailed";
     const leader = this.raft.leader;
     if (leader === 0n) return "timeoutConnectionLost";

@@ -94,6 +94,23 @@ export class RaftLoop {
     this.#retention = new LogRetention(node);
     this.#durableCommit = hardState.commit;
     this.#changeIndex = entries.findLast(({ type }) => type !== entryType.normal)?.index ?? 0;
+    const { metrics } = node;
+    metrics.gaugeFrom("etcd_server_has_leader", "1 if this member knows a leader, otherwise 0.", () =>
+      Number(node.leaderId !== 0n),
+    );
+    metrics.gaugeFrom("etcd_server_is_leader", "1 if this member is the leader, otherwise 0.", () =>
+      Number(node.leaderId === node.memberId),
+    );
+    metrics.gaugeFrom(
+      "etcd_server_proposals_committed_total",
+      "Index of the last Raft log entry that this member knows to be committed.",
+      () => this.#raft.committed,
+    );
+    metrics.gaugeFrom(
+      "etcd_server_snapshot_apply_in_progress_total",
+      "1 while this member is installing a snapshot from the leader, otherwise 0.",
+      () => Number(this.isInstalling),
+    );
   }
 
   /** Whether entries are being applied asynchronously, or a snapshot is being installed. */

@@ -6,6 +6,7 @@
 import { createDeferred, type Deferred } from "../../lib/async/deferred.ts";
 import type { Timer } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
+import type { Series } from "../../lib/metrics/metrics.ts";
 import type { ReadState } from "../raft/index.ts";
 import type { MemberNode } from "./node.ts";
 
@@ -52,13 +53,20 @@ export class ReadIndexQueue {
   #contextLast = 0;
   #retry: Timer | undefined;
   #isStopped = false;
-  /** Numbers of failed and of slow ReadIndex requests, for metrics. */
-  failedTotal = 0;
-  slowTotal = 0;
+  readonly failedTotal: Series;
+  readonly slowTotal: Series;
 
   constructor(node: MemberNode) {
     this.#node = node;
     this.#nonce = node.prng.below(0x1_0000_0000);
+    this.failedTotal = node.metrics.counter(
+      "etcd_server_read_indexes_failed_total",
+      "Number of ReadIndex requests, which confirm linearizable reads, that failed.",
+    );
+    this.slowTotal = node.metrics.counter(
+      "etcd_server_slow_read_indexes_total",
+      "Number of ReadIndex requests, which confirm linearizable reads, that were slow.",
+    );
   }
 
   /**
@@ -128,7 +136,7 @@ export class ReadIndexQueue {
       return;
     }
     this.#finish(round);
-    this.failedTotal++;
+    this.failedTotal.value++;
     round.done.reject(new RequestError("leaderChanged"));
   }
 
@@ -151,10 +159,10 @@ export class ReadIndexQueue {
 
   #overdue(round: Round): void {
     if (this.#current !== round) return;
-    this.slowTotal++;
+    this.slowTotal.value++;
     if (this.#node.clock.nowMs() >= round.deadlineMs) {
       this.#finish(round);
-      this.failedTotal++;
+      this.failedTotal.value++;
       round.done.reject(new RequestError("timeout"));
       return;
     }

@@ -5,10 +5,11 @@
 
 import type { Clock } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
+import type { Metrics } from "../../lib/metrics/metrics.ts";
 import type { Prng } from "../../lib/prng.ts";
 import type { Config } from "../config/index.ts";
 import type { ConfChange, Entry, HardState, SnapshotMetadata } from "../raft/index.ts";
-import type { ApplyResults, Command, StateMachine } from "../state/index.ts";
+import type { ApplyResults, StateMachine } from "../state/index.ts";
 import type { DiskActivity, MemberIdentity } from "../storage/index.ts";
 import type { WatchHub } from "../watch/index.ts";
 import type { DurableState } from "./durable-state.ts";
@@ -36,7 +37,7 @@ export interface NodeEnvironment {
   readonly network: PeerNetwork;
   readonly watchHub: WatchHub;
   readonly newMemberId: (peerUrls: readonly string[]) => bigint;
-  readonly observer?: NodeObserver;
+  readonly metrics?: Metrics;
   readonly failpoints?: NodeFailpoints | undefined;
   /** Called once after a fatal error, such as a bug or a failed disk write. The process must then exit. */
   readonly onFatal: (error: Error) => void;
@@ -101,38 +102,4 @@ export interface DiskStall {
   readonly durationMs: number;
   /** The operation that does not complete, such as "read of db". Clients see it, so it names no directory. */
   readonly operation: string;
-}
-
-/** Receives a member's events for metrics. Durations are in milliseconds. */
-export interface NodeObserver {
-  /**
-   * Called after the state machine has applied a Raft command. `succeeded` is false if it rejected the
-   * command. Not called for duplicate or outdated commands, because those are skipped.
-   */
-  applied(kind: Command["kind"], succeeded: boolean, durationMs: number): void;
-  /** Called after the keys that a batch of Raft commands needs have been loaded from disk into memory. */
-  loaded(durationMs: number): void;
-  leaseGranted(ttlSeconds: number): void;
-  /**
-   * Called once a snapshot that this member has taken is durable and the files that it replaces are removed.
-   */
-  snapshotSaved(durationMs: number): void;
-  defragmented(durationMs: number): void;
-}
-
-/** Counters since the process started, and current activity, for metrics. */
-export interface NodeStats {
-  readonly proposalsPending: number;
-  readonly proposalsFailed: number;
-  readonly readIndexesFailed: number;
-  readonly readIndexesSlow: number;
-  readonly leaderChanges: number;
-  readonly slowApplies: number;
-  readonly leasesGranted: number;
-  readonly leasesRenewed: number;
-  readonly leasesRevoked: number;
-  readonly leasesExpired: number;
-  readonly learnersPromoted: number;
-  readonly isDefragmenting: boolean;
-  readonly isInstallingSnapshot: boolean;
 }

@@ -46,7 +46,7 @@ async function defragmentAtStart(node: MemberNode, bytesMin: number, log: Logger
     log.info("Skipping defragmentation", { reclaimableBytes, bytesMin });
     return;
   }
-  await node.defragment().catch((error: Error) => {
+  await node.defragmenter.defragment().catch((error: Error) => {
     if (!isDiskFull(error)) throw error;
     log.warn(error.message);
   });

@@ -36,6 +36,11 @@ export class DiskProgress {
   constructor(node: MemberNode) {
     this.#node = node;
     this.#reportMs = Math.max(REPORT_MS_MIN, REPORT_TIMEOUTS * node.settings.electionTimeoutMs);
+    node.metrics.gaugeFrom(
+      "metastore_disk_stall_seconds",
+      "Time for which this member's disk has made no progress, or 0 unless the member reports a stall.",
+      () => (this.stall?.durationMs ?? 0) / 1_000,
+    );
   }
 
   /** The stall that this member reports in its health checks, status and metrics, if there is one. */

@@ -9,6 +9,7 @@ import { runSliced } from "../../../lib/async/time-slicing.ts";
 import { type Clock, type Timer, yieldToEventLoop } from "../../../lib/clock.ts";
 import { type ErrorName, RequestError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
+import { doublingBounds, type Histogram, type Series } from "../../../lib/metrics/metrics.ts";
 import { type Caller, memberItself } from "../../auth/index.ts";
 import { LEASE_TIME_UNKNOWN, type Lessor, minTtlSeconds, type RenewOutcome } from "../../lease/index.ts";
 import type { MemberNode } from "../node.ts";
@@ -105,13 +106,11 @@ export class LeaseManager {
    */
   #listed: Promise<unknown> = Promise.resolve();
   #nextListing: Promise<bigint[]> | undefined;
-  /** Number of expired leases that this member has revoked as leader, for metrics. */
-  expiredTotal = 0;
-  /** Number of lease renewals that this member has completed as leader, for metrics. */
-  renewedTotal = 0;
-  /** Numbers of applied grants and revocations, for metrics. */
-  grantedTotal = 0;
-  revokedTotal = 0;
+  readonly expiredTotal: Series;
+  readonly renewedTotal: Series;
+  readonly grantedTotal: Series;
+  readonly revokedTotal: Series;
+  readonly #ttlSeconds: Histogram;
 
   constructor(node: MemberNode) {
     const { heartbeatIntervalMs, requestSizeBytesMax } = node.settings;
@@ -125,6 +124,25 @@ export class LeaseManager {
     this.#leasesPerCommandMax = Math.min(
       limits.leasesPerCommandMax,
       Math.floor(requestSizeBytesMax / LEASE_IN_COMMAND_BYTES),
+    );
+    const { metrics } = node;
+    this.expiredTotal = metrics.counter(
+      "etcd_debugging_server_lease_expired_total",
+      "Number of expired leases that this member revoked as the leader.",
+    );
+    this.renewedTotal = metrics.counter(
+      "etcd_debugging_lease_renewed_total",
+      "Number of lease renewals that this member handled as the leader.",
+    );
+    this.grantedTotal = metrics.counter("etcd_debugging_lease_granted_total", "Number of leases granted.");
+    this.revokedTotal = metrics.counter(
+      "etcd_debugging_lease_revoked_total",
+      "Number of leases revoked, including leases that expired.",
+    );
+    this.#ttlSeconds = metrics.histogram(
+      "etcd_debugging_lease_ttl_total",
+      "Distribution of the TTLs of granted leases, in seconds.",
+      doublingBounds(1, 24),
     );
   }
 
@@ -236,7 +254,7 @@ export class LeaseManager {
           // The id may belong to a new lease by now, with another TTL.
           const last = await this.#renewAgain(id);
           if (last.kind !== "renewed") break;
-          this.renewedTotal++;
+          this.renewedTotal.value++;
           return last.ttlSeconds;
         }
         case "unknown":
@@ -336,8 +354,8 @@ export class LeaseManager {
   }
 
   grantApplied(ttlSeconds: number): void {
-    this.grantedTotal++;
-    this.#node.observer?.leaseGranted(ttlSeconds);
+    this.grantedTotal.value++;
+    this.#ttlSeconds.observe(ttlSeconds);
   }
 
   /**
@@ -345,7 +363,7 @@ export class LeaseManager {
    * command.
    */
   revokeApplied(id: bigint): void {
-    this.revokedTotal++;
+    this.revokedTotal.value++;
     const waiting = this.#expiring.get(id);
     if (waiting === undefined) return;
     this.#expiring.delete(id);
@@ -447,7 +465,7 @@ export class LeaseManager {
         .proposeAsLeader({ kind: "leaseRevoke", request: { id } }, memberItself)
         .then(
           () => {
-            this.expiredTotal++;
+            this.expiredTotal.value++;
           },
           (error: Error) => this.#revokeFailed(id, error, epoch),
         )

@@ -5,6 +5,7 @@
 
 import type { Member } from "../../../codec/index.ts";
 import { RequestError } from "../../../lib/errors.ts";
+import type { Series } from "../../../lib/metrics/metrics.ts";
 import { type ConfChangeType, confChangeType } from "../../raft/index.ts";
 import { encodeProposedChange, type MemberChange } from "../../state/index.ts";
 import type { MemberNode } from "../node.ts";
@@ -34,11 +35,24 @@ export interface MemberAdded {
  */
 export class MemberChanges {
   readonly #node: MemberNode;
-  /** Number of learners that this member has promoted, for metrics. */
-  promotedTotal = 0;
+  readonly promotedTotal: Series;
 
   constructor(node: MemberNode) {
     this.#node = node;
+    const { metrics } = node;
+    this.promotedTotal = metrics.counter(
+      "etcd_server_learner_promote_successes",
+      "Number of learners that this member promoted while it was the leader.",
+    );
+    metrics.gaugeFrom("etcd_server_is_learner", "1 if this member is a learner, otherwise 0.", () =>
+      Number(node.isLearner),
+    );
+    metrics.gaugeFrom(
+      "etcd_server_id",
+      "Always 1. The label is this member's id in hexadecimal.",
+      () => [{ labels: { server_id: node.memberId.toString(16) }, value: 1 }],
+      ["server_id"],
+    );
   }
 
   /**
@@ -151,7 +165,7 @@ export class MemberChanges {
       if (connected < quorum(voters.length + 1)) throw new RequestError("learnerNotReady");
     }
     const members = await this.#change(confChangeType.addNode, id, change, call);
-    this.promotedTotal++;
+    this.promotedTotal.value++;
     return members;
   }
 

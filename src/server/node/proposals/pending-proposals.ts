@@ -8,6 +8,7 @@ import { Pending } from "../../../lib/async/pending.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { IntMap } from "../../../lib/collections/int-map.ts";
 import { type ErrorName, RequestError } from "../../../lib/errors.ts";
+import { noMetrics, type Series } from "../../../lib/metrics/metrics.ts";
 import type { ProposedCommand } from "../../state/index.ts";
 import type { ClientCall } from "../types.ts";
 
@@ -102,14 +103,23 @@ export class PendingProposals {
    */
   #idle: Deferred<void> | undefined;
   /**
-   * Number of failed proposals, for metrics. It counts those that timed out while pending, were rejected with
+   * Counts the proposals that timed out while pending, were rejected with
    * `tooManyRequests`, or were dropped from the queue because the client had given up.
    */
-  failedTotal = 0;
+  readonly failedTotal: Series;
 
-  constructor(clock: Clock, limits: ProposalLimits) {
+  constructor(clock: Clock, limits: ProposalLimits, metrics = noMetrics) {
     this.#clock = clock;
     this.#limits = limits;
+    this.failedTotal = metrics.counter(
+      "etcd_server_proposals_failed_total",
+      "Number of proposals that failed.",
+    );
+    metrics.gaugeFrom(
+      "etcd_server_proposals_pending",
+      "Number of this member's proposals that are waiting for a result.",
+      () => this.pending,
+    );
   }
 
   get pending(): number {
@@ -137,7 +147,7 @@ export class PendingProposals {
       this.#bySequence.size >= this.#limits.countMax ||
       (this.#sizeBytes > 0 && this.#sizeBytes + sizeBytes > this.#limits.sizeBytesMax)
     ) {
-      this.failedTotal++;
+      this.failedTotal.value++;
       throw new RequestError("tooManyRequests");
     }
   }
@@ -194,7 +204,7 @@ export class PendingProposals {
     let taken = 0;
     for (const { sequence, data } of this.#queued) {
       if (this.#bySequence.get(sequence)?.call?.isAbandoned) {
-        this.failedTotal++;
+        this.failedTotal.value++;
         this.#remove(sequence)?.reject(new RequestError("timeout"));
       }
       const proposal = this.#bySequence.get(sequence);
@@ -291,7 +301,7 @@ export class PendingProposals {
     const now = this.#clock.nowMs();
     for (const [sequence, proposal] of this.#bySequence.entries()) {
       if (proposal.deadlineMs > now) break;
-      this.failedTotal++;
+      this.failedTotal.value++;
       this.#remove(sequence)?.reject(new RequestError(reason(proposal.deadlineMs - this.#limits.timeoutMs)));
     }
     // Drop expired proposals from the queue, because there may be no leader for days.

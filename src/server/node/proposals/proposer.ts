@@ -85,7 +85,7 @@ export class Proposer {
     if (!isBehind && !mustQueue && spec.mayCreateRevision) this.#node.commitTimeProposer.beforeWrite();
     if (isBehind || mustQueue || !raft.propose(data)) {
       if (isBehind || !this.#isLeaderAwaited()) {
-        proposals.failedTotal++;
+        proposals.failedTotal.value++;
         throw new RequestError("tooManyRequests");
       }
       // A command that only the leader may propose is not queued, because another member may lead by the time

@@ -8,6 +8,7 @@ import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
 import { pauseAfterWork, type Throttle } from "../../../lib/async/throttle.ts";
 import { yieldToEventLoop } from "../../../lib/clock.ts";
 import { isResourceShortage } from "../../../lib/errors.ts";
+import { doublingBounds, type Histogram } from "../../../lib/metrics/metrics.ts";
 import type { Entry, SnapshotMetadata } from "../../raft/index.ts";
 import type { StateExtent } from "../../state/index.ts";
 import type { DurableState } from "../durable-state.ts";
@@ -96,6 +97,7 @@ const RETRY_DELAY_FACTOR = 20;
  * 3. Try to remove old log segments and snapshot files.
  */
 export class Snapshotter {
+  readonly saveSeconds: Histogram;
   readonly #node: MemberNode;
   readonly #throttle: Throttle;
   /** The most log growth that a snapshot waits for, in bytes. It bounds how much log a restart reads into memory. */
@@ -124,6 +126,11 @@ export class Snapshotter {
 
   constructor(node: MemberNode) {
     this.#node = node;
+    this.saveSeconds = node.metrics.histogram(
+      "etcd_debugging_snap_save_total_duration_seconds",
+      "Time to save a snapshot of the state machine, in seconds.",
+      doublingBounds(0.001, 14),
+    );
     this.#logBytesMax = node.settings.memory.storeBytes / 2;
     this.#throttle = {
       clock: node.clock,
@@ -245,7 +252,7 @@ export class Snapshotter {
     this.#node.wal.release(metadata.index);
     const durationMs = this.#node.clock.nowMs() - startMs;
     await this.#removeBefore(metadata.index);
-    this.#node.observer?.snapshotSaved(durationMs);
+    this.saveSeconds.observe(durationMs / 1e3);
     this.#node.log.info("saved snapshot", {
       index: metadata.index,
       sizeBytes: this.#lastSizeBytes,

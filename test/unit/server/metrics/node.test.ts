@@ -1,17 +1,15 @@
 import assert from "node:assert/strict";
 import { alarmAction, alarmType } from "../../../../src/codec/index.ts";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
-import { registerNodeMetrics } from "../../../../src/server/metrics/node.ts";
 import { MetricsRegistry } from "../../../../src/server/metrics/registry.ts";
 import { raiseAlarm, startTestNode, stub } from "../../../support/test-node.ts";
 import { FakeApi } from "../api/fake-call.ts";
 
-describe("registerNodeMetrics", () => {
-  it("reports the node's state at the time of the scrape", async () => {
+describe("The gauges of a member", () => {
+  it("report the node's state at the time of the scrape", async () => {
     const registry = new MetricsRegistry();
     const node = await startTestNode({ metrics: registry });
     new FakeApi(node, { metrics: registry });
-    registerNodeMetrics(registry, node);
     node.kv.put({
       key: fromUtf8("k"),
       value: fromUtf8("v"),

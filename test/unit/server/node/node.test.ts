@@ -30,7 +30,6 @@ describe("MemberNode as a single-member cluster", () => {
         isLearner: false,
       },
     ]);
-    assert.equal(fixture.node.stats().leaderChanges, 1);
     assert.equal(fixture.node.raftIndex, fixture.node.appliedIndex);
   });
 
@@ -45,7 +44,7 @@ describe("MemberNode as a single-member cluster", () => {
     await assert.rejects(fixture.settle(fixture.put("a", "1", 99n)), /requested lease not found/);
     assert.deepEqual(fixture.member.failures, []);
     await fixture.settle(fixture.put("a", "1"));
-    assert.equal(fixture.node.stats().proposalsPending, 0);
+    assert.equal(fixture.node.proposals.pending, 0);
   });
 
   it("applies concurrent proposals in the order in which they were made", async () => {
@@ -82,9 +81,9 @@ describe("MemberNode as a single-member cluster", () => {
     const taken = Array.from({ length: limits.proposalsInFlightMax }, () =>
       fixture.node.proposer.propose({ kind: "leaseTick", leaseTimeMs: 0, fixed: [] }),
     );
-    assert.equal(fixture.node.stats().proposalsPending, limits.proposalsInFlightMax);
+    assert.equal(fixture.node.proposals.pending, limits.proposalsInFlightMax);
     await assert.rejects(fixture.put("a"), /too many requests/);
-    assert.equal(fixture.node.stats().proposalsFailed, 1);
+    assert.equal(fixture.node.proposals.failedTotal.value, 1);
     await fixture.settle(Promise.all(taken));
     await fixture.settle(fixture.put("a"));
   });
@@ -118,7 +117,7 @@ describe("MemberNode as a single-member cluster", () => {
     waiting.catch(() => {});
     fixture.fs.crash();
     await fixture.pass(6_900);
-    assert.equal(fixture.node.stats().proposalsPending, 1);
+    assert.equal(fixture.node.proposals.pending, 1);
     await fixture.pass(700);
     await assert.rejects(waiting, /request timed out/);
   });
@@ -216,7 +215,7 @@ describe("MemberNode as a single-member cluster", () => {
     );
     await fixture.settle(fixture.node.kv.compactionFinished());
     assert.equal(fixture.node.kv.stats().records, 1);
-    await fixture.settle(fixture.node.defragment());
+    await fixture.settle(fixture.node.defragmenter.defragment());
   });
 
   it("counts and logs a command that took longer to apply than --warning-apply-duration", async () => {
@@ -229,10 +228,10 @@ describe("MemberNode as a single-member cluster", () => {
       log: { debug: note, info: note, warn: note, error: note },
     });
     await fixture.settle(fixture.put("a"));
-    assert.equal(fixture.node.stats().slowApplies, 0);
+    assert.equal(fixture.node.applier.slowTotal.value, 0);
     fixture.clock.stepMs = 150;
     await fixture.settle(fixture.put("a"));
-    assert.equal(fixture.node.stats().slowApplies, 1);
+    assert.equal(fixture.node.applier.slowTotal.value, 1);
     assert.ok(lines.includes("apply request took too long"));
   });
 });
@@ -276,8 +275,8 @@ describe("Leases on a single MemberNode", () => {
     await fixture.pass(1_200);
     assert.equal(fixture.value("a"), undefined);
     assert.equal(await fixture.ttl(1n), -1);
-    const { leasesGranted, leasesRevoked, leasesExpired } = fixture.node.stats();
-    assert.deepEqual([leasesGranted, leasesRevoked, leasesExpired], [1, 1, 1]);
+    const { grantedTotal, revokedTotal, expiredTotal } = fixture.node.leases;
+    assert.deepEqual([grantedTotal.value, revokedTotal.value, expiredTotal.value], [1, 1, 1]);
   });
 
   it("keep their remaining time across a restart, to within a second, and never expire early", async () => {
@@ -306,7 +305,7 @@ describe("Leases on a single MemberNode", () => {
     await fixture.crash();
     const left = await fixture.ttl(1n);
     assert.ok(left >= 59 && left <= 60, `${left} s left`);
-    assert.equal(fixture.node.stats().leasesRenewed, 0);
+    assert.equal(fixture.node.leases.renewedTotal.value, 0);
     await fixture.pass(59_000);
     assert.deepEqual(await fixture.settle(fixture.node.leases.list()), [1n]);
     await fixture.pass(2_500);

@@ -84,7 +84,7 @@ describe("The queue of linearizable reads that wait for a Raft ReadIndex", () =>
     assert.equal(await outcome(read), "pending");
     reads.onReadIndexConfirmed([{ index: 5, context: contextOf(1) }]);
     assert.equal(await outcome(read), "done");
-    assert.equal(reads.slowTotal, 1);
+    assert.equal(reads.slowTotal.value, 1);
   });
 
   it("ignores a late response to a ReadIndex request that was sent for earlier reads", async () => {
@@ -104,7 +104,7 @@ describe("The queue of linearizable reads that wait for a Raft ReadIndex", () =>
     const read = reads.waitForReadIndex();
     clock.advance(2600);
     assert.equal(await outcome(read), "etcdserver: request timed out");
-    assert.equal(reads.failedTotal, 1);
+    assert.equal(reads.failedTotal.value, 1);
   });
 
   it("fails a waiting read when the leader changes, unless the read began while there was no leader", async () => {

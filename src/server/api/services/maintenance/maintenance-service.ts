@@ -50,6 +50,16 @@ export function createMaintenanceService(context: ServiceContext): Handlers<"etc
     "The part of the total size that a defragmentation would not free, in bytes. It is all of it, because free space never counts against the quota.",
     () => dbSizeOf(node),
   );
+  operations.metrics.gaugeFrom(
+    "etcd_server_quota_backend_bytes",
+    "Effective storage quota, in bytes.",
+    () => node.quotaBytes,
+  );
+  operations.metrics.gaugeFrom(
+    "metastore_quota_used_ratio",
+    "Used fraction of the storage quota or of the memory limit for leases, whichever is higher. The member logs a warning at 0.8.",
+    () => node.quotaUsedRatio,
+  );
 
   return {
     Alarm: (request, call) => {
@@ -65,7 +75,7 @@ export function createMaintenanceService(context: ServiceContext): Handlers<"etc
     Status: () => encodeStatusResponse(statusOf(node)),
 
     Defragment: () =>
-      node.defragment().then(
+      node.defragmenter.defragment().then(
         () => encodeHeaderOnlyResponse({ header: undefined }),
         (error: Error) => {
           throw isDiskFull(error) ? new StatusError(grpcCode.resourceExhausted, error.message) : error;

@@ -106,7 +106,7 @@ describe("LeaseManager", () => {
     await pass(1_000);
     assert.equal(lessor.has(1n), false);
     assert.equal(kinds("leaseRevoke"), 1);
-    assert.equal(manager.expiredTotal, 1);
+    assert.equal(manager.expiredTotal.value, 1);
   });
 
   it("writes a Raft log entry only for the first of a lease's regular renewals", async () => {
@@ -326,7 +326,7 @@ describe("LeaseManager", () => {
     assert.equal(lessor.size, 100);
     await pass(500);
     assert.equal(lessor.size, 0);
-    assert.equal(manager.expiredTotal, count);
+    assert.equal(manager.expiredTotal.value, count);
   });
 
   it("yields to the event loop while a new leader schedules the expiry of many leases, and while it lists them", async () => {

@@ -142,7 +142,7 @@ describe("Handling of membership change requests", () => {
     await assert.rejects(setUp(withLearner(899)).changes.promote(4n), /in sync with leader/);
     const ready = setUp(withLearner(900));
     const members = await ready.changes.promote(4n);
-    assert.equal(ready.changes.promotedTotal, 1);
+    assert.equal(ready.changes.promotedTotal.value, 1);
     assert.equal(members.find(({ id }) => id === 4n)?.isLearner, false);
     await assert.rejects(setUp(withLearner(900), { leads: false }).changes.promote(4n), /not leader/);
   });

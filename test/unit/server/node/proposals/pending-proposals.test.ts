@@ -47,7 +47,7 @@ describe("PendingProposals", () => {
     void proposals.register(proposals.nextSequence, Buffer.alloc(10), { term: 1 });
     void proposals.register(proposals.nextSequence, Buffer.alloc(10), { term: 1 });
     assert.throws(() => proposals.assertCapacity(1), /too many requests/);
-    assert.equal(proposals.failedTotal, 2);
+    assert.equal(proposals.failedTotal.value, 2);
   });
 
   it("frees a proposal's bytes when it is resolved, rejected or expired", () => {

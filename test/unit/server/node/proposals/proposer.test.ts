@@ -102,7 +102,7 @@ describe("Proposing commands to Raft", () => {
     await assert.rejects(proposer.propose(revoke), rejection("tooManyRequests"));
     raw.leadTransferee = 2n;
     void proposer.propose(revoke);
-    assert.deepEqual([proposals.pending, proposals.failedTotal], [1, 1]);
+    assert.deepEqual([proposals.pending, proposals.failedTotal.value], [1, 1]);
   });
 
   it("rejects a command that only the leader may propose if this member cannot propose it immediately", async () => {

@@ -95,10 +95,10 @@ function setUp(
         close: () => events.push("close"),
       }),
     },
-    observer: { snapshotSaved: (durationMs) => events.push(`saved after ${durationMs} ms`) },
     fail: (error) => failures.push(error),
   });
   const snapshotter = new Snapshotter(node);
+  snapshotter.saveSeconds.observe = (seconds) => void events.push(`saved after ${seconds * 1e3} ms`);
   const settle = async (): Promise<void> => {
     for (let i = 0; i < 10; i++) {
       clock.runDeferred();
@@ -342,7 +342,6 @@ async function setUpFiles() {
   const errors: string[] = [];
   /** For each snapshot that was started, whether it reused the previous one's records. */
   const begun: boolean[] = [];
-  let saved = 0;
   let index = 0;
   const metadata = (): SnapshotMetadata => ({ index, term: 3, confState: emptyConfState });
   const node = partialNode({
@@ -361,7 +360,6 @@ async function setUpFiles() {
         return snapshot;
       },
     },
-    observer: { snapshotSaved: () => saved++ },
     fail: (error) => failures.push(error),
   });
   const snapshotter = new Snapshotter(node);
@@ -370,9 +368,9 @@ async function setUpFiles() {
   };
   const save = async (): Promise<void> => {
     index++;
-    const before = saved;
+    const before = snapshotter.saveSeconds.count;
     snapshotter.onEntriesApplied(entries(1, 1_000_000));
-    for (let i = 0; i < 100 && saved === before; i++) {
+    for (let i = 0; i < 100 && snapshotter.saveSeconds.count === before; i++) {
       clock.runDeferred();
       await new Promise((resolve) => setImmediate(resolve));
     }

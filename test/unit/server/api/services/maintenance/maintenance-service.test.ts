@@ -132,13 +132,14 @@ describe("Maintenance service", () => {
   });
 
   it("defragments and responds without a header", async () => {
-    const defragment = mock.method(node, "defragment");
+    const defragment = mock.method(node.defragmenter, "defragment");
     assert.deepEqual(await api.call(`${MAINTENANCE}/Defragment`, empty), empty);
     assert.equal(defragment.mock.callCount(), 1);
   });
 
   it("rejects a defragmentation with RESOURCE_EXHAUSTED if the disk is nearly full", async () => {
-    node.defragment = () => Promise.reject(Object.assign(new Error("not enough space"), { code: "ENOSPC" }));
+    node.defragmenter.defragment = () =>
+      Promise.reject(Object.assign(new Error("not enough space"), { code: "ENOSPC" }));
     await assert.rejects(api.call(`${MAINTENANCE}/Defragment`, empty), {
       grpc: 8,
       message: "not enough space",
