@@ -203,7 +203,3 @@ export interface WatchStream {
   resume(): void;
   close(): void;
 }
-
-export interface WatchHubContract {
-  openStream(sink: WatchSink): WatchStream;
-}

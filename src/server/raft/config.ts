@@ -3,7 +3,7 @@
 import { assert } from "../../lib/assert.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Prng } from "../../lib/prng.ts";
-import type { StableLog } from "./log/memory-log.ts";
+import type { MemoryLog } from "./log/memory-log.ts";
 import { type ConfState, type HardState, LOCAL_APPEND, LOCAL_APPLY, NONE } from "./types.ts";
 
 /**
@@ -23,7 +23,7 @@ export interface RaftConfig {
    * number of ticks in [electionTicks, 2 * electionTicks).
    */
   readonly electionTicks: number;
-  readonly stableLog: StableLog;
+  readonly stableLog: MemoryLog;
   /** The hard state loaded from disk. `confState` is the configuration at the applied index. */
   readonly hardState: HardState;
   readonly confState: ConfState;

@@ -4,7 +4,7 @@
  */
 export * from "./confchange/conf-change.ts";
 export { type RaftConfig, type ReadOnlyOption, readOnlyOption } from "./config.ts";
-export { MemoryLog, type StableLog } from "./log/memory-log.ts";
+export { MemoryLog } from "./log/memory-log.ts";
 export { RawNode } from "./raw-node.ts";
 export type { PeerStatus, RaftStatus } from "./status.ts";
 export { type ProgressState, progressState } from "./tracker/progress.ts";

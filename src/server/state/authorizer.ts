@@ -11,7 +11,6 @@ import { RequestError } from "../../lib/errors.ts";
 import { AuthStore, type Caller, type KeyRange, type KeyRanges } from "../auth/index.ts";
 import type { Lessor } from "../lease/index.ts";
 import type { Command } from "./command.ts";
-import type { PermissionChecks } from "./commands/command-spec.ts";
 import { specOf } from "./commands/command-table.ts";
 
 /** Maximum number of leases in the permission cache. The cache is cleared when it is full. */
@@ -62,14 +61,6 @@ export class Authorizer {
    * cache that records which users may write all keys of a lease.
    */
   #attaching: { readonly lease: bigint; readonly key: ByteString; readonly cached: LeaseCacheEntry }[] = [];
-  readonly #checks: PermissionChecks = {
-    assertKnown: (caller) => this.users.assertKnown(caller),
-    assertRoot: (caller) => this.users.assertRoot(caller),
-    assertLease: (id, caller) => this.assertLease(id, caller),
-    assertPut: (request, caller) => this.#assertPut(request, caller),
-    assertDelete: (request, caller) => this.#assertDelete(request, caller),
-    assertTxn: (request, caller) => this.#assertTxn(request, caller),
-  };
 
   constructor(lessor: Lessor) {
     this.#lessor = lessor;
@@ -82,7 +73,7 @@ export class Authorizer {
     if (!this.users.isEnabled || caller?.user === "") return;
     const { authorize } = specOf(command);
     if (authorize === "membersOnly") throw new RequestError("permissionDenied");
-    authorize(command, this.#checks, caller);
+    authorize(command, this, caller);
   }
 
   /**
@@ -161,7 +152,7 @@ export class Authorizer {
 
   /** Checks the caller's permissions for a read-only transaction. */
   assertReadTxn(request: TxnRequest, caller: Caller | undefined): void {
-    if (this.users.isEnabled) this.#assertTxn(request, caller);
+    if (this.users.isEnabled) this.assertTxn(request, caller);
   }
 
   /**
@@ -204,7 +195,9 @@ export class Authorizer {
     return cached;
   }
 
-  #assertPut({ key, lease, prevKv }: PutRequest, caller: Caller | undefined): void {
+  // ---- The checks of the table of commands. Call these only while authentication is enabled.
+
+  assertPut({ key, lease, prevKv }: PutRequest, caller: Caller | undefined): void {
     this.users.assertWrites(caller, { key, rangeEnd: EMPTY });
     if (prevKv) this.users.assertReads(caller, { key, rangeEnd: EMPTY });
     if (lease === 0n) return;
@@ -213,7 +206,7 @@ export class Authorizer {
     if (cached !== undefined) this.#attaching.push({ lease, key, cached });
   }
 
-  #assertDelete(request: KeyRange & { readonly prevKv: boolean }, caller: Caller | undefined): void {
+  assertDelete(request: KeyRange & { readonly prevKv: boolean }, caller: Caller | undefined): void {
     this.users.assertWrites(caller, request);
     if (request.prevKv) this.users.assertReads(caller, request);
   }
@@ -222,7 +215,7 @@ export class Authorizer {
    * Checks permissions for a transaction's comparisons and both of its branches. Checking only the branch
    * that is taken would reveal the outcome of the comparisons.
    */
-  #assertTxn(request: TxnRequest, caller: Caller | undefined): void {
+  assertTxn(request: TxnRequest, caller: Caller | undefined): void {
     this.users.assertKnown(caller);
     for (const condition of request.compare) this.users.assertReads(caller, condition);
     for (const operation of request.success) this.#assertOperation(operation, caller);
@@ -235,13 +228,13 @@ export class Authorizer {
         this.users.assertReads(caller, operation.request);
         break;
       case "put":
-        this.#assertPut(operation.request, caller);
+        this.assertPut(operation.request, caller);
         break;
       case "deleteRange":
-        this.#assertDelete(operation.request, caller);
+        this.assertDelete(operation.request, caller);
         break;
       case "txn":
-        this.#assertTxn(operation.request, caller);
+        this.assertTxn(operation.request, caller);
         break;
       case undefined:
         // An empty operation accesses nothing, and validation rejects it.

@@ -35,7 +35,6 @@ import { Authorizer } from "./authorizer.ts";
 import { ClusterFingerprint } from "./cluster-fingerprint.ts";
 import type { Command, CommandId } from "./command.ts";
 import { CommandDedup, type DedupVerdict } from "./command-dedup.ts";
-import type { CommandState } from "./commands/command-spec.ts";
 import { specOf } from "./commands/command-table.ts";
 import { CommitTimes } from "./commit-times.ts";
 import { Membership } from "./membership.ts";
@@ -151,7 +150,7 @@ const alarmNames = new Map<number, string>([
  * member. The state machine also tracks its applied index, so that a snapshot's index always matches its
  * contents.
  */
-export class StateMachine implements CommandState {
+export class StateMachine {
   readonly store: Store;
   readonly lessor: Lessor;
   readonly authorizer: Authorizer;

@@ -12,7 +12,6 @@ import {
   RecordEvents,
   type WatchDelivery,
   type WatchEvent,
-  type WatchHubContract,
   type WatchSink,
   type WatchSource,
   type WatchStream,
@@ -52,7 +51,7 @@ export interface WatchHubOptions {
  * Dispatches each commit to the matching watchers, and replays history to watchers that start in the past or
  * fall behind.
  */
-export class WatchHub implements WatchHubContract {
+export class WatchHub {
   readonly eventsSent: Series;
   readonly #source: WatchSource;
   readonly #previous: PreviousValues;

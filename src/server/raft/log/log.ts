@@ -7,7 +7,7 @@ import { AssertionError, assert } from "../../../lib/assert.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { type Entry, entryType, type Snapshot } from "../types.ts";
 import { entriesBytes, entryBytes } from "./entry-buffer.ts";
-import type { StableLog } from "./memory-log.ts";
+import type { MemoryLog } from "./memory-log.ts";
 import { UnstableLog } from "./unstable-log.ts";
 
 /**
@@ -30,7 +30,7 @@ export interface EntryId {
  */
 export class RaftLog {
   readonly unstable: UnstableLog;
-  readonly #stable: StableLog;
+  readonly #stable: MemoryLog;
   readonly #applyBytesMax: number;
   readonly #logger: Logger;
   committed: number;
@@ -39,7 +39,7 @@ export class RaftLog {
   #applyingBytes = 0;
   #isApplyPaused = false;
 
-  constructor(stable: StableLog, applyBytesMax: number, logger: Logger) {
+  constructor(stable: MemoryLog, applyBytesMax: number, logger: Logger) {
     this.#stable = stable;
     this.#applyBytesMax = applyBytesMax;
     this.#logger = logger;

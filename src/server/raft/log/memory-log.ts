@@ -4,29 +4,11 @@ import { assert } from "../../../lib/assert.ts";
 import type { Entry, Snapshot } from "../types.ts";
 import { EntryBuffer } from "./entry-buffer.ts";
 
-/** Read-only access to the durable part of the Raft log. Corresponds to `Storage` in etcd-io/raft. */
-export interface StableLog {
-  firstIndex(): number;
-  lastIndex(): number;
-  /** Looks up the term at `index`. Returns undefined outside [firstIndex - 1, lastIndex]. */
-  term(index: number): number | undefined;
-  /**
-   * Returns the log entries with indexes in [from, to), which must all be in the log. The result is cut short
-   * so that it fits in `bytesMax` bytes, but the first entry is always included.
-   */
-  entries(from: number, to: number, bytesMax: number): Entry[];
-  /**
-   * Returns a snapshot at index firstIndex - 1 or later, for a peer that needs compacted entries. Returns
-   * undefined if no snapshot is available right now, in which case Raft retries later.
-   */
-  snapshot(): Snapshot | undefined;
-}
-
 /**
  * An in-memory copy of the durable log entries, like `MemoryStorage` in etcd-io/raft. The caller appends
  * entries once the WAL has persisted them, and may compact entries once they are applied.
  */
-export class MemoryLog implements StableLog {
+export class MemoryLog {
   readonly #entries = new EntryBuffer(1);
   readonly #openSnapshot: () => Snapshot | undefined;
   /** Raft term of the entry just before the first entry that is still in the log. */
@@ -56,11 +38,16 @@ export class MemoryLog implements StableLog {
     return this.#entries.endIndex - 1;
   }
 
+  /** Looks up the term at `index`. Returns undefined outside [firstIndex - 1, lastIndex]. */
   term(index: number): number | undefined {
     if (index === this.#entries.firstIndex - 1) return this.#snapshotTerm;
     return this.#entries.at(index)?.term;
   }
 
+  /**
+   * Returns the log entries with indexes in [from, to), which must all be in the log. The result is cut short
+   * so that it fits in `bytesMax` bytes, but the first entry is always included.
+   */
   entries(from: number, to: number, bytesMax: number): Entry[] {
     assert(
       from >= this.firstIndex(),
@@ -74,6 +61,10 @@ export class MemoryLog implements StableLog {
     return this.#entries.slice(from, to, bytesMax);
   }
 
+  /**
+   * Returns a snapshot at index firstIndex - 1 or later, for a peer that needs compacted entries. Returns
+   * undefined if no snapshot is available right now, in which case Raft retries later.
+   */
   snapshot(): Snapshot | undefined {
     return this.#openSnapshot();
   }

@@ -11,7 +11,7 @@ import { type CommandSpec, headerOnly } from "./command-spec.ts";
 export const auth: CommandSpec<"auth", HeaderOnlyResponse> = {
   isWellFormed: () => true,
   validateForwarded: () => undefined,
-  authorize: (_command, checks, caller) => checks.assertRoot(caller),
+  authorize: (_command, authorizer, caller) => authorizer.assertRoot(caller),
   hasId: true,
   mayCreateRevision: false,
   isCachedByProposer: false,

@@ -8,8 +8,8 @@ import type { CommandSpec } from "./command-spec.ts";
 export const alarm: CommandSpec<"alarm", AlarmMember[]> = {
   isWellFormed: () => true,
   validateForwarded: () => undefined,
-  authorize: ({ request }, checks, caller) =>
-    request.action === alarmAction.get ? checks.assertKnown(caller) : checks.assertRoot(caller),
+  authorize: ({ request }, authorizer, caller) =>
+    request.action === alarmAction.get ? authorizer.assertKnown(caller) : authorizer.assertRoot(caller),
   hasId: true,
   mayCreateRevision: false,
   isCachedByProposer: false,

@@ -3,38 +3,12 @@
  * forgotten permission check or read set is a compile error. command-table.ts collects the rows.
  */
 
-import type { DeleteRangeRequest, PutRequest, TxnRequest } from "../../../codec/index.ts";
 import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
-import type { AuthStore, Caller } from "../../auth/index.ts";
-import type { Lessor } from "../../lease/index.ts";
-import type { Store } from "../../mvcc/index.ts";
+import type { Caller } from "../../auth/index.ts";
 import type { PrefetchRequest } from "../../storage/index.ts";
-import type { Alarms } from "../alarms.ts";
+import type { Authorizer } from "../authorizer.ts";
 import type { CommandKind, CommandOf } from "../command.ts";
-import type { CommitTimes } from "../commit-times.ts";
-import type { Membership } from "../membership.ts";
-
-/** The replicated state on which commands operate. `StateMachine` implements it. */
-export interface CommandState {
-  readonly store: Store;
-  readonly lessor: Lessor;
-  readonly authorizer: { readonly users: AuthStore };
-  readonly commitTimes: CommitTimes;
-  readonly alarms: Alarms;
-  readonly membership: Membership;
-  readonly clusterVersion: number;
-  raiseClusterVersion(version: number): void;
-}
-
-/** The checks with which commands are authorized. `Authorizer` supplies them. */
-export interface PermissionChecks {
-  assertKnown(caller: Caller | undefined): void;
-  assertRoot(caller: Caller | undefined): void;
-  assertLease(id: bigint, caller: Caller | undefined): void;
-  assertPut(request: PutRequest, caller: Caller | undefined): void;
-  assertDelete(request: DeleteRangeRequest, caller: Caller | undefined): void;
-  assertTxn(request: TxnRequest, caller: Caller | undefined): void;
-}
+import type { StateMachine } from "../state-machine.ts";
 
 /**
  * Everything that the server knows about one kind of command. A header in its `Result` contains only the revision, and
@@ -58,7 +32,7 @@ export interface CommandSpec<K extends CommandKind, Result> {
    * enabled. With "membersOnly", every client is rejected before the command is proposed.
    */
   readonly authorize:
-    | ((command: CommandOf<K>, checks: PermissionChecks, caller: Caller | undefined) => void)
+    | ((command: CommandOf<K>, authorizer: Authorizer, caller: Caller | undefined) => void)
     | "membersOnly";
 
   // ---- Proposing
@@ -87,13 +61,13 @@ export interface CommandSpec<K extends CommandKind, Result> {
    */
   readonly readSet: (
     command: CommandOf<K>,
-    state: CommandState,
+    state: StateMachine,
     isAwaited: boolean,
   ) => readonly PrefetchRequest[];
   /** Returns whether the disk engine must not load the keys of other commands together with this one. */
-  readonly isAppliedAlone: (command: CommandOf<K>, state: CommandState) => boolean;
+  readonly isAppliedAlone: (command: CommandOf<K>, state: StateMachine) => boolean;
   /** Returns false if the command could visit more than `limits.txnKeysMax` keys. It is then rejected. */
-  readonly isWithinKeyLimit: (command: CommandOf<K>, state: CommandState) => boolean;
+  readonly isWithinKeyLimit: (command: CommandOf<K>, state: StateMachine) => boolean;
   /** Whether the CORRUPT alarm rejects the command. */
   readonly isRejectedIfCorrupt: boolean;
   /** Returns whether the NOSPACE alarm rejects the command. */
@@ -101,7 +75,7 @@ export interface CommandSpec<K extends CommandKind, Result> {
   /** Executes a command that has passed all checks. See `StateMachine.apply` for the parameters. */
   readonly apply: (
     command: CommandOf<K>,
-    state: CommandState,
+    state: StateMachine,
     isAwaited: boolean,
     isLoaded: boolean,
   ) => MaybePromise<Result>;
@@ -113,6 +87,6 @@ export interface CommandSpec<K extends CommandKind, Result> {
 }
 
 /** Returns a result that consists of a header with the current revision. */
-export function headerOnly({ store }: CommandState) {
+export function headerOnly({ store }: StateMachine) {
   return { header: { clusterId: 0n, memberId: 0n, revision: store.currentRevision, raftTerm: 0 } };
 }

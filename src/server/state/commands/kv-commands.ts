@@ -29,7 +29,7 @@ export const put: CommandSpec<"put", PutResponse> = {
     assertValidPut(request);
     return undefined;
   },
-  authorize: ({ request }, checks, caller) => checks.assertPut(request, caller),
+  authorize: ({ request }, authorizer, caller) => authorizer.assertPut(request, caller),
   hasId: true,
   mayCreateRevision: true,
   isCachedByProposer: true,
@@ -49,7 +49,7 @@ export const deleteRange: CommandSpec<"deleteRange", DeleteRangeResponse> = {
     assertValidDeleteRange(request);
     return undefined;
   },
-  authorize: ({ request }, checks, caller) => checks.assertDelete(request, caller),
+  authorize: ({ request }, authorizer, caller) => authorizer.assertDelete(request, caller),
   hasId: true,
   mayCreateRevision: true,
   isCachedByProposer: true,
@@ -70,7 +70,7 @@ export const txn: CommandSpec<"txn", TxnResponse> = {
     assertValidTxn(request, Number.POSITIVE_INFINITY);
     return undefined;
   },
-  authorize: ({ request }, checks, caller) => checks.assertTxn(request, caller),
+  authorize: ({ request }, authorizer, caller) => authorizer.assertTxn(request, caller),
   hasId: true,
   mayCreateRevision: true,
   isCachedByProposer: true,
@@ -88,7 +88,7 @@ export const txn: CommandSpec<"txn", TxnResponse> = {
 export const compaction: CommandSpec<"compaction", CompactionResponse> = {
   isWellFormed: () => true,
   validateForwarded: () => undefined,
-  authorize: (_command, checks, caller) => checks.assertRoot(caller),
+  authorize: (_command, authorizer, caller) => authorizer.assertRoot(caller),
   hasId: true,
   mayCreateRevision: false,
   isCachedByProposer: false,

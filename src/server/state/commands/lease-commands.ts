@@ -12,7 +12,8 @@ import { RequestError } from "../../../lib/errors.ts";
 import { LEASE_TIME_UNKNOWN } from "../../lease/index.ts";
 import { readSetOfKeys } from "../../mvcc/index.ts";
 import type { CommandOf } from "../command.ts";
-import { type CommandSpec, type CommandState, headerOnly } from "./command-spec.ts";
+import type { StateMachine } from "../state-machine.ts";
+import { type CommandSpec, headerOnly } from "./command-spec.ts";
 
 const LEADER_ONLY = "only the leader may propose commands that control lease expiry";
 
@@ -23,7 +24,7 @@ export const leaseGrant: CommandSpec<"leaseGrant", LeaseGrantResponse> = {
     command.leaseTimeMs === LEASE_TIME_UNKNOWN
       ? undefined
       : "a forwarded lease grant must not carry a timestamp, because only the leader may set one",
-  authorize: (_command, checks, caller) => checks.assertKnown(caller),
+  authorize: (_command, authorizer, caller) => authorizer.assertKnown(caller),
   hasId: true,
   mayCreateRevision: false,
   isCachedByProposer: false,
@@ -44,7 +45,7 @@ export const leaseGrant: CommandSpec<"leaseGrant", LeaseGrantResponse> = {
 export const leaseRevoke: CommandSpec<"leaseRevoke", LeaseRevokeResponse> = {
   isWellFormed: () => true,
   validateForwarded: () => undefined,
-  authorize: ({ request }, checks, caller) => checks.assertLease(request.id, caller),
+  authorize: ({ request }, authorizer, caller) => authorizer.assertLease(request.id, caller),
   hasId: true,
   mayCreateRevision: true,
   isCachedByProposer: false,
@@ -104,6 +105,6 @@ export const leaseFloat: CommandSpec<"leaseFloat", undefined> = {
 };
 
 /** Returns whether the lease has too many keys to load from disk at once. The revocation then loads them in steps. */
-function isRevokedInSlices({ request }: CommandOf<"leaseRevoke">, { store, lessor }: CommandState): boolean {
+function isRevokedInSlices({ request }: CommandOf<"leaseRevoke">, { store, lessor }: StateMachine): boolean {
   return store.loadsKeys(lessor.keysOf(request.id)?.size ?? 0);
 }

@@ -6,7 +6,8 @@
 import type { Event, WatchCreateRequest } from "../../../../codec/index.ts";
 import { EMPTY } from "../../../../lib/bytes.ts";
 import { grpcCode, StatusError } from "../../../../lib/errors.ts";
-import type { WatchDelivery, WatchHubContract, WatchStream } from "../../../mvcc/index.ts";
+import type { WatchDelivery, WatchStream } from "../../../mvcc/index.ts";
+import type { WatchHub } from "../../../watch/index.ts";
 import type { CallContext } from "../../transport/transport.ts";
 
 type WatchRange = Pick<WatchCreateRequest, "key" | "startRevision"> &
@@ -25,11 +26,7 @@ export class EventReader {
   #isCompacted = false;
   #wake: (() => void) | undefined;
 
-  constructor(
-    hub: WatchHubContract,
-    { key, rangeEnd = EMPTY, startRevision }: WatchRange,
-    call: CallContext,
-  ) {
+  constructor(hub: WatchHub, { key, rangeEnd = EMPTY, startRevision }: WatchRange, call: CallContext) {
     this.#call = call;
     this.#stream = hub.openStream({ send: (delivery) => this.#receive(delivery), isInternal: true });
     this.#stream.create({
