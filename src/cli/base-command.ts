@@ -7,7 +7,6 @@ import { setImmediate as nextLoopIteration } from "node:timers/promises";
 import { Command, type Interfaces } from "@oclif/core";
 import type { ConnectOptions, MetaStoreClient, MetaStoreError } from "../client/index.ts";
 import { withConnectionFlags } from "./contexts/forwarding.ts";
-import { normalizeBooleanFlags } from "./dispatch/boolean-flags.ts";
 import { type ExitCode, ExitWith, exitSignals, outputError } from "./errors/exit-codes.ts";
 import { ExplainedError } from "./errors/explained-error.ts";
 import {
@@ -18,6 +17,7 @@ import {
   outputFlags,
   toConnectOptions,
 } from "./flags.ts";
+import { normalizeBooleanFlags } from "./input/boolean-flags.ts";
 import { readInput } from "./input/stdin.ts";
 import { watchForReaderGone } from "./output/broken-pipe.ts";
 import { Output, wantsColor } from "./output/output.ts";

@@ -14,7 +14,7 @@ export {
   certificateRow,
   certificatesAt,
 } from "./certs/certificate-info.ts";
-export { joinInstructions, shellFlag, shellWord } from "./cluster/join-instructions.ts";
+export { joinInstructions } from "./cluster/join-instructions.ts";
 export { type FoundLeader, findLeader } from "./cluster/leader.ts";
 export { findMember, hasStarted, memberLabel, parsePeerUrls, toMemberRecord } from "./cluster/members.ts";
 export {
@@ -47,7 +47,7 @@ export { linesOfStdin, readInput, takeStdin } from "./input/stdin.ts";
 export { splitWords, withLineNumber } from "./input/txn-text.ts";
 export { MemberChangeCommand, memberArg } from "./member-command.ts";
 export { printAlarms } from "./output/alarm-printer.ts";
-export { toJsonField, toLine, toText } from "./output/escape.ts";
+export { shellFlag, shellWord, toJsonField, toLine, toText } from "./output/escape.ts";
 export { type JsonRecord, toEventRecord, toHexId, toPutRecord } from "./output/json-records.ts";
 export { type Output, wantsColor } from "./output/output.ts";
 export { programName, withProgramName } from "./program-name.ts";

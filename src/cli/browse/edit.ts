@@ -9,10 +9,10 @@ import { join } from "node:path";
 import type { KeyValue, MetaStoreError } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Connected } from "../base-command.ts";
-import { shellWord } from "../cluster/join-instructions.ts";
 import { callReport } from "../errors/error-report.ts";
 import { CommandError, type ExitCode, exitCode, exitSignals } from "../errors/exit-codes.ts";
 import { ExplainedError } from "../errors/explained-error.ts";
+import { shellWord } from "../output/escape.ts";
 
 export interface EditOptions {
   /** The shell command that starts the user's editor. `edit` appends the name of the file to open. */

@@ -2,6 +2,7 @@
 
 import type { AddedMember, Member } from "../../client/index.ts";
 import { clientFlags } from "../../lib/client-flags.ts";
+import { shellFlag, shellWord } from "../output/escape.ts";
 import { toHexId } from "../output/json-records.ts";
 import { programName } from "../program-name.ts";
 
@@ -55,14 +56,4 @@ export function joinInstructions(added: AddedMember, name: string): JoinInstruct
     ].join(" "),
     note: added.member.peerUrls.some((url) => url.startsWith("https:")) ? certificatesNote : undefined,
   };
-}
-
-/** Quotes "--flag value" as two words for a POSIX shell. */
-export function shellFlag(text: string): string {
-  return text.split(" ").map(shellWord).join(" ");
-}
-
-/** Quotes text as a single word for a POSIX shell, if it needs quoting. */
-export function shellWord(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }

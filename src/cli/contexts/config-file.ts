@@ -7,8 +7,8 @@ import { type Document, parseDocument } from "yaml";
 import { UsageError } from "../../lib/errors.ts";
 import { createDirectoryDurably } from "../../lib/fs/file-operations.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
-import { shellWord } from "../cluster/join-instructions.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
+import { shellWord } from "../output/escape.ts";
 import { type Contexts, invalidConfig, toContexts } from "./context.ts";
 
 const LOCK_TIMEOUT_MS = 5_000;

@@ -6,8 +6,8 @@
 
 import { resolve } from "node:path";
 import { type Environment, environmentSetting } from "../../lib/settings.ts";
-import { shellWord } from "../cluster/join-instructions.ts";
 import type { ConnectionFlagValues } from "../flags.ts";
+import { shellWord } from "../output/escape.ts";
 import { withoutClusterVariables } from "./selection.ts";
 
 /**

@@ -2,7 +2,7 @@
 
 import type { Config } from "@oclif/core";
 import { UsageError } from "../../lib/errors.ts";
-import { suggest } from "./suggestion.ts";
+import { suggest } from "../errors/suggestion.ts";
 
 const listHint =
   'metastore get "" --prefix --keys lists all keys; metastore get DIR/ --prefix lists the keys under a prefix';

@@ -2,10 +2,10 @@
 
 import { dirname } from "node:path";
 import { type Environment, environmentSetting } from "../../lib/settings.ts";
-import { shellWord } from "../cluster/join-instructions.ts";
 import { flagWords } from "../contexts/forwarding.ts";
 import { selectContext } from "../contexts/selection.ts";
 import type { ConnectionFlagValues } from "../flags.ts";
+import { shellWord } from "../output/escape.ts";
 import { programName } from "../program-name.ts";
 
 export interface CommandLines {

@@ -5,12 +5,12 @@
 
 import type { MetaStoreError } from "../../client/index.ts";
 import { type ErrorName, readOnlyText } from "../../lib/errors.ts";
-import { suggest } from "../dispatch/suggestion.ts";
 import { escapeControls, escapeJsonControls } from "../output/escape.ts";
 import { withProgramName } from "../program-name.ts";
 import { CommandError, type ExitCode, exitCode } from "./exit-codes.ts";
 import type { ExplainedError } from "./explained-error.ts";
 import { requestErrorTexts } from "./request-errors.ts";
+import { suggest } from "./suggestion.ts";
 
 /** An error as it is shown to the user or script that ran the command. */
 export interface ErrorReport {

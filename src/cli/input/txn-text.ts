@@ -5,7 +5,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { UsageError } from "../../lib/errors.ts";
-import { parseBooleanFlag } from "../dispatch/boolean-flags.ts";
+import { parseBooleanFlag } from "./boolean-flags.ts";
 
 /**
  * Parses a transaction in etcdctl's text format: the comparisons, the success operations and the failure

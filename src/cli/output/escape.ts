@@ -74,3 +74,13 @@ export function toText(bytes: Buffer): string {
 export function toJsonField<Name extends string>(name: Name, bytes: Buffer): Record<string, string> {
   return isUtf8(bytes) ? { [name]: bytes.toString("utf8") } : { [`${name}B64`]: bytes.toString("base64") };
 }
+
+/** Quotes "--flag value" as two words for a POSIX shell. */
+export function shellFlag(text: string): string {
+  return text.split(" ").map(shellWord).join(" ");
+}
+
+/** Quotes text as a single word for a POSIX shell, if it needs quoting. */
+export function shellWord(text: string): string {
+  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
+}

@@ -2,7 +2,7 @@
 
 import type { Interfaces } from "@oclif/core";
 import { UsageError } from "../../lib/errors.ts";
-import { normalizeBooleanFlags } from "../dispatch/boolean-flags.ts";
+import { normalizeBooleanFlags } from "../input/boolean-flags.ts";
 
 /** A program and its arguments. */
 export type CommandLine = readonly [program: string, ...args: string[]];

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { PassThrough } from "node:stream";
-import { normalizeBooleanFlags } from "../../../src/cli/dispatch/boolean-flags.ts";
-import { suggest } from "../../../src/cli/dispatch/suggestion.ts";
 import { formatErrorReport, toErrorJson, toErrorReport } from "../../../src/cli/errors/error-report.ts";
 import { CommandError, exitCode } from "../../../src/cli/errors/exit-codes.ts";
+import { suggest } from "../../../src/cli/errors/suggestion.ts";
 import { defaultFormat, formatOf, toConnectOptions } from "../../../src/cli/flags.ts";
+import { normalizeBooleanFlags } from "../../../src/cli/input/boolean-flags.ts";
 import { parseWholeNumber, targetFlags, toTarget } from "../../../src/cli/input/key-range-flags.ts";
 import { parseLeaseId } from "../../../src/cli/input/lease-id.ts";
 import { linesOf, readAll, readInput } from "../../../src/cli/input/stdin.ts";

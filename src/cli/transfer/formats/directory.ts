@@ -10,7 +10,7 @@ import { setImmediate as nextLoopIteration } from "node:timers/promises";
 import type { KeyValue } from "../../../client/index.ts";
 import { type ByteString, toBytes, toUtf8 } from "../../../lib/bytes.ts";
 import { UsageError } from "../../../lib/errors.ts";
-import { shellWord } from "../../cluster/join-instructions.ts";
+import { shellWord } from "../../output/escape.ts";
 import { assertEntrySize, type EntrySink, inputError, quoted, unrepresentable } from "./entry.ts";
 
 /**

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { joinInstructions, shellWord } from "../../../../src/cli/cluster/join-instructions.ts";
+import { joinInstructions } from "../../../../src/cli/cluster/join-instructions.ts";
+import { shellWord } from "../../../../src/cli/output/escape.ts";
 import { loadConfig } from "../../../../src/server/index.ts";
 
 const member = (id: bigint, name: string, ...peerUrls: string[]) => ({
