@@ -4,7 +4,7 @@
  */
 
 export { formatDuration, parseDuration } from "../lib/settings.ts";
-export { countText, formatSize } from "../lib/text/format.ts";
+export { countText, formatSize, hexId } from "../lib/text/format.ts";
 export { BaseCommand, type Connected, ConnectedCommand } from "./base-command.ts";
 export { makeCertificates, parseOwner } from "./certs/certificate-directory.ts";
 export {
@@ -48,7 +48,7 @@ export { splitWords, withLineNumber } from "./input/txn-text.ts";
 export { MemberChangeCommand, memberArg } from "./member-command.ts";
 export { printAlarms } from "./output/alarm-printer.ts";
 export { shellFlag, shellWord, toJsonField, toLine, toText } from "./output/escape.ts";
-export { type JsonRecord, toEventRecord, toHexId, toPutRecord } from "./output/json-records.ts";
+export { type JsonRecord, toEventRecord, toPutRecord } from "./output/json-records.ts";
 export { type Output, wantsColor } from "./output/output.ts";
 export { programName, withProgramName } from "./program-name.ts";
 export { stopRequested } from "./signals.ts";

@@ -2,10 +2,10 @@
 
 import { Args } from "@oclif/core";
 import type { Member, MemberList } from "../client/index.ts";
+import { hexId } from "../lib/text/format.ts";
 import { type Connected, ConnectedCommand } from "./base-command.ts";
 import { findMember, toMemberRecord } from "./cluster/members.ts";
 import type { ConnectionFlagValues, OutputFlagValues } from "./flags.ts";
-import { toHexId } from "./output/json-records.ts";
 
 export const memberArg = Args.string({
   required: true,
@@ -33,7 +33,7 @@ export abstract class MemberChangeCommand extends ConnectedCommand {
     const { members } = await client.cluster.memberList();
     const member = findMember(members, text);
     const changed = await change(client.cluster, member);
-    const clusterId = toHexId(changed.header.clusterId);
+    const clusterId = hexId(changed.header.clusterId);
     if (out.isJson) {
       const now = changed.members.find(({ id }) => id === member.id) ?? member;
       await out.json({
@@ -43,6 +43,6 @@ export abstract class MemberChangeCommand extends ConnectedCommand {
       });
       return;
     }
-    await out.line(`Member ${toHexId(member.id)} ${participle} cluster ${clusterId}`);
+    await out.line(`Member ${hexId(member.id)} ${participle} cluster ${clusterId}`);
   }
 }

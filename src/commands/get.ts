@@ -6,10 +6,10 @@ import {
   ConnectedCommand,
   countText,
   exitCode,
+  hexId,
   keyArg,
   type Output,
   targetFlags,
-  toHexId,
   toLine,
   toPutRecord,
   toTarget,
@@ -161,7 +161,7 @@ async function printRange(out: Output, result: RangeResult, isKeysOnly: boolean)
       toLine(kv.key),
       String(kv.modRevision),
       String(kv.version),
-      kv.lease === 0n ? "-" : toHexId(kv.lease),
+      kv.lease === 0n ? "-" : hexId(kv.lease),
       toLine(kv.value),
     ]);
     await out.table(["KEY", "REV", "VERSION", "LEASE", "VALUE"], rows);
@@ -179,6 +179,6 @@ async function printOne(out: Output, kv: KeyValue, isRaw: boolean): Promise<void
   else await out.line(toText(kv.value).replace(/\n$/, ""));
   if (isRaw) return;
   if (out.format === "table" && !out.isTerminal && kv.value.at(-1) !== 0x0a) await out.bytes("\n");
-  const lease = kv.lease === 0n ? "" : ` · lease ${toHexId(kv.lease)}`;
+  const lease = kv.lease === 0n ? "" : ` · lease ${hexId(kv.lease)}`;
   out.remark(`rev ${kv.modRevision} · v${kv.version}${lease}`);
 }

@@ -6,6 +6,7 @@ import {
   type Connected,
   ConnectedCommand,
   exitCode,
+  hexId,
   isTooLarge,
   keyArg,
   type Output,
@@ -13,7 +14,6 @@ import {
   parseLeaseId,
   readInput,
   shellWord,
-  toHexId,
   toJsonField,
   toLine,
   tooLargeHint,
@@ -203,12 +203,12 @@ async function print(
     await out.json({
       revision: header.revision,
       ...toJsonField("key", Buffer.from(key)),
-      lease: toHexId(lease),
+      lease: hexId(lease),
       ...(isPreviousWanted ? { prev: previous === undefined ? null : toPutRecord(previous) } : {}),
     });
     return;
   }
   await out.line("OK");
   if (previous !== undefined) await out.line(`${toLine(previous.key)}\t${toLine(previous.value)}`);
-  out.remark(`rev ${header.revision}${lease === 0n ? "" : ` · lease ${toHexId(lease)}`}`);
+  out.remark(`rev ${header.revision}${lease === 0n ? "" : ` · lease ${hexId(lease)}`}`);
 }

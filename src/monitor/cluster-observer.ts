@@ -2,7 +2,7 @@
  * Polls all members of a cluster for their status, and combines the responses into one report on the cluster.
  */
 
-import { toHexId } from "../cli/index.ts";
+import { hexId } from "../cli/index.ts";
 import type { ConnectOptions, Endpoint, Member, MetaStoreClient } from "../client/index.ts";
 import type { ClusterSample, MemberSample } from "./cluster-sample.ts";
 import { failureText, lateText } from "./failure-text.ts";
@@ -159,14 +159,14 @@ export class ClusterObserver {
    */
   #discover(results: PollResults): MemberPoller[] {
     const fresh: MemberPoller[] = [];
-    const ids = new Set(this.#members.map(({ id }) => toHexId(id)));
+    const ids = new Set(this.#members.map(({ id }) => hexId(id)));
     for (const [id, poller] of this.#discovered) {
       if (ids.has(id)) continue;
       poller.close();
       this.#discovered.delete(id);
     }
     for (const member of this.#members) {
-      const id = toHexId(member.id);
+      const id = hexId(member.id);
       const isKnown =
         this.#discovered.has(id) ||
         this.#configured.some((poller) => this.#belongsTo(poller, member, results));
@@ -186,7 +186,7 @@ export class ClusterObserver {
    */
   #belongsTo(poller: MemberPoller, member: Member, results: PollResults): boolean {
     const respondingId = results.get(poller)?.memberId ?? poller.memberId;
-    if (respondingId !== undefined) return respondingId === toHexId(member.id);
+    if (respondingId !== undefined) return respondingId === hexId(member.id);
     const advertised = new Set(member.clientUrls.flatMap((url) => this.#namesOf(url)));
     return poller.endpoints.some(({ name }) => advertised.has(name));
   }
@@ -204,7 +204,7 @@ export class ClusterObserver {
   }
 
   #memberSample(member: Member, results: PollResults): MemberSample {
-    const id = toHexId(member.id);
+    const id = hexId(member.id);
     const own = this.#pollers().filter(
       (poller) => poller === this.#discovered.get(id) || this.#belongsTo(poller, member, results),
     );

@@ -1,6 +1,6 @@
 /** Polls the status and metrics of one member. */
 
-import { toHexId } from "../cli/index.ts";
+import { hexId } from "../cli/index.ts";
 import type { ConnectOptions, Endpoint, MetaStoreClient, StatusResponse } from "../client/index.ts";
 import type { MemberMetrics, MemberStatus } from "./cluster-sample.ts";
 import { failureText, isLateText, lateText } from "./failure-text.ts";
@@ -137,7 +137,7 @@ export class MemberPoller {
     }
     const { response, responseMs } = outcome;
     const { header } = response;
-    this.memberId = header === undefined ? undefined : toHexId(header.memberId);
+    this.memberId = header === undefined ? undefined : hexId(header.memberId);
     const metrics = await this.#requestMetrics(timeoutMs);
     // If the metrics timed out, the member may have stopped since it sent its status, so ask again.
     const metricsMs = performance.now() - startedMs - responseMs;
@@ -146,7 +146,7 @@ export class MemberPoller {
     this.#respondedAtMs = performance.now();
     this.#lastResult = {
       memberId: this.memberId,
-      clusterId: header === undefined ? undefined : toHexId(header.clusterId),
+      clusterId: header === undefined ? undefined : hexId(header.clusterId),
       status: toStatus(response),
       failure: undefined,
       isLate: false,
@@ -201,7 +201,7 @@ function toStatus(response: StatusResponse): MemberStatus {
     // The storage version follows the cluster version, because every member must be able to read the stored
     // data.
     clusterVersion: plainText(response.storageVersion),
-    leaderId: response.leader === 0n ? undefined : toHexId(response.leader),
+    leaderId: response.leader === 0n ? undefined : hexId(response.leader),
     term: response.raftTerm,
     revision: response.header?.revision ?? 0,
     index: response.raftIndex,

@@ -2,8 +2,8 @@
 
 import type { AddedMember, Member } from "../../client/index.ts";
 import { clientFlags } from "../../lib/client-flags.ts";
+import { hexId } from "../../lib/text/format.ts";
 import { shellFlag, shellWord } from "../output/escape.ts";
-import { toHexId } from "../output/json-records.ts";
 import { programName } from "../program-name.ts";
 
 /**
@@ -32,7 +32,7 @@ export function joinInstructions(added: AddedMember, name: string): JoinInstruct
     if (member.id === added.member.id) return name;
     // A member that has not started has no name yet. Its id can stand in, because members are matched by peer
     // URL.
-    return member.name === "" ? toHexId(member.id) : member.name;
+    return member.name === "" ? hexId(member.id) : member.name;
   };
   const initialCluster = added.members
     .flatMap((member) => member.peerUrls.map((url) => `${nameOf(member)}=${url}`))

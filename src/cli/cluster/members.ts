@@ -2,8 +2,9 @@
 
 import type { Member } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { hexId } from "../../lib/text/format.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
-import { type JsonRecord, toHexId } from "../output/json-records.ts";
+import type { JsonRecord } from "../output/json-records.ts";
 
 /**
  * Finds a member by its name, or by its hexadecimal id as printed by `member list`.
@@ -18,13 +19,13 @@ export function findMember(members: readonly Member[], text: string): Member {
   );
   if (found.length > 1) {
     throw new UsageError(
-      `${JSON.stringify(text)} matches ${found.length} members: ${found.map(({ id }) => toHexId(id)).join(", ")}`,
+      `${JSON.stringify(text)} matches ${found.length} members: ${found.map(({ id }) => hexId(id)).join(", ")}`,
       'use the member id shown by "metastore member list"',
     );
   }
   if (found[0] !== undefined) return found[0];
   const nameless = members.filter((member) => !hasStarted(member));
-  const ids = nameless.map(({ id, peerUrls }) => `${toHexId(id)} (${peerUrls.join(",")})`);
+  const ids = nameless.map(({ id, peerUrls }) => `${hexId(id)} (${peerUrls.join(",")})`);
   throw new CommandError(
     "NOT_FOUND",
     exitCode.notFound,
@@ -39,7 +40,7 @@ export function findMember(members: readonly Member[], text: string): Member {
  * Formats a member for messages as "n1 (8e9e05c52164694d)", or as the id alone if the member has no name yet.
  */
 export function memberLabel({ id, name }: Member): string {
-  return name === "" ? toHexId(id) : `${name} (${toHexId(id)})`;
+  return name === "" ? hexId(id) : `${name} (${hexId(id)})`;
 }
 
 /** Returns whether the member has ever started. A member publishes its name the first time it serves. */
@@ -50,7 +51,7 @@ export function hasStarted({ name }: Member): boolean {
 /** Converts a member to its record in JSON output. */
 export function toMemberRecord(member: Member): JsonRecord {
   return {
-    id: toHexId(member.id),
+    id: hexId(member.id),
     name: member.name,
     started: hasStarted(member),
     learner: member.isLearner,

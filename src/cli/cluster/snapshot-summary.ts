@@ -2,8 +2,8 @@
 
 import type { Member } from "../../client/index.ts";
 import { alarmType } from "../../codec/index.ts";
-import { formatSize } from "../../lib/text/format.ts";
-import { type JsonRecord, toHexId } from "../output/json-records.ts";
+import { formatSize, hexId } from "../../lib/text/format.ts";
+import type { JsonRecord } from "../output/json-records.ts";
 import { toMemberRecord } from "./members.ts";
 
 /** Summary of a snapshot file, as returned by the server's snapshot reader. */
@@ -64,7 +64,7 @@ export function snapshotRows(summary: SnapshotSummary): string[][] {
     ["cluster", knownId(summary.clusterId) ?? "-"],
     ["member", knownId(summary.memberId) ?? "-"],
     ["log index, term", `${summary.index}, ${summary.term}`],
-    ["members", members.map(({ id, name }) => name || toHexId(id)).join(", ")],
+    ["members", members.map(({ id, name }) => name || hexId(id)).join(", ")],
     ["sha256", summary.sha256.toString("hex")],
   ];
   return alarms.length === 0 ? rows : [...rows, ["alarms", alarms.map(alarmText).join(", ")]];
@@ -97,12 +97,12 @@ export function snapshotRecord(summary: SnapshotSummary): JsonRecord {
 }
 
 export function alarmRecord({ memberId, alarm }: AlarmSummary): JsonRecord {
-  return { memberId: toHexId(memberId), type: alarmName(alarm) };
+  return { memberId: hexId(memberId), type: alarmName(alarm) };
 }
 
 /** Formats an alarm, for example as "NOSPACE on member 8e9e05c52164694d". */
 export function alarmText({ memberId, alarm }: AlarmSummary): string {
-  return `${alarmName(alarm)} on member ${toHexId(memberId)}`;
+  return `${alarmName(alarm)} on member ${hexId(memberId)}`;
 }
 
 function alarmName(alarm: number): string {
@@ -111,7 +111,7 @@ function alarmName(alarm: number): string {
 }
 
 function knownId(id: bigint): string | null {
-  return id === 0n ? null : toHexId(id);
+  return id === 0n ? null : hexId(id);
 }
 
 function toHash({ hash }: SnapshotSummary): string {

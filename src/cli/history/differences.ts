@@ -1,8 +1,9 @@
 /** Formats the difference between two states of a key, for the output of `diff` and `rollback --dry-run`. */
 
 import type { Difference, KeyValue } from "../../client/index.ts";
+import { hexId } from "../../lib/text/format.ts";
 import { escapeControls, toJsonField, toLine } from "../output/escape.ts";
-import { type JsonRecord, toHexId, toPutRecord } from "../output/json-records.ts";
+import { type JsonRecord, toPutRecord } from "../output/json-records.ts";
 import { unifiedDiff } from "../terminal/unified-diff.ts";
 
 /**
@@ -26,6 +27,6 @@ export function diffText(
   const labels = { beforeLabel: `revision ${from}`, afterLabel: `revision ${to}` };
   const text = unifiedDiff({ key, before: before?.value, after: after?.value, ...labels }, { isColored });
   if (!before || !after || before.lease === after.lease) return text;
-  const [oldLease, newLease] = [before, after].map(({ lease }) => (lease === 0n ? "none" : toHexId(lease)));
+  const [oldLease, newLease] = [before, after].map(({ lease }) => (lease === 0n ? "none" : hexId(lease)));
   return `${text}Leases of ${escapeControls(toLine(key))} differ (${oldLease} -> ${newLease})\n`;
 }

@@ -4,12 +4,11 @@
  */
 
 import type { MetaStoreError } from "../../client/index.ts";
-import { countText } from "../../lib/text/format.ts";
+import { countText, hexId } from "../../lib/text/format.ts";
 import { callReport, isTooLarge } from "../errors/error-report.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { ExplainedError } from "../errors/explained-error.ts";
 import { toJsonField, toLine } from "../output/escape.ts";
-import { toHexId } from "../output/json-records.ts";
 import { ListPrinter } from "../output/list-printer.ts";
 import type { Output } from "../output/output.ts";
 import type { Confirmation } from "../terminal/confirm.ts";
@@ -191,7 +190,7 @@ const actionWords: Record<Action, string> = {
 function stepLine({ action, key, before, after }: Step): string {
   const name = toLine(key);
   if (action === "conflict") return `skip    ${name}: it changed after the rollback began`;
-  if (action === "leaseGone") return `skip    ${name}: its lease ${toHexId(after!.lease)} no longer exists`;
+  if (action === "leaseGone") return `skip    ${name}: its lease ${hexId(after!.lease)} no longer exists`;
   if (!after) return `delete  ${name}`;
   if (!before) return `create  ${name}: ${shortText(after.value)}`;
   return `update  ${name}: ${shortText(before.value)} -> ${shortText(after.value)}`;

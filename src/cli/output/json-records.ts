@@ -1,14 +1,10 @@
 /** The JSON records that commands print for keys and watch events. */
 
 import type { KeyValue, WatchEvent } from "../../client/index.ts";
+import { hexId } from "../../lib/text/format.ts";
 import { toJsonField } from "./escape.ts";
 
 export type JsonRecord = Record<string, unknown>;
-
-/** Formats a 64-bit id as hexadecimal text. As a JSON number it would lose precision. */
-export function toHexId(id: bigint): string {
-  return BigInt.asUintN(64, id).toString(16);
-}
 
 /**
  * Converts a key-value pair to the JSON record that `get`, `watch` and `export` print. `hasMore` adds
@@ -25,7 +21,7 @@ export function toPutRecord(
     createRevision: kv.createRevision,
     modRevision: kv.modRevision,
     version: kv.version,
-    lease: toHexId(kv.lease),
+    lease: hexId(kv.lease),
     ...(fields.hasMore ? { more: true } : {}),
   };
 }

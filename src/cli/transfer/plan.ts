@@ -3,9 +3,9 @@
 import type { KeyValue } from "../../client/index.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { hexId } from "../../lib/text/format.ts";
 import type { Connected } from "../base-command.ts";
 import { parseLeaseId } from "../input/lease-id.ts";
-import { toHexId } from "../output/json-records.ts";
 import { inBatches } from "./batches.ts";
 import { inputError, type Origin } from "./formats/entry.ts";
 import type { InputKey, SortedInput } from "./sorted-input.ts";
@@ -117,7 +117,7 @@ function planPut(plan: Plan, wanted: InputKey, current: KeyValue | undefined, op
     plan.puts.push({ action: "create", key, revision: 0, after: value, lease, origin });
   } else if (
     current.value.equals(plan.spool.read(value)) &&
-    (lease === undefined || lease === toHexId(current.lease))
+    (lease === undefined || lease === hexId(current.lease))
   ) {
     plan.counts.unchanged++;
   } else {

@@ -8,9 +8,9 @@ import {
   type FoundLeader,
   findLeader,
   findMember,
+  hexId,
   memberArg,
   memberLabel,
-  toHexId,
   toMemberRecord,
 } from "../../cli/index.ts";
 import type { Member } from "../../client/index.ts";
@@ -38,7 +38,7 @@ export default class LeaderMove extends ConnectedCommand {
     } else if (target.id === found.leader.id) {
       await out.line(`${memberLabel(target)} is already the leader`);
     } else {
-      await out.line(`Leadership transferred from ${toHexId(found.leader.id)} to ${toHexId(target.id)}`);
+      await out.line(`Leadership transferred from ${hexId(found.leader.id)} to ${hexId(target.id)}`);
     }
   }
 }

@@ -1,6 +1,6 @@
 /** Implements `metastore leader show`, which shows the cluster's current leader. */
 
-import { ConnectedCommand, findLeader, memberLabel, toHexId, toMemberRecord } from "../../cli/index.ts";
+import { ConnectedCommand, findLeader, hexId, memberLabel, toMemberRecord } from "../../cli/index.ts";
 
 export default class LeaderShow extends ConnectedCommand {
   static override summary = "Show the current leader.";
@@ -18,7 +18,7 @@ export default class LeaderShow extends ConnectedCommand {
     else if (out.format === "table") {
       await out.table(
         ["NAME", "ID", "CLIENT URLS", "TERM"],
-        [[leader.name || "-", toHexId(leader.id), leader.clientUrls.join(",") || "-", String(term)]],
+        [[leader.name || "-", hexId(leader.id), leader.clientUrls.join(",") || "-", String(term)]],
       );
     } else await out.line(memberLabel(leader));
   }

@@ -1,7 +1,7 @@
 /** Implements `metastore lease grant`, which creates a lease with a TTL. */
 
 import { Args } from "@oclif/core";
-import { ConnectedCommand, parseDuration, toHexId } from "../../cli/index.ts";
+import { ConnectedCommand, hexId, parseDuration } from "../../cli/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 
 export default class LeaseGrant extends ConnectedCommand {
@@ -29,8 +29,7 @@ export default class LeaseGrant extends ConnectedCommand {
     }
     const { client } = await this.connect(flags);
     const lease = await client.leases.grant(ttlMs / 1_000);
-    if (out.isJson)
-      await out.json({ id: toHexId(lease.id), ttl: lease.ttl, revision: lease.header.revision });
-    else await out.line(`lease ${toHexId(lease.id)} granted with TTL(${lease.ttl}s)`);
+    if (out.isJson) await out.json({ id: hexId(lease.id), ttl: lease.ttl, revision: lease.header.revision });
+    else await out.line(`lease ${hexId(lease.id)} granted with TTL(${lease.ttl}s)`);
   }
 }

@@ -1,7 +1,7 @@
 /** Implements `metastore lease keep-alive`, which keeps renewing a lease until the command is interrupted. */
 
 import { Args, Flags } from "@oclif/core";
-import { ConnectedCommand, type Output, parseLeaseId, toHexId } from "../../cli/index.ts";
+import { ConnectedCommand, hexId, type Output, parseLeaseId } from "../../cli/index.ts";
 import type { LeaseKeepAlive as KeepAlive } from "../../client/index.ts";
 
 export default class LeaseKeepAlive extends ConnectedCommand {
@@ -50,6 +50,6 @@ function printUntilLost(out: Output, keepAlive: KeepAlive): Promise<never> {
 }
 
 async function printRenewal(out: Output, id: bigint, ttl: number): Promise<void> {
-  if (out.isJson) await out.json({ id: toHexId(id), ttl });
-  else await out.line(`lease ${toHexId(id)} keepalived with TTL(${ttl})`);
+  if (out.isJson) await out.json({ id: hexId(id), ttl });
+  else await out.line(`lease ${hexId(id)} keepalived with TTL(${ttl})`);
 }

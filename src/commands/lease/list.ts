@@ -1,6 +1,6 @@
 /** Implements `metastore lease list`, which lists the ids of all leases. */
 
-import { ConnectedCommand, countText, toHexId } from "../../cli/index.ts";
+import { ConnectedCommand, countText, hexId } from "../../cli/index.ts";
 
 export default class LeaseList extends ConnectedCommand {
   static override summary = "List all leases.";
@@ -14,7 +14,7 @@ export default class LeaseList extends ConnectedCommand {
     const { flags } = await this.parse(LeaseList);
     const out = this.outputFor(flags);
     const { client } = await this.connect(flags);
-    const ids = (await client.leases.list()).map(toHexId);
+    const ids = (await client.leases.list()).map(hexId);
     if (out.format === "json") await out.json({ leases: ids.map((id) => ({ id })) });
     else if (out.format === "jsonl") for (const id of ids) await out.json({ id });
     else for (const id of ids) await out.line(id);

@@ -1,7 +1,7 @@
 /** Implements `metastore lease revoke`, which ends a lease and deletes the keys attached to it. */
 
 import { Args, Flags } from "@oclif/core";
-import { ConnectedCommand, parseLeaseId, toHexId } from "../../cli/index.ts";
+import { ConnectedCommand, hexId, parseLeaseId } from "../../cli/index.ts";
 import type { MetaStoreError } from "../../client/index.ts";
 
 export default class LeaseRevoke extends ConnectedCommand {
@@ -29,10 +29,10 @@ export default class LeaseRevoke extends ConnectedCommand {
     const isRevoked = header !== undefined;
     if (out.isJson) {
       await out.json({
-        id: toHexId(id),
+        id: hexId(id),
         revoked: isRevoked,
         ...(isRevoked ? { revision: header.revision } : {}),
       });
-    } else await out.line(`lease ${toHexId(id)} ${isRevoked ? "revoked" : "already expired or revoked"}`);
+    } else await out.line(`lease ${hexId(id)} ${isRevoked ? "revoked" : "already expired or revoked"}`);
   }
 }

@@ -5,8 +5,8 @@ import {
   CommandError,
   ConnectedCommand,
   exitCode,
+  hexId,
   parseLeaseId,
-  toHexId,
   toJsonField,
   toLine,
 } from "../../cli/index.ts";
@@ -33,20 +33,20 @@ export default class LeaseShow extends ConnectedCommand {
       throw new CommandError(
         "NOT_FOUND",
         exitCode.notFound,
-        `lease ${toHexId(id)} does not exist`,
+        `lease ${hexId(id)} does not exist`,
         "metastore lease list",
       );
     }
     if (out.isJson) {
       await out.json({
-        id: toHexId(id),
+        id: hexId(id),
         ttl: lease.ttl,
         grantedTtl: lease.grantedTtl,
         ...(flags.keys ? { keys: lease.keys.map((key) => toJsonField("key", key)) } : {}),
       });
       return;
     }
-    await out.line(`lease ${toHexId(id)} granted with TTL(${lease.grantedTtl}s), remaining(${lease.ttl}s)`);
+    await out.line(`lease ${hexId(id)} granted with TTL(${lease.grantedTtl}s), remaining(${lease.ttl}s)`);
     for (const key of lease.keys) await out.line(toLine(key));
   }
 }

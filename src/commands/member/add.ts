@@ -1,13 +1,7 @@
 /** Implements `metastore member add`, which adds a member to the cluster and prints how to start it. */
 
 import { Args, Flags } from "@oclif/core";
-import {
-  ConnectedCommand,
-  joinInstructions,
-  parsePeerUrls,
-  toHexId,
-  toMemberRecord,
-} from "../../cli/index.ts";
+import { ConnectedCommand, hexId, joinInstructions, parsePeerUrls, toMemberRecord } from "../../cli/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 
 export default class MemberAdd extends ConnectedCommand {
@@ -49,7 +43,7 @@ Add one member at a time, and only to a healthy cluster. By default, the servers
     const member = added.members.find(({ id }) => id === added.member.id) ?? added.member;
     if (out.isJson) {
       await out.json({
-        clusterId: toHexId(added.header.clusterId),
+        clusterId: hexId(added.header.clusterId),
         member: toMemberRecord(member),
         members: added.members.map(toMemberRecord),
         environment,
@@ -60,7 +54,7 @@ Add one member at a time, and only to a healthy cluster. By default, the servers
     const manner = flags.learner ? " as learner" : "";
     const isPendingVoter = member.isLearner && !flags.learner;
     await out.line(
-      `Member ${toHexId(added.member.id)} added${manner} to cluster ${toHexId(added.header.clusterId)}`,
+      `Member ${hexId(added.member.id)} added${manner} to cluster ${hexId(added.header.clusterId)}`,
     );
     if (isPendingVoter)
       await out.line("The member joins as a learner and is promoted automatically once it has caught up.");

@@ -1,7 +1,7 @@
 /** Implements `metastore member list`, which lists the members of the cluster. */
 
 import { Flags } from "@oclif/core";
-import { ConnectedCommand, countText, hasStarted, toHexId, toLine, toMemberRecord } from "../../cli/index.ts";
+import { ConnectedCommand, countText, hasStarted, hexId, toLine, toMemberRecord } from "../../cli/index.ts";
 import type { Member } from "../../client/index.ts";
 
 export default class MemberList extends ConnectedCommand {
@@ -36,7 +36,7 @@ An unstarted member has been added but has never run. It counts toward the quoru
     });
     switch (out.format) {
       case "json":
-        await out.json({ clusterId: toHexId(header.clusterId), members: members.map(toMemberRecord) });
+        await out.json({ clusterId: hexId(header.clusterId), members: members.map(toMemberRecord) });
         break;
       case "jsonl":
         for (const member of members) await out.json(toMemberRecord(member));
@@ -51,13 +51,13 @@ An unstarted member has been added but has never run. It counts toward the quoru
         for (const member of members) await out.line(cells(member).join(", "));
         break;
     }
-    out.remark(`${countText(members.length, "member")}, cluster ${toHexId(header.clusterId)}`);
+    out.remark(`${countText(members.length, "member")}, cluster ${hexId(header.clusterId)}`);
   }
 }
 
 function cells(member: Member): string[] {
   return [
-    toHexId(member.id),
+    hexId(member.id),
     hasStarted(member) ? "started" : "unstarted",
     toLine(Buffer.from(member.name)),
     member.peerUrls.join(","),

@@ -8,11 +8,11 @@ import {
   type Connected,
   ConnectedCommand,
   findMember,
+  hexId,
   joinInstructions,
   memberArg,
   parsePeerUrls,
   shellWord,
-  toHexId,
   toMemberRecord,
   withProgramName,
 } from "../../cli/index.ts";
@@ -75,14 +75,14 @@ Start the new member with an empty data directory while this command is waiting.
         ? await retry(() => cluster.memberAdd(peerUrls, { learner: true }), isTransientAddError, addTimeoutMs)
         : { ...list, member: existingLearner };
     const { command, note } = joinInstructions(added, name);
-    const id = toHexId(added.member.id);
-    const removed = old === undefined ? {} : { removed: toHexId(old.id) };
+    const id = hexId(added.member.id);
+    const removed = old === undefined ? {} : { removed: hexId(old.id) };
     if (out.isJson) await out.json({ ...removed, member: toMemberRecord(added.member), command });
     else {
       const summary =
         old === undefined
           ? `Member ${id} added as learner`
-          : `Member ${id} added as learner in place of ${toHexId(old.id)}`;
+          : `Member ${id} added as learner in place of ${hexId(old.id)}`;
       await out.line(`${summary}\n\nStart it with:\n${command}\n`);
       if (note !== undefined) out.notice(note);
     }
@@ -97,7 +97,7 @@ Start the new member with an empty data directory while this command is waiting.
     const promoted = await retry(() => promote(cluster, added.member.id), isTransientPromoteError);
     const now = promoted.members.find((member) => member.id === added.member.id) ?? added.member;
     if (out.isJson) await out.json({ promoted: toMemberRecord(now) });
-    else await out.line(`Member ${id} promoted in cluster ${toHexId(promoted.header.clusterId)}`);
+    else await out.line(`Member ${id} promoted in cluster ${hexId(promoted.header.clusterId)}`);
   }
 
   /**

@@ -4,9 +4,9 @@ import { Args } from "@oclif/core";
 import {
   BaseCommand,
   countText,
+  hexId,
   type JsonRecord,
   takeStdin,
-  toHexId,
   toLine,
   toPutRecord,
 } from "../../cli/index.ts";
@@ -58,5 +58,5 @@ function toRecord(listed: ListedKey): JsonRecord {
 }
 
 function toRow({ key, modRevision, version, lease }: ListedKey): string[] {
-  return [toLine(toBytes(key)), String(modRevision), String(version), lease === 0n ? "-" : toHexId(lease)];
+  return [toLine(toBytes(key)), String(modRevision), String(version), lease === 0n ? "-" : hexId(lease)];
 }

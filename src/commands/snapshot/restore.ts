@@ -11,11 +11,11 @@ import {
   alarmText,
   BaseCommand,
   countText,
+  hexId,
   programName,
   shellFlag,
   shellWord,
   takeStdin,
-  toHexId,
   wholeNumberFlag,
 } from "../../cli/index.ts";
 import { clientFlagsAmong } from "../../lib/client-flags.ts";
@@ -149,8 +149,8 @@ Clients may have seen revisions newer than the snapshot. To avoid reusing those,
     if (out.isJson) {
       await out.json({
         dataDir: flags["data-dir"],
-        clusterId: toHexId(clusterId),
-        memberId: toHexId(memberId),
+        clusterId: hexId(clusterId),
+        memberId: hexId(memberId),
         name: self.name,
         members,
         revision,
@@ -164,7 +164,7 @@ Clients may have seen revisions newer than the snapshot. To avoid reusing those,
     }
     await out.line(
       `Restored revision ${revision} with ${countText(backup.keys, "key")} into ${flags["data-dir"]}: member ${self.name} ` +
-        `(${toHexId(memberId)}) of the new cluster ${toHexId(clusterId)}`,
+        `(${hexId(memberId)}) of the new cluster ${hexId(clusterId)}`,
     );
     await out.line(`\nStart it with:\n${command}`);
   }

@@ -1,4 +1,9 @@
-/** Formats counts and sizes for the CLI and the web console. */
+/** Formats ids, counts and sizes for the server, the CLI and the web console. */
+
+/** Formats a member, cluster or lease id as unsigned hexadecimal text. As a JSON number it would lose precision. */
+export function hexId(id: bigint): string {
+  return BigInt.asUintN(64, id).toString(16);
+}
 
 /**
  * Formats a count with its noun, such as "1 lease" or "3 leases". The plural of `noun` must be formed by

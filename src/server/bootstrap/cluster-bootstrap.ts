@@ -5,6 +5,7 @@
 
 import type { Member } from "../../codec/index.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { hexId } from "../../lib/text/format.ts";
 import { comparableUrl, type InitialMember, type InitialMembers } from "../config/index.ts";
 import { dataLostError } from "../node/index.ts";
 import { type ConfChange, confChangeType } from "../raft/index.ts";
@@ -144,8 +145,8 @@ export function assertNotBootstrapped(
   if (clusterId === own.clusterId) throw removedMemberError(clusterId, self);
   if (!members.some(hasStarted)) throw inconsistentFlagsError(clusterId, own);
   throw new UsageError(
-    `the configured peers already form cluster ${hex(clusterId)}, but this member's flags define cluster ` +
-      `${hex(own.clusterId)} (cluster ID mismatch)`,
+    `the configured peers already form cluster ${hexId(clusterId)}, but this member's flags define cluster ` +
+      `${hexId(own.clusterId)} (cluster ID mismatch)`,
     'To join the existing cluster, run "metastore member add", then start with --join or --initial-cluster-state=existing. To create a new cluster, start all members with empty data directories and the same member list and --initial-cluster-token.',
   );
 }
@@ -167,12 +168,12 @@ function mustJoinError(
     return member === undefined ? [] : [{ member, name: each.name }];
   });
   const unnamed = members.filter((member) => !known.some((each) => each.member === member));
-  const all = [...known, ...unnamed.map((member) => ({ member, name: member.name || hex(member.id) }))];
+  const all = [...known, ...unnamed.map((member) => ({ member, name: member.name || hexId(member.id) }))];
   const byName = all.flatMap(({ member, name }) => member.peerUrls.map((url) => `${name}=${url}`));
   const byNumber = all.map(({ member }) => member.peerUrls[0]);
   const number = all.findIndex(({ member }) => member === ownEntry) + 1;
   return new UsageError(
-    `the existing cluster ${hex(clusterId)} expects this member (${hex(id)} at ${peerUrls.join(",")}) to join, but the member's flags define a different cluster: either the member was added later, or its peers use a different --initial-cluster or --initial-cluster-token`,
+    `the existing cluster ${hexId(clusterId)} expects this member (${hexId(id)} at ${peerUrls.join(",")}) to join, but the member's flags define a different cluster: either the member was added later, or its peers use a different --initial-cluster or --initial-cluster-token`,
     `Start it with --initial-cluster-state=existing --initial-cluster=${byName.join(",")}, or with --join ` +
       `--id=${number} --cluster=${byNumber.join(",")}.`,
   );
@@ -184,15 +185,15 @@ function mustJoinError(
  */
 function inconsistentFlagsError(clusterId: bigint, own: MemberIdentity): UsageError {
   return new UsageError(
-    `a peer is bootstrapping cluster ${hex(clusterId)}, but this member's flags define cluster ` +
-      `${hex(own.clusterId)} (cluster ID mismatch)`,
+    `a peer is bootstrapping cluster ${hexId(clusterId)}, but this member's flags define cluster ` +
+      `${hexId(own.clusterId)} (cluster ID mismatch)`,
     "Give all initial members the same --initial-cluster and --initial-cluster-token, and restart the members whose flags you corrected. The corrected flags take effect as long as a member has never served clients.",
   );
 }
 
 function removedMemberError(clusterId: bigint, { name, peerUrls }: InitialMember): UsageError {
   return new UsageError(
-    `this member was removed: cluster ${hex(clusterId)} is running and has no member at ${peerUrls.join(",")}`,
+    `this member was removed: cluster ${hexId(clusterId)} is running and has no member at ${peerUrls.join(",")}`,
     `Run "metastore member add ${name} --peer-urls ${peerUrls.join(",")}", then start with --initial-cluster-state=existing.`,
   );
 }
@@ -278,7 +279,7 @@ function checkSameMembers(named: readonly InitialMember[], existing: readonly Me
     ...missing.map(({ peerUrls }) => `the cluster has no member at ${peerUrls.join(",")}`),
     ...unnamed.map(
       ({ id, peerUrls }) =>
-        `the flags do not list member ${hex(id)} (${peerUrls.join(",")}), which is in the cluster`,
+        `the flags do not list member ${hexId(id)} (${peerUrls.join(",")}), which is in the cluster`,
     ),
   ];
   if (named.length !== existing.length) {
@@ -298,8 +299,4 @@ function haveSameUrls(
   const normal = ({ peerUrls }: { readonly peerUrls: readonly string[] }) =>
     peerUrls.map(comparableUrl).sort().join("\n");
   return normal(left) === normal(right);
-}
-
-function hex(id: bigint): string {
-  return id.toString(16);
 }

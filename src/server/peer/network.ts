@@ -6,6 +6,7 @@
 import type { IncomingMessage } from "node:http";
 import { assert } from "../../lib/assert.ts";
 import { RequestError } from "../../lib/errors.ts";
+import { hexId } from "../../lib/text/format.ts";
 import { certificateOf } from "../../tls/index.ts";
 import type { Peer, PeerHandler, PeerNetwork, StopReason } from "../node/index.ts";
 import { type Message, messageType } from "../raft/index.ts";
@@ -13,7 +14,7 @@ import type { StateSnapshot } from "../state/index.ts";
 import { Admission, type Rejection } from "./admission/admission.ts";
 import { credentialOf } from "./admission/certificate-check.ts";
 import { Dialer } from "./http/dialer.ts";
-import { decodeHandshake, encodeHandshake, type Handshake, hexId } from "./http/headers.ts";
+import { decodeHandshake, encodeHandshake, type Handshake } from "./http/headers.ts";
 import { textResponse } from "./http/responses.ts";
 import { type PeerLimits, peerLimits } from "./limits.ts";
 import { type AdmissionResult, PeerServer } from "./peer-server.ts";

@@ -11,6 +11,7 @@ import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
 import { freeSocketPath } from "../../lib/fs/socket-path.ts";
 import { validateHostHeader } from "../../lib/host-whitelist.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { hexId } from "../../lib/text/format.ts";
 import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../tls/index.ts";
 import type { Config, ListenAddress } from "../config/index.ts";
 import { clusterVersionText } from "../state/index.ts";
@@ -22,7 +23,6 @@ import {
   decodeHandshake,
   FINGERPRINT_HEADER,
   FROM_HEADER,
-  hexId,
   paths,
   STREAM_PROTOCOL,
 } from "./http/headers.ts";

@@ -1,6 +1,6 @@
 /** Decides what the right pane of the key browser shows: a value, one change from its history, or a pending write. */
 
-import { toHexId } from "../../cli/index.ts";
+import { hexId } from "../../cli/index.ts";
 import type { KeyValue } from "../../client/index.ts";
 import { failureText, formatClock, formatCount, formatSize } from "../../monitor/index.ts";
 import { type StyledLine, type Tone, toned, wrapLine } from "../styled-line.ts";
@@ -126,7 +126,7 @@ function formatted(value: Buffer, formats: readonly Format[], chosen: Format | u
 
 function summaryOf({ message, modRevision, version, lease }: KeyValue): string {
   const parts = [formatSize(message.value.length), `rev ${formatCount(modRevision)}`];
-  parts.push(`version ${formatCount(version)}`, ...(lease === 0n ? [] : [`lease ${toHexId(lease)}`]));
+  parts.push(`version ${formatCount(version)}`, ...(lease === 0n ? [] : [`lease ${hexId(lease)}`]));
   return parts.join(" · ");
 }
 

@@ -2,8 +2,9 @@
 
 import { isUtf8 } from "node:buffer";
 import { parseJson } from "../../../lib/json.ts";
+import { hexId } from "../../../lib/text/format.ts";
 import { escapeJsonControls } from "../../output/escape.ts";
-import { type JsonRecord, toHexId, toPutRecord } from "../../output/json-records.ts";
+import { type JsonRecord, toPutRecord } from "../../output/json-records.ts";
 import {
   base64Bytes,
   type Entry,
@@ -136,7 +137,7 @@ function fromRecord(record: unknown, line: number): Entry {
       );
     return base64Bytes(encoded, `"${name}B64"`, line);
   };
-  const id = lease === undefined ? undefined : toHexId(BigInt(`0x${lease}`));
+  const id = lease === undefined ? undefined : hexId(BigInt(`0x${lease}`));
   return { key: field("key"), value: field("value"), lease: id, origin: line };
 }
 
@@ -145,7 +146,7 @@ function fromEtcdctl(text: string, line: number): Entry {
   const record = parse(text, line);
   if (!isObject(record)) throw inputError(line, 'each element of the "kvs" array must be a JSON object');
   // The id is taken from the text, because it has more digits than a JavaScript number can hold.
-  const lease = toHexId(BigInt(/"lease"\s*:\s*"?(-?\d+)/.exec(text)?.[1] ?? 0));
+  const lease = hexId(BigInt(/"lease"\s*:\s*"?(-?\d+)/.exec(text)?.[1] ?? 0));
   const key = base64Bytes(record["key"], '"key"', line);
   return { key, value: base64Bytes(record["value"] ?? "", '"value"', line), lease, origin: line };
 }

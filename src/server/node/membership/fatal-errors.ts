@@ -5,6 +5,7 @@
 
 import type { Member } from "../../../codec/index.ts";
 import { UsageError } from "../../../lib/errors.ts";
+import { hexId } from "../../../lib/text/format.ts";
 import type { StopReason } from "../peer-network.ts";
 
 /** Identifies the local member in the error message that it prints when it has to exit. */
@@ -69,11 +70,11 @@ export function supersededError(member: StartedMember): UsageError {
 }
 
 function bootstrappedText({ id }: StartedMember): string {
-  return `member ${hex(id)} has already been bootstrapped, and the data directory does not hold its data`;
+  return `member ${hexId(id)} has already been bootstrapped, and the data directory does not hold its data`;
 }
 
 function replaceInstructions({ id, name, peerUrls }: StartedMember): string {
-  return `If the data is lost: move this --data-dir aside, then run "metastore member replace ${hex(id)} --name ${name || "NAME"} --peer-urls ${peerUrls.join(",")}", which prints how to start the new member.`;
+  return `If the data is lost: move this --data-dir aside, then run "metastore member replace ${hexId(id)} --name ${name || "NAME"} --peer-urls ${peerUrls.join(",")}", which prints how to start the new member.`;
 }
 
 /**
@@ -93,11 +94,7 @@ export function otherClusterError(others: readonly Member[]): UsageError {
  */
 function duplicateProcessError(memberId: bigint, peer: bigint): UsageError {
   return new UsageError(
-    `another process runs as this member (id ${hex(memberId)}): peer ${hex(peer)} reports that it is connected to that process`,
+    `another process runs as this member (id ${hexId(memberId)}): peer ${hexId(peer)} reports that it is connected to that process`,
     'Only one process may run as a member. This data directory lacks the writes that the other process has acknowledged: delete it, and run "metastore member add" if you need another member. To keep this host instead, stop the other process and run "metastore member replace".',
   );
-}
-
-function hex(id: bigint): string {
-  return id.toString(16);
 }

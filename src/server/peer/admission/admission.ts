@@ -5,10 +5,11 @@
  */
 
 import type { Clock } from "../../../lib/clock.ts";
+import { hexId } from "../../../lib/text/format.ts";
 import type { Config } from "../../config/index.ts";
 import type { StopReason } from "../../node/index.ts";
 import { clusterVersionText } from "../../state/index.ts";
-import { type Handshake, hexId } from "../http/headers.ts";
+import type { Handshake } from "../http/headers.ts";
 import type { PeerLimits } from "../limits.ts";
 import type { PeerIdentity, PeerStatus } from "../types.ts";
 

@@ -4,6 +4,7 @@
  */
 
 import type { IncomingHttpHeaders } from "node:http";
+import { hexId } from "../../../lib/text/format.ts";
 
 /** Value of the Upgrade header that turns an HTTP connection into a Raft message stream. */
 export const STREAM_PROTOCOL = "metastore-raft";
@@ -95,10 +96,6 @@ export function decodeHandshake(headers: IncomingHttpHeaders): Handshake {
     process: text("X-Metastore-Process"),
     connectedProcess: text("X-Metastore-Connected-Process"),
   };
-}
-
-export function hexId(id: bigint): string {
-  return id.toString(16);
 }
 
 /** Returns the value of a numeric header, or 0 if it is missing or invalid. */

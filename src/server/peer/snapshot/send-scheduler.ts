@@ -6,10 +6,11 @@
 import type { OutgoingHttpHeaders } from "node:http";
 import type { Clock, Timer } from "../../../lib/clock.ts";
 import type { LogFields, Logger } from "../../../lib/logger.ts";
+import { hexId } from "../../../lib/text/format.ts";
 import type { Message } from "../../raft/index.ts";
 import type { StateSnapshot } from "../../state/index.ts";
 import type { Dialer } from "../http/dialer.ts";
-import { hexId, SNAPSHOT_BYTES_HEADER } from "../http/headers.ts";
+import { SNAPSHOT_BYTES_HEADER } from "../http/headers.ts";
 import type { PeerLimits } from "../limits.ts";
 import { countTransferEnd, type PeerMetrics } from "../peer-metrics.ts";
 import { type SnapshotOutcome, SnapshotSender } from "./snapshot-sender.ts";

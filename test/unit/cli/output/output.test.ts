@@ -1,10 +1,9 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { toJsonField, toLine } from "../../../../src/cli/output/escape.ts";
-import { toHexId } from "../../../../src/cli/output/json-records.ts";
 import { Output, type OutputFormat, wantsColor } from "../../../../src/cli/output/output.ts";
 import { formatTable } from "../../../../src/cli/output/table.ts";
-import { countText, formatSize } from "../../../../src/lib/text/format.ts";
+import { countText, formatSize, hexId } from "../../../../src/lib/text/format.ts";
 
 function capture(format: OutputFormat, isTerminal: boolean, isQuiet = false, columns = 20) {
   const written = { stdout: "", stderr: "" };
@@ -163,8 +162,8 @@ describe("escaping of bytes", () => {
     );
   });
 
-  it("toHexId formats negative ids as unsigned hexadecimal", () => {
-    assert.equal(toHexId(0n), "0");
-    assert.equal(toHexId(-1n), "ffffffffffffffff");
+  it("hexId formats negative ids as unsigned hexadecimal", () => {
+    assert.equal(hexId(0n), "0");
+    assert.equal(hexId(-1n), "ffffffffffffffff");
   });
 });

@@ -4,6 +4,7 @@ import { z } from "zod";
 import { type ByteString, EMPTY } from "../../../../lib/bytes.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { History, HistoryChange } from "../../../../lib/rest/types.ts";
+import { hexId } from "../../../../lib/text/format.ts";
 import { FIRST_REVISION, type KvReader } from "../../../mvcc/index.ts";
 import type { VersionedRecord } from "../../../storage/index.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
@@ -15,7 +16,6 @@ import { waitForResponseTurn } from "./rest-call.ts";
 import { defineRoute, type Route } from "./route.ts";
 import {
   flagOption,
-  hexId,
   hexIdSchema,
   jsonKey,
   jsonValue,

@@ -5,9 +5,10 @@ import type { LeaseTimeToLiveResponse } from "../../../../codec/index.ts";
 import { RequestError } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { Lease, LeaseList } from "../../../../lib/rest/types.ts";
+import { hexId } from "../../../../lib/text/format.ts";
 import { pageOfKeys, readLease, readLeases } from "../../services/lease/lease-pages.ts";
 import { defineRoute, type Route } from "./route.ts";
-import { bytesOption, hexId, hexIdSchema, jsonKey, keyFields, leaseIdSchema } from "./schemas.ts";
+import { bytesOption, hexIdSchema, jsonKey, keyFields, leaseIdSchema } from "./schemas.ts";
 
 const leaseSchema = z
   .object({

@@ -5,6 +5,7 @@ import { z } from "zod";
 import type { KeyValue as StoredKeyValue } from "../../../../codec/index.ts";
 import { type ByteString, toBytes } from "../../../../lib/bytes.ts";
 import type { JsonKey, JsonValue, KeyValue } from "../../../../lib/rest/types.ts";
+import { hexId } from "../../../../lib/text/format.ts";
 
 /** A query option that holds arbitrary bytes, such as a key. */
 export const bytesOption = z.string().transform((text) => text as ByteString);
@@ -20,11 +21,6 @@ export const hexIdSchema = z.string().regex(/^[0-9a-fA-F]{1,16}$/, "expected up 
 
 /** A lease id in a request, converted to the signed number that the store uses. */
 export const leaseIdSchema = hexIdSchema.transform((text) => BigInt.asIntN(64, BigInt(`0x${text}`)));
-
-/** Formats a lease, member or cluster id. */
-export function hexId(id: bigint): string {
-  return BigInt.asUintN(64, id).toString(16);
-}
 
 /** The fields of a {@link JsonKey}, for use in `z.object`. */
 export const keyFields = {

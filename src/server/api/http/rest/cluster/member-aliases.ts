@@ -17,12 +17,12 @@
 import type { IncomingMessage } from "node:http";
 import type { Member } from "../../../../../codec/index.ts";
 import { fromUtf8 } from "../../../../../lib/bytes.ts";
+import { hexId } from "../../../../../lib/text/format.ts";
 import { acceptsJson } from "../../errors.ts";
 import { readBody } from "../../io/body.ts";
 import { parseRequestTarget } from "../../io/request-target.ts";
 import { invalidRequest, ProblemError } from "../problem.ts";
 import type { Reply, RestRequest } from "../route.ts";
-import { hexId } from "../schemas.ts";
 import { addMember, MEMBER_NUMBER_MAX, removeMember } from "./member-routes.ts";
 
 type AliasRequest = Pick<RestRequest, "operations" | "memory" | "req" | "res" | "call">;

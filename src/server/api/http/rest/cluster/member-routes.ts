@@ -3,9 +3,10 @@
 import { z } from "zod";
 import type { Member } from "../../../../../codec/index.ts";
 import { clientFlags } from "../../../../../lib/client-flags.ts";
+import { hexId } from "../../../../../lib/text/format.ts";
 import { ProblemError } from "../problem.ts";
 import { defineRoute, type Reply, type RestRequest, type Route } from "../route.ts";
-import { flagOption, hexId, hexIdSchema } from "../schemas.ts";
+import { flagOption, hexIdSchema } from "../schemas.ts";
 import { memberSchema } from "./sample-schema.ts";
 import { memberJson, sortedById } from "./status-collector.ts";
 

@@ -3,12 +3,12 @@
 import { z } from "zod";
 import { toBytes } from "../../../../../lib/bytes.ts";
 import { limits } from "../../../../../lib/limits.ts";
+import { hexId } from "../../../../../lib/text/format.ts";
 import { invalidRequest } from "../problem.ts";
 import { defineRoute, type Reply, type RestRequest, type Route } from "../route.ts";
 import {
   bytesOption,
   flagOption,
-  hexId,
   keyFields,
   keyValueSchema,
   leaseIdSchema,

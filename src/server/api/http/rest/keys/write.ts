@@ -7,12 +7,12 @@ import { isException } from "../../../../../lib/exceptions/connection-boundary.t
 import { silentLogger } from "../../../../../lib/logger.ts";
 import type { DeleteResult } from "../../../../../lib/rest/types.ts";
 import { parseDuration } from "../../../../../lib/settings.ts";
+import { hexId } from "../../../../../lib/text/format.ts";
 import type { CallContext } from "../../../transport/transport.ts";
 import { readBody } from "../../io/body.ts";
 import { valueBytesMax } from "../../io/value-limit.ts";
 import { invalidRequest, ProblemError, toProblem } from "../problem.ts";
 import type { Reply, RestRequest } from "../route.ts";
-import { hexId } from "../schemas.ts";
 import { conditionsOf, entityTag, preconditionFailed } from "./preconditions.ts";
 import { prefixRange } from "./read.ts";
 
