@@ -113,8 +113,8 @@ export const httpRoutes: Readonly<Record<string, readonly [path: string, request
 }
 
 /** Returns the formatted text of each generated file, by its path in the repository. */
-export function generateFiles() {
-  const definitions = loadDefinitions(join(repository, "proto"));
+export function generateFiles(protoFolder = join(repository, "proto")) {
+  const definitions = loadDefinitions(protoFolder);
   const methods = definitions.filter(isService).flatMap((service) => service.methodsArray);
   const ownMessages = (file) => definitions.filter((node) => isMessage(node) && node.filename === file);
   const shared = reachableFrom([...ownMessages("metastore.proto"), ...methods.flatMap(typesOfMethod)]);
