@@ -57,7 +57,7 @@ describe("The compiler", () => {
       };
       writeFileSync(join(project, "tsconfig.json"), JSON.stringify(config));
       writeFileSync(join(project, "rows.ts"), rowsModule());
-      insertAfter(MESSAGES, "export type Command =", ' | { readonly kind: "append" }');
+      insertAfter(MESSAGES, "export type Command =", ' | { readonly kind: "withoutRow" }');
       insertAfter("src/codec/custom-fields.ts", "export const authChangeKinds = [", '"userRename",');
       insertAfter(MESSAGES, "export type RequestOp =", ' | { case: "increment"; request: PutRequest }');
       const compiler = join(repositoryRoot, "node_modules/typescript-native/bin/tsc");
@@ -95,7 +95,7 @@ describe("The compiler", () => {
   });
 
   it("rejects a kind of command that has no row in the table", () => {
-    assertReported(TABLE, /Property 'append' is missing/);
+    assertReported(TABLE, /Property 'withoutRow' is missing/);
   });
 
   it("rejects a kind of auth change that is not applied", () => {
