@@ -234,7 +234,7 @@ function toCompare(condition: z.output<typeof conditionSchema>, path: string): C
   }
   const [target, union] = targets[0]!;
   const key = requiredBytes(condition, "key", path);
-  return { key, rangeEnd: EMPTY, result: resultByOperator[condition.op ?? "="], target, union };
+  return { result: resultByOperator[condition.op ?? "="], target, key, union, rangeEnd: EMPTY };
 }
 
 function toGet(get: z.output<typeof getSchema>, path: string): RequestOp {
