@@ -26,10 +26,7 @@ const writers: Record<string, readonly [count: number, reason: string]> = {
     "syncs its lock file, renames it to the config file, then syncs the directory",
   ],
   "cli/dispatch/manifest.ts": [1, "runs during the build"],
-  "cli/transfer/export.ts": [
-    3,
-    "streams to a temporary file, syncs it, renames it, then syncs the directory",
-  ],
+  "commands/export.ts": [3, "streams to a temporary file, syncs it, renames it, then syncs the directory"],
   "cli/transfer/formats/directory.ts": [
     6,
     "an export for other programs, which a marker file shows to be unfinished",

@@ -17,6 +17,7 @@ import {
 } from "../components/index.ts";
 import { KeyText } from "../keys/display.tsx";
 import { keyOf } from "../keys/model/bytes.ts";
+import { urlOf as urlOfKey } from "../keys/place.ts";
 import { Link, navigate, useRoute } from "../router.tsx";
 import { type Resource, useResource } from "../use-resource.ts";
 import { Countdown, formatDuration, LEASE_POLL_INTERVAL_MS } from "./countdown.tsx";
@@ -218,7 +219,7 @@ function LeaseContent({ id }: { readonly id: string }) {
         <ul class="lease-keys mono">
           {keys.map(keyOf).map((key) => (
             <li key={key}>
-              <Link href={urlOf({ key })}>
+              <Link href={urlOfKey({ key })}>
                 <KeyText bytes={key} />
               </Link>
             </li>

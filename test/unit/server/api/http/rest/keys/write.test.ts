@@ -68,7 +68,7 @@ describe("Writing keys over REST", () => {
 
   it("keeps the new lease if the put may have been applied", async () => {
     const { node } = fixture;
-    const submit = node.proposer.submitCommand.bind(node);
+    const submit = node.proposer.submitCommand.bind(node.proposer);
     node.proposer.submitCommand = ((...args: Parameters<typeof submit>) => {
       const result = submit(...args);
       if (args[0].kind === "put") throw new RequestError("timeout");
