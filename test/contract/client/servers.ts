@@ -3,7 +3,9 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type ConnectOptions, connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
+import { MetaStoreClient } from "../../../src/client/client.ts";
+import type { ClientClock } from "../../../src/client/clock.ts";
+import { type ConnectOptions, prefix } from "../../../src/client/index.ts";
 import { checkBuild, findProgram, ServerProcess } from "../../support/harness/index.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 
@@ -17,7 +19,7 @@ export interface ContractServer {
    * Opens a client in the current test's namespace, as a user who may access only the tests' namespaces. The
    * client is destroyed after the test.
    */
-  connect(options?: ConnectOptions): MetaStoreClient;
+  connect(options?: ConnectOptions, clock?: ClientClock): MetaStoreClient;
   /** Opens a client as the root user, without a namespace. The client is destroyed after the test. */
   connectAsRoot(): MetaStoreClient;
 }
@@ -33,8 +35,10 @@ export function forEachServer(title: string, define: (server: ContractServer) =>
       const clients: MetaStoreClient[] = [];
       let process: ServerProcess;
       let testNumber = 0;
-      const open = (options: ConnectOptions): MetaStoreClient => {
-        clients.push(connect({ endpoints: process.endpoint, timeoutMs: 30_000, ...options }));
+      const open = (options: ConnectOptions, clock?: ClientClock): MetaStoreClient => {
+        clients.push(
+          new MetaStoreClient({ endpoints: process.endpoint, timeoutMs: 30_000, ...options }, clock),
+        );
         return clients.at(-1)!;
       };
 
@@ -63,7 +67,7 @@ export function forEachServer(title: string, define: (server: ContractServer) =>
         get namespace() {
           return namespace();
         },
-        connect: (options) => open({ user, namespace: namespace(), ...options }),
+        connect: (options, clock) => open({ user, namespace: namespace(), ...options }, clock),
         connectAsRoot: () => open({ user: root }),
       });
     });

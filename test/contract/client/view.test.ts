@@ -12,6 +12,7 @@ import {
   op,
   text,
 } from "../../../src/client/index.ts";
+import { TestClock } from "../../support/harness/test-clock.ts";
 import { forEachServer } from "./servers.ts";
 
 const validators = {
@@ -79,12 +80,18 @@ forEachServer("Typed views", (server) => {
   });
 
   it("update() ends on its timeout or AbortSignal even while its callback is still computing the new value", async () => {
-    const counters = server.connect().view("", json<number>());
+    const clock = new TestClock();
+    const counters = server.connect({}, clock).view("", json<number>());
     const never = new Promise<number>(() => undefined);
-    await assert.rejects(
-      counters.update("a", () => never, { initial: 0, timeoutMs: 300 }),
-      { code: "DEADLINE_EXCEEDED", outcome: "not-applied" },
-    );
+    const outlastTimeout = () => {
+      clock.advance(60_000);
+      return never;
+    };
+    await assert.rejects(counters.update("a", outlastTimeout, { initial: 0, timeoutMs: 60_000 }), {
+      code: "DEADLINE_EXCEEDED",
+      outcome: "not-applied",
+      message: /update function was still running/,
+    });
     const controller = new AbortController();
     const abort = () => {
       controller.abort();

@@ -1,7 +1,7 @@
 /** Waits for a condition that has no event, by checking it repeatedly. */
 
 import assert from "node:assert/strict";
-import { setTimeout as sleep } from "node:timers/promises";
+import { setImmediate as nextIteration, setTimeout as sleep } from "node:timers/promises";
 
 const LIMIT_MS_DEFAULT = 60_000;
 const INTERVAL_MS_MIN = 2;
@@ -58,4 +58,18 @@ export async function untilSucceeds<T>(attempt: () => T | Promise<T>, limitMs?: 
 /** Waits until `read` returns a value that is deeply equal to `expected`. On timeout, the error shows the difference. */
 export function untilEqual<T>(read: () => T, expected: T): Promise<void> {
   return untilSucceeds(() => assert.deepEqual(read(), expected));
+}
+
+/**
+ * Lets the event loop run for many iterations. Use it before asserting that something has not happened. Data on a loopback
+ * socket within this process arrives in the next iteration, however busy the host is, so this covers several round trips.
+ * It does not wait for timers, other processes or the thread pool.
+ */
+export async function settleIo(iterations = 50): Promise<void> {
+  for (let count = 0; count < iterations; count++) await nextIteration();
+}
+
+/** Returns true if `work` is still pending after `settleIo`. */
+export function isBlocked(work: Promise<unknown>): Promise<boolean> {
+  return Promise.race([work.then(() => false), settleIo().then(() => true)]);
 }

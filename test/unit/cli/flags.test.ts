@@ -14,6 +14,7 @@ import { between, CompactedError, fromKey, MetaStoreError, prefix } from "../../
 import { AssertionError } from "../../../src/lib/assert.ts";
 import { grpcCode, StorageFailure, UsageError } from "../../../src/lib/errors.ts";
 import { formatDuration, parseDuration } from "../../../src/lib/settings.ts";
+import { settleIo } from "../../support/harness/polling.ts";
 
 const noFlags = {};
 const noInput = async (): Promise<Buffer> => Buffer.alloc(0);
@@ -148,7 +149,7 @@ describe("stdin input", () => {
     const stream = new PassThrough();
     const read = readAll(stream);
     stream.write(Buffer.from([0xff]));
-    setTimeout(() => stream.end(Buffer.from([0x00, 0x0a])), 30);
+    void settleIo().then(() => stream.end(Buffer.from([0x00, 0x0a])));
     assert.deepEqual(await read, Buffer.from([0xff, 0x00, 0x0a]));
   });
 

@@ -18,6 +18,7 @@ import {
 } from "../../../src/codec/index.ts";
 import { errorTable, grpcCode } from "../../../src/lib/errors.ts";
 import { freePort } from "../../support/harness/ports.ts";
+import { TestClock } from "../../support/harness/test-clock.ts";
 import { type FakeServer, openClients, Rejection, startFakeServer } from "./fake-server.ts";
 
 const header = { clusterId: 1n, memberId: 2n, revision: 7, raftTerm: 3 };
@@ -189,9 +190,11 @@ describe("A client connected to a cluster", () => {
   it("endpointStatus promptly returns a result for every endpoint, even if one is down", async () => {
     const server = await startFakeServer({ unary: { "Maintenance/Status": () => statusOf(11n, 11n) } });
     const down = `127.0.0.1:${await freePort()}`;
-    const startedMs = performance.now();
-    const statuses = await open({ endpoints: [down, server.endpoint] }).maintenance.endpointStatus();
-    assert.ok(performance.now() - startedMs < 2_000);
+    // The clock stands still, so the call cannot wait for a retry.
+    const statuses = await open(
+      { endpoints: [down, server.endpoint] },
+      new TestClock(),
+    ).maintenance.endpointStatus();
     assert.deepEqual(
       statuses.map(({ endpoint, endpointIndex, status, error }) => [
         endpoint,

@@ -8,14 +8,16 @@ import {
   type ServerWritableStream,
   type sendUnaryData,
 } from "@grpc/grpc-js";
-import { type ConnectOptions, connect, type MetaStoreClient } from "../../../src/client/index.ts";
+import { MetaStoreClient } from "../../../src/client/client.ts";
+import type { ClientClock } from "../../../src/client/clock.ts";
+import type { ConnectOptions } from "../../../src/client/index.ts";
 
 /** Like `connect()`, but tries the endpoints in the given order instead of a random one. */
-export function connectInOrder(options: ConnectOptions): MetaStoreClient {
+export function connectInOrder(options: ConnectOptions, clock?: ClientClock): MetaStoreClient {
   const { random } = Math;
   Math.random = () => 0;
   try {
-    return connect(options);
+    return new MetaStoreClient(options, clock);
   } finally {
     Math.random = random;
   }
@@ -25,14 +27,14 @@ export function connectInOrder(options: ConnectOptions): MetaStoreClient {
  * Returns a client factory for a suite. After each test, the clients are closed and the fake servers are
  * stopped.
  */
-export function openClients(make = connectInOrder): (options: ConnectOptions) => MetaStoreClient {
+export function openClients(make = connectInOrder): typeof connectInOrder {
   const clients: MetaStoreClient[] = [];
   afterEach(() => {
     for (const client of clients.splice(0)) client.destroy();
     stopFakeServers();
   });
-  return (options) => {
-    const client = make(options);
+  return (options, clock) => {
+    const client = make(options, clock);
     clients.push(client);
     return client;
   };

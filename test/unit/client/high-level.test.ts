@@ -10,6 +10,8 @@ import {
 } from "../../../src/codec/index.ts";
 import { createDeferred } from "../../../src/lib/async/deferred.ts";
 import { errorTable, grpcCode } from "../../../src/lib/errors.ts";
+import { isBlocked, until } from "../../support/harness/polling.ts";
+import { TestClock } from "../../support/harness/test-clock.ts";
 import { openClients, Rejection, startFakeServer } from "./fake-server.ts";
 
 const header = { clusterId: 1n, memberId: 1n, revision: 1, raftTerm: 1 };
@@ -71,17 +73,20 @@ describe("The client's high-level calls when the server fails", () => {
   });
 
   it("reports the last real failure if the timeout expires while a retry is waiting", async () => {
+    let reads = 0;
     const range = (): never => {
-      // Block the event loop past the deadline, once the client has begun to wait for its retry.
-      setTimeout(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_100), 20);
+      reads += 1;
       throw new Rejection(grpcCode.unavailable, "etcdserver: no leader");
     };
-    const client = open({ endpoints: (await startFakeServer({ unary: { "KV/Range": range } })).endpoint });
-    await client.leases.list().catch(() => undefined);
-    await assert.rejects(
-      client.get("a", { timeoutMs: 1_000 }),
-      ({ message }: Error) => !/before the request was sent/.test(message),
-    );
+    const { endpoint } = await startFakeServer({ unary: { "KV/Range": range } });
+    const clock = new TestClock();
+    const read = open({ endpoints: endpoint }, clock).get("a", { timeoutMs: 60_000 });
+    await until(() => reads === 1);
+    assert.ok(await isBlocked(read));
+    // The retry's timer fires only after the deadline, as if the event loop had been blocked.
+    clock.moveBy(61_000);
+    clock.advance(0);
+    await assert.rejects(read, /no leader/);
   });
 
   it("cancels a write that is still in flight when the timeout of close() expires", async () => {

@@ -3,8 +3,9 @@ import { type MetaStoreClient, MetaStoreError } from "../../../src/client/index.
 import { encodeSnapshotResponse } from "../../../src/codec/index.ts";
 import { grpcCode } from "../../../src/lib/errors.ts";
 import { startFakeNetwork, stopFakeNetworks } from "../../support/harness/fake-network.ts";
-import { until } from "../../support/harness/polling.ts";
+import { isBlocked, settleIo, until } from "../../support/harness/polling.ts";
 import { freePort } from "../../support/harness/ports.ts";
+import { TestClock } from "../../support/harness/test-clock.ts";
 import { openClients, type ReadScript, startFakeServer } from "./fake-server.ts";
 
 function message(text: string, remainingBytes: number): Buffer {
@@ -86,7 +87,7 @@ describe("The client's snapshot download", () => {
     const script: ReadScript = (call) => {
       calls++;
       call.write(message("half", 4));
-      setTimeout(() => rejecting(grpcCode.unavailable, "going down")(call), 50);
+      void settleIo().then(() => rejecting(grpcCode.unavailable, "going down")(call));
     };
     const endpoints = [await start(script), await start(script)].join(",");
     const error = await failure(read(open(endpoints).maintenance.snapshot()));
@@ -108,14 +109,24 @@ describe("The client's snapshot download", () => {
       call.write(message("a", 2));
       call.write(message("b", 1));
     });
+    const clock = new TestClock();
     const pieces: string[] = [];
-    const reading = (async () => {
-      for await (const bytes of open(endpoint, 300).maintenance.snapshot()) {
-        pieces.push(bytes.toString());
-        await new Promise((resolve) => setTimeout(resolve, 500));
-      }
-    })();
-    const error = await failure(reading);
+    const reading = failure(
+      (async () => {
+        for await (const bytes of openAt(
+          { endpoints: endpoint, timeoutMs: 300 },
+          clock,
+        ).maintenance.snapshot()) {
+          pieces.push(bytes.toString());
+          clock.advance(500);
+        }
+      })(),
+    );
+    await until(() => pieces.length === 2);
+    await clock.advanceInSteps(299);
+    assert.ok(await isBlocked(reading));
+    clock.advance(1);
+    const error = await reading;
     assert.deepEqual([error.code, error.message], ["DEADLINE_EXCEEDED", "no data received for 300 ms"]);
     assert.deepEqual(pieces, ["a", "b"]);
   });

@@ -2,7 +2,9 @@ import assert from "node:assert/strict";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
 import { encodeLeaseKeepAliveResponse, encodePutResponse } from "../../../src/codec/index.ts";
 import { startFakeNetwork, stopFakeNetworks } from "../../support/harness/fake-network.ts";
+import { until } from "../../support/harness/polling.ts";
 import { listenOnLoopback } from "../../support/harness/ports.ts";
+import { TestClock } from "../../support/harness/test-clock.ts";
 import { openClients, startFakeServer } from "./fake-server.ts";
 
 const header = { clusterId: 1n, memberId: 1n, revision: 1, raftTerm: 1 };
@@ -34,7 +36,11 @@ describe("Failover from a starting member that accepts connections but does not 
   });
 
   it("sends a write to another member in time, even if the call's timeout is no longer than the connect timeout", async () => {
-    await open({ endpoints, timeoutMs: 2_000 }).kv.put("a", "b");
+    const clock = new TestClock();
+    const write = open({ endpoints, timeoutMs: 60_000, connectTimeoutMs: 60_000 }, clock).kv.put("a", "b");
+    await until(() => waiting.length > 0);
+    clock.advance(500);
+    await write;
   });
 
   it('fails a write as "not applied" instead of sending it on an idle connection that the network has silently dropped', async () => {

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "../../../src/client/index.ts";
 import { encodeRangeResponse } from "../../../src/codec/index.ts";
 import { grpcCode } from "../../../src/lib/errors.ts";
+import { settleIo } from "../../support/harness/polling.ts";
 import { openClients, Rejection, startFakeServer, stopFakeServers } from "./fake-server.ts";
 import { put, respond, scripted, type WatchCall } from "./fake-watch.ts";
 
@@ -161,7 +161,7 @@ describe("Recovery of a client's watch", () => {
     await once(watcher, "disconnected");
     await once(watcher, "created");
     watcher.on("error", (error) => assert.fail(error));
-    await sleep(100);
+    await settleIo();
   });
 
   it("continues after reconnecting to a lagging member, even if the request that checks the cluster's revision fails once", async () => {
@@ -214,7 +214,7 @@ function startReplaced(
           return;
         }
         respond(call, 100, { created: true });
-        setTimeout(() => call.emit("error", { code: grpcCode.unavailable, details: "going down" }), 20);
+        void settleIo().then(() => call.emit("error", { code: grpcCode.unavailable, details: "going down" }));
       }),
     },
   });

@@ -1,16 +1,18 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { setTimeout as sleep } from "node:timers/promises";
 import { CompactedError, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
 import { decodeWatchRequest, type WatchRequest } from "../../../src/codec/index.ts";
 import { grpcCode } from "../../../src/lib/errors.ts";
+import { settleIo, until } from "../../support/harness/polling.ts";
 import { freePort } from "../../support/harness/ports.ts";
+import { TestClock } from "../../support/harness/test-clock.ts";
 import { openClients, startFakeServer } from "./fake-server.ts";
 import { put, respond, scripted } from "./fake-watch.ts";
 
 describe("MetaStoreClient.watch", () => {
   const openAt = openClients();
-  const open = (endpoints: string | string[]): MetaStoreClient => openAt({ endpoints });
+  const open = (endpoints: string | string[], clock?: TestClock): MetaStoreClient =>
+    openAt({ endpoints }, clock);
 
   it("multiplexes watches on one call and delivers to each only its own events", async () => {
     let calls = 0;
@@ -50,7 +52,9 @@ describe("MetaStoreClient.watch", () => {
           respond(call, 10, { created: true });
           if (callNumber === 1) {
             respond(call, 12, { events: [put("a", 11), put("a", 12)] });
-            setTimeout(() => call.emit("error", { code: grpcCode.unavailable, details: "going down" }), 20);
+            void settleIo().then(() =>
+              call.emit("error", { code: grpcCode.unavailable, details: "going down" }),
+            );
           } else respond(call, 13, { events: [put("a", 13)] });
         }),
       },
@@ -109,32 +113,36 @@ describe("MetaStoreClient.watch", () => {
   });
 
   it("switches to another member within 5 s if the connected member does not respond to the request to create the watch", async () => {
-    const stuck = await startFakeServer({ duplex: { "Watch/Watch": scripted(() => undefined) } });
+    let requests = 0;
+    const stuck = await startFakeServer({ duplex: { "Watch/Watch": scripted(() => requests++) } });
     const healthy = await startFakeServer({
       duplex: { "Watch/Watch": scripted((_, call) => respond(call, 5, { created: true })) },
     });
-    const watcher = open([stuck.endpoint, healthy.endpoint]).watch("a");
-    const startedMs = performance.now();
-    const [error] = await once(watcher, "disconnected");
+    const clock = new TestClock();
+    const watcher = open([stuck.endpoint, healthy.endpoint], clock).watch("a");
+    const disconnected = once(watcher, "disconnected");
+    await until(() => requests === 1);
+    clock.advance(4_999);
+    const [error] = await disconnected;
     assert.match(String(error), /the server did not respond to a watch creation in time/);
     assert.equal(await watcher.created, 5);
-    assert.ok(performance.now() - startedMs < 5_000);
   });
 
   it("does not time out a watch creation just because the client's own event loop was blocked", async () => {
+    const clock = new TestClock();
     let calls = 0;
     const server = await startFakeServer({
       duplex: {
         "Watch/Watch": scripted((_, call, callNumber) => {
           calls = callNumber;
-          // Block the event loop, as creating many watches can. The overdue timers then run before the
-          // response is read.
-          if (callNumber === 1) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5_500);
+          // Creating many watches can block the event loop. The overdue timers then run before the response is read.
+          clock.moveBy(5_500);
+          clock.advance(0);
           respond(call, 5, { created: true });
         }),
       },
     });
-    await open(server.endpoint).watch("a").created;
+    await open(server.endpoint, clock).watch("a").created;
     assert.equal(calls, 1);
   });
 
@@ -217,7 +225,7 @@ describe("MetaStoreClient.watch", () => {
       else watcher.cancel();
     });
     await watcher.created;
-    await sleep(50);
+    await settleIo();
     assert.equal(seen.length, 0);
     for await (const event of watcher) seen.push(`event ${event.revision}`);
     assert.deepEqual(seen, ["event 4", "progress 8", "progress 9"]);
@@ -269,12 +277,11 @@ describe("MetaStoreClient.watch", () => {
     const [first, second] = [client.watch("a"), client.watch("b")];
     await second.created;
     first.cancel();
-    await sleep(50);
+    await settleIo();
     assert.deepEqual(requests.at(-1), { case: "cancel", watchId: 0 });
     assert.equal(isCallOver, false);
     second.cancel();
-    await sleep(50);
-    assert.equal(isCallOver, true);
+    await until(() => isCallOver);
     for await (const event of second) assert.fail(`unexpected ${event.type}`);
   });
 

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { DecodeError, RequestError } from "../../../src/lib/errors.ts";
+import { cpuMsOf } from "../../support/harness/test-clock.ts";
 import { type CodecUnderTest, codecsUnderTest } from "./codecs-under-test.ts";
 import { arbitraryMessage } from "./message-model.ts";
 
@@ -58,13 +59,14 @@ describe("Decoders given malformed input", () => {
 });
 
 function decodeOrReject(codec: CodecUnderTest, bytes: Uint8Array): void {
-  const startMs = performance.now();
-  try {
-    codec.decode(bytes);
-  } catch (error) {
-    if (!(error instanceof DecodeError || error instanceof RequestError)) throw error;
-  }
-  assert.ok(performance.now() - startMs < decodeMsMax);
+  const tookMs = cpuMsOf(() => {
+    try {
+      codec.decode(bytes);
+    } catch (error) {
+      if (!(error instanceof DecodeError || error instanceof RequestError)) throw error;
+    }
+  });
+  assert.ok(tookMs < decodeMsMax, `${tookMs} ms of CPU time`);
 }
 
 function mutate(bytes: Buffer, { kind, at, byte }: Mutation): Buffer {

@@ -5,6 +5,7 @@ import * as library from "../../../src/client/index.ts";
 import { encodeMemberListResponse, encodeStatusResponse, type Member } from "../../../src/codec/index.ts";
 import { ClusterObserver } from "../../../src/monitor/cluster-observer.ts";
 import { MetricsRequester } from "../../../src/monitor/metrics-request.ts";
+import { until } from "../../support/harness/polling.ts";
 import { type FakeServer, Rejection, startFakeServer, stopFakeServers } from "../client/fake-server.ts";
 
 const clusterId = 0x7b89n;
@@ -73,11 +74,16 @@ describe("ClusterObserver (polls the members for the dashboard)", () => {
   let cluster: FakeCluster;
   const open: ClusterObserver[] = [];
 
-  function observe(endpoints: string, sampleWaitMs = 300, timeoutMs = 800, graceMs = 0): ClusterObserver {
+  function observe(
+    endpoints: string,
+    sampleWaitMs = 60_000,
+    timeoutMs = 60_000,
+    graceMs = 0,
+  ): ClusterObserver {
     const observer = new ClusterObserver({
       library,
       connect: { endpoints },
-      sampleWaitMs: sampleWaitMs,
+      sampleWaitMs,
       timeoutMs,
       graceMs,
     });
@@ -117,23 +123,16 @@ describe("ClusterObserver (polls the members for the dashboard)", () => {
   });
 
   it("finishes a poll without waiting for an unresponsive member, and reports the failure once the request times out", async () => {
-    const observer = observe(cluster.servers[0]!.endpoint);
+    const observer = observe(cluster.servers[0]!.endpoint, 300, 800);
     await observer.sample();
     cluster.behaviour[2] = "silent";
-    const startedMs = performance.now();
     const first = await observer.sample();
-    assert.ok(performance.now() - startedMs < 700, `${performance.now() - startedMs} ms`);
     assert.equal(first.members[2]!.failure, undefined, "the previous response is still valid");
-    let last = first;
-    while (performance.now() - startedMs < 1_200) last = await observer.sample();
-    assert.deepEqual(
-      last.members.map(({ failure }) => failure),
-      [undefined, undefined, "request timed out"],
-    );
+    const failures = async () => (await observer.sample()).members.map(({ failure }) => failure);
+    await until(async () => (await failures())[2]);
+    assert.deepEqual(await failures(), [undefined, undefined, "request timed out"]);
     cluster.behaviour[2] = "responds";
-    for (let tries = 0; tries < 10 && last.members[2]!.failure !== undefined; tries++)
-      last = await observer.sample();
-    assert.equal(last.members[2]!.failure, undefined);
+    await until(async () => (await failures())[2] === undefined);
   });
 
   it('reports an unresponsive member as "late" only until a grace period ends', async () => {

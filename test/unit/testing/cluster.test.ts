@@ -9,6 +9,7 @@ import {
   type TestCluster,
   type TestMember,
 } from "../../../src/testing/index.ts";
+import { until } from "../../support/harness/polling.ts";
 
 describe("The in-process test cluster (startCluster)", function () {
   this.timeout(60_000);
@@ -171,11 +172,9 @@ describe("The in-process test cluster (startCluster)", function () {
     const socket = connectTcp(Number(cluster.endpoints[0]?.split(":")[1]), "127.0.0.1");
     socket.write("GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n");
     await once(socket, "data");
-    const sinceMs = performance.now();
-    const closed = new Promise((resolve) => socket.on("error", () => {}).on("close", resolve));
+    socket.on("error", () => {}).resume();
     await cluster.dropConnections();
-    await closed;
-    assert.ok(performance.now() - sinceMs < 30_000, "only the idle timeout closed the connection");
+    await until(() => socket.closed, "the connection closes, before its idle timeout", 30_000);
     await cluster.connect().kv.put("a", "1");
     assert.equal((await watcher[Symbol.asyncIterator]().next()).value?.type, "put");
   });

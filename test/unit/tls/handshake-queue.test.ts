@@ -4,55 +4,28 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { type AddressInfo, connect, type Socket } from "node:net";
 import { buffer } from "node:stream/consumers";
-import { setTimeout as delay } from "node:timers/promises";
 import { type ConnectionOptions, connect as connectTls, createServer, type Server } from "node:tls";
-import { SystemClock, type Timer } from "../../../src/lib/clock.ts";
 import { limits } from "../../../src/lib/limits.ts";
 import { queueHandshakes } from "../../../src/tls/handshake-queue.ts";
 import { costlyChain } from "../../support/harness/costly-chain.ts";
-import { until } from "../../support/harness/polling.ts";
+import { settleIo, until } from "../../support/harness/polling.ts";
 import { listenOnLoopback } from "../../support/harness/ports.ts";
+import { TestClock } from "../../support/harness/test-clock.ts";
 import { certificate } from "./tls-fixture.ts";
 
 const tlsFile = (name: string): Buffer =>
   readFileSync(new URL(`../../support/fixtures/tls/${name}`, import.meta.url));
 
-/** A clock that runs deferred callbacks only when the test ends the event-loop iteration. */
-class ManualDeferClock extends SystemClock {
-  #deferred: (() => void)[] = [];
-  /** The time, which only the test advances. */
-  timeMs = 0;
-  readonly delaysMs: number[] = [];
-
-  override nowMs(): number {
-    return this.timeMs;
-  }
-
-  override after(delayMs: number, fn: () => void): Timer {
-    this.delaysMs.push(delayMs);
-    return super.after(delayMs, fn);
-  }
-
-  override defer(fn: () => void): void {
-    this.#deferred.push(fn);
-  }
-
-  get hasDeferred(): boolean {
-    return this.#deferred.length > 0;
-  }
-
-  endIteration(): void {
-    for (const fn of this.#deferred.splice(0)) fn();
-  }
-}
-
 describe("queueHandshakes", () => {
   const clients: Socket[] = [];
-  let clock: ManualDeferClock;
+  let clock: TestClock;
+  let deferred: (() => void)[];
   let server: Server;
 
   async function listen(idleTimeoutMs: number): Promise<void> {
-    clock = new ManualDeferClock();
+    clock = new TestClock();
+    deferred = [];
+    clock.heldCallbacks = deferred;
     const cert = tlsFile("localhost.cert.pem");
     server = queueHandshakes(
       createServer(
@@ -85,9 +58,14 @@ describe("queueHandshakes", () => {
     return { client, accepted: (await accepted)[0] };
   }
 
+  /** Runs the callbacks that have been deferred so far. */
+  function endIteration(): void {
+    for (const fn of deferred.splice(0)) fn();
+  }
+
   /** Ends event-loop iterations until `event` has happened. */
   async function runUntil<T>(event: Promise<T>): Promise<T> {
-    const timer = setInterval(() => clock.endIteration(), 1);
+    const timer = setInterval(() => endIteration(), 1);
     return await event.finally(() => clearInterval(timer));
   }
 
@@ -101,7 +79,7 @@ describe("queueHandshakes", () => {
       await once(accepted, "readable");
     }
     for (const started of [1, 2, 3, 4]) {
-      clock.endIteration();
+      endIteration();
       assert.deepEqual(
         queued.map(({ readableLength }) => readableLength === 0),
         queued.map((_, index) => index < started),
@@ -114,19 +92,21 @@ describe("queueHandshakes", () => {
     let completed = 0;
     server.on("secureConnection", () => {
       completed++;
-      clock.timeMs += 120;
+      clock.moveBy(120);
     });
     for (let count = 0; count < 2; count++) await once((await openConnection(true)).accepted, "readable");
-    clock.endIteration();
-    clock.endIteration();
+    endIteration();
+    endIteration();
     await Promise.all(clients.map((client) => once(client, "secureConnect")));
-    await until(() => clock.hasDeferred);
+    await until(() => deferred.length > 0);
     assert.equal(completed, 0);
-    clock.endIteration();
-    assert.deepEqual([completed, clock.delaysMs.at(-1)], [1, 400]);
-    clock.endIteration();
+    endIteration();
     assert.equal(completed, 1);
-    await runUntil(once(server, "secureConnection"));
+    await clock.advanceInSteps(399, 399);
+    endIteration();
+    assert.equal(completed, 1);
+    clock.advance(1);
+    await runUntil(until(() => completed === 2));
   });
 
   for (const maxVersion of ["TLSv1.2", "TLSv1.3"] as const) {
@@ -157,14 +137,14 @@ describe("queueHandshakes", () => {
     await listen(60_000);
     for (let count = 0; count < 6; count++)
       await once((await openConnection(true, costlyChain(4))).accepted, "readable");
-    for (const _ of clients) clock.endIteration();
+    for (const _ of clients) endIteration();
     await Promise.all(clients.map((client) => once(client, "secureConnect")));
     const { client } = await openConnection(true);
     const order: (number | undefined)[] = [];
     server.on("secureConnection", ({ remotePort }) => order.push(remotePort));
     while (order.length < clients.length) {
-      await delay(10);
-      clock.endIteration();
+      await settleIo();
+      endIteration();
     }
     assert.notEqual(order.at(-1), client.localPort);
   });
@@ -176,7 +156,7 @@ describe("queueHandshakes", () => {
     const { client, accepted } = await openConnection(true);
     await once(accepted, "readable");
     await once(gone.accepted.destroy(), "close");
-    clock.endIteration();
+    endIteration();
     await once(client, "secureConnect");
   });
 
@@ -184,10 +164,10 @@ describe("queueHandshakes", () => {
     await listen(20);
     const { client, accepted } = await openConnection(false);
     const closed = once(client, "close");
-    await until(() => clock.hasDeferred);
+    clock.advance(20);
     assert(!accepted.destroyed, "pending input must be read before the connection is closed");
-    clock.endIteration();
+    endIteration();
     await closed;
-    assert(!clock.hasDeferred);
+    assert(deferred.length === 0);
   });
 });

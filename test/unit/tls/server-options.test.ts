@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { connect as connectTcp } from "node:net";
-import { setTimeout as delay } from "node:timers/promises";
 import { type ConnectionOptions, connect, createServer, type Server, type TLSSocket } from "node:tls";
 import { SystemClock } from "../../../src/lib/clock.ts";
 import { type LogFields, silentLogger } from "../../../src/lib/logger.ts";
@@ -15,6 +14,7 @@ import {
   type TlsSource,
   verifiedCommonName,
 } from "../../../src/tls/index.ts";
+import { settleIo, until } from "../../support/harness/polling.ts";
 import { listenOnLoopback } from "../../support/harness/ports.ts";
 import { caFile, canRenegotiate, certificate, createCa, serialsOf, threeLevels } from "./tls-fixture.ts";
 
@@ -94,7 +94,7 @@ describe("A TLS server (secureServer)", () => {
       brief.write(Buffer.from(bytes), () => brief.destroy());
       await once(brief, "close");
     }
-    await delay(20);
+    await settleIo();
     assert.equal(rejections.length, 2);
     for (const { "remote-addr": from } of rejections) assert.match(String(from), /^127\.0\.0\.1:\d+$/);
     assert.equal(rejections[0]?.["error"], "tls: first record does not look like a TLS handshake");
@@ -215,7 +215,7 @@ describe("A TLS server (secureServer)", () => {
     source.material = { ...(await certificate("server", { issuer: newCa })), ca: Buffer.from(newCa.cert) };
     const now = await dial(newCa, await certificate("n1", { issuer: newCa }));
     await assert.rejects(dial(ca, member));
-    await delay(20);
+    await until(() => held.length > 0);
     held[0]!.write("still here");
     assert.equal(String((await once(old, "data"))[0]), "still here");
     for (const socket of [old, now, ...held]) socket.destroy();

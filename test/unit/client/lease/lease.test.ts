@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { setTimeout as sleep } from "node:timers/promises";
-import { type LeaseKeepAlive, MetaStoreError } from "../../../../src/client/index.ts";
+import { type ConnectOptions, type LeaseKeepAlive, MetaStoreError } from "../../../../src/client/index.ts";
 import {
   decodeLeaseGrantRequest,
   decodeLeaseKeepAliveRequest,
@@ -9,8 +8,11 @@ import {
   encodeLeaseGrantResponse,
   encodeLeaseKeepAliveResponse,
 } from "../../../../src/codec/index.ts";
+import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { grpcCode } from "../../../../src/lib/errors.ts";
+import { until } from "../../../support/harness/polling.ts";
 import { freePort } from "../../../support/harness/ports.ts";
+import { TestClock } from "../../../support/harness/test-clock.ts";
 import { type DuplexScript, openClients, startFakeServer } from "../fake-server.ts";
 import { uncaughtBy } from "../uncaught.ts";
 
@@ -34,59 +36,72 @@ function renewing(ttlOf: (request: number, id: bigint) => number | undefined): D
   };
 }
 
-/** Moves performance.now() ahead until the end of the test. Timers are not affected. */
-function skipTime(durationMs: number): void {
-  const now = performance.now.bind(performance);
-  performance.now = () => now() + durationMs;
+/** Returns a function that tells whether `signal` has fired. Reading `aborted` would itself check the clock. */
+function watchAbort(signal: AbortSignal): () => boolean {
+  let hasFired = false;
+  signal.addEventListener("abort", () => (hasFired = true));
+  return () => hasFired;
 }
 
 describe("The client's lease keep-alive", () => {
-  const open = openClients();
-  afterEach(() => void Reflect.deleteProperty(performance, "now"));
+  const openWith = openClients();
+  const open = (options: ConnectOptions) => openWith(options, clock);
+  let clock: TestClock;
+  beforeEach(() => {
+    clock = new TestClock();
+  });
+
+  const serve = (script: DuplexScript) => startFakeServer({ duplex: { "Lease/LeaseKeepAlive": script } });
+
+  /** Advances the clock by `durationMs`, and asserts that the signals fire in the last millisecond. */
+  function assertAbortedAfter(durationMs: number, ...signals: AbortSignal[]): void {
+    const haveFired = signals.map(watchAbort);
+    clock.advance(durationMs - 1);
+    assert.ok(!haveFired.some((hasFired) => hasFired()), "aborted too early");
+    clock.advance(1);
+    assert.ok(
+      haveFired.every((hasFired) => hasFired()),
+      "not aborted in time",
+    );
+  }
 
   it("renews every third of the TTL until it is stopped", async () => {
-    const times: number[] = [];
-    const server = await startFakeServer({
-      duplex: {
-        "Lease/LeaseKeepAlive": renewing(() => {
-          times.push(performance.now());
-          return 1;
-        }),
-      },
-    });
+    const timesMs: number[] = [];
+    const server = await serve(
+      renewing(() => {
+        timesMs.push(clock.nowMs());
+        return 3;
+      }),
+    );
     const keepAlive = open({ endpoints: server.endpoint }).leases.keepAlive(7n);
-    for (let renewal = 0; renewal < 3; renewal++) assert.deepEqual(await once(keepAlive, "renewed"), [1]);
+    assert.deepEqual(await once(keepAlive, "renewed"), [3]);
+    await clock.advanceInSteps(2_000);
     keepAlive.stop();
-    const gaps = times.slice(1).map((time, index) => time - times[index]!);
-    for (const gap of gaps) assert.ok(gap > 250 && gap < 700, `renewed after ${gap} ms`);
+    await clock.advanceInSteps(2_000);
+    assert.deepEqual(timesMs, [0, 1_000, 2_000]);
     assert.equal(keepAlive.signal.aborted, false);
   });
 
   it("aborts its signal when the server no longer has the lease", async () => {
-    const server = await startFakeServer({
-      duplex: { "Lease/LeaseKeepAlive": renewing((request) => (request === 1 ? 1 : 0)) },
-    });
+    const server = await serve(renewing((request) => (request === 1 ? 1 : 0)));
     const keepAlive = open({ endpoints: server.endpoint }).leases.keepAlive(7n);
+    await once(keepAlive, "renewed");
+    clock.advance(334);
     await once(keepAlive.signal, "abort");
     assert.ok(keepAlive.signal.reason instanceof MetaStoreError);
     assert.equal(keepAlive.signal.reason.etcdCode, "leaseNotFound");
   });
 
   it("aborts its signal when the TTL passes without a response", async () => {
-    const server = await startFakeServer({
-      duplex: { "Lease/LeaseKeepAlive": renewing((request) => (request === 1 ? 1 : undefined)) },
-    });
+    const server = await serve(renewing((request) => (request === 1 ? 1 : undefined)));
     const keepAlive = open({ endpoints: server.endpoint }).leases.keepAlive(7n);
     await once(keepAlive, "renewed");
-    const renewed = performance.now();
-    await once(keepAlive.signal, "abort");
-    const waited = performance.now() - renewed;
-    assert.ok(waited > 800 && waited < 1_300, `lost after ${waited} ms`);
+    assertAbortedAfter(1_000, keepAlive.signal);
   });
 
   it("continues on another endpoint when its connection breaks", async () => {
-    const first = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 2) } });
-    const second = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 3) } });
+    const first = await serve(renewing(() => 2));
+    const second = await serve(renewing(() => 3));
     const keepAlive = open({ endpoints: [first.endpoint, second.endpoint] }).leases.keepAlive(7n);
     assert.deepEqual(await once(keepAlive, "renewed"), [2]);
     first.kill();
@@ -132,9 +147,7 @@ describe("The client's lease keep-alive", () => {
   });
 
   it("keepAliveOnce returns the TTL, or fails with leaseNotFound or the connection error", async () => {
-    const server = await startFakeServer({
-      duplex: { "Lease/LeaseKeepAlive": renewing((_request, id) => (id === 7n ? 30 : 0)) },
-    });
+    const server = await serve(renewing((_request, id) => (id === 7n ? 30 : 0)));
     const client = open({ endpoints: server.endpoint });
     assert.equal(await client.leases.keepAliveOnce(7n), 30);
     await assert.rejects(client.leases.keepAliveOnce(8n), { etcdCode: "leaseNotFound" });
@@ -158,13 +171,10 @@ describe("The client's lease keep-alive", () => {
       duplex: { "Lease/LeaseKeepAlive": renewing(() => undefined) },
     });
     const { leases } = open({ endpoints: server.endpoint });
-    const startedMs = performance.now();
     const short = leases.keepAlive((await leases.grant(1)).id);
     const long = leases.keepAlive((await leases.grant(60)).id);
-    await once(short.signal, "abort");
-    const tookMs = performance.now() - startedMs;
-    assert.ok(tookMs > 900 && tookMs < 1_200, `lost after ${tookMs} ms`);
-    await sleep(6_500);
+    assertAbortedAfter(1_000, short.signal);
+    clock.advance(6_500);
     assert.equal(long.signal.aborted, false);
   });
 
@@ -175,7 +185,7 @@ describe("The client's lease keep-alive", () => {
     });
     const { leases } = open({ endpoints: server.endpoint, timeoutMs: 600_000, connectTimeoutMs: 600_000 });
     const granted = leases.grant(60);
-    skipTime(61_000);
+    clock.moveBy(61_000);
     assert.equal(leases.keepAlive((await granted).id).signal.aborted, false);
   });
 
@@ -184,7 +194,7 @@ describe("The client's lease keep-alive", () => {
     const server = await startFakeServer({
       unary: {
         "Lease/LeaseGrant": () => {
-          skipTime(40_000);
+          clock.moveBy(40_000);
           return encodeLeaseGrantResponse({ header, id: 7n, ttl: 60, error: "" });
         },
       },
@@ -195,7 +205,7 @@ describe("The client's lease keep-alive", () => {
     assert.equal(renewals, 0);
     const { signal } = leases.keepAlive(id);
     assert.equal(signal.aborted, false);
-    skipTime(20_000);
+    clock.moveBy(20_000);
     assert.equal(signal.aborted, true);
   });
 
@@ -209,7 +219,7 @@ describe("The client's lease keep-alive", () => {
     });
     const { leases } = open({ endpoints: server.endpoint });
     for (const id of [1n, 2n]) await leases.grant(1, { id });
-    await sleep(1_050);
+    clock.advance(1_000);
     assert.equal(leases.keepAlive(1n).signal.aborted, true);
     const renewedByOthers = leases.keepAlive(2n);
     await once(renewedByOthers, "renewed");
@@ -217,80 +227,72 @@ describe("The client's lease keep-alive", () => {
   });
 
   it("reports its AbortSignal as aborted once the lease's TTL has passed, even if the event loop is blocked", async () => {
-    const server = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 1) } });
+    const server = await serve(renewing(() => 1));
     const client = open({ endpoints: server.endpoint });
     const [asked, thrower] = [client.leases.keepAlive(7n), client.leases.keepAlive(8n)];
     const { signal } = asked;
     await once(thrower, "renewed");
     assert.equal(signal.aborted, false);
     thrower.signal.throwIfAborted();
-    for (const endMs = performance.now() + 1_100; performance.now() < endMs; );
+    clock.moveBy(1_000);
     assert.equal(signal.aborted, true);
     assert.throws(() => thrower.signal.throwIfAborted(), MetaStoreError);
     await assert.rejects(client.kv.put("a", "1", { signal }), { outcome: "not-applied" });
   });
 
   it("measures the TTL from the time it sent the last renewal that the server confirmed", async () => {
-    let asked = 0;
-    const server = await startFakeServer({
-      duplex: {
-        "Lease/LeaseKeepAlive": (call) => {
-          call.on("error", () => undefined);
-          call.on("data", (bytes: Buffer) => {
-            const { id } = decodeLeaseKeepAliveRequest(bytes);
-            asked += 1;
-            if (asked > 1) return;
-            setTimeout(() => call.write(encodeLeaseKeepAliveResponse({ header, id, ttl: 2 })), 1_000);
-          });
-        },
-      },
+    const respond = createDeferred<() => void>();
+    const server = await serve((call) => {
+      call.on("error", () => undefined);
+      call.once("data", () =>
+        respond.resolve(() => call.write(encodeLeaseKeepAliveResponse({ header, id: 7n, ttl: 2 }))),
+      );
     });
     const { leases } = open({ endpoints: server.endpoint });
     const keepAlive = leases.keepAlive(7n);
-    const startedMs = performance.now();
-    await sleep(900);
-    const once7 = leases.keepAliveOnce(7n);
-    await once(keepAlive.signal, "abort");
-    const tookMs = performance.now() - startedMs;
-    assert.ok(tookMs > 1_900 && tookMs < 2_300, `lost after ${tookMs} ms`);
-    assert.equal(await once7, 2);
+    const respondNow = await respond.promise;
+    clock.advance(900);
+    const renewal = leases.keepAliveOnce(7n);
+    clock.advance(100);
+    respondNow();
+    assert.equal(await renewal, 2);
+    assertAbortedAfter(1_000, keepAlive.signal);
   });
 
   it("sends another renewal if one gets no response", async () => {
-    const server = await startFakeServer({
-      duplex: { "Lease/LeaseKeepAlive": renewing((request) => (request === 2 ? undefined : 1)) },
-    });
+    const server = await serve(renewing((request) => (request === 2 ? undefined : 1)));
     const keepAlive = open({ endpoints: server.endpoint }).leases.keepAlive(7n);
-    await sleep(1_500);
+    await once(keepAlive, "renewed");
+    await clock.advanceInSteps(1_500);
     assert.equal(keepAlive.signal.aborted, false);
   });
 
-  it("survives a server restart that completes before the lease expires", async function () {
-    this.timeout(15_000);
+  it("survives a server restart that completes before the lease expires", async () => {
     const scripts = { duplex: { "Lease/LeaseKeepAlive": renewing(() => 5) } };
     const server = await startFakeServer(scripts);
-    const keepAlive = open({ endpoints: server.endpoint }).leases.keepAlive(7n);
+    const events: string[] = [];
+    const client = open({ endpoints: server.endpoint, onEvent: ({ type }) => events.push(type) });
+    const keepAlive = client.leases.keepAlive(7n);
     await once(keepAlive, "renewed");
-    const { random } = Math;
-    // Force the longest possible delay between attempts.
-    Math.random = () => 0.999;
-    try {
-      server.kill();
-      await sleep(3_300);
-      await startFakeServer(scripts, server.port);
-      await once(keepAlive, "renewed", { signal: keepAlive.signal });
-    } finally {
-      Math.random = random;
+    server.kill();
+    await once(keepAlive, "disconnected");
+    // However often it has failed, the client tries again within 500 ms.
+    while (clock.nowMs() < 4_000) {
+      clock.advance(500);
+      await once(keepAlive, "disconnected");
     }
+    await startFakeServer(scripts, server.port);
+    await until(() => events.at(-1) === "connected");
+    clock.advance(500);
+    await once(keepAlive, "renewed", { signal: keepAlive.signal });
   });
 
   it("renews through another member in time if its own member stops responding", async () => {
-    const silent = await startFakeServer({
-      duplex: { "Lease/LeaseKeepAlive": renewing((request) => (request === 1 ? 2 : undefined)) },
-    });
-    const other = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 3) } });
+    const silent = await serve(renewing((request) => (request === 1 ? 2 : undefined)));
+    const other = await serve(renewing(() => 3));
     const keepAlive = open({ endpoints: [silent.endpoint, other.endpoint] }).leases.keepAlive(7n);
     assert.deepEqual(await once(keepAlive, "renewed"), [2]);
+    clock.advance(1_334);
     assert.deepEqual(await once(keepAlive, "renewed"), [3]);
   });
 
@@ -300,7 +302,7 @@ describe("The client's lease keep-alive", () => {
       call.on("error", () => undefined);
       call.on("data", (bytes: Buffer) => {
         const { id } = decodeLeaseKeepAliveRequest(bytes);
-        setTimeout(() => call.write(encodeLeaseKeepAliveResponse({ header, id, ttl: 2 })), lateMs);
+        clock.after(lateMs, () => call.write(encodeLeaseKeepAliveResponse({ header, id, ttl: 2 })));
       });
     };
     const start = () => startFakeServer({ duplex: { "Lease/LeaseKeepAlive": late } });
@@ -308,7 +310,7 @@ describe("The client's lease keep-alive", () => {
     const keepAlive = open({ endpoints }).leases.keepAlive(7n);
     await once(keepAlive, "renewed");
     lateMs = 900;
-    await sleep(6_000);
+    await clock.advanceInSteps(6_000);
     assert.equal(keepAlive.signal.aborted, false);
   });
 
@@ -327,20 +329,22 @@ describe("The client's lease keep-alive", () => {
     keepAlives[1]!.stop();
     client.destroy();
     assert.deepEqual([stopped!.aborted, closed!.aborted], [false, false]);
-    await Promise.all([once(stopped!, "abort"), once(closed!, "abort")]);
+    assertAbortedAfter(1_000, stopped!, closed!);
   });
 
   it("does not abort its signal after stop() while another keep-alive renews the lease", async () => {
-    const server = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 1) } });
+    const server = await serve(renewing(() => 1));
     const { leases } = open({ endpoints: server.endpoint });
     const [stopped, other] = [leases.keepAlive(7n), leases.keepAlive(7n)];
     const { signal } = stopped;
     await once(other, "renewed");
     stopped.stop();
-    await sleep(1_500);
+    await clock.advanceInSteps(1_500);
     assert.equal(signal.aborted, false);
     other.stop();
-    await once(signal, "abort");
+    const hasFired = watchAbort(signal);
+    clock.advance(1_000);
+    assert.ok(hasFired());
   });
 
   it("aborts its AbortSignal when the lease is revoked, even if the signal is first accessed after stop()", async () => {
@@ -353,14 +357,14 @@ describe("The client's lease keep-alive", () => {
     await once(other!, "renewed");
     first!.stop();
     second!.stop();
-    await sleep(1_500);
+    await clock.advanceInSteps(1_500);
     assert.equal(first!.signal.aborted, false);
     await leases.revoke(7n);
     assert.deepEqual([first!.signal.aborted, second!.signal.aborted], [true, true]);
   });
 
   it("keeps renewing its lease if an event listener on another lease's keep-alive throws", async () => {
-    const server = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 1) } });
+    const server = await serve(renewing(() => 1));
     const { leases } = open({ endpoints: server.endpoint });
     const uncaught = await uncaughtBy(async () => {
       leases.keepAlive(7n).once("renewed", () => {
@@ -368,6 +372,7 @@ describe("The client's lease keep-alive", () => {
       });
       const other = leases.keepAlive(8n);
       await once(other, "renewed");
+      clock.advance(334);
       await once(other, "renewed");
     });
     assert.deepEqual(uncaught.map(String), ["Error: a bug in a listener"]);

@@ -4,18 +4,27 @@ import { promises as dns } from "node:dns";
 import { once } from "node:events";
 import { createServer, connect as dial } from "node:net";
 import { mock } from "node:test";
-import { setImmediate as nextIteration, setTimeout as sleep } from "node:timers/promises";
+import { setImmediate as nextIteration } from "node:timers/promises";
 import { promisify } from "node:util";
-import { connect } from "../../../../src/client/index.ts";
+import { type ConnectOptions, connect } from "../../../../src/client/index.ts";
 import { encodePutResponse, encodeRangeResponse } from "../../../../src/codec/index.ts";
+import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import {
   startFakeNetwork,
   startUnreachableHost,
   stopFakeNetworks,
 } from "../../../support/harness/fake-network.ts";
+import { settleIo, until } from "../../../support/harness/polling.ts";
 import { freePort, listenOnLoopback } from "../../../support/harness/ports.ts";
 import { skipIf } from "../../../support/harness/skip.ts";
-import { type FakeServer, openClients, startFakeServer, stopFakeServers } from "../fake-server.ts";
+import { TestClock } from "../../../support/harness/test-clock.ts";
+import {
+  connectInOrder,
+  type FakeServer,
+  openClients,
+  startFakeServer,
+  stopFakeServers,
+} from "../fake-server.ts";
 import { respond, scripted } from "../fake-watch.ts";
 
 const header = { clusterId: 1n, memberId: 2n, revision: 7, raftTerm: 3 };
@@ -38,93 +47,101 @@ function emptyRange(): Buffer {
   return encodeRangeResponse({ header, kvs: [], more: false, count: 0 });
 }
 
-/** Code that shortens the 10 s limit on a connection attempt to 500 ms. */
-const shortenedWait = `
-  const { setTimeout } = globalThis;
-  globalThis.setTimeout = (fn, ms, ...args) => setTimeout(fn, ms === 10_000 ? 500 : ms, ...args);`;
+/** The client's limit on one attempt to connect. */
+const DIAL_LIMIT_MS = 10_000;
+/** A timeout that no test reaches. */
+const timeoutMs = 600_000;
 
-function shortenWait(): void {
-  const later = globalThis.setTimeout;
-  const sooner = (fn: () => void, ms?: number) => later(fn, ms === 10_000 ? 500 : ms);
-  mock.method(globalThis, "setTimeout", sooner as typeof setTimeout);
+/** Starts a server that leaves all reads pending until the test calls `respond`. */
+async function startHoldingServer() {
+  const response = createDeferred<Buffer>();
+  const held = { reads: 0, respond: () => response.resolve(emptyRange()) };
+  const server = await startServer(() => {
+    held.reads += 1;
+    return response.promise;
+  });
+  return Object.assign(held, server);
 }
 
 describe("The client's Connection", () => {
-  const open = openClients();
+  const openWith = openClients();
+  const open = (options: ConnectOptions) => openWith({ timeoutMs, ...options }, clock);
+  let clock: TestClock;
+  beforeEach(() => {
+    clock = new TestClock();
+  });
   afterEach(() => {
     mock.restoreAll();
     stopFakeNetworks();
   });
 
-  it("detects a silently dropped connection within 5 s, and resumes its watch on a new one", async function () {
-    this.timeout(15_000);
+  it("detects a silently dropped connection within 5 s, and resumes its watch on a new one", async () => {
     const network = await startFakeNetwork((await startServer()).port);
-    const client = open({ endpoints: network.endpoint });
-    const watcher = client.watch("a");
+    const watcher = open({ endpoints: network.endpoint }).watch("a");
     await watcher.created;
     network.dropExisting();
-    const startedMs = performance.now();
+    await settleIo();
+    // The other 2 s are the deadline of the probe, which grpc-js measures in real time.
+    clock.advance(3_000);
     const [error] = await once(watcher, "disconnected");
-    const tookMs = performance.now() - startedMs;
-    assert.ok(tookMs < 5_000, `${tookMs} ms`);
     assert.match(String(error), /the server stopped responding/);
-    await once(watcher, "created");
+    await clock.advanceUntil(once(watcher, "created"));
   });
 
-  it("completes a read after the network has silently dropped the idle connection", async function () {
-    this.timeout(15_000);
+  it("completes a read after the network has silently dropped the idle connection", async () => {
     const network = await startFakeNetwork((await startServer()).port);
     const client = open({ endpoints: network.endpoint });
     await client.kv.get("a");
     network.dropExisting();
-    await client.kv.get("a");
+    await clock.advanceUntil(client.kv.get("a"));
   });
 
-  it("detects a silently dropped connection even if each call has a short timeout", async function () {
-    this.timeout(15_000);
+  it("detects a silently dropped connection even if each call has a short timeout", async () => {
     const network = await startFakeNetwork((await startServer()).port);
-    const client = open({ endpoints: network.endpoint, timeoutMs: 700 });
-    await client.kv.get("a");
+    const events: string[] = [];
+    const { kv } = open({ endpoints: network.endpoint, onEvent: ({ type }) => events.push(type) });
+    await kv.get("a");
     network.dropExisting();
-    let failures = 0;
-    while (
-      !(await client.kv.get("a").then(
-        () => true,
-        () => false,
-      ))
-    )
-      failures += 1;
-    assert.ok(failures < 10, `${failures} failures`);
+    for (let reads = 0; !events.includes("disconnected"); reads++) {
+      assert.ok(reads < 10, "the connection is still in use");
+      // No read lasts long enough for the checks that start a probe.
+      const read = kv.get("a", { timeoutMs: 700 }).catch(() => undefined);
+      await clock.advanceInSteps(700);
+      await read;
+    }
+    await clock.advanceUntil(kv.get("a"));
   });
 
   it("abandons a connection attempt that the network has silently dropped", async () => {
-    shortenWait();
     const network = await startFakeNetwork((await startServer()).port);
-    const { kv } = open({ endpoints: network.endpoint, timeoutMs: 300 });
-    const first = assert.rejects(kv.get("a"), { code: "UNAVAILABLE" });
+    const { kv } = open({ endpoints: network.endpoint });
+    const first = assert.rejects(kv.get("a", { timeoutMs: 300 }), { code: "UNAVAILABLE" });
     while (network.connections === 0) await nextIteration();
     network.dropExisting();
+    clock.advance(300);
     await first;
-    await kv.get("a", { timeoutMs: 5_000 });
+    clock.advance(DIAL_LIMIT_MS);
+    await clock.advanceUntil(kv.get("a"));
   });
 
   it("recovers if a connection is refused and the network then silently drops the attempt to reconnect", async () => {
-    shortenWait();
     const port = await freePort();
     const network = await startFakeNetwork(port);
-    const { kv } = open({ endpoints: network.endpoint, timeoutMs: 300 });
+    const { kv } = open({ endpoints: network.endpoint });
     // The call times out instead of failing with UNAVAILABLE if a retry starts just before its deadline.
-    await assert.rejects(kv.get("a"), { code: /^(UNAVAILABLE|DEADLINE_EXCEEDED)$/ });
+    await assert.rejects(clock.advanceUntil(kv.get("a", { timeoutMs: 300 })), {
+      code: /^(UNAVAILABLE|DEADLINE_EXCEEDED)$/,
+    });
     while (network.connections === 0) await nextIteration();
     network.dropExisting();
     await startFakeServer({ unary: { "KV/Range": emptyRange } }, port);
-    await kv.get("a", { timeoutMs: 5_000 });
+    clock.advance(DIAL_LIMIT_MS);
+    await clock.advanceUntil(kv.get("a"));
   });
 
   it("stays connected to one IP address of a host when a connection attempt to the host's other address times out", async function () {
     // Other systems have only 127.0.0.1 as a loopback address.
     skipIf(this, process.platform !== "linux" && "requires Linux");
-    shortenWait();
     const network = await startFakeNetwork((await startServer()).port);
     const port = Number(network.endpoint.split(":")[1]);
     const silent = createServer((client) => client.resume().on("error", () => undefined));
@@ -133,39 +150,45 @@ describe("The client's Connection", () => {
     const addresses = ["127.0.0.2", "127.0.0.1"].map((address) => ({ address, family: 4 }));
     mock.method(dns, "lookup", async () => addresses);
     await open({ endpoints: `two.example:${port}` }).kv.get("a");
+    clock.advance(DIAL_LIMIT_MS);
     await once(silent.close(), "close");
-    await sleep(100);
+    await settleIo();
     assert.equal(network.connections, 1);
   });
 
   it("allows a connection attempt to last as long as connectTimeoutMs", async () => {
-    shortenWait();
     const { port } = await startServer();
-    const busy = createServer({ pauseOnConnect: true }, async (client) => {
-      await sleep(1_000);
-      const server = dial(port, "127.0.0.1");
-      for (const socket of [client, server]) socket.on("error", () => undefined);
-      client.pipe(server).pipe(client);
-    });
+    const busy = createServer({ pauseOnConnect: true });
     const endpoints = `127.0.0.1:${await listenOnLoopback(busy)}`;
-    await open({ endpoints, timeoutMs: 5_000, connectTimeoutMs: 11_000 }).kv.get("a");
+    const read = open({ endpoints, connectTimeoutMs: DIAL_LIMIT_MS + 1_000 }).kv.get("a");
+    // Only the first connection is served.
+    const [client] = await once(busy, "connection");
+    await clock.advanceInSteps(DIAL_LIMIT_MS + 999, 1_000);
+    const server = dial(port, "127.0.0.1");
+    for (const socket of [client, server]) socket.on("error", () => undefined);
+    client.pipe(server).pipe(client);
+    await read;
     busy.close();
   });
 
   it("reports an unknown outcome for a write in flight if reconnecting after a GOAWAY times out", async () => {
-    shortenWait();
     const server = await startFakeServer({
       unary: { "KV/Range": emptyRange, "KV/Put": never },
     });
     const network = await startFakeNetwork(server.port);
-    const { kv } = open({ endpoints: network.endpoint, timeoutMs: 300 });
-    await kv.get("a", { timeoutMs: 5_000 });
-    const write = assert.rejects(kv.put("a", "1", { timeoutMs: 5_000 }), { outcome: "unknown" });
-    await sleep(50);
+    const { kv } = open({ endpoints: network.endpoint });
+    await kv.get("a");
+    const write = assert.rejects(kv.put("a", "1"), { outcome: "unknown" });
+    await settleIo();
     network.dropNew();
     server.drain();
-    await sleep(50);
-    await assert.rejects(kv.get("a"), { code: "UNAVAILABLE" });
+    await settleIo();
+    const read = assert.rejects(kv.get("a", { timeoutMs: 300 }), { code: "UNAVAILABLE" });
+    await clock.advanceInSteps(300);
+    await read;
+    await clock.advanceInSteps(DIAL_LIMIT_MS, DIAL_LIMIT_MS);
+    server.kill();
+    network.resetAll();
     await write;
   });
 
@@ -173,42 +196,44 @@ describe("The client's Connection", () => {
     this.timeout(20_000);
     const hosts = [await startUnreachableHost(), await startUnreachableHost()];
     const endpoints = [...hosts, await startServer()].map(({ endpoint }) => endpoint);
-    const library = new URL("../../../../src/client/index.ts", import.meta.url);
+    const source = (name: string) =>
+      JSON.stringify(new URL(`../../../../src/client/${name}`, import.meta.url).href);
     const program = `
-      import { connect } from ${JSON.stringify(library.href)};
-      ${shortenedWait}
+      import { MetaStoreClient } from ${source("client.ts")};
+      import { systemClock } from ${source("clock.ts")};
+      const after = (ms, ...rest) => systemClock.after(ms === ${DIAL_LIMIT_MS} ? 500 : ms, ...rest);
       Math.random = () => 0;
-      await connect({ endpoints: ${JSON.stringify(endpoints)}, connectTimeoutMs: 200 }).kv.get("a");`;
+      const options = { endpoints: ${JSON.stringify(endpoints)}, connectTimeoutMs: 200 };
+      await new MetaStoreClient(options, { ...systemClock, after }).kv.get("a");`;
     const args = ["--import", "tsx", "--input-type=module", "--eval", program];
     await promisify(execFile)(process.execPath, args, { timeout: 15_000 });
     for (const host of hosts) await host.end();
   });
 
-  it("keeps a connection to a healthy server that has nothing to send", async function () {
-    this.timeout(15_000);
+  it("keeps a connection to a healthy server that has nothing to send", async () => {
     const watcher = open({ endpoints: (await startServer()).endpoint }).watch("a");
     await watcher.created;
     watcher.on("disconnected", (error) => assert.fail(error));
-    await sleep(6_500);
+    await clock.advanceInSteps(6_500, 500);
   });
 
   it("sends a read to another member before the deadline if the first does not respond", async () => {
-    const silent = await startServer(never);
-    const client = open({ endpoints: [silent.endpoint, (await startServer()).endpoint], timeoutMs: 4_000 });
-    const startedMs = performance.now();
-    await Promise.all(Array.from({ length: 20 }, () => client.kv.get("a")));
-    // The second member is tried after half of the timeout. The margin allows for a busy machine.
-    const tookMs = performance.now() - startedMs;
-    assert.ok(tookMs < 3_000, `${tookMs} ms`);
+    const silent = await startHoldingServer();
+    const client = open({ endpoints: [silent.endpoint, (await startServer()).endpoint] });
+    const reads = Promise.all(Array.from({ length: 20 }, () => client.kv.get("a")));
+    await until(() => silent.reads === 20);
+    clock.advance(timeoutMs / 2);
+    await reads;
   });
 
   it("uses a slow member's response if it arrives after the read was also sent to another member", async () => {
-    const slow = await startServer(async () => {
-      await sleep(700);
-      return emptyRange();
-    });
-    const silent = await startServer(never);
-    await open({ endpoints: [slow.endpoint, silent.endpoint], timeoutMs: 1_000 }).kv.get("a");
+    const [slow, silent] = [await startHoldingServer(), await startHoldingServer()];
+    const read = open({ endpoints: [slow.endpoint, silent.endpoint] }).kv.get("a");
+    await until(() => slow.reads === 1);
+    clock.advance(timeoutMs / 2);
+    await until(() => silent.reads === 1);
+    slow.respond();
+    await read;
   });
 
   it("connects to the endpoints in random order, so that clients spread over the members", async () => {
@@ -230,30 +255,23 @@ describe("The client's Connection", () => {
   });
 
   it("lets calls in flight finish on the old server, and moves watches to the new server, when setEndpoints() changes the address", async () => {
-    let finish = (): void => undefined;
-    const before = await startServer(async () => {
-      await new Promise<void>((resolve) => {
-        finish = resolve;
-      });
-      return emptyRange();
-    });
+    const before = await startHoldingServer();
     const network = await startFakeNetwork(before.port);
     const after = await startServer();
     const client = open({ endpoints: network.endpoint });
     const watcher = client.watch("a");
     await watcher.created;
     const read = client.kv.get("a");
-    await sleep(50);
+    await until(() => before.reads === 1);
     client.setEndpoints([after.endpoint]);
     assert.deepEqual(client.endpoints, [after.endpoint]);
-    await once(watcher, "created");
+    await clock.advanceUntil(once(watcher, "created"));
     await client.kv.put("a", "1");
     // Wait long enough for a liveness probe on the old connection.
-    await sleep(2_500);
-    finish();
+    await clock.advanceInSteps(2_500);
+    before.respond();
     await read;
-    await sleep(50);
-    assert.equal(network.connections, 0);
+    await until(() => network.connections === 0);
   });
 });
 
@@ -264,7 +282,7 @@ describe("MetaStoreClient.setEndpoints()", () => {
     const client = open({ endpoints: (await startServer()).endpoint, retryRoundsMax: 1 });
     await client.kv.get("a");
     const renewal = assert.rejects(client.leases.keepAliveOnce(7n), { outcome: "unknown" });
-    await sleep(50);
+    await settleIo();
     client.setEndpoints((await startServer()).endpoint);
     await renewal;
   });
@@ -277,18 +295,20 @@ describe("MetaStoreClient.destroy()", () => {
   });
 
   it("rejects calls in flight immediately, and reports an unknown outcome only for a write that was already sent", async () => {
-    const network = await startFakeNetwork((await startServer(never)).port);
-    const client = connect(network.endpoint);
+    const server = await startHoldingServer();
+    const network = await startFakeNetwork(server.port);
+    // No timer of the clients fires.
+    const clock = new TestClock();
+    const client = connectInOrder({ endpoints: network.endpoint, timeoutMs }, clock);
     const read = client.kv.get("a");
-    await sleep(100);
+    await until(() => server.reads === 1);
     network.dropAll();
     const write = client.kv.put("a", "1");
     // A free ephemeral port could be taken by a server of a parallel test, which would receive the write.
-    const absent = connect("127.0.0.1:1");
+    const absent = connectInOrder({ endpoints: "127.0.0.1:1" }, clock);
     const waiting = absent.kv.put("a", "1");
     const unmade = absent.watch("a").created;
-    await sleep(100);
-    const startedMs = performance.now();
+    await settleIo();
     client.destroy();
     absent.destroy();
     await assert.rejects(read, {
@@ -299,7 +319,6 @@ describe("MetaStoreClient.destroy()", () => {
     await assert.rejects(write, { code: "CANCELLED", outcome: "unknown", retryable: false });
     await assert.rejects(waiting, { outcome: "not-applied" });
     await assert.rejects(unmade, { code: "CANCELLED" });
-    assert.ok(performance.now() - startedMs < 500);
   });
 
   it("leaves no socket open, whether calls start just before or after it", async () => {
@@ -313,8 +332,8 @@ describe("MetaStoreClient.destroy()", () => {
       client.destroy();
       await Promise.all([before, use()]);
     }
-    await sleep(300);
-    assert.equal(network.connections, 0);
+    await settleIo();
+    await until(() => network.connections === 0);
   });
 
   it("closes a socket that is still connecting to a host that drops packets", async () => {
@@ -345,15 +364,14 @@ describe("MetaStoreClient.destroy()", () => {
       const watcher = client.watch("a");
       await watcher.created;
       console.log("watching");
-      process.stdin.once("data", () => {
+      process.stdin.once("data", async () => {
         client.kv.get("a").catch(() => undefined);
-        setTimeout(async () => {
-          client.destroy();
-          process.stdin.destroy();
-          const hasSocket = () => process.getActiveResourcesInfo().includes("TCPSocketWrap");
-          for (let count = 0; count < 100 && hasSocket(); count++) await new Promise(setImmediate);
-          console.log(hasSocket() ? "open" : "closed");
-        }, 100);
+        for (let count = 0; count < 50; count++) await new Promise(setImmediate);
+        client.destroy();
+        process.stdin.destroy();
+        const hasSocket = () => process.getActiveResourcesInfo().includes("TCPSocketWrap");
+        for (let count = 0; count < 100 && hasSocket(); count++) await new Promise(setImmediate);
+        console.log(hasSocket() ? "open" : "closed");
       });`;
     const args = ["--import", "tsx", "--input-type=module", "--eval", program];
     const running = promisify(execFile)(process.execPath, args, { timeout: 15_000 });

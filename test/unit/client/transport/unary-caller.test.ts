@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
-import { setTimeout as sleep } from "node:timers/promises";
-import { MetaStoreError } from "../../../../src/client/index.ts";
+import { type CallOptions, MetaStoreError } from "../../../../src/client/index.ts";
 import {
   decodePutRequest,
   encodePutResponse,
@@ -9,12 +8,15 @@ import {
 } from "../../../../src/codec/index.ts";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { grpcCode } from "../../../../src/lib/errors.ts";
+import { isBlocked, settleIo, until } from "../../../support/harness/polling.ts";
 import { freePort } from "../../../support/harness/ports.ts";
-import { openClients, Rejection, startFakeServer } from "../fake-server.ts";
+import { TestClock } from "../../../support/harness/test-clock.ts";
+import { openClients, Rejection, startFakeServer, type UnaryScript } from "../fake-server.ts";
 import { respond, scripted } from "../fake-watch.ts";
 
 const header = { clusterId: 1n, memberId: 2n, revision: 7, raftTerm: 3 };
 const emptyRange = encodeRangeResponse({ header, kvs: [], more: false, count: 0 });
+const never = (): Promise<Buffer> => new Promise(() => undefined);
 const putDone = encodePutResponse({ header, prevKv: undefined });
 
 describe("UnaryCaller (the client's unary RPCs)", () => {
@@ -92,13 +94,13 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
     const endpoints: string[] = [];
     for (let i = 0; i < 2; i++)
       endpoints.push((await startFakeServer({ unary: { "KV/Range": reject } })).endpoint);
-    const client = open({ endpoints, timeoutMs: 1_000 });
+    const client = open({ endpoints });
     await client.kv.get("a");
   });
 
   it("keeps waiting for a slow member to answer a read if a parallel attempt on another member fails", async () => {
-    let respondNow = (): void => undefined;
-    let onRejection = (): void => respondNow();
+    let respondNow: (() => void) | undefined;
+    let onRejection = (): void => respondNow?.();
     const slow = await startFakeServer({
       unary: {
         "KV/Range": () =>
@@ -110,16 +112,24 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
     const down = await startFakeServer({
       unary: {
         "KV/Range": () => {
-          setTimeout(() => onRejection(), 50);
+          void settleIo().then(() => onRejection());
           throw new Rejection(grpcCode.unavailable, "going down");
         },
       },
     });
-    const both = { endpoints: [slow.endpoint, down.endpoint], timeoutMs: 1_000, retryRoundsMax: 1 };
-    await open(both).kv.get("a");
+    const both = { endpoints: [slow.endpoint, down.endpoint], timeoutMs: 60_000, retryRoundsMax: 1 };
+    const readFromBoth = async (options: CallOptions = {}) => {
+      const clock = new TestClock();
+      respondNow = undefined;
+      const read = open(both, clock).kv.get("a", options);
+      await until(() => respondNow);
+      clock.advance(30_000);
+      return read;
+    };
+    await readFromBoth();
     const abort = new AbortController();
     onRejection = () => abort.abort(new Error("the user has left"));
-    await assert.rejects(open(both).kv.get("a", { signal: abort.signal }), { code: "CANCELLED" });
+    await assert.rejects(readFromBoth({ signal: abort.signal }), { code: "CANCELLED" });
   });
 
   it("does not retry a write that timed out on the server, and reports its outcome as unknown", async () => {
@@ -151,10 +161,9 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
   it("reports an unknown outcome if the server dies during a write", async () => {
     const server = await startFakeServer({
       unary: {
-        "KV/Put": async () => {
+        "KV/Put": () => {
           server.kill();
-          await sleep(1_000);
-          return putDone;
+          return never();
         },
       },
     });
@@ -205,16 +214,17 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
   });
 
   it("times out if the server accepts a call and never responds", async () => {
-    const server = await startFakeServer({
-      unary: { "KV/Range": () => new Promise<Buffer>(() => undefined) },
-    });
-    const started = performance.now();
-    await assert.rejects(open({ endpoints: server.endpoint, timeoutMs: 200 }).kv.get("a"), {
+    const server = await startFakeServer({ unary: { "KV/Range": never, "KV/Put": () => putDone } });
+    const clock = new TestClock();
+    const { kv } = open({ endpoints: server.endpoint }, clock);
+    await kv.put("a", "1");
+    const read = assert.rejects(kv.get("a", { timeoutMs: 200 }), {
       code: "DEADLINE_EXCEEDED",
       message: "the server did not respond before the deadline",
       outcome: "not-applied",
     });
-    assert.ok(performance.now() - started < 1_000);
+    await clock.advanceInSteps(200);
+    await read;
   });
 
   it("times out on schedule even if the wall clock is set back", async () => {
@@ -222,15 +232,13 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
     const server = await startFakeServer({
       unary: {
         "KV/Range": () => {
-          Date.now = () => now() - 30_000;
+          Date.now = () => now() - 3_600_000;
           throw new Rejection(grpcCode.unavailable, "etcdserver: no leader");
         },
       },
     });
-    const reading = open({ endpoints: server.endpoint, timeoutMs: 200 }).kv.get("a");
-    const late = sleep(2_000, "late", { ref: false });
     try {
-      assert.equal(await Promise.race([reading.catch(() => "in time"), late]), "in time");
+      await assert.rejects(open({ endpoints: server.endpoint, timeoutMs: 200 }).kv.get("a"));
     } finally {
       Date.now = now;
     }
@@ -259,9 +267,14 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
 
   it("reaches a server that starts while the call is being retried", async () => {
     const port = await freePort();
-    const client = open({ endpoints: `127.0.0.1:${port}` });
+    const events: unknown[] = [];
+    const client = open({
+      endpoints: `127.0.0.1:${port}`,
+      timeoutMs: 60_000,
+      onEvent: (event) => events.push(event),
+    });
     const pending = client.kv.put("a", "1");
-    await sleep(200);
+    await until(() => events.length > 0, "the first attempt has failed");
     await startFakeServer({ unary: { "KV/Put": () => putDone } }, port);
     assert.equal((await pending).header.revision, 7);
   });
@@ -279,13 +292,15 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
   });
 
   it("cancels a call when its signal is aborted", async () => {
-    const server = await startFakeServer({
-      unary: { "KV/Range": () => new Promise<Buffer>(() => undefined) },
-    });
     const abort = new AbortController();
-    const pending = open({ endpoints: server.endpoint }).kv.get("a", { signal: abort.signal });
-    setTimeout(() => abort.abort(), 50);
-    await assert.rejects(pending, { code: "CANCELLED" });
+    const range = (): Promise<Buffer> => {
+      abort.abort();
+      return never();
+    };
+    const { endpoint } = await startFakeServer({ unary: { "KV/Range": range } });
+    await assert.rejects(open({ endpoints: endpoint }).kv.get("a", { signal: abort.signal }), {
+      code: "CANCELLED",
+    });
   });
 
   it("does not send a write that was aborted beforehand, and reports it as not applied", async () => {
@@ -316,10 +331,13 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
   });
 
   it("ends a call immediately if it is aborted while no endpoint is reachable", async () => {
-    const { kv } = open({ endpoints: `127.0.0.1:${await freePort()}` });
-    const startedMs = performance.now();
-    await assert.rejects(kv.get("a", { signal: AbortSignal.timeout(300) }), { code: "CANCELLED" });
-    assert.ok(performance.now() - startedMs < 450);
+    const abort = new AbortController();
+    const read = open({ endpoints: `127.0.0.1:${await freePort()}` }, new TestClock()).kv.get("a", {
+      signal: abort.signal,
+    });
+    assert.ok(await isBlocked(read));
+    abort.abort();
+    await assert.rejects(read, { code: "CANCELLED" });
   });
 
   it("lets many calls share one signal without a listener warning", async () => {
@@ -371,7 +389,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
   });
 
   it("fetches just one new token when many concurrent calls are rejected for an invalid token", async () => {
-    let logins = 0;
+    let [logins, reads] = [0, 0];
     const server = await startFakeServer({
       unary: {
         "Auth/Authenticate": () => {
@@ -379,7 +397,8 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
           return Buffer.concat([Buffer.from([0x12, 2]), Buffer.from(`t${logins}`)]);
         },
         "KV/Range": async (_request, call) => {
-          await sleep(Math.random() * 100);
+          // Some rejections arrive before the new token, and some after it.
+          await settleIo(5 * reads++);
           if (logins > 0 && call.metadata.get("token")[0] !== "t1") return emptyRange;
           throw new Rejection(grpcCode.unauthenticated, "etcdserver: invalid auth token");
         },
@@ -418,8 +437,13 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
   it("obtains the token for calls and watches from another member if one is partitioned", async () => {
     const watch = scripted((_, call) => respond(call, 1, { created: true }));
     const duplex = { "Watch/Watch": watch };
+    const allowedMs: number[] = [];
+    const timeOut: UnaryScript = (_request, call) => {
+      allowedMs.push(Number(call.getDeadline()) - Date.now());
+      throw new Rejection(grpcCode.deadlineExceeded, "context deadline exceeded");
+    };
     const cutOff = await startFakeServer({
-      unary: { "Auth/Authenticate": () => new Promise<never>(() => undefined) },
+      unary: { "Auth/Authenticate": timeOut },
       duplex,
     });
     const healthy = await startFakeServer({
@@ -431,16 +455,18 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
       duplex,
     });
     const user = { name: "alice", password: "secret" };
-    const connectToBoth = (timeoutMs: number) =>
-      open({ endpoints: [cutOff.endpoint, healthy.endpoint], user, timeoutMs });
-    await Promise.all([
-      connectToBoth(2_000).kv.get("a"),
-      connectToBoth(2_000).kv.put("a", "1"),
-      Promise.race([
-        connectToBoth(60_000).watch("a").created,
-        sleep(5_000).then(() => assert.fail("the watch is still waiting for the partitioned member")),
-      ]),
-    ]);
+    const connectToBoth = () =>
+      open({ endpoints: [cutOff.endpoint, healthy.endpoint], user, timeoutMs: 60_000 }, new TestClock());
+    await connectToBoth().kv.get("a");
+    await connectToBoth().kv.put("a", "1");
+    await connectToBoth().watch("a").created;
+    // A call leaves half of its timeout for the other member, and a watch waits for 4 s. gRPC rounds timeouts up.
+    const limitsMs = [30_001, 30_001, 4_001];
+    assert.deepEqual(
+      allowedMs.map((ms, index) => ms <= limitsMs[index]!),
+      [true, true, true],
+      `${allowedMs}`,
+    );
   });
 
   it("reports a write as not applied if authentication fails", async () => {

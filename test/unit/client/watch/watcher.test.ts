@@ -1,11 +1,10 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { Readable } from "node:stream";
-import { setTimeout as sleep } from "node:timers/promises";
 import { connect, type MetaStoreClient, type Watcher } from "../../../../src/client/index.ts";
 import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
-import { until } from "../../../support/harness/polling.ts";
+import { settleIo, until } from "../../../support/harness/polling.ts";
 import { startFakeServer, stopFakeServers } from "../fake-server.ts";
 import { put, respond, scripted, type WatchCall } from "../fake-watch.ts";
 import { uncaughtBy } from "../uncaught.ts";
@@ -82,11 +81,11 @@ describe("Watcher", () => {
     const watcher = feed.client.watch("a");
     await watcher.created;
     feed.send("a", 11, 12);
-    await sleep(50);
+    await settleIo();
     const revisions: number[] = [];
     watcher.on("event", ({ revision }) => revisions.push(revision));
     feed.send("a", 13);
-    await sleep(50);
+    await settleIo();
     assert.deepEqual(revisions, [11, 12, 13]);
   });
 
@@ -98,7 +97,7 @@ describe("Watcher", () => {
     assert.deepEqual(await next, { done: true, value: undefined });
     const stream = Readable.from(feed.client.watch("b"));
     stream.resume();
-    await sleep(20);
+    await settleIo();
     stream.destroy();
     await once(stream, "close");
   });
@@ -124,7 +123,7 @@ describe("Watcher", () => {
     const uncaught = await uncaughtBy(async () => {
       feed.send("a", 11, 12);
       feed.send("b", 13);
-      await sleep(100);
+      await settleIo();
     });
     assert.deepEqual(uncaught.map(String), ["Error: a bug in a listener"]);
     assert.deepEqual(seen, ["a11", "a12", "b13"]);
@@ -144,9 +143,10 @@ describe("Watcher", () => {
     const uncaught = await uncaughtBy(async () => {
       client.watch("a").on("event", () => undefined);
       const late = client.watch("b");
-      await sleep(100);
+      await late.created;
+      await settleIo();
       late.on("event", () => undefined);
-      await sleep(20);
+      await settleIo();
     });
     assert.deepEqual(
       uncaught.map((error) => (error as Error).name),
@@ -164,7 +164,7 @@ describe("Watcher", () => {
     });
     await watcher.created;
     feed.send("a", 11, 12);
-    await sleep(50);
+    await settleIo();
     assert.deepEqual(revisions, [11]);
   });
 });
@@ -180,7 +180,7 @@ describe("Watcher backpressure", () => {
     const last = 60;
     for (let revision = 11; revision <= last; revision++) {
       feed.send("slow", revision);
-      await sleep(2);
+      await settleIo();
     }
     await until(() => feed.cancelled.length > 0);
     assert.deepEqual(feed.cancelled, ["slow"]);
@@ -249,7 +249,7 @@ describe("Watcher backpressure", () => {
     const taken: number[] = [];
     while (starts.length === 1) {
       taken.push(...(await take(watcher, 1)));
-      await sleep(5);
+      await settleIo();
     }
     assert.deepEqual(taken.slice(0, 8), [10, 11, 12, 12, 13, 14, 14, 15]);
     assert.ok(starts[1]! > 18 && starts[1]! < 30, `recreated from revision ${starts[1]}`);

@@ -3,11 +3,11 @@ import { connect as connectHttp2 } from "node:http2";
 import { connect } from "node:net";
 import { encodePutRequest } from "../../../../src/codec/index.ts";
 import { Pending } from "../../../../src/lib/async/pending.ts";
-import { SystemClock } from "../../../../src/lib/clock.ts";
 import { createGrpcServer } from "../../../../src/server/api/grpc/index.ts";
 import type { ClientCall } from "../../../../src/server/node/index.ts";
 import { transportOptions } from "../../../contract/transport-fixture.ts";
 import { until } from "../../../support/harness/polling.ts";
+import { TestClock } from "../../../support/harness/test-clock.ts";
 import { startTestNode, type TestNode } from "../../../support/test-node.ts";
 import { FakeApi } from "./fake-call.ts";
 import { HttpFixture } from "./http/http-fixture.ts";
@@ -23,21 +23,12 @@ function holdWrites(node: TestNode): ClientCall[] {
   return calls;
 }
 
-/** A clock that can jump ahead without firing timers, as after a pause of the process. */
-class JumpingClock extends SystemClock {
-  offsetMs = 0;
-
-  override nowMs(): number {
-    return super.nowMs() + this.offsetMs;
-  }
-}
-
 describe("A write that waits for a leader", () => {
   for (const ending of ["cancellation", "deadline"] as const) {
     it(`is abandoned by the server when the client's gRPC call ends by ${ending}`, async () => {
       const node = await startTestNode();
       const calls = holdWrites(node);
-      const clock = new JumpingClock();
+      const clock = new TestClock();
       const transport = createGrpcServer(new FakeApi(node).methods, { ...transportOptions, clock });
       const session = connectHttp2(`http://127.0.0.1:${await transport.listen()}`).on("error", () => {});
       try {
@@ -51,7 +42,7 @@ describe("A write that waits for a leader", () => {
         stream.end(Buffer.concat([Buffer.of(0, 0, 0, 0, message.length), message]));
         await until(() => calls.length === 1);
         assert.equal(calls[0]!.isAbandoned, false);
-        if (ending === "deadline") clock.offsetMs = 3_600_000;
+        if (ending === "deadline") clock.moveBy(3_600_000);
         else stream.destroy();
         await until(() => calls[0]!.isAbandoned);
       } finally {

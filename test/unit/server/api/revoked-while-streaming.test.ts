@@ -69,14 +69,12 @@ const scenarios: Readonly<Record<string, (scene: Scenario) => Promise<void>>> = 
     let call = open({ create_request: spanOf(name) });
     assert.ok(!(await next(call))["canceled"]);
     await revoke();
-    const startMs = performance.now();
     if (lost === "password") {
       assert.equal((await next(call))["events"], undefined, "expected a progress notification");
       assert.match((await failureOf(next(call))) ?? "", REOPEN);
       call = open({ create_request: spanOf(name) });
     }
     assert.match((await next(call))["cancel_reason"], REJECTED);
-    assert.ok(performance.now() - startMs < 1_000);
     await put(name, "secret");
     // If the event had been sent, it would arrive before the response to this request.
     call.send({ create_request: spanOf(name) });

@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
-import { SystemClock, type Timer } from "../../../../src/lib/clock.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import { BootstrapCheck } from "../../../../src/server/bootstrap/bootstrap-check.ts";
 import { newClusterOf, type RemoteCluster } from "../../../../src/server/bootstrap/cluster-bootstrap.ts";
 import { defaultClusterToken, type InitialMembers } from "../../../../src/server/config/index.ts";
+import { isBlocked } from "../../../support/harness/polling.ts";
+import { TestClock } from "../../../support/harness/test-clock.ts";
 
 const members = ["a", "b", "c"].map((name) => ({ name, peerUrls: [`http://${name}:2380`] }));
 const initial: InitialMembers = { self: members[0]!, members, state: "new", token: "second" };
@@ -23,13 +24,7 @@ describe("A member that starts a new cluster while its peers still run the previ
    * Creates a check whose peers b and c give these responses, one pair per poll. Undefined means unreachable.
    */
   function checkWith(polls: (RemoteCluster | undefined)[][], flags = initial) {
-    const clock = new (class extends SystemClock {
-      override after(_delayMs: number, fn: () => void): Timer {
-        assert.ok(polls.length > 1, "the check polled more often than expected");
-        polls.shift();
-        return super.after(0, fn);
-      }
-    })();
+    const clock = new TestClock();
     const cluster = new BootstrapCheck(flags, async ([url]) => {
       const response = polls[0]![url === "http://b:2380" ? 0 : 1];
       if (response === undefined) throw new Error("connection refused");
@@ -47,8 +42,13 @@ describe("A member that starts a new cluster while its peers still run the previ
     ];
     const { cluster, context } = checkWith(polls);
     assert.equal((await cluster.decide()).kind, "bootstrap");
-    await cluster.waitForOldClusterToEnd(context, undefined);
-    assert.equal(polls.length, 1);
+    const waiting = cluster.waitForOldClusterToEnd(context, undefined);
+    while (polls.length > 1) {
+      assert.ok(await isBlocked(waiting));
+      polls.shift();
+      context.clock.advance(60_000);
+    }
+    await waiting;
   });
 
   it("stops waiting when the signal is aborted", async () => {

@@ -1,8 +1,7 @@
 import assert from "node:assert/strict";
-import { setTimeout as delay } from "node:timers/promises";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { messageType } from "../../../../src/server/raft/index.ts";
-import { until } from "../../../support/harness/polling.ts";
+import { settleIo, until } from "../../../support/harness/polling.ts";
 import {
   isConnected,
   message,
@@ -43,7 +42,7 @@ describe("A member contacted by two processes that claim the same member id", ()
       late.network.send([message(messageType.voteResp, 1n, 2n, { term: 9 })]);
       stays.network.send([message(messageType.voteResp, 1n, 2n, { term: 8 })]);
       await until(() => other.handler.messages.length > 0, "a message arrives");
-      await delay(50);
+      await settleIo();
       assert.deepEqual(
         other.handler.messages.map(({ term }) => term),
         [8],

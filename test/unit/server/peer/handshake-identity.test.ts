@@ -1,8 +1,7 @@
 import assert from "node:assert/strict";
-import { setTimeout as delay } from "node:timers/promises";
 import { unknownIdentityInfo } from "../../../../src/server/node/index.ts";
 import { messageType } from "../../../../src/server/raft/index.ts";
-import { until } from "../../../support/harness/polling.ts";
+import { settleIo, until } from "../../../support/harness/polling.ts";
 import { isConnected, message, PeerFixture, startWithPeers, type TestMember } from "./peer-fixture.ts";
 
 const identityWith = (
@@ -42,7 +41,7 @@ describe("The identity check in the peer handshake", () => {
       await until(() => empty.handler.stops.length > 0, "the mismatch is reported");
       stale.network.send([message(messageType.vote, 1n, 2n, { term: 9 })]);
       empty.network.send([message(messageType.vote, 2n, 1n, { term: 9 })]);
-      await delay(50);
+      await settleIo();
       assert.deepEqual([stale.handler.messages, empty.handler.messages], [[], []]);
       assert.equal(stale.handler.stops.length, 0);
     });
@@ -92,7 +91,7 @@ describe("The identity check in the peer handshake", () => {
     members[1].identityInfo = identityWith("y");
     for (const member of members) startWithPeers(member, members);
     await until(() => members.every(hasSeenOtherCluster), "the mismatch is reported");
-    await delay(50);
+    await settleIo();
     assert.ok(!isConnected(members[0], 2n) && !isConnected(members[1], 1n));
     for (const { log, id } of members) {
       const reasons = log.lines.map(({ fields }) => String(fields["reason"]));
@@ -124,7 +123,7 @@ describe("The identity check in the peer handshake", () => {
       startWithPeers(successor, []);
       await until(() => hasSeenOtherCluster(successor), "dialled at the former address");
     }
-    await delay(50);
+    await settleIo();
     assert.equal(self.handler.stops.length, 0);
     self.network.setPeers(others.map(({ id, url }) => ({ id, peerUrls: [url] })));
     await until(() => self.handler.stops[0]?.kind === "otherCluster", "stopped");

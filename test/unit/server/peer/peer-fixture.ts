@@ -5,7 +5,6 @@
 
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
-import { setTimeout as delay } from "node:timers/promises";
 import type { Member } from "../../../../src/codec/index.ts";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import type { LogFields, Logger } from "../../../../src/lib/logger.ts";
@@ -31,8 +30,8 @@ import {
   messageType,
 } from "../../../../src/server/raft/index.ts";
 import type { StateSnapshot } from "../../../../src/server/state/index.ts";
+import { settleIo, until } from "../../../support/harness/polling.ts";
 import { type PeerFlags, peerConfig } from "../../../support/peer-config.ts";
-import { until } from "../../../support/harness/polling.ts";
 
 export const CLUSTER_ID = 0xfeed_0000_0000_0001n;
 
@@ -330,7 +329,7 @@ export async function rawRequest(url: string, request: string): Promise<string> 
   const connection = await rawConnection(url);
   connection.socket.write(request);
   await until(() => connection.isClosed || connection.received.includes("\r\n\r\n"), "a response");
-  await delay(30);
+  await settleIo();
   connection.socket.destroy();
   return connection.received.toString("latin1");
 }

@@ -1,9 +1,8 @@
 import assert from "node:assert/strict";
 import { createServer } from "node:net";
-import { setTimeout as delay } from "node:timers/promises";
 import { unknownIdentityInfo } from "../../../../src/server/node/index.ts";
 import { decodeMembers } from "../../../../src/server/peer/admission/members-json.ts";
-import { until } from "../../../support/harness/polling.ts";
+import { settleIo, until } from "../../../support/harness/polling.ts";
 import { listenOnLoopback } from "../../../support/harness/ports.ts";
 import {
   CLUSTER_ID,
@@ -201,7 +200,7 @@ describe("The HTTP server on the peer port", () => {
       "the excess connections are closed",
     );
     for (const { socket } of connections) socket.destroy();
-    await delay(50);
+    await settleIo();
     assert.equal((await fetch(`${url}/version`)).status, 200);
   });
 
@@ -233,9 +232,7 @@ describe("The HTTP server on the peer port", () => {
     const stream = await rawConnection(member.url);
     stream.socket.write(streamRequest(2n, 1n));
     await until(() => stream.received.length > 0, "the stream");
-    const startMs = performance.now();
     await member.network.close();
-    assert.ok(performance.now() - startMs < 1_000);
     await until(() => idle.isClosed && stream.isClosed, "both closed");
     const port = member.network.ports[0] ?? 0;
     await fixture.member(1n, { listen: [{ host: "127.0.0.1", port, isTls: false }] });

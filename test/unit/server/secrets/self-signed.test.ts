@@ -3,10 +3,10 @@ import { createPrivateKey, X509Certificate } from "node:crypto";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { SystemClock } from "../../../../src/lib/clock.ts";
 import { StorageFailure } from "../../../../src/lib/errors.ts";
 import { NodeFs } from "../../../../src/lib/fs/fs.ts";
 import { selfSignedPair } from "../../../../src/server/secrets/self-signed.ts";
+import { TestClock } from "../../../support/harness/test-clock.ts";
 import { RecordingLog } from "../peer/peer-fixture.ts";
 
 describe("Generation of a self-signed TLS certificate", () => {
@@ -15,7 +15,7 @@ describe("Generation of a self-signed TLS certificate", () => {
   const log = new RecordingLog();
   after(() => rmSync(root, { recursive: true, force: true }));
 
-  const make = async (clock = new SystemClock()): Promise<X509Certificate> => {
+  const make = async (clock = new TestClock()): Promise<X509Certificate> => {
     const hosts = ["127.0.0.1", "a.example"];
     const { pair, save } = await selfSignedPair({
       flag: "--auto-tls",
@@ -52,9 +52,8 @@ describe("Generation of a self-signed TLS certificate", () => {
   it("reuses the existing certificate unless it expires within 30 days", async () => {
     const { serialNumber } = await make();
     assert.equal((await make()).serialNumber, serialNumber);
-    const later = new (class extends SystemClock {
-      override wallMs = (): number => Date.now() + 701 * 86_400_000;
-    })();
+    const later = new TestClock();
+    later.moveBy(701 * 86_400_000);
     assert.notEqual((await make(later)).serialNumber, serialNumber);
   });
 

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { alarmAction, alarmType } from "../../../../src/codec/index.ts";
 import { Alarms } from "../../../../src/server/state/alarms.ts";
+import { cpuMsOf } from "../../../support/harness/test-clock.ts";
 
 const raise = { action: alarmAction.activate, memberId: 1n, alarm: alarmType.noSpace };
 
@@ -47,9 +48,10 @@ describe("Alarms", () => {
   it("checks for an alarm quickly even if there are 100,000 alarms", () => {
     const alarms = new Alarms();
     for (let memberId = 1n; memberId <= 100_000n; memberId++) alarms.apply({ ...raise, memberId, alarm: 7 });
-    const startMs = performance.now();
-    for (let i = 0; i < 10_000; i++) alarms.isActive(alarmType.noSpace);
-    assert.ok(performance.now() - startMs < 1_000);
+    const tookMs = cpuMsOf(() => {
+      for (let i = 0; i < 10_000; i++) alarms.isActive(alarmType.noSpace);
+    });
+    assert.ok(tookMs < 1_000, `${tookMs} ms of CPU time`);
   });
 
   it("restores the same alarms from the output of list()", () => {

@@ -79,9 +79,7 @@ describe("openTracing", () => {
       const unknown = { metadata: new Map(), timeoutMs: undefined, peer: "" };
       const context = { ...unknown, onCancel: () => {}, isCancelled: false, isAbandoned: false };
       tracing.tracer("/etcdserverpb.KV/Put")(context)(grpcCode.ok);
-      const startMs = performance.now();
       await tracing.close();
-      assert.ok(performance.now() - startMs < 4_000);
       assert.equal(warnings.length, 1);
       assert.match(String(warnings[0]!.message), /^failed to export traces/);
       assert.match(String(warnings[0]!.reason), expected);

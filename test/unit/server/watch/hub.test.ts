@@ -1,5 +1,6 @@
 import { strict as assert } from "node:assert";
 import { OPEN_END } from "../../../../src/lib/bytes.ts";
+import { cpuMsOf } from "../../../support/harness/test-clock.ts";
 import { asSeen } from "../mvcc/as-seen.ts";
 import { bytes, createRequest, describeEvents, WatchFixture } from "./watch-fixture.ts";
 
@@ -417,12 +418,10 @@ describe("WatchHub", () => {
     const times: number[] = [];
     for (let i = 0; i < 200; i++) {
       const records = fixture.source.apply([{ kind: "put", key: "key/9" }]);
-      const startMs = performance.now();
-      fixture.hub.notify(fixture.source.currentRevision, records);
-      times.push(performance.now() - startMs);
+      times.push(cpuMsOf(() => fixture.hub.notify(fixture.source.currentRevision, records)));
     }
     assert.equal(received, 200_000);
-    // Use the 10th percentile, because other load on the machine inflates the slower samples.
+    // Use the 10th percentile, because compilation and garbage collection inflate the slower samples.
     const quickMs = times.sort((left, right) => left - right)[20]!;
     if (process.env["WATCH_PRINT_TIMES"] !== undefined)
       console.log(`10th percentile: ${quickMs.toFixed(3)} ms`);

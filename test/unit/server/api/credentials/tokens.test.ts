@@ -1,25 +1,16 @@
 import assert from "node:assert/strict";
 import { createHmac, generateKeyPairSync } from "node:crypto";
 import { type ByteString, EMPTY } from "../../../../../src/lib/bytes.ts";
-import { SystemClock } from "../../../../../src/lib/clock.ts";
+import { type Clock, SystemClock } from "../../../../../src/lib/clock.ts";
 import { type JwtSettings, JwtTokens } from "../../../../../src/server/api/credentials/jwt-tokens.ts";
 import { SimpleTokens } from "../../../../../src/server/api/credentials/simple-tokens.ts";
 import { TokenCache, type Tokens } from "../../../../../src/server/api/credentials/tokens.ts";
 import { createMemory } from "../../../../support/client-memory.ts";
+import { TestClock } from "../../../../support/harness/test-clock.ts";
 
 const TTL_MS = 60_000;
 const caller = { user: "älice", checkedAt: 7 };
 const alone = { memberId: 1n, peerRpc: { wallMsOf: () => Promise.reject(new Error("not connected")) } };
-
-class SetClock extends SystemClock {
-  lateMs = 0;
-  override nowMs(): number {
-    return super.nowMs() + this.lateMs;
-  }
-  override wallMs(): number {
-    return super.wallMs() + this.lateMs;
-  }
-}
 
 /** The part of the auth store that simple tokens depend on, with one user. */
 function usersWith(passwordHash = "hash") {
@@ -42,10 +33,10 @@ const pairOf = (pair: typeof rsa | typeof ec): Pick<JwtSettings, "publicKey" | "
   privateKey: pem(pair.privateKey, "pkcs8"),
 });
 const secret = { publicKey: undefined, privateKey: Buffer.from("a secret that is long enough for HS256") };
-const jwt = (signMethod: string, keys: Pick<JwtSettings, "publicKey" | "privateKey">, clock: SystemClock) =>
+const jwt = (signMethod: string, keys: Pick<JwtSettings, "publicKey" | "privateKey">, clock: Clock) =>
   new JwtTokens({ signMethod, ...keys, ttlMs: TTL_MS }, createMemory(clock));
 
-const kinds: Readonly<Record<string, (clock: SystemClock) => Tokens>> = {
+const kinds: Readonly<Record<string, (clock: Clock) => Tokens>> = {
   simple: (clock) => new SimpleTokens(usersWith(), createMemory(clock), TTL_MS, alone),
   RS256: (clock) => jwt("RS256", pairOf(rsa), clock),
   PS384: (clock) => jwt("PS384", pairOf(rsa), clock),
@@ -65,7 +56,7 @@ for (const [kind, create] of Object.entries(kinds)) {
     });
 
     it("are rejected if modified, malformed or expired", async () => {
-      const clock = new SetClock();
+      const clock = new TestClock();
       const tokens = create(clock);
       const token = await tokens.issue(caller);
       for (let at = 0; at < token.length; at += 7) {
@@ -79,7 +70,7 @@ for (const [kind, create] of Object.entries(kinds)) {
       for (const noise of ["", ".", "..", "a.b.c", "a.b.c.d", token.slice(0, -1), `${token}.`])
         assert.equal(await tokens.verify(noise), undefined, noise);
       assert.deepEqual(await tokens.verify(token), caller);
-      clock.lateMs = 2 * TTL_MS;
+      clock.moveBy(2 * TTL_MS);
       assert.equal(tokens.findCached(token), undefined);
       assert.equal(await tokens.verify(token), undefined);
     });
@@ -88,13 +79,13 @@ for (const [kind, create] of Object.entries(kinds)) {
 
 describe("Simple tokens", () => {
   it("stay valid while they are used, and become invalid when the signing key changes", async () => {
-    const clock = new SetClock();
+    const clock = new TestClock();
     const users = usersWith();
     const tokens = new SimpleTokens(users, createMemory(clock), TTL_MS, alone);
     const token = await tokens.issue(caller);
     await tokens.verify(token);
     for (let use = 0; use < 5; use++) {
-      clock.lateMs += TTL_MS - 1_000;
+      clock.moveBy(TTL_MS - 1_000);
       assert.deepEqual(tokens.findCached(token), caller);
     }
     users.tokenKey = "another" as ByteString;
@@ -106,8 +97,8 @@ describe("Simple tokens", () => {
 
   for (const skewMs of [10 * TTL_MS, -10 * TTL_MS])
     it(`are valid for their lifetime on a member whose clock differs from the issuer's by ${skewMs} ms`, async () => {
-      const [issuerClock, clock] = [new SetClock(), new SetClock()];
-      clock.lateMs = skewMs;
+      const [issuerClock, clock] = [new TestClock(), new TestClock()];
+      clock.moveBy(skewMs);
       const issuer = new SimpleTokens(usersWith(), createMemory(issuerClock), TTL_MS, alone);
       const asked: bigint[] = [];
       const tokens = new SimpleTokens(usersWith(), createMemory(clock), TTL_MS, {
@@ -121,9 +112,9 @@ describe("Simple tokens", () => {
       const token = await issuer.issue(caller);
       assert.deepEqual(await Promise.all([tokens.verify(token), tokens.verify(token)]), [caller, caller]);
       assert.deepEqual(asked, [1n]);
-      clock.lateMs += TTL_MS / 2;
+      clock.moveBy(TTL_MS / 2);
       assert.deepEqual(await tokens.verify(token), caller);
-      clock.lateMs += TTL_MS / 2;
+      clock.moveBy(TTL_MS / 2);
       assert.equal(await tokens.verify(token), undefined);
     });
 

@@ -6,12 +6,10 @@ import { createServer } from "node:http";
 import { connect as connectHttp2 } from "node:http2";
 import { connect, type Socket } from "node:net";
 import { duplexPair } from "node:stream";
-import { setTimeout as delay } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { Client, credentials } from "@grpc/grpc-js";
 import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
-import { SystemClock, type Timer } from "../../../../../src/lib/clock.ts";
 import { PREFACE } from "../../../../../src/server/api/grpc/http2/frames.ts";
 import { createGrpcServer } from "../../../../../src/server/api/grpc/index.ts";
 import { ConnectionLimiter } from "../../../../../src/server/api/transport/connection-limiter.ts";
@@ -20,6 +18,8 @@ import type { CertifiedKey } from "../../../../../src/tls/index.ts";
 import { transportOptions } from "../../../../contract/transport-fixture.ts";
 import { describeTransport } from "../../../../contract/transport-suite.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
+import { settleIo, until } from "../../../../support/harness/polling.ts";
+import { TestClock } from "../../../../support/harness/test-clock.ts";
 import { certificate, createCa } from "../../../tls/tls-fixture.ts";
 
 const run = promisify(execFile);
@@ -69,17 +69,16 @@ describe("GrpcServer.close", () => {
 
 describe("GrpcServer on a port that also serves HTTP/1.1", () => {
   it("keeps a half-closed HTTP/1.1 connection open during shutdown until it has its response", async () => {
-    const http = createServer(async (_req, res) => {
-      await delay(200);
-      res.end("late");
-    });
+    const http = createServer();
     Object.assign(http, { httpAllowHalfOpen: true });
     const onHttp1 = (socket: unknown): void => void http.emit("connection", socket);
     const transport = createGrpcServer(new Map(), { ...transportOptions, onHttp1 });
     const client = connect({ port: await transport.listen(), host: "127.0.0.1", allowHalfOpen: true });
     client.end("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
-    await once(http, "request");
+    const [, res] = await once(http, "request");
     const closing = transport.close(10_000);
+    await settleIo();
+    res.end("late");
     let response = "";
     for await (const chunk of client) response += String(chunk);
     assert.match(response, /late$/);
@@ -174,7 +173,7 @@ describe("GrpcServer at the connection limit", () => {
         read += chunk.length;
       });
       call.end(Buffer.alloc(5));
-      await delay(20);
+      await settleIo();
     }
     for (let i = 0; i < 3; i++) {
       const refused = connect(port, "127.0.0.1").on("error", () => {});
@@ -183,20 +182,13 @@ describe("GrpcServer at the connection limit", () => {
     }
     socket.pipe(far);
     socket.on("error", () => {});
-    for (let i = 0; i < 500 && read < requested * part.length; i++) await delay(20);
+    await until(() => read >= requested * (part.length + 5));
     client.destroy();
     socket.destroy();
     await transport.close(0);
     assert.equal(read, requested * (part.length + 5));
   });
 });
-
-/** A clock whose one-shot timers never fire, so any deliberate delay makes the test hang. */
-class StillClock extends SystemClock {
-  override after(): Timer {
-    return { cancel() {} };
-  }
-}
 
 describe("GrpcServer after 30 connections that violated the protocol", () => {
   const settings = Buffer.from([0, 0, 0, 4, 0, 0, 0, 0, 0]);
@@ -217,7 +209,8 @@ describe("GrpcServer after 30 connections that violated the protocol", () => {
       const transport = createGrpcServer(new Map(), {
         ...transportOptions,
         alsoListen,
-        clock: new StillClock(),
+        // No timer fires, so any deliberate delay makes the test hang.
+        clock: new TestClock(),
       });
       await transport.listen();
       const [plain = 0, secure = 0] = transport.ports;

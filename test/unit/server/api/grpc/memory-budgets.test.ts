@@ -4,7 +4,7 @@ import { type ClientHttp2Session, type ClientHttp2Stream, connect } from "node:h
 import { setTimeout as delay } from "node:timers/promises";
 import { gzipSync } from "node:zlib";
 import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
-import { SystemClock, type Timer } from "../../../../../src/lib/clock.ts";
+import { type Clock, SystemClock } from "../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { tooManyRequests } from "../../../../../src/server/api/grpc/grpc-status.ts";
 import { createGrpcServer } from "../../../../../src/server/api/grpc/index.ts";
@@ -13,14 +13,8 @@ import type { ClientMemory } from "../../../../../src/server/api/memory/client-m
 import type { MethodHandler, Transport } from "../../../../../src/server/api/transport/transport.ts";
 import { transportOptions } from "../../../../contract/transport-fixture.ts";
 import { createMemory, fillResponses } from "../../../../support/client-memory.ts";
-import { until } from "../../../../support/harness/polling.ts";
-
-/** Runs periodic timers 50 times as fast, so that slow readers are detected within a fraction of a second. */
-class FastClock extends SystemClock {
-  override every(periodMs: number, fn: () => void): Timer {
-    return super.every(periodMs / 50, fn);
-  }
-}
+import { isBlocked, settleIo, until } from "../../../../support/harness/polling.ts";
+import { TestClock } from "../../../../support/harness/test-clock.ts";
 
 const MEBIBYTE = 1 << 20;
 
@@ -32,7 +26,7 @@ describe("The gRPC server's memory limits across all connections", () => {
   async function start(
     handle: MethodHandler,
     messageBytesMax: number,
-    clock = new SystemClock(),
+    clock: Clock = new SystemClock(),
   ): Promise<void> {
     const methods = new Map([["/a.B/Call", handle]]);
     memory = createMemory(clock, { bytesMax: limits.clientBytesMin, messageBytesMax });
@@ -121,17 +115,18 @@ describe("The gRPC server's memory limits across all connections", () => {
 
   it("disconnect a client that reads nothing only when another response needs the memory", async () => {
     const response = Buffer.alloc(16 * MEBIBYTE);
+    const clock = new TestClock();
     await start(
       { kind: "unary", handle: (request) => (request.length === 0 ? response : request) },
       1_000,
-      new FastClock(),
+      clock,
     );
     const [stalled, wellBehaved] = [await session(), await session()];
     call(stalled, Buffer.alloc(0)).pause().end();
     await until(() => memory.responses.isFull);
-    await delay(200);
+    await clock.advanceInSteps(10_000, 1_000);
     assert.equal(stalled.destroyed, false);
-    await memory.responses.waitForCapacity({ isCancelled: false });
+    await clock.advanceUntil(Promise.resolve(memory.responses.waitForCapacity({ isCancelled: false })));
     await until(() => stalled.destroyed);
     const echo = call(wellBehaved, Buffer.from("hello")).end();
     assert.equal(String((await once(echo, "data"))[0]).slice(5), "hello");
@@ -147,7 +142,7 @@ describe("The gRPC server's memory limits across all connections", () => {
     const echo = call(from, Buffer.from("hello"));
     const responded = once(echo, "data").then(([response]) => String(response).slice(5));
     echo.end();
-    assert.equal(await Promise.race([responded, delay(50, "waits")]), "waits");
+    assert.ok(await isBlocked(responded));
     free();
     assert.equal(await responded, "hello");
   });
@@ -162,7 +157,7 @@ describe("The gRPC server's memory limits across all connections", () => {
         statuses.push(head["grpc-status"]),
       );
     await until(() => memory.requests.bytes > 570 * 60_000);
-    await delay(2);
+    await settleIo();
     const [trailers] = await once(
       call(await session(), Buffer.alloc(2 * MEBIBYTE))
         .end()

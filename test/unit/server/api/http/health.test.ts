@@ -6,6 +6,7 @@ import { RequestError } from "../../../../../src/lib/errors.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { noMetrics } from "../../../../../src/lib/metrics/metrics.ts";
 import { createHealthChecks } from "../../../../../src/server/api/http/health.ts";
+import { isBlocked, until } from "../../../../support/harness/polling.ts";
 import { assertExposed } from "../../../../support/metrics.ts";
 import { failReads, raiseAlarm, startTestNode, stub } from "../../../../support/test-node.ts";
 import { HttpFixture } from "./http-fixture.ts";
@@ -73,14 +74,14 @@ describe("GET /health", () => {
 
   it("does not respond while the linearizable read is blocked", async () => {
     const barrier = createDeferred<void>();
-    fixture.node.reads.waitForReadIndex = () => barrier.promise;
-    let hasResponded = false;
-    const response = fixture.call("GET", "/health").then((got) => {
-      hasResponded = true;
-      return got;
-    });
-    await new Promise((resolve) => setTimeout(resolve, 150));
-    assert.equal(hasResponded, false);
+    let isWaiting = false;
+    fixture.node.reads.waitForReadIndex = () => {
+      isWaiting = true;
+      return barrier.promise;
+    };
+    const response = fixture.call("GET", "/health");
+    await until(() => isWaiting);
+    assert.ok(await isBlocked(response));
     barrier.resolve();
     assert.equal((await response).status, 200);
   });

@@ -11,6 +11,7 @@ import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { HttpServer, type HttpServerOptions } from "../../../../../src/server/api/http/index.ts";
 import type { ConnectionLimiter } from "../../../../../src/server/api/transport/connection-limiter.ts";
 import { createMemory } from "../../../../support/client-memory.ts";
+import { settleIo } from "../../../../support/harness/polling.ts";
 import { listenOnLoopback } from "../../../../support/harness/ports.ts";
 import { HttpFixture } from "./http-fixture.ts";
 
@@ -145,9 +146,9 @@ describe("HttpServer", () => {
   it("stores nothing if the client disconnects in the middle of the body", async () => {
     const socket = connect(fixture.port, "127.0.0.1");
     socket.write("PUT /k HTTP/1.1\r\nHost: a\r\nContent-Length: 10\r\n\r\nabc");
-    await new Promise((resolve) => setTimeout(resolve, 30));
+    await settleIo();
     socket.destroy();
-    await new Promise((resolve) => setTimeout(resolve, 30));
+    await settleIo();
     assert.equal(fixture.node.commands.length, 0);
     assert.ok(!fixture.lines.some(({ level }) => level === "error"));
   });
@@ -218,7 +219,7 @@ describe("HttpServer with a minimal request handler", () => {
   it("sends a delayed response to a client that half-closed the connection after its request", async () => {
     const server = new HttpServer({
       ...bare(),
-      listener: (req, res) => void req.resume().once("end", () => setTimeout(() => res.end("stored"), 100)),
+      listener: (req, res) => void req.resume().once("end", () => settleIo().then(() => res.end("stored"))),
       address: { host: "127.0.0.1", port: 0 },
     });
     const socket = connect({ port: await server.listen(), host: "127.0.0.1", allowHalfOpen: true });
@@ -238,7 +239,7 @@ describe("HttpServer with a minimal request handler", () => {
     const port = await server.listen();
     const socket = connect(port, "127.0.0.1");
     socket.write("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
-    await new Promise((resolve) => setTimeout(resolve, 30));
+    await settleIo();
     const rest = collect(socket);
     await server.close(50);
     assert.equal(await rest, "");
@@ -269,7 +270,7 @@ describe("HttpServer at the connection limit", () => {
     await once(idle, "data");
     reader.write("GET /long HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
     await once(reader, "readable");
-    await delay(20);
+    await settleIo();
     reclaim();
     await closed(idle);
     partial.write("Host: a\r\n\r\n");

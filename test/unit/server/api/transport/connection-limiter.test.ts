@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type ClientHttp2Session, connect as connectHttp2 } from "node:http2";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
-import { setTimeout as delay } from "node:timers/promises";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
@@ -14,6 +13,7 @@ import {
 } from "../../../../../src/server/api/transport/connection-limiter.ts";
 import type { MethodTable } from "../../../../../src/server/api/transport/transport.ts";
 import { transportOptions } from "../../../../contract/transport-fixture.ts";
+import { settleIo } from "../../../../support/harness/polling.ts";
 import { listenOnLoopback } from "../../../../support/harness/ports.ts";
 
 describe("ConnectionLimiter", () => {
@@ -51,7 +51,7 @@ describe("ConnectionLimiter", () => {
     if (says !== "") {
       client.write(says);
       await Promise.race([once(client, "data"), once(client, "close")]);
-    } else await delay(20);
+    } else await settleIo();
     return client;
   };
 
@@ -59,7 +59,7 @@ describe("ConnectionLimiter", () => {
     const speaks = await open("a");
     const silent = [await open(), await open(), await open()];
     const late = await open("b");
-    await delay(20);
+    await settleIo();
     assert.deepEqual(
       [speaks, ...silent, late].map((client) => client.closed),
       [false, true, false, false, false],
@@ -77,7 +77,7 @@ describe("ConnectionLimiter", () => {
     });
     for (const word of ["a", "b", "c", "d"]) await open(word);
     const rejected = await open("e");
-    await delay(20);
+    await settleIo();
     assert.ok(rejected.closed);
     assert.equal(served.length, 4);
     assert.equal(reclaims, 1);
@@ -103,10 +103,10 @@ describe("ConnectionLimiter", () => {
     const head = { ":method": "POST", ":path": "/a.B/Wait", "content-type": "application/grpc" };
     waits.request(head).on("error", () => {});
     const idle = [await session(), await session()];
-    await delay(50);
+    await settleIo();
     const rejected = await session();
     if (idle[0]?.closed === false) await once(idle[0], "close");
-    await delay(50);
+    await settleIo();
     const late = await session();
     assert.deepEqual(
       [waits, rejected, late].map((each) => each.closed),

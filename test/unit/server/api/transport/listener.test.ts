@@ -3,10 +3,11 @@ import { readFileSync } from "node:fs";
 import { createServer, type IncomingMessage } from "node:http";
 import { connect, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { setTimeout as sleep, setImmediate as turnEnd } from "node:timers/promises";
+import { setImmediate as turnEnd } from "node:timers/promises";
 import { connect as connectTls } from "node:tls";
 import { Listeners } from "../../../../../src/server/api/transport/listener.ts";
 import { transportOptions } from "../../../../contract/transport-fixture.ts";
+import { settleIo } from "../../../../support/harness/polling.ts";
 import { abandonHandshake } from "../../../tls/tls-fixture.ts";
 
 const tlsFile = (name: string): Buffer =>
@@ -72,7 +73,7 @@ describe("An HTTP/1.1 connection on the gRPC port", () => {
     client.write("POST / HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n");
     for (let i = 0; i < 2_000; i++) client.write(piece);
     const request = await received;
-    await sleep(300);
+    await settleIo();
     const keptBytes = request.readableLength;
     client.destroy();
     listeners.closeConnections();

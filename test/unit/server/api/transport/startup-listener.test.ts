@@ -3,15 +3,14 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer, connect as dial, type Socket } from "node:net";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { connect as dialTls } from "node:tls";
-import { SystemClock, type Timer } from "../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { ConnectionLimiter, StartupListener } from "../../../../../src/server/api/index.ts";
 import { startServer } from "../../../../../src/server/server.ts";
-import { untilSucceeds } from "../../../../support/harness/polling.ts";
+import { isBlocked, untilSucceeds } from "../../../../support/harness/polling.ts";
 import { freePorts } from "../../../../support/harness/ports.ts";
+import { TestClock } from "../../../../support/harness/test-clock.ts";
 import { ServerFixture, tlsFile } from "../../server-fixture.ts";
 
 /** Connects to a port, retrying until it is open. */
@@ -57,7 +56,7 @@ describe("Clients that connect while a member is starting", () => {
       const socket = scheme === "https" ? dialTls({ socket: tcp, ca, servername: "localhost" }) : tcp;
       socket.write("GET /health HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
       const response = socket.toArray();
-      assert.equal(await Promise.race([response, sleep(100, "waits")]), "waits");
+      assert.ok(await isBlocked(response));
       await Promise.all([first, fixture.start(flagsOf("b"))]);
       assert.match((await response).join(""), /^HTTP\/1.1 200 .*"health":"true"/s);
     });
@@ -99,18 +98,16 @@ describe("Clients that connect while a member is starting", () => {
   });
 
   it("are disconnected if startup takes longer than the time limit (startWaitMsMax)", async () => {
-    const clock = new (class extends SystemClock {
-      override after(delayMs: number, fn: () => void): Timer {
-        return super.after(delayMs === limits.startWaitMsMax ? 10 : delayMs, fn);
-      }
-    })();
+    const clock = new TestClock();
     const listener = await StartupListener.open(
       { host: "127.0.0.1", port },
       new ConnectionLimiter(10, clock, silentLogger),
       clock,
       silentLogger,
     );
-    await once(await reach(port), "close");
+    const closed = once(await reach(port), "close");
+    await clock.advanceInSteps(limits.startWaitMsMax, limits.startWaitMsMax);
+    await closed;
     const server = createServer(() => assert.fail("an expired connection was transferred to the server"));
     await listener!.transferTo(server, assert.fail);
     server.close();

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import type { RequestOp, TxnRequest } from "../../../../../src/codec/index.ts";
 import { assertNoDuplicates } from "../../../../../src/server/mvcc/txn/write-set.ts";
+import { cpuMsOf } from "../../../../support/harness/test-clock.ts";
 import { inRange } from "../../../../support/in-range.ts";
 import { bytes, codeOf, op, txnOf } from "../store-fixture.ts";
 
@@ -154,9 +155,10 @@ describe("assertNoDuplicates (conflicting writes in a transaction)", () => {
     let request: TxnRequest = txnOf({ success: wide });
     for (let level = 0; level < 60; level++)
       request = txnOf({ success: [{ case: "txn", request }, op.del(`~${level}`, `~${level}x`)] });
-    const start = performance.now();
-    assertNoDuplicates(request);
-    assert.ok(performance.now() - start < 3_000, "76,000 operations under 60 levels");
+    const tookMs = cpuMsOf(() => {
+      assertNoDuplicates(request);
+    });
+    assert.ok(tookMs < 3_000, `${tookMs} ms of CPU time`);
   });
 
   it("takes about as much CPU time for many deletes if further nested transactions follow them", () => {

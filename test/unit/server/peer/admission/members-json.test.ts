@@ -3,6 +3,7 @@ import fc from "fast-check";
 import type { Member } from "../../../../../src/codec/index.ts";
 import { DecodeError } from "../../../../../src/lib/errors.ts";
 import { decodeMembers, encodeMembers } from "../../../../../src/server/peer/admission/members-json.ts";
+import { cpuMsOf } from "../../../../support/harness/test-clock.ts";
 
 const members: fc.Arbitrary<Member> = fc.record(
   {
@@ -85,9 +86,10 @@ describe("Member list JSON", () => {
       "\\".repeat(100_000),
       `"${'\\"'.repeat(50_000)}`,
     ]) {
-      const startMs = performance.now();
-      assert.throws(() => decodeMembers(text), DecodeError);
-      assert.ok(performance.now() - startMs < 500);
+      const tookMs = cpuMsOf(() => {
+        assert.throws(() => decodeMembers(text), DecodeError);
+      });
+      assert.ok(tookMs < 500, `${tookMs} ms of CPU time`);
     }
   });
 });

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
-import { setTimeout as delay } from "node:timers/promises";
-import { until } from "../../../../support/harness/polling.ts";
+import { settleIo, until } from "../../../../support/harness/polling.ts";
 import {
   PeerFixture,
   peersOf,
@@ -92,9 +91,7 @@ describe("SendScheduler (outgoing snapshot transfers)", () => {
 
   it("backs off exponentially and logs the reason if the peer's disk is full", async () => {
     const [a, b] = await fixture.cluster(2, { limits: { snapshotRetryMsMin: 60, snapshotRetryMsMax: 120 } });
-    let tries = 0;
     b!.handler.onSnapshot = async () => {
-      tries++;
       throw Object.assign(new Error("full"), { code: "ENOSPC" });
     };
     // Like Raft, send the next snapshot as soon as a failure is reported.
@@ -104,13 +101,14 @@ describe("SendScheduler (outgoing snapshot transfers)", () => {
       a!.network.sendSnapshot(snapshotMessage(1n, 2n), stateOf(endless()));
     };
     a!.network.sendSnapshot(snapshotMessage(1n, 2n), stateOf(endless()));
-    await delay(500);
+    const logged = () =>
+      a!.log.lines.filter(({ message }) => message === "failed to send a snapshot to a peer");
+    await until(() => logged().length >= 3);
     a!.handler.snapshotSent = snapshotSent;
-    assert.ok(tries >= 2 && tries <= 5, `${tries} tries`);
-    const failures = a!.log.lines.filter(({ message }) => message === "failed to send a snapshot to a peer");
+    const failures = logged();
     assert.deepEqual(
       failures.slice(0, 3).map(({ fields }) => fields.retryMs),
-      [60, 120, 120].slice(0, failures.length),
+      [60, 120, 120],
     );
     assert.match(
       String(failures[0]!.fields.reason),
@@ -126,7 +124,7 @@ describe("SendScheduler (outgoing snapshot transfers)", () => {
     };
     a!.network.sendSnapshot(snapshotMessage(1n, 2n), stateOf([Buffer.from("x")]));
     await until(() => a!.log.count("failed to send a snapshot to a peer") === 1, "the failure is logged");
-    await delay(20);
+    await settleIo();
     assert.deepEqual(a!.handler.snapshotsSent, []);
     await b!.network.close();
     const again = await fixture.member(2n, { limits });
@@ -140,7 +138,7 @@ describe("SendScheduler (outgoing snapshot transfers)", () => {
     const [a, b] = await fixture.cluster(2);
     a!.network.sendSnapshot(snapshotMessage(1n, 2n), stateOf([Buffer.from("x")]));
     await until(() => a!.handler.snapshotsSent.length === 1, "the outcome is reported");
-    await delay(5);
+    await settleIo();
     assert.equal(a!.metrics.of(2n).snapshotsSent.inFlight.value, 0);
     assert.equal(a!.metrics.of(2n).snapshotsSent.successes.value, 1);
     assert.equal(b!.metrics.of(1n).snapshotsReceived.inFlight.value, 0);

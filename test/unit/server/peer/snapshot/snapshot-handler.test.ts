@@ -1,11 +1,10 @@
 import assert from "node:assert/strict";
-import { setTimeout as delay } from "node:timers/promises";
 import { DecodeError } from "../../../../../src/lib/errors.ts";
 import { crc32 } from "../../../../../src/lib/hash/crc32.ts";
 import { createDigest } from "../../../../../src/lib/hash/sha256.ts";
 import { encodeSnapshotRecord, FRAME_HEADER_BYTES } from "../../../../../src/server/peer/stream/frame.ts";
 import { messageType } from "../../../../../src/server/raft/index.ts";
-import { until } from "../../../../support/harness/polling.ts";
+import { settleIo, until } from "../../../../support/harness/polling.ts";
 import {
   memberHeaders,
   message,
@@ -73,7 +72,7 @@ describe("The HTTP endpoint that receives Raft snapshots from peers", () => {
     for (const frame of frames) write(connection, frame);
     connection.socket.write("0\r\n\r\n");
     await until(() => connection.received.includes("\r\n\r\n"), "a response");
-    await delay(10);
+    await settleIo();
     connection.socket.destroy();
     const reply = connection.received.toString();
     const body = reply.slice(reply.indexOf("\r\n\r\n") + 4);
@@ -171,7 +170,7 @@ describe("The HTTP endpoint that receives Raft snapshots from peers", () => {
     const member = await listener();
     const older = await begin(member);
     write(older, head);
-    await delay(30);
+    await settleIo();
     assert.equal(await post(member, [head, chunkOf("new"), endOf(["new"])]), "204");
     await until(() => older.isClosed, "the older connection is closed");
     assert.equal(member.handler.snapshots.length, 1);
@@ -180,7 +179,7 @@ describe("The HTTP endpoint that receives Raft snapshots from peers", () => {
   it("responds with 503 if the maximum number of transfers (snapshotReceptionsMax) is already running", async () => {
     const member = await listener();
     const [second, third] = [await begin(member, 2n), await begin(member, 3n)];
-    await delay(30);
+    await settleIo();
     const rejected = await begin(member, 4n);
     await until(() => rejected.received.includes("\r\n\r\n"), "a response");
     assert.match(rejected.received.toString(), /^HTTP\/1\.1 503 [\s\S]*try again/);

@@ -1,12 +1,11 @@
 import assert from "node:assert/strict";
-import { setTimeout as delay } from "node:timers/promises";
 import { crc32 } from "../../../../../src/lib/hash/crc32.ts";
 import { peerLimits } from "../../../../../src/server/peer/limits.ts";
 import { decodeFrame, encodeFrame } from "../../../../../src/server/peer/stream/frame.ts";
 import { FrameReader } from "../../../../../src/server/peer/stream/frame-reader.ts";
 import { type Message, messageType } from "../../../../../src/server/raft/index.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
-import { until } from "../../../../support/harness/polling.ts";
+import { settleIo, until } from "../../../../support/harness/polling.ts";
 import { message, PeerFixture, rawStream, type TestMember } from "../peer-fixture.ts";
 
 const noBounds = { messagesPerFrameMax: 100, entriesPerFrameMax: 100 };
@@ -132,10 +131,9 @@ describe("An incoming connection from another member", () => {
     );
     const before = process.memoryUsage().rss;
     for (let i = 0; i < 15; i++) {
-      if (!stream.socket.write(pings))
-        await Promise.race([delay(500), new Promise((r) => stream.socket.once("drain", r))]);
+      stream.socket.write(pings);
+      await settleIo();
     }
-    await delay(100);
     assert.ok(process.memoryUsage().rss - before < 80_000_000);
     assert.ok(!stream.isClosed);
     stream.socket.destroy();
@@ -152,7 +150,7 @@ describe("An incoming connection from another member", () => {
     const stream = await rawStream(member, 2n);
     for (const byte of frame) {
       stream.socket.write(Buffer.from([byte]));
-      await delay(1);
+      await settleIo(2);
     }
     await until(() => member.handler.messages.length === 1, "the message");
     assert.equal(member.metrics.of(2n).receiveFailures.value, 0);

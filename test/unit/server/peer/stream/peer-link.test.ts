@@ -2,8 +2,9 @@ import assert from "node:assert/strict";
 import { mock } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { messageType } from "../../../../../src/server/raft/index.ts";
-import { until } from "../../../../support/harness/polling.ts";
+import { settleIo, until } from "../../../../support/harness/polling.ts";
 import { listenOnLoopback } from "../../../../support/harness/ports.ts";
+import { TestClock } from "../../../../support/harness/test-clock.ts";
 import {
   isConnected,
   message,
@@ -26,7 +27,9 @@ describe("The link to another member", () => {
   afterEach(() => fixture.close());
 
   it("reports an unreachable peer at most once per unreachableIntervalMs", async () => {
+    const clock = new TestClock();
     const a = await fixture.member(1n, {
+      clock,
       limits: { unreachableIntervalMs: 1_000, redialMsMin: 10_000, redialMsMax: 10_000 },
     });
     a.network.setPeers([{ id: 2n, peerUrls: ["http://127.0.0.1:1"] }]);
@@ -34,16 +37,15 @@ describe("The link to another member", () => {
     const heartbeatSent = mock.method(a.metrics, "heartbeatSent");
     for (let i = 0; i < 50; i++) {
       a.network.send([heartbeat()]);
-      await delay(2);
+      await clock.advanceInSteps(2);
     }
     assert.equal(a.handler.unreachables.length, 1);
     assert.equal(a.metrics.of(2n).sendFailures.value, 50);
     a.network.send([{ ...heartbeat(), type: messageType.heartbeatResp }]);
     assert.equal(heartbeatSent.mock.callCount(), 50, "only heartbeats count as heartbeats");
-    await until(() => {
-      a.network.send([heartbeat()]);
-      return a.handler.unreachables.length === 2;
-    }, "the peer is reported again");
+    clock.advance(1_000);
+    a.network.send([heartbeat()]);
+    await until(() => a.handler.unreachables.length === 2, "the peer is reported again");
   });
 
   it("keeps its original connection time when an outgoing connection is added to an incoming one", async () => {
@@ -83,7 +85,7 @@ describe("The link to another member", () => {
         message(messageType.app, 1n, 2n, { entries: [{ term: 1, index: i, type: 0, data: shared }] }),
         message(messageType.heartbeat, 1n, 2n, { context: shared }),
       ]);
-      if (i % 20 === 0) await delay(1);
+      if (i % 20 === 0) await settleIo(2);
     }
     const after = process.memoryUsage();
     const grown = after.arrayBuffers + after.heapUsed - before.arrayBuffers - before.heapUsed;
@@ -108,7 +110,8 @@ describe("The link to another member", () => {
       String(a.log.lines[0]?.fields["reason"]),
       /^the peer responded with status 404: the sender 1 is not a known member/,
     );
-    b.network.setPeers([{ id: 1n, peerUrls: [a.url] }]);
+    // If b dialled too, its connection could arrive during the shutdown, and count as a second connect and disconnect.
+    b.network.setPeers([{ id: 1n, peerUrls: ["http://127.0.0.1:1"] }]);
     await until(() => isConnected(a, 2n), "connected");
     assert.equal(a.log.count("established TCP streaming connection with remote peer"), 1);
     await b.network.close();
@@ -125,7 +128,7 @@ describe("The link to another member", () => {
     startWithPeers(b, [{ ...a, url: "http://127.0.0.1:1" }]);
     await until(() => isConnected(a, 2n), "connected");
     a.network.setPeers([{ id: 2n, peerUrls: ["http://127.0.0.1:2"] }]);
-    await delay(50);
+    await settleIo();
     assert.ok(isConnected(a, 2n));
     assert.equal(String(await a.network.callPeer(2n, "Ask", Buffer.from("x"), 1_000)), "Ask:x");
 
@@ -154,7 +157,7 @@ describe("The link to another member", () => {
     const reportsBefore = a!.handler.unreachables.length;
     a!.network.send([heartbeat(), heartbeat(9n)]);
     await b!.network.close();
-    await delay(20);
+    await settleIo();
     assert.equal(a!.handler.unreachables.length, reportsBefore);
   });
 

@@ -2,38 +2,29 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import type { RequestListener } from "node:http";
 import { connect, type Socket } from "node:net";
-import { setTimeout as delay } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { createDeferred } from "../../../../../../src/lib/async/deferred.ts";
-import { SystemClock, type Timer } from "../../../../../../src/lib/clock.ts";
+import { type Clock, SystemClock } from "../../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../../../src/lib/logger.ts";
 import { HttpServer } from "../../../../../../src/server/api/http/index.ts";
 import { createMemory } from "../../../../../support/client-memory.ts";
-import { until } from "../../../../../support/harness/polling.ts";
+import { settleIo, until } from "../../../../../support/harness/polling.ts";
+import { TestClock } from "../../../../../support/harness/test-clock.ts";
 
 const GRACE_MS = 20;
 const LARGE_BYTES = 30_000_000;
 
-/** A clock whose stopResponsesMsMax timer fires only when the test triggers it. */
-class StopClock extends SystemClock {
-  fireStopTimer: (() => void) | undefined;
-
-  override after(delayMs: number, fn: () => void): Timer {
-    if (delayMs !== limits.stopResponsesMsMax) return super.after(delayMs, fn);
-    this.fireStopTimer = fn;
-    return { cancel() {} };
-  }
-}
-
 describe("An HTTP server with responses in flight", () => {
   const clients: Socket[] = [];
-  let clock: StopClock;
   let server: HttpServer;
 
-  async function startRequest(listener: RequestListener, pipelined = ""): Promise<Socket> {
-    clock = new StopClock();
+  async function startRequest(
+    listener: RequestListener,
+    pipelined = "",
+    clock: Clock = new SystemClock(),
+  ): Promise<Socket> {
     const address = { host: "127.0.0.1", port: 0 };
     server = new HttpServer({
       listener,
@@ -66,7 +57,7 @@ describe("An HTTP server with responses in flight", () => {
     await once(client, "readable");
     client.resetAndDestroy();
     await closed.promise;
-    await delay(10);
+    await settleIo();
     setFlagsFromString("--expose-gc");
     (runInNewContext("gc") as () => void)();
     assert.equal(first?.deref() === undefined, true);
@@ -83,7 +74,7 @@ describe("An HTTP server with responses in flight", () => {
     await once(client, "readable");
     client.resetAndDestroy();
     await closed.promise;
-    await delay(10);
+    await settleIo();
     assert.equal(open.size, 0);
   });
 
@@ -113,10 +104,11 @@ describe("An HTTP server with responses in flight", () => {
   });
 
   it("finishes sending a fully generated response to a slow client during shutdown, even after the grace period", async () => {
-    const client = await startRequest((_req, res) => res.end(Buffer.alloc(LARGE_BYTES)));
+    const clock = new TestClock();
+    const client = await startRequest((_req, res) => res.end(Buffer.alloc(LARGE_BYTES)), "", clock);
     await once(client, "readable");
     const closing = server.close(GRACE_MS);
-    await delay(10 * GRACE_MS);
+    await clock.advanceInSteps(10 * GRACE_MS, GRACE_MS);
     let received = 0;
     for await (const chunk of client) received += (chunk as Buffer).length;
     assert.ok(received > LARGE_BYTES, `${received} bytes`);
@@ -142,10 +134,12 @@ describe("An HTTP server with responses in flight", () => {
   });
 
   it("waits at most stopResponsesMsMax milliseconds during shutdown for a client that does not read its response", async () => {
-    const client = await startRequest((_req, res) => res.end(Buffer.alloc(LARGE_BYTES)));
+    const clock = new TestClock();
+    const client = await startRequest((_req, res) => res.end(Buffer.alloc(LARGE_BYTES)), "", clock);
     await once(client, "readable");
     const closing = server.close(GRACE_MS);
-    (await until(() => clock.fireStopTimer))();
+    await clock.advanceInSteps(GRACE_MS);
+    clock.advance(limits.stopResponsesMsMax);
     await closing;
   });
 
@@ -156,7 +150,7 @@ describe("An HTTP server with responses in flight", () => {
     const begun = createDeferred<void>();
     const running = await startRequest((_req, res) => {
       begun.resolve();
-      setTimeout(() => res.end("late"), 50);
+      void settleIo().then(() => res.end("late"));
     });
     await begun.promise;
     const closing = server.close(60_000);

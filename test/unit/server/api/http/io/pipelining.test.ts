@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { createDeferred } from "../../../../../../src/lib/async/deferred.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
+import { settleIo } from "../../../../../support/harness/polling.ts";
 import { HttpFixture } from "../http-fixture.ts";
 
 describe("Pipelined HTTP requests", () => {
@@ -27,7 +28,7 @@ describe("Pipelined HTTP requests", () => {
     const closed = fixture.raw(get + put + get.repeat(limits.httpPipelinedRequestsMax));
     assert.equal(await closed, "");
     barrier.resolve();
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await settleIo();
     assert.equal(fixture.node.commands.length, 0);
   });
 

@@ -18,6 +18,7 @@ import { EMPTY, fromUtf8, OPEN_END, toUtf8 } from "../../../../../../src/lib/byt
 import { DecodeError, RequestError } from "../../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { defaultConfig } from "../../../../../../src/server/config/index.ts";
+import { cpuMsOf } from "../../../../../support/harness/test-clock.ts";
 import {
   failNextProposal,
   failReads,
@@ -177,9 +178,10 @@ describe("KV service", () => {
       success: new Array(1_000_000).fill({ case: "range", request: rangeRequest("k") }),
     });
     const bytes = encodeTxnRequest(million);
-    const startedAt = performance.now();
-    await api.rejects(`${KV}/Txn`, bytes, "tooManyOps");
-    assert.ok(performance.now() - startedAt < 2_000);
+    const tookMs = await cpuMsOf(async () => {
+      await api.rejects(`${KV}/Txn`, bytes, "tooManyOps");
+    });
+    assert.ok(tookMs < 2_000, `${tookMs} ms of CPU time`);
 
     let nested = encodeTxnRequest(txnRequest({}));
     for (let depth = 0; depth < 1_000; depth++) nested = field(2, field(4, nested));

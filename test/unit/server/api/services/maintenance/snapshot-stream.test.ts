@@ -4,7 +4,6 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { decodeSnapshotResponse, type SnapshotResponse } from "../../../../../../src/codec/index.ts";
-import { SystemClock } from "../../../../../../src/lib/clock.ts";
 import { StatusError } from "../../../../../../src/lib/errors.ts";
 import { NodeFs } from "../../../../../../src/lib/fs/fs.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
@@ -12,7 +11,8 @@ import { silentLogger } from "../../../../../../src/lib/logger.ts";
 import { SpillFiles } from "../../../../../../src/server/api/index.ts";
 import { inspectBackup } from "../../../../../../src/server/backup/reader.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
-import { until } from "../../../../../support/harness/polling.ts";
+import { settleIo, until } from "../../../../../support/harness/polling.ts";
+import { TestClock } from "../../../../../support/harness/test-clock.ts";
 import { startTestNode, stub, type TestNode } from "../../../../../support/test-node.ts";
 import { fileOf } from "../../../backup/backup-fixture.ts";
 import { FakeApi, type FakeStream } from "../../fake-call.ts";
@@ -104,7 +104,7 @@ describe("The Maintenance.Snapshot RPC, which streams a backup", () => {
     await until(() => stream.queuedMessages > 0);
     fill(200, 10);
     node.kv.compact(node.kv.currentRevision);
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await settleIo();
     stream.take();
     await until(() => stream.ended !== undefined);
     const report = await inspectBackup(fileOf(contentOf(messagesOf(stream))));
@@ -123,7 +123,7 @@ describe("The Maintenance.Snapshot RPC, which streams a backup", () => {
     fill(100, 20_000);
     const stream = api.stream(PATH, empty, false);
     await until(() => stream.queuedMessages >= 2);
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await settleIo();
     assert.ok(stream.queuedBytes < 3 * limits.backupMessageBytes, `${stream.queuedBytes} bytes are queued`);
     assert.equal(openViews, 1);
     stream.take();
@@ -137,18 +137,20 @@ describe("The Maintenance.Snapshot RPC, which streams a backup", () => {
     const freed: number[] = [Number.POSITIVE_INFINITY];
     const freeBytes = async (): Promise<number> => freed.shift() ?? 0;
     const space = new SpillFiles(new NodeFs(), directory, freeBytes, silentLogger);
-    const slowApi = new FakeApi(node, { clock: new SystemClock(), spillFiles: space });
+    const slowClock = new TestClock();
+    const slowApi = new FakeApi(node, { clock: slowClock, spillFiles: space });
     fill(100, 40_000);
     const revision = node.kv.currentRevision;
     const slow = slowApi.stream(PATH, empty, false);
     await until(() => slow.queuedMessages >= 2);
     assert.equal(openViews, 1);
-    await until(() => openViews === 0);
+    await slowClock.advanceUntil(until(() => openViews === 0));
     assert.ok(slow.queuedBytes < 3 * limits.backupMessageBytes);
     assert.deepEqual(readdirSync(directory), []);
     // The disk has no space for a second file, so this backup holds the state until the client has read it.
     const second = slowApi.stream(PATH, empty, false);
-    await new Promise((resolve) => setTimeout(resolve, 1.5 * limits.backupHoldMsMax));
+    await until(() => second.queuedMessages >= 2);
+    await slowClock.advanceInSteps(1.5 * limits.backupHoldMsMax);
     assert.equal(openViews, 1);
     for (const stream of [slow, second]) {
       stream.take();
@@ -191,7 +193,7 @@ describe("The Maintenance.Snapshot RPC, which streams a backup", () => {
     await until(() => stream.queuedMessages >= 2);
     await new Promise((resolve) => setImmediate(resolve));
     clock.advance(limits.backupStallMsMax - 1);
-    await new Promise((resolve) => setTimeout(resolve, 5));
+    await settleIo();
     assert.ok(!stream.ended);
     clock.advance(1);
     await until(() => stream.ended !== undefined);

@@ -10,6 +10,7 @@ import { DecodeError, RequestError } from "../../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { defaultConfig } from "../../../../../../src/server/config/index.ts";
 import { until } from "../../../../../support/harness/polling.ts";
+import { cpuMsOf } from "../../../../../support/harness/test-clock.ts";
 import { startTestNode, stub, type TestNode } from "../../../../../support/test-node.ts";
 import { FakeApi, type FakeStream } from "../../fake-call.ts";
 import { putRequest, watchCreate } from "../../requests.ts";
@@ -190,10 +191,11 @@ describe("Watch service", () => {
     const stream = api.open(PATH);
     for (let i = 0; i < 10_000; i++) stream.receive(create(`k${i % 10}`));
     assert.equal(node.watchHub.watcherCount, 10_000);
-    const startedAt = performance.now();
-    node.kv.put(putRequest("k3", "x"));
-    assert.equal(stream.sent.length, 11_000);
-    assert.ok(performance.now() - startedAt < 2_000);
+    const tookMs = cpuMsOf(() => {
+      node.kv.put(putRequest("k3", "x"));
+      assert.equal(stream.sent.length, 11_000);
+    });
+    assert.ok(tookMs < 2_000, `${tookMs} ms of CPU time`);
   });
 
   it("rejects a call with the hasleader metadata if there is no leader, but accepts one without it", () => {

@@ -1,8 +1,7 @@
 import assert from "node:assert/strict";
-import { setTimeout as delay } from "node:timers/promises";
 import { limits } from "../../../../../../../src/lib/limits.ts";
 import { fillResponses } from "../../../../../../support/client-memory.ts";
-import { until } from "../../../../../../support/harness/polling.ts";
+import { isBlocked, until } from "../../../../../../support/harness/polling.ts";
 import { putRequest } from "../../../requests.ts";
 import { HttpFixture } from "../../http-fixture.ts";
 
@@ -73,7 +72,7 @@ describe("POST /v1/txn", () => {
     const budget = fixture.memory.responses;
     const free = fillResponses(fixture.memory);
     const pending = post('{"then":[{"get":{"key":"k","prefix":true}}]}');
-    assert.equal(await Promise.race([pending, delay(50, "waits")]), "waits");
+    assert.ok(await isBlocked(pending));
     free();
     const { headers, json } = await pending;
     assert.deepEqual([headers["transfer-encoding"], json.results[0].get.kvs.length], ["chunked", 300]);

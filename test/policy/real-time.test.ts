@@ -1,0 +1,40 @@
+import assert from "node:assert/strict";
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { repositoryRoot } from "../support/harness/programs.ts";
+
+/** Matches a real timer or a reading of elapsed real time. */
+const REAL_TIME =
+  /(?<![.\w])setTimeout\(|\bsetTimeout\b[^;]*"node:timers\/promises"|AbortSignal\.timeout\(|Atomics\.wait\(|performance\.now\(\)[^`]|process\.hrtime|Date\.now\(\) - start/;
+
+/** The files that must let real time pass, with the reason. */
+const exceptions: Record<string, string> = {
+  "cli/proxy/tcp-gateway.test.ts": "the gateway has no injected clock",
+  "lib/fs/fs.test.ts": "the file system replaces its reserved descriptors on a real timer",
+  "lib/metrics/event-loop-lag.test.ts": "Node measures the lag",
+  "monitor/member-poller.test.ts": "the monitor has no injected clock",
+  "monitor/timeout.test.ts": "the monitor has no injected clock",
+  "server/api/grpc/memory-budgets.test.ts": "decompression runs in the thread pool",
+  "server/api/http/http-server.test.ts": "Node enforces the timeouts of HTTP",
+  "server/peer/network.test.ts": "the contract of the peer network lets time pass on real sockets",
+  "server/peer/stream/peer-link.test.ts": "the peers redial on real timers",
+  "server/peer/stream/stream-dialer.test.ts": "the peers redial on real timers",
+};
+
+describe("The unit tests", () => {
+  it("neither sleep nor measure real time, but use a TestClock, until, settleIo or cpuMsOf", () => {
+    for (const sample of [
+      'import { setTimeout as sleep } from "node:timers/promises";',
+      "setTimeout(resolve, 5)",
+      "performance.now() - startMs",
+    ])
+      assert.match(sample, REAL_TIME);
+    for (const sample of ["socket.setTimeout(0)", "clock.nowMs()", "Date.now() + DAY_MS"])
+      assert.doesNotMatch(sample, REAL_TIME);
+    const folder = join(repositoryRoot, "test/unit");
+    const found = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter(
+      (file) => file.endsWith(".ts") && REAL_TIME.test(readFileSync(join(folder, file), "utf8")),
+    );
+    assert.deepEqual(found.sort(), Object.keys(exceptions));
+  });
+});
