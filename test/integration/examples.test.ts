@@ -1,61 +1,41 @@
 /** Runs the programs in examples/ with the commands of their README, against the built package. */
 
 import assert from "node:assert/strict";
-import { type ChildProcess, spawn } from "node:child_process";
-import { EventEmitter, once } from "node:events";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type MetaStoreClient, prefix } from "../../src/index.ts";
 import { startCluster, type TestCluster } from "../../src/testing/index.ts";
 import { checkBuild, repositoryRoot } from "../support/harness/index.ts";
+import { until } from "../support/harness/polling.ts";
+import { Program } from "../support/harness/program.ts";
 
 const read = (name: string): string => readFileSync(join(repositoryRoot, "examples", name), "utf8");
 
 /** A running example. */
-class Program {
-  /** Everything that the program has written to stdout and stderr. */
-  output = "";
-  readonly #child: ChildProcess;
-  readonly #closed: Promise<unknown>;
-  readonly #events = new EventEmitter();
-  #isClosed = false;
+class Example extends Program {
   /** The position in `output` after the last text that `prints` has found. */
   #position = 0;
 
   constructor(args: readonly string[], endpoints: readonly string[]) {
-    const env = { PATH: process.env["PATH"], METASTORE_ENDPOINTS: endpoints.join() };
-    this.#child = spawn(process.execPath, args, { cwd: repositoryRoot, env });
-    for (const stream of [this.#child.stdout!, this.#child.stderr!])
-      stream.on("data", (chunk) => {
-        this.output += chunk;
-        this.#events.emit("change");
-      });
-    this.#closed = once(this.#child, "close").then(() => {
-      this.#isClosed = true;
-      this.#events.emit("change");
+    super([process.execPath, ...args], {
+      cwd: repositoryRoot,
+      env: { PATH: process.env["PATH"], METASTORE_ENDPOINTS: endpoints.join() },
     });
   }
 
-  /** Waits until the program prints `text`, after the text of the previous call. */
-  async prints(text: string): Promise<void> {
-    const signal = AbortSignal.timeout(60_000);
-    while (!this.output.includes(text, this.#position)) {
-      assert.ok(!this.#isClosed && !signal.aborted, `expected "${text}" in this output:\n${this.output}`);
-      await once(this.#events, "change", { signal }).catch(() => undefined);
-    }
-    this.#position = this.output.indexOf(text, this.#position) + text.length;
+  /** Waits until the example prints `text` on stdout or stderr, after the text of the previous call. */
+  override async prints(text: string): Promise<void> {
+    const find = (): number => this.output.indexOf(text, this.#position);
+    const failure = (): string => `"${text}" is printed; ${this.describe()}`;
+    await until(() => find() >= 0 || !this.isRunning, failure);
+    assert.ok(find() >= 0, `expected that ${failure()}`);
+    this.#position = find() + text.length;
   }
 
   /** Sends the signal, if any, and waits for the program to exit with the code 0. */
   async exits(signal?: NodeJS.Signals): Promise<void> {
-    if (signal) this.#child.kill(signal);
-    await this.#closed;
-    assert.equal(this.#child.exitCode, 0, this.output);
-  }
-
-  async kill(): Promise<void> {
-    this.#child.kill("SIGKILL");
-    await this.#closed;
+    if (signal) await this.kill(signal);
+    await this.succeed();
   }
 }
 
@@ -63,7 +43,7 @@ describe("The example programs", function () {
   this.timeout(120_000);
   let cluster: TestCluster;
   let client: MetaStoreClient;
-  const programs: Program[] = [];
+  const programs: Example[] = [];
 
   before(checkBuild);
   beforeEach(async () => {
@@ -76,10 +56,10 @@ describe("The example programs", function () {
   });
 
   /** Starts the README's command for a file, with `args` in place of the example's own arguments. */
-  function start(file: string, ...args: string[]): Program {
+  function start(file: string, ...args: string[]): Example {
     const [, command] = new RegExp(`^node (.* examples/${file})`, "m").exec(read("README.md")) ?? [];
     assert.ok(command, `examples/README.md has no command for ${file}`);
-    const program = new Program([...command.split(" "), ...args], cluster.endpoints);
+    const program = new Example([...command.split(" "), ...args], cluster.endpoints);
     programs.push(program);
     return program;
   }

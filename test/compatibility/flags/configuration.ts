@@ -1,12 +1,11 @@
 /** Turns a variation (variations.ts) into a command line, an environment and a config file, and starts a server with it. */
 
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { freePorts, repositoryRoot } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
+import { Program } from "../../support/harness/program.ts";
 
 /** How the settings reach the server. */
 export type Medium = "flags" | "environment" | "file";
@@ -95,28 +94,21 @@ export async function tryToStart(
   const places: Record<string, string | undefined> = { dir, client, peer, spare, metrics, cert, key };
   const text = `${base} ${variation}`.replace(/\{(\w+)\}/g, (_, name: string) => places[name]!);
   const { args, env } = invocationOf(text, medium, dir);
-  const child = spawn(program, [...words, ...args], { cwd: dir, env: { ...env, PATH: process.env["PATH"] } });
-  const closed = once(child, "close");
-  let output = "";
-  for (const stream of [child.stdout, child.stderr]) {
-    stream.on("data", (chunk: Buffer) => {
-      output = (output + chunk.toString()).slice(-1_000);
-    });
-  }
-  const hasExited = (): boolean => child.exitCode !== null || child.signalCode !== null;
+  const server = new Program([program, ...words, ...args], {
+    cwd: dir,
+    env: { ...env, PATH: process.env["PATH"] },
+  });
   try {
     await until(
-      () => hasExited() || isReady(metrics!),
-      () => `${program} is ready or exits: ${output}`,
+      () => !server.isRunning || isReady(metrics!),
+      () => `${program} is ready or exits; ${server.describe()}`,
       START_TIMEOUT_MS,
     );
     // The metrics port can be ready just before a client port fails to open, so a clean stop is required too.
-    const starts = !hasExited() && child.kill("SIGTERM");
-    const [exitCode, signal] = await closed;
-    return { starts: starts && (exitCode === 0 || signal === "SIGTERM"), output };
+    const starts = server.isRunning && [0, "SIGTERM"].includes(await server.kill("SIGTERM"));
+    return { starts, output: server.output.slice(-1_000) };
   } finally {
-    child.kill("SIGKILL");
-    await closed;
+    await server.kill();
     rmSync(dir, { recursive: true, force: true });
   }
 }

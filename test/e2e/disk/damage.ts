@@ -9,7 +9,7 @@ import { until } from "../../support/harness/polling.ts";
 import { type Case, pick, randomFor } from "./case.ts";
 import type { Disk } from "./fault-fs.ts";
 import { assertRecovers } from "./power-failures.ts";
-import { type Program, STORAGE_FAILURE_EXIT_CODE, WAIT_LIMIT_MS } from "./program.ts";
+import { type Command, STORAGE_FAILURE_EXIT_CODE, WAIT_LIMIT_MS } from "./program.ts";
 import type { Recordings } from "./recordings.ts";
 import { serving } from "./scenarios.ts";
 import { type Setup, startRestore, startSingle } from "./setup.ts";
@@ -110,7 +110,7 @@ async function checkBackup(recordings: Recordings, setup: Setup, random: Prng): 
   }
 }
 
-function assertRejected(program: Program): void {
+function assertRejected(program: Command): void {
   const isRejected = program.status === STORAGE_FAILURE_EXIT_CODE || program.status === USAGE_EXIT_CODE;
   assert.ok(isRejected, `wrong exit code: ${program.describe()}`);
 }

@@ -5,7 +5,7 @@ import { existsSync } from "node:fs";
 import type { Prng } from "../../../src/lib/prng.ts";
 import { type Case, pick, randomFor } from "./case.ts";
 import type { Disk, PowerFailure } from "./fault-fs.ts";
-import { type Member, Program } from "./program.ts";
+import { Command, type Member } from "./program.ts";
 import type { Recording, Recordings } from "./recordings.ts";
 import { backingUp, backupPathOn, installing, restart, restore, type Scenario } from "./scenarios.ts";
 import { type Setup, startRestore, startSingle } from "./setup.ts";
@@ -25,7 +25,7 @@ export async function assertRecovers(member: Member, workload: Workload): Promis
 /** Checks that a backup is complete if it exists, and that it exists if it was reported as saved. */
 export async function assertBackup(disk: Disk, isSaved: boolean): Promise<void> {
   const path = backupPathOn(disk);
-  if (isSaved || existsSync(path)) await new Program(["snapshot", "status", path]).succeed();
+  if (isSaved || existsSync(path)) await new Command(["snapshot", "status", path]).succeed();
 }
 
 export async function powerFailureCases(

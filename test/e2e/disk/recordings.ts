@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Disk, DiskOptions, FaultFs } from "./fault-fs.ts";
-import { type Program, WAIT_LIMIT_MS } from "./program.ts";
+import { type Command, WAIT_LIMIT_MS } from "./program.ts";
 import {
   type FaultWindow,
   installing,
@@ -86,7 +86,7 @@ class Recorder implements FaultWindow {
 
 /** A run of a scenario with a single member, whose caller must call `killAll`. */
 export interface PreparedRun extends SingleRun {
-  readonly programs: readonly Program[];
+  readonly programs: readonly Command[];
   killAll(): Promise<void>;
 }
 
@@ -127,7 +127,7 @@ export class Recordings {
     const backup = scenario === restore ? await this.backup(setup) : undefined;
     const kill = before && ({ position: before.stopPosition, survivors: "all" } as const);
     const disk = await this.fs.createDisk(options, before?.disk, kill);
-    const programs: Program[] = [];
+    const programs: Command[] = [];
     return {
       setup,
       disk,

@@ -2,11 +2,11 @@
 
 import { parseArgs } from "node:util";
 import { checkBuild } from "../../support/harness/build.ts";
+import { killAllPrograms } from "../../support/harness/program.ts";
 import type { Case } from "./case.ts";
 import { damageCases } from "./damage.ts";
 import { FaultFs, FuseUnavailable } from "./fault-fs.ts";
 import { controlCase, powerFailureCases } from "./power-failures.ts";
-import { killAllPrograms } from "./program.ts";
 import { Recordings } from "./recordings.ts";
 import { leading, scenariosOf } from "./scenarios.ts";
 import { setups } from "./setup.ts";

@@ -6,7 +6,7 @@
 import { join } from "node:path";
 import { until } from "../../support/harness/polling.ts";
 import type { Disk } from "./fault-fs.ts";
-import { type Member, type Program, WAIT_LIMIT_MS } from "./program.ts";
+import { type Command, type Member, WAIT_LIMIT_MS } from "./program.ts";
 import { type Setup, SNAPSHOT_COUNT, startRestore, startSave, startSingle } from "./setup.ts";
 import type { Trio } from "./trio.ts";
 import { outlastStalls, persist, type Workload } from "./workload.ts";
@@ -27,7 +27,7 @@ export interface SingleRun {
   /** Path of a backup with the workload's state. Only the restore scenario has one. */
   readonly backup: string;
   /** Registers a process as the one that uses the disk now. */
-  track<T extends Program>(program: T): T;
+  track<T extends Command>(program: T): T;
 }
 
 interface ScenarioBase {

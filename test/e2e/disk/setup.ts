@@ -2,7 +2,7 @@
 
 import { join } from "node:path";
 import type { Disk } from "./fault-fs.ts";
-import { Member, Program, WAIT_LIMIT_MS } from "./program.ts";
+import { Command, Member, WAIT_LIMIT_MS } from "./program.ts";
 
 export interface Setup {
   readonly name: string;
@@ -56,8 +56,8 @@ export function startSingle(setup: Setup, disk: Disk, flags: readonly string[] =
   return new Member([...storageFlags(setup, disk.path), ...listen, ...flags]);
 }
 
-export function startSave(member: Member, path: string): Program {
-  return new Program([
+export function startSave(member: Member, path: string): Command {
+  return new Command([
     "snapshot",
     "save",
     path,
@@ -67,7 +67,7 @@ export function startSave(member: Member, path: string): Program {
 }
 
 /** Starts to restore a single member. The revisions stay the same, so that the workload can check them. */
-export function startRestore(setup: Setup, disk: Disk, backup: string): Program {
+export function startRestore(setup: Setup, disk: Disk, backup: string): Command {
   const flags = [...directoryFlags(setup, disk.path), ...singleFlags, "--bump-revision=0"];
-  return new Program(["snapshot", "restore", backup, ...flags]);
+  return new Command(["snapshot", "restore", backup, ...flags]);
 }

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Case, randomFor } from "./case.ts";
 import type { Disk, Fault } from "./fault-fs.ts";
 import { assertBackup, assertRecovers } from "./power-failures.ts";
-import { Member, type Program, STORAGE_FAILURE_EXIT_CODE, WAIT_LIMIT_MS } from "./program.ts";
+import { type Command, Member, STORAGE_FAILURE_EXIT_CODE, WAIT_LIMIT_MS } from "./program.ts";
 import { type PreparedRun, type Recordings, SETTLE_MS } from "./recordings.ts";
 import {
   backingUp,
@@ -125,7 +125,7 @@ class Injection implements FaultWindow {
 }
 
 /** Checks that a process that has failed reports a storage failure with its real cause. */
-function assertFailedProperly(program: Program, { kind }: Fault): void {
+function assertFailedProperly(program: Command, { kind }: Fault): void {
   assert.notEqual(kind, "hang", `a disk that was only slow made a process fail: ${program.describe()}`);
   assert.equal(program.status, STORAGE_FAILURE_EXIT_CODE, `wrong exit code: ${program.describe()}`);
   const cause = kind === "EIO" ? /EIO|i\/o error|input\/output error/i : /ENOSPC|no space|disk is full/i;

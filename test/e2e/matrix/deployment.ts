@@ -12,7 +12,7 @@ import {
 import { untilSucceeds } from "../../support/harness/polling.ts";
 import { freePort } from "../../support/harness/ports.ts";
 import { certificate, createCa } from "../../unit/tls/tls-fixture.ts";
-import { Member, Program, WAIT_LIMIT_MS } from "../disk/program.ts";
+import { Command, Member, WAIT_LIMIT_MS } from "../disk/program.ts";
 import { directoryFlags, storageFlags } from "../disk/setup.ts";
 import type { Row } from "./rows.ts";
 
@@ -29,7 +29,7 @@ export class Deployment {
   readonly #folder: string;
   readonly #securityFlags: string[] = [];
   readonly #members = new Map<Seat, Member>();
-  readonly #programs: Program[] = [];
+  readonly #programs: Command[] = [];
   #options: ConnectOptions = {};
   #seats: Seat[] = [];
   #seatCount = 0;
@@ -124,7 +124,7 @@ export class Deployment {
   }
 
   #run(args: readonly string[]): Promise<void> {
-    const program = new Program(args);
+    const program = new Command(args);
     this.#programs.push(program);
     return program.succeed();
   }

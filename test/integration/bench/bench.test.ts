@@ -6,8 +6,7 @@ import { allKeys, type MetaStoreClient } from "../../../src/client/index.ts";
 import { reportRecord, runLoad } from "../../../src/commands/bench.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { until } from "../../support/harness/polling.ts";
-import { startCli } from "../mirror/support.ts";
-import { cleanUp, metastore } from "../support/cli-process.ts";
+import { cleanUp, metastore, startCli } from "../support/cli-process.ts";
 
 describe("The load generator 'metastore bench'", function () {
   this.timeout(180_000);

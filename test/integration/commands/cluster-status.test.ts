@@ -1,35 +1,25 @@
 import assert from "node:assert/strict";
-import { type ChildProcess, spawn } from "node:child_process";
-import { once } from "node:events";
-import { join } from "node:path";
 import { freePort } from "../../support/harness/ports.ts";
-import { buildCli } from "../support/cli-build.ts";
+import type { Program } from "../../support/harness/program.ts";
 import { cleanUp, metastore, shell } from "../support/cli-process.ts";
+import { play } from "../support/playground.ts";
 
 describe("metastore cluster status with three members", function () {
   this.timeout(60_000);
-  let playground: ChildProcess;
+  let playground: Program;
   let endpoints: string[];
   let pids: number[];
   const run = (args: string[], endpoint = endpoints.join(",")) =>
     metastore(["cluster", "status", ...args], { env: { METASTORE_ENDPOINTS: endpoint } });
 
   before(async () => {
-    const root = await buildCli();
-    const port = await freePort();
-    const args = ["playground", "--members", "3", "--port", String(port), "-o", "json"];
-    playground = spawn(process.execPath, [join(root, "bin/run.js"), ...args], {
-      stdio: ["ignore", "pipe", "inherit"],
-    });
-    const [line] = (await once(playground.stdout!, "data")) as [Buffer];
-    playground.stdout!.resume();
-    const ready = JSON.parse(line.toString("utf8"));
-    endpoints = ready.endpoints.split(",");
-    pids = ready.members.map(({ pid }: { pid: number }) => pid);
+    const started = await play(3);
+    playground = started.playground;
+    endpoints = started.ready.endpoints.split(",");
+    pids = started.ready.members.map(({ pid }) => pid);
   });
   after(async () => {
-    playground.kill("SIGTERM");
-    const [code] = await once(playground, "exit");
+    const code = await playground.kill("SIGTERM");
     cleanUp();
     assert.equal(code, 0);
     for (const pid of pids) assert.throws(() => process.kill(pid, 0), { code: "ESRCH" });

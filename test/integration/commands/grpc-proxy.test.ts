@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync, rmSync } from "node:fs";
 import {
@@ -21,6 +20,7 @@ import {
   cleanUp,
   metastore,
   shell,
+  startCli,
   startTestServer,
   type TestServer,
   temporaryFolder,
@@ -28,24 +28,15 @@ import {
 
 describe("metastore grpc-proxy", function () {
   this.timeout(60_000);
-  const children: ChildProcess[] = [];
   const clients: MetaStoreClient[] = [];
   let server: TestServer;
   let address: string;
 
   async function startProxy(...flags: readonly string[]): Promise<string> {
     const at = `127.0.0.1:${await freePort()}`;
-    const program = join(await buildCli(), "bin", "run.js");
-    const child = spawn(process.execPath, [program, "grpc-proxy", "start", "--listen-addr", at, ...flags]);
-    children.push(child);
-    await new Promise<void>((resolve, reject) => {
-      let stderrText = "";
-      child.stderr.on("data", (chunk) => {
-        stderrText += chunk;
-        if (stderrText.includes("started gRPC proxy")) resolve();
-      });
-      child.once("exit", () => reject(new Error(stderrText)));
-    });
+    await (await startCli(["grpc-proxy", "start", "--listen-addr", at, ...flags])).prints(
+      "started gRPC proxy",
+    );
     return at;
   }
 
@@ -62,7 +53,6 @@ describe("metastore grpc-proxy", function () {
 
   after(() => {
     for (const client of clients) client.destroy();
-    for (const child of children) child.kill("SIGKILL");
     cleanUp();
   });
 

@@ -256,11 +256,11 @@ describe("snapshot commands", function () {
     // Starting n2's data with n1's flags must fail.
     await assert.rejects(
       startTestServer({ dataDir: folders[1]!, flags: flagsOf(0, "n1") }),
-      /serve ended with 2:[\s\S]*was restored for the member at[\s\S]*Try: /,
+      /exited with 2:[\s\S]*was restored for the member at[\s\S]*Try: /,
     );
     await assert.rejects(
       startTestServer({ dataDir: folders[1]!, flags: [`--listen-peer-urls=${peers[1]}`] }),
-      /serve ended with 2:[\s\S]*was restored for the member at/,
+      /exited with 2:[\s\S]*was restored for the member at/,
     );
     const servers = await Promise.all(
       folders.map((dataDir, i) => startTestServer({ dataDir, flags: flagsOf(i, `n${i + 1}`) })),

@@ -6,8 +6,8 @@ import { runLoad } from "../../../src/commands/bench.ts";
 import { findProgram, ServerProcess } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { cleanUp, metastore, startTestServer, temporaryFolder } from "../support/cli-process.ts";
-import { contents, startCli } from "./support.ts";
+import { cleanUp, metastore, startCli, startTestServer, temporaryFolder } from "../support/cli-process.ts";
+import { contents } from "./support.ts";
 
 const KEYS = process.env["METASTORE_FULL"] === "1" ? 100_000 : 3_000;
 const WRITES_PER_SECOND = 200;

@@ -4,10 +4,11 @@ import { type MetaStoreClient, prefix } from "../../../src/client/index.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { findProgram } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
+import type { Program } from "../../support/harness/program.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { PseudoTerminal } from "../../unit/tui/pty.ts";
 import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
-import { Background, cliCommand, killBackground, linesOf } from "./support.ts";
+import { cliCommand, killBackground, linesOf, startInBackground } from "./support.ts";
 
 /**
  * Starts a critical section. The kernel holds the file lock until every process that has inherited descriptor 9
@@ -38,8 +39,8 @@ describe("metastore lock -- COMMAND (runs a command while holding a lock)", func
     cleanUp();
   });
 
-  const lock = (folder: string, flags: string[], script: string): Background =>
-    new Background([...cli, "lock", ...flags, "--", "bash", "-c", script], env, folder);
+  const lock = (folder: string, flags: string[], script: string): Program =>
+    startInBackground([...cli, "lock", ...flags, "--", "bash", "-c", script], env, folder);
   const contenders = async (name: string): Promise<number> =>
     (await client.kv.range(prefix(`${name}/`))).count;
 
@@ -56,16 +57,16 @@ describe("metastore lock -- COMMAND (runs a command while holding a lock)", func
     const leader = await cluster.leader();
     const follower = cluster.members.find((member) => member !== leader)!;
     const first = lock(folder, ["five", "--ttl=4", `--endpoints=${follower.endpoint}`], stubborn);
-    await first.prints("running");
+    await first.prints("running", "stdout");
     const others = [1, 2, 3, 4].map(() =>
       lock(folder, ["five", `--endpoints=${leader.endpoint}`], `${enter}; sleep 60 >&- 2>&- &`),
     );
     await until(async () => first.process.exitCode !== null || (await contenders("five")) === 5);
     await follower.isolate();
     try {
-      assert.deepEqual(await Promise.all(others.map(({ ended }) => ended)), [0, 0, 0, 0]);
+      assert.deepEqual(await Promise.all(others.map(({ exited }) => exited)), [0, 0, 0, 0]);
       assertTookTurns(folder, 5);
-      assert.equal(await first.ended, 11);
+      assert.equal(await first.exited, 11);
     } finally {
       await follower.heal();
     }
@@ -74,26 +75,26 @@ describe("metastore lock -- COMMAND (runs a command while holding a lock)", func
   });
 
   it("terminates the command before the lock passes on if the CLI's process group is killed or stopped", async () => {
-    const scenario = async (signal: "SIGKILL" | "SIGSTOP"): Promise<Background> => {
+    const scenario = async (signal: "SIGKILL" | "SIGSTOP"): Promise<Program> => {
       const folder = temporaryFolder();
       const first = lock(folder, [signal, "--ttl=4"], stubborn);
-      await first.prints("running");
+      await first.prints("running", "stdout");
       process.kill(-first.process.pid!, signal);
-      assert.equal(await lock(folder, [signal], enter).ended, 0);
+      assert.equal(await lock(folder, [signal], enter).exited, 0);
       assertTookTurns(folder, 2);
       assert.deepEqual(linesOf(join(folder, "signals")), ["TERM"]);
       return first;
     };
     const [stopped] = await Promise.all([scenario("SIGSTOP"), scenario("SIGKILL")]);
     stopped.process.kill("SIGCONT");
-    assert.equal(await stopped.ended, 11);
+    assert.equal(await stopped.exited, 11);
   });
 
   it("exits with code 11 and terminates the command if another client deletes the key", async () => {
     const holder = lock(temporaryFolder(), ["deleted"], 'echo "$ETCD_LOCK_KEY $ETCD_LOCK_REV"; sleep 60');
-    await holder.prints("\n");
+    await holder.prints("\n", "stdout");
     const { previous } = await client.kv.delete(prefix("deleted/"), { previous: true });
-    assert.equal(await holder.ended, 11);
+    assert.equal(await holder.exited, 11);
     assert.equal(holder.stdout, `${previous[0]!.keyString()} ${previous[0]!.createRevision}\n`);
   });
 
@@ -101,14 +102,14 @@ describe("metastore lock -- COMMAND (runs a command while holding a lock)", func
     const script = `trap 'echo usr1' USR1; trap 'echo cleaning; read -r code; exit $code' TERM
 echo running; while :; do sleep 60 & wait $!; done`;
     const holder = lock(temporaryFolder(), ["signals"], script);
-    await holder.prints("running");
+    await holder.prints("running", "stdout");
     holder.process.kill("SIGUSR1");
-    await holder.prints("usr1");
+    await holder.prints("usr1", "stdout");
     holder.process.kill("SIGTERM");
-    await holder.prints("cleaning");
+    await holder.prints("cleaning", "stdout");
     assert.equal(await contenders("signals"), 1);
     holder.process.stdin!.write("42\n");
-    assert.equal(await holder.ended, 42);
+    assert.equal(await holder.exited, 42);
     assert.equal(await contenders("signals"), 0);
   });
 
@@ -118,25 +119,25 @@ echo running; while :; do sleep 60 & wait $!; done`;
     await until(async () => (await contenders("taken")) === 2);
     const late = lock(temporaryFolder(), ["taken", "--wait=50ms"], "echo ran");
     interrupted.process.kill("SIGINT");
-    assert.deepEqual([await late.ended, await interrupted.ended], [6, 130]);
+    assert.deepEqual([await late.exited, await interrupted.exited], [6, 130]);
     assert.equal(late.stdout + interrupted.stdout, "");
     assert.equal(await contenders("taken"), 1);
     await held.release();
   });
 
   it("exits with code 127 and releases the lock if the command does not exist", async () => {
-    const holder = new Background([...cli, "lock", "missing", "--", "./missing"], env, temporaryFolder());
-    assert.equal(await holder.ended, 127);
+    const holder = startInBackground([...cli, "lock", "missing", "--", "./missing"], env, temporaryFolder());
+    assert.equal(await holder.exited, 127);
     assert.match(holder.stderr, /cannot run "\.\/missing": not found/);
     assert.equal(await contenders("missing"), 0);
   });
 
   it("does not let the command read the following lines of a batch", async () => {
-    const batch = new Background([...cli, "batch"], env, temporaryFolder());
+    const batch = startInBackground([...cli, "batch"], env, temporaryFolder());
     batch.process.stdin!.write("lock batch -- sh -c 'cat; echo finished'\n");
-    await batch.prints("finished");
+    await batch.prints("finished", "stdout");
     batch.process.stdin!.end("put after-lock 1\n");
-    assert.deepEqual([await batch.ended, batch.stdout], [0, "finished\nOK\n"]);
+    assert.deepEqual([await batch.exited, batch.stdout], [0, "finished\nOK\n"]);
   });
 
   it("lets the command use /dev/tty, passes on Ctrl-C, and terminates the background processes", async function () {
@@ -154,7 +155,7 @@ echo name?; read -r name </dev/tty; echo "hello $name"; exec sleep 60`;
     } finally {
       terminal.kill();
     }
-    assert.equal(await lock(folder, ["tty", "--wait=0"], enter).ended, 0);
+    assert.equal(await lock(folder, ["tty", "--wait=0"], enter).exited, 0);
     assertTookTurns(folder, 2);
   });
 });

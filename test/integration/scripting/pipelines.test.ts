@@ -6,7 +6,7 @@ import { findProgram, ServerProcess } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { cleanUp, startTestServer, temporaryFolder } from "../support/cli-process.ts";
-import { Background, cliCommand, killBackground, linesOf } from "./support.ts";
+import { cliCommand, killBackground, linesOf, startInBackground } from "./support.ts";
 
 for (const kind of ["MetaStore", "etcd"] as const) {
   describe(`The CLI commands watch, lock, elect and wait in shell scripts, against ${kind}`, function () {
@@ -32,7 +32,7 @@ for (const kind of ["MetaStore", "etcd"] as const) {
       cleanUp();
     });
 
-    const sh = (line: string) => new Background(["bash", "-o", "pipefail", "-c", line], env, folder);
+    const sh = (line: string) => startInBackground(["bash", "-o", "pipefail", "-c", line], env, folder);
     const writeScript = (name: string, text: string): void =>
       writeFileSync(join(folder, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
     const put = async (key: string, value: string | Buffer): Promise<number> =>
@@ -45,9 +45,9 @@ for (const kind of ["MetaStore", "etcd"] as const) {
       const loop = sh(
         'metastore watch /cfg/ --prefix --initial -o jsonl | while read -r e; do echo "$e"; done',
       );
-      await loop.prints("/cfg/a");
+      await loop.prints("/cfg/a", "stdout");
       await put("/cfg/b", "2");
-      await loop.prints("/cfg/b");
+      await loop.prints("/cfg/b", "stdout");
       const values = loop.stdout.trim().split("\n");
       assert.deepEqual(
         values.map((line) => JSON.parse(line).value),
@@ -63,7 +63,7 @@ for (const kind of ["MetaStore", "etcd"] as const) {
       const reloads = () => linesOf(join(folder, "reloads"));
       await until(() => reloads().length > 0);
       for (const value of ["4", "5"]) await put("/app", value);
-      await watch.prints("/app\t5");
+      await watch.prints("/app\t5", "stdout");
       assert.deepEqual(reloads(), ["3"]);
       writeFileSync(join(folder, "go"), "");
       await until(() => reloads().length > 1);
@@ -77,7 +77,7 @@ for (const kind of ["MetaStore", "etcd"] as const) {
       writeScript("save", "cat >>saved; printenv METASTORE_WATCH_VALUE >>seen || exit 9");
       const range = `--rev ${revisions[0]} --until-rev ${revisions[2]}`;
       const watch = sh(`METASTORE_WATCH_VALUE=inherited metastore watch /blob ${range} -- save >/dev/null`);
-      assert.equal(await watch.ended, 9, watch.stderr);
+      assert.equal(await watch.exited, 9, watch.stderr);
       assert.ok(readFileSync(join(folder, "saved")).equals(Buffer.concat(values)));
       assert.deepEqual(linesOf(join(folder, "seen")), ["plain"]);
       assert.match(watch.stderr, new RegExp(`save exited with code 9 for revision ${revisions[0]}`));
@@ -90,9 +90,9 @@ for (const kind of ["MetaStore", "etcd"] as const) {
         "trap 'echo stopped; exit' TERM; echo started; for _ in $(seq 30); do sleep 1; done",
       );
       const watch = sh("exec metastore watch /slow --initial -- slow");
-      await watch.prints("started");
+      await watch.prints("started", "stdout");
       watch.process.kill("SIGTERM");
-      assert.equal(await watch.ended, "SIGTERM");
+      assert.equal(await watch.exited, "SIGTERM");
       assert.match(watch.stdout, /stopped/);
     });
 
@@ -103,40 +103,40 @@ for (const kind of ["MetaStore", "etcd"] as const) {
       const line = sh(
         'metastore lock deploy -- ./deploy.sh ; metastore elect leader "$HOSTNAME" -- ./run-as-leader.sh',
       );
-      await listener.prints('"value":"host-1"');
+      await listener.prints('"value":"host-1"', "stdout");
       const { revision } = (await client.election("leader").leader())!;
       line.process.stdin!.write("\n");
-      assert.equal(await line.ended, 0, line.stderr);
+      assert.equal(await line.exited, 0, line.stderr);
       assert.equal(line.stdout, `deployed\nfence ${revision}\n`);
-      await listener.prints(`"fence":${revision}}\n{"type":"vacant"}\n`);
+      await listener.prints(`"fence":${revision}}\n{"type":"vacant"}\n`, "stdout");
     });
 
     it("'wait' returns only once the key has the expected value or is absent", async () => {
       await put("/ready", "no");
       const line = sh(`metastore wait /ready --value yes --timeout 300ms; echo "exit $?"
 metastore wait /ready --value yes --timeout 30s && echo go; metastore wait /ready --absent -o json`);
-      await line.prints("exit");
+      await line.prints("exit", "stdout");
       await put("/ready", "yes");
-      await line.prints("go");
+      await line.prints("go", "stdout");
       const { header } = await client.kv.delete("/ready");
-      assert.equal(await line.ended, 0, line.stderr);
+      assert.equal(await line.exited, 0, line.stderr);
       assert.equal(line.stdout, `exit 4\ngo\n{"revision":${header.revision},"kvs":[]}\n`);
     });
 
     it("'lock' and 'etcdctl lock' exclude each other", async function () {
       skipIf(this, findProgram("etcdctl") === undefined && "etcdctl is not on the PATH");
       const first = sh("exec metastore lock shared");
-      await first.prints("shared/");
+      await first.prints("shared/", "stdout");
       const second = sh("exec etcdctl lock shared");
       await queued("shared", 2);
       const third = sh("exec metastore lock shared -- echo third");
       await queued("shared", 3);
       assert.equal(second.stdout, "");
       first.process.kill("SIGINT");
-      await second.prints("shared/");
+      await second.prints("shared/", "stdout");
       assert.equal(third.stdout, "");
       second.process.kill("SIGINT");
-      assert.deepEqual([await first.ended, await third.ended, third.stdout], [130, 0, "third\n"]);
+      assert.deepEqual([await first.exited, await third.exited, third.stdout], [130, 0, "third\n"]);
     });
 
     it("sets the same ETCD_WATCH_ variables as etcdctl watch", async function () {
@@ -145,7 +145,10 @@ metastore wait /ready --value yes --timeout 30s && echo go; metastore wait /read
       const revision = await put("/quoted", Buffer.concat([text, Buffer.from([0xff, 0xe2, 0x41, 0xf0])]));
       writeScript("show", 'env | grep ^ETCD_WATCH_ | sort >"$1"; echo shown');
       for (const program of ["etcdctl", "metastore"])
-        await sh(`exec ${program} watch /quoted --rev ${revision} -- show ${program}.env`).prints("shown");
+        await sh(`exec ${program} watch /quoted --rev ${revision} -- show ${program}.env`).prints(
+          "shown",
+          "stdout",
+        );
       const expected = linesOf(join(folder, "etcdctl.env"));
       assert.equal(expected.length, 4);
       assert.deepEqual(linesOf(join(folder, "metastore.env")), expected);

@@ -1,14 +1,12 @@
 import assert from "node:assert/strict";
-import { execFile, spawn } from "node:child_process";
-import { once } from "node:events";
+import { execFile } from "node:child_process";
 import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { createInterface } from "node:readline";
 import { promisify } from "node:util";
 import { heapGrowthPercentMax } from "../../../src/lib/gc-tuning.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { buildCli } from "../support/cli-build.ts";
-import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";
+import { cleanUp, metastore, startCli, startProgram, temporaryFolder } from "../support/cli-process.ts";
 
 /** A preload script that prints each V8 flag that the server sets, and exits after the last one. */
 const preload = `import { syncBuiltinESMExports } from "node:module";
@@ -47,31 +45,24 @@ describe("metastore serve", function () {
     const folder = temporaryFolder();
     symlinkSync(join(await buildCli(), "bin/run.js"), join(folder, "etcd"));
     const args = ["client", "peer"].map((side) => `--listen-${side}-urls=http://127.0.0.1:0`);
-    const server = spawn(join(folder, "etcd"), args, { cwd: folder });
-    try {
-      for await (const line of createInterface({ input: server.stderr }))
-        if (line.includes("ready to serve client requests")) break;
-      assert.equal(readFileSync(`/proc/${server.pid}/comm`, "utf8"), "etcd\n");
-      assert.ok(readFileSync(`/proc/${server.pid}/cmdline`, "utf8").startsWith(`etcd ${args.join(" ")}`));
-    } finally {
-      server.kill("SIGKILL");
-      await once(server, "exit");
-    }
+    const server = startProgram([join(folder, "etcd"), ...args], { cwd: folder });
+    await server.prints("ready to serve client requests");
+    const { pid } = server.process;
+    assert.equal(readFileSync(`/proc/${pid}/comm`, "utf8"), "etcd\n");
+    assert.ok(readFileSync(`/proc/${pid}/cmdline`, "utf8").startsWith(`etcd ${args.join(" ")}`));
+    await server.kill();
   });
 
   it("opens no debugger when it receives SIGUSR1", async function () {
     skipIf(this, process.platform === "win32" && "needs signals");
     const listen = ["client", "peer"].map((side) => `--listen-${side}-urls=http://127.0.0.1:0`);
     const program = ["--inspect-port=0", join(await buildCli(), "bin/run.js"), "serve", ...listen];
-    const server = spawn(process.execPath, program, { cwd: temporaryFolder() });
-    const exited = once(server, "exit");
-    const lines: string[] = [];
-    for await (const line of createInterface({ input: server.stderr })) {
-      if (lines.push(line) === 1) server.kill("SIGUSR1");
-      if (line.startsWith("serving the etcd API")) server.kill("SIGTERM");
-    }
-    assert.deepEqual(await exited, [0, null]);
-    assert.doesNotMatch(lines.join("\n"), /Debugger/);
+    const server = startProgram([process.execPath, ...program], { cwd: temporaryFolder() });
+    await server.prints("\n");
+    server.process.kill("SIGUSR1");
+    await server.prints("serving the etcd API");
+    assert.equal(await server.kill("SIGTERM"), 0);
+    assert.doesNotMatch(server.stderr, /Debugger/);
   });
 
   it("prints its version and help for a user id without a passwd entry", async () => {
@@ -103,15 +94,13 @@ describe("metastore serve", function () {
       const flags = Object.entries(settings).map(([name, value]) => `--${name}=${value}`);
       if (source === "a flag") flags.push("--log-format=json");
       const args = source === "the config file" ? [`--config-file=${file}`] : flags;
-      const env = { ...process.env, ...(source === "a variable" && { ETCD_LOG_FORMAT: "json" }) };
-      const server = spawn(process.execPath, [join(await buildCli(), "bin/run.js"), "serve", ...args], {
-        env,
-      });
-      const lines: string[] = [];
-      for await (const line of createInterface({ input: server.stderr })) {
-        lines.push(line);
-        if (line.includes("ready to serve client requests")) server.kill();
-      }
+      const server = await startCli(
+        ["serve", ...args],
+        source === "a variable" ? { ETCD_LOG_FORMAT: "json" } : {},
+      );
+      await server.prints("ready to serve client requests");
+      await server.kill("SIGTERM");
+      const lines = server.stderr.trimEnd().split("\n");
       assert.ok(lines.length > 2);
       for (const line of lines) assert.equal(typeof JSON.parse(line).msg, "string");
     });

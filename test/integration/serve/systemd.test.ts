@@ -1,14 +1,12 @@
 import assert from "node:assert/strict";
-import { type ChildProcess, spawn, spawnSync } from "node:child_process";
-import { once } from "node:events";
+import { spawnSync } from "node:child_process";
 import { join } from "node:path";
-import { createInterface } from "node:readline";
 import { freePorts } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { freePort } from "../../support/harness/ports.ts";
+import type { Program } from "../../support/harness/program.ts";
 import { skip } from "../../support/harness/skip.ts";
-import { buildCli } from "../support/cli-build.ts";
-import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";
+import { cleanUp, metastore, startCli, startProgram, temporaryFolder } from "../support/cli-process.ts";
 
 /**
  * A stand-in for systemd's end of NOTIFY_SOCKET, in Python because Node has no Unix datagram sockets. `recv`
@@ -24,30 +22,22 @@ const missing = ["python3", "systemd-notify"].find((tool) => spawnSync(tool, ["-
 
 describe("systemd readiness notification", function () {
   this.timeout(60_000);
-  const children: ChildProcess[] = [];
-  afterEach(async () => {
-    for (const child of children.splice(0)) if (child.kill("SIGKILL")) await once(child, "exit");
-    cleanUp();
-  });
+  afterEach(cleanUp);
 
-  /** Starts a program and returns an array that collects its output lines. */
-  function run(program: string, args: readonly string[], env: NodeJS.ProcessEnv = {}): string[] {
-    const child = spawn(program, args, { env: { ...process.env, ...env } });
-    children.push(child);
-    const lines: string[] = [];
-    for (const input of [child.stdout, child.stderr])
-      createInterface({ input }).on("line", (line) => lines.push(line));
-    return lines;
-  }
-  const start = async (args: readonly string[], env: NodeJS.ProcessEnv = {}) =>
-    run(process.execPath, [join(await buildCli(), "bin/run.js"), ...args], env);
-  const lineWith = (text: string, lines: readonly string[]): Promise<string> =>
-    until(() => lines.find((line) => line.includes(text)), text, 20_000);
+  const lineWith = (text: string, program: Program): Promise<string> =>
+    until(
+      () =>
+        program.output
+          .split("\n")
+          .slice(0, -1)
+          .find((line) => line.includes(text)),
+      text,
+    );
 
   async function listen(test: Mocha.Context) {
     if (missing !== undefined) skip(test, `${missing} is not installed`);
     const path = join(temporaryFolder(), "notify");
-    const received = run("python3", ["-c", listener, path]);
+    const received = startProgram(["python3", "-c", listener, path]);
     await lineWith("bound", received);
     return { env: { NOTIFY_SOCKET: path }, heard: received };
   }
@@ -64,11 +54,11 @@ describe("systemd readiness notification", function () {
     const { env, heard: received } = await listen(this);
     const ports = await freePorts(2);
     const cluster = `--cluster=${ports.map((port) => `http://127.0.0.1:${port}`).join()}`;
-    const log = await start(serve(0, cluster, "--id=1"), env);
+    const log = await startCli(serve(0, cluster, "--id=1"), env);
     await lineWith("listening for peer connections", log);
     await new Promise((resolve) => setTimeout(resolve, 1_000));
-    assert.deepEqual(received, ["bound"]);
-    await start(serve(0, cluster, "--id=2"));
+    assert.equal(received.output, "bound\n");
+    await startCli(serve(0, cluster, "--id=2"));
     assert.equal(await lineWith("READY", received), "READY=1");
     assert.equal(JSON.parse(await lineWith("NotifyAccess=all", log)).level, "info");
   });
@@ -76,7 +66,7 @@ describe("systemd readiness notification", function () {
   for (const command of ["gateway", "grpc-proxy"]) {
     it(`${command} sends READY=1`, async function () {
       const { env, heard: received } = await listen(this);
-      await start([command, "start", "--listen-addr=127.0.0.1:0"], env);
+      await startCli([command, "start", "--listen-addr=127.0.0.1:0"], env);
       await lineWith("READY=1", received);
     });
   }
@@ -87,7 +77,7 @@ describe("systemd readiness notification", function () {
   ] as const) {
     it(`a member warns and keeps serving if ${condition}`, async () => {
       const port = await freePort();
-      const log = await start(serve(port, "--listen-peer-urls=http://127.0.0.1:0"), {
+      const log = await startCli(serve(port, "--listen-peer-urls=http://127.0.0.1:0"), {
         ...env,
         NOTIFY_SOCKET: "/nowhere/notify",
       });

@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { watchForConnectionExceptions } from "../../support/harness/connection-exceptions.ts";
 import { noUserConfig } from "../../support/harness/index.ts";
 import { freePort } from "../../support/harness/ports.ts";
+import { metastoreCommand, Program, type ProgramOptions } from "../../support/harness/program.ts";
 import { buildCli } from "./cli-build.ts";
 
 export interface Finished {
@@ -74,13 +75,25 @@ async function finish(
   };
 }
 
+/** Starts a program, which `cleanUp` kills if it is still running. */
+export function startProgram(command: readonly string[], options: ProgramOptions = {}): Program {
+  const program = new Program(command, options);
+  children.add(program.process);
+  return program;
+}
+
+/** Starts a command of the built CLI without waiting for it. `cleanUp` kills it. */
+export async function startCli(args: readonly string[], env: Record<string, string> = {}): Promise<Program> {
+  return startProgram(metastoreCommand(args, await buildCli()), { env: environment(env) });
+}
+
 export interface TestServer {
   readonly endpoint: string;
   readonly port: number;
   readonly dataDir: string;
   readonly process: ChildProcess;
   /** Stops the server with SIGTERM and resolves with its exit code. */
-  stop(): Promise<number | null>;
+  stop(): Promise<number | string>;
 }
 
 /**
@@ -103,44 +116,25 @@ export async function startTestServer(
   const root = await buildCli();
   const port = options.port ?? (await freePort());
   const dataDir = options.dataDir ?? temporaryFolder();
-  const [command = process.execPath, ...before] = [...(options.under ?? []), process.execPath];
-  const child = spawn(
-    command,
-    [
-      ...before,
-      join(root, "bin/run.js"),
-      "serve",
-      `--listen-client-urls=http://127.0.0.1:${port}`,
-      `--advertise-client-urls=http://127.0.0.1:${port}`,
-      `--data-dir=${join(dataDir, "data")}`,
-      // Even a single member listens for peers. Use port 0 so that concurrent tests do not collide.
-      ...(options.flags ?? ["--listen-peer-urls=http://127.0.0.1:0"]),
-    ],
-    { env: environment({}), stdio: ["ignore", "ignore", "pipe"] },
-  );
-  children.add(child);
-  watchForConnectionExceptions(child.stderr);
-  let log = "";
-  await new Promise<void>((resolve, reject) => {
-    child.stderr.on("data", (chunk: Buffer) => {
-      log += chunk.toString("utf8");
-      if (log.includes("serving the etcd API")) resolve();
-    });
-    child.once("exit", (code) => reject(new Error(`serve ended with ${code}:\n${log}`)));
+  const args = [
+    "serve",
+    `--listen-client-urls=http://127.0.0.1:${port}`,
+    `--advertise-client-urls=http://127.0.0.1:${port}`,
+    `--data-dir=${join(dataDir, "data")}`,
+    // Even a single member listens for peers. Use port 0 so that concurrent tests do not collide.
+    ...(options.flags ?? ["--listen-peer-urls=http://127.0.0.1:0"]),
+  ];
+  const server = startProgram([...(options.under ?? []), ...metastoreCommand(args, root)], {
+    env: environment({}),
   });
+  watchForConnectionExceptions(server.process.stderr);
+  await server.prints("serving the etcd API");
   return {
     endpoint: `127.0.0.1:${port}`,
     port,
     dataDir,
-    process: child,
-    stop: async () => {
-      if (child.exitCode === null && child.signalCode === null) {
-        child.kill("SIGTERM");
-        await once(child, "exit");
-      }
-      children.delete(child);
-      return child.exitCode;
-    },
+    process: server.process,
+    stop: () => server.kill("SIGTERM"),
   };
 }
 

@@ -1,12 +1,12 @@
 /** Runs a single MetaStore or etcd server as a child process, for tests and benchmarks. */
 
-import { type ChildProcess, spawn } from "node:child_process";
-import { createWriteStream, existsSync, mkdirSync, readFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { watchForConnectionExceptions } from "./connection-exceptions.ts";
 import { freePorts } from "./ports.ts";
+import { Program } from "./program.ts";
 import { findProgram, repositoryRoot } from "./programs.ts";
 import { RawClient } from "./raw-client.ts";
 
@@ -51,8 +51,7 @@ export class ServerProcess {
    */
   wrapper: readonly string[] = [];
   #command: readonly string[];
-  #child: ChildProcess | undefined;
-  #exited: Promise<void> = Promise.resolve();
+  #program: Program | undefined;
   #startedAt = 0;
 
   private constructor(options: ServerOptions, clientPort: number, command: readonly string[]) {
@@ -87,11 +86,12 @@ export class ServerProcess {
   }
 
   get isRunning(): boolean {
-    return this.#child?.exitCode === null && this.#child.signalCode === null;
+    const child = this.#program?.process;
+    return child?.exitCode === null && child.signalCode === null;
   }
 
   get pid(): number {
-    const pid = this.#child?.pid;
+    const pid = this.#program?.process.pid;
     if (pid === undefined) throw new Error(`${this.kind} is not running`);
     return pid;
   }
@@ -102,21 +102,11 @@ export class ServerProcess {
   }
 
   spawn(): void {
-    const [program, ...args] = [...this.wrapper, ...this.#command];
-    if (program === undefined) throw new Error("empty command line");
-    const log = createWriteStream(join(this.folder, "server.log"), { flags: "a" });
-    const child = spawn(program, args, { stdio: ["ignore", "pipe", "pipe"], cwd: this.folder });
-    child.stdout?.pipe(log, { end: false });
-    child.stderr?.pipe(log, { end: false });
-    for (const output of [child.stdout, child.stderr]) watchForConnectionExceptions(output);
-    this.#child = child;
+    const logPath = join(this.folder, "server.log");
+    this.#program = new Program([...this.wrapper, ...this.#command], { cwd: this.folder, logPath });
+    const { stdout, stderr } = this.#program.process;
+    for (const output of [stdout, stderr]) watchForConnectionExceptions(output);
     this.#startedAt = performance.now();
-    this.#exited = new Promise((resolve) => {
-      child.once("error", () => resolve());
-      child.once("close", () => {
-        log.end(resolve);
-      });
-    });
   }
 
   /**
@@ -129,13 +119,10 @@ export class ServerProcess {
     const deadline = this.#startedAt + limitMs;
     let reason: unknown = "the client port is not accepting connections";
     while (performance.now() < deadline) {
-      const child = this.#child;
-      if (child === undefined || child.exitCode !== null || child.signalCode !== null) {
+      if (!this.isRunning) {
         // The last lines of output may not have reached the log file yet.
-        await this.#exited;
-        throw new Error(
-          `${this.kind} exited before it was ready (exit code ${child?.exitCode}, signal ${child?.signalCode}):\n${this.logTail()}`,
-        );
+        const status = await this.#program?.exited;
+        throw new Error(`${this.kind} exited with ${status} before it was ready:\n${this.logTail()}`);
       }
       if (await acceptsConnections(this.clientPort)) {
         const client = new RawClient(this.endpoint);
@@ -157,8 +144,7 @@ export class ServerProcess {
 
   /** Sends SIGKILL and waits for the process to exit. */
   async kill(): Promise<void> {
-    this.#child?.kill("SIGKILL");
-    await this.#exited;
+    await this.#program?.kill();
   }
 
   /**
@@ -166,17 +152,16 @@ export class ServerProcess {
    * code.
    */
   async stop(): Promise<number | null> {
-    const child = this.#child;
-    if (child === undefined) return null;
-    child.kill("SIGTERM");
-    const timer = setTimeout(() => child.kill("SIGKILL"), 10_000);
-    await this.#exited;
+    const program = this.#program;
+    if (program === undefined) return null;
+    const timer = setTimeout(() => program.kill(), 10_000);
+    await program.kill("SIGTERM");
     clearTimeout(timer);
-    return child.exitCode;
+    return program.process.exitCode;
   }
 
   get exited(): Promise<void> {
-    return this.#exited;
+    return Promise.resolve(this.#program?.exited).then(() => undefined);
   }
 
   usage(): ProcessUsage {

@@ -1,12 +1,13 @@
 /** Runs the MetaStore cluster of the Kubernetes test, using only the commands that an operator would use. */
 
-import { type ChildProcess, execFile, spawn } from "node:child_process";
-import { closeSync, mkdirSync, openSync } from "node:fs";
+import { execFile } from "node:child_process";
+import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { freePorts, repositoryRoot } from "../../../support/harness/index.ts";
 import { untilSucceeds } from "../../../support/harness/polling.ts";
+import { metastoreCommand, Program } from "../../../support/harness/program.ts";
 
 const program = join(repositoryRoot, "bin", "run.js");
 const HEALTHY_MS_MAX = 60_000;
@@ -16,7 +17,7 @@ interface Member {
   readonly name: string;
   readonly clientUrl: string;
   readonly peerUrl: string;
-  process: ChildProcess | undefined;
+  process: Program | undefined;
 }
 
 /** A cluster that uses mutual TLS for both peer and client connections. */
@@ -90,9 +91,9 @@ export class Store {
       "peer-client-cert-auth": true,
     };
     const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
-    const log = openSync(join(this.#folder, `${name}.log`), "a");
-    member.process = spawn(process.execPath, [program, "serve", ...args], { stdio: ["ignore", log, log] });
-    closeSync(log);
+    member.process = new Program(metastoreCommand(["serve", ...args]), {
+      logPath: join(this.#folder, `${name}.log`),
+    });
   }
 
   get #initialCluster(): string {
@@ -127,7 +128,7 @@ export class Store {
   }
 
   async #restart(member: Member, signal: NodeJS.Signals): Promise<void> {
-    await stopMember(member, signal);
+    await member.process?.kill(signal);
     await sleep(1_000);
     this.#spawn(member);
     await this.waitUntilHealthy();
@@ -154,17 +155,8 @@ export class Store {
   }
 
   async close(): Promise<void> {
-    await Promise.all(this.#members.map((member) => stopMember(member, "SIGKILL")));
+    await Promise.all(this.#members.map((member) => member.process?.kill()));
   }
-}
-
-async function stopMember(member: Member, signal: NodeJS.Signals): Promise<void> {
-  const { process: child } = member;
-  member.process = undefined;
-  if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
-  const ended = new Promise((resolve) => child.once("exit", resolve));
-  child.kill(signal);
-  await ended;
 }
 
 async function run(args: readonly string[]): Promise<string> {

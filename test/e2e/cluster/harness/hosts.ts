@@ -1,11 +1,10 @@
-import { type ChildProcess, spawn } from "node:child_process";
-import { once } from "node:events";
 import { createWriteStream, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createDeferred } from "../../../../src/lib/async/deferred.ts";
-import { repositoryRoot } from "../../../support/harness/index.ts";
+import { until } from "../../../support/harness/polling.ts";
 import { freePort } from "../../../support/harness/ports.ts";
+import { metastoreCommand, Program } from "../../../support/harness/program.ts";
 
 export interface CommandResult {
   readonly exitCode: number | null;
@@ -13,7 +12,6 @@ export interface CommandResult {
   readonly output: string;
 }
 
-const program = join(repositoryRoot, "bin", "run.js");
 /**
  * Maximum time to wait for a member to serve. It is long because some members wait for others that start
  * later.
@@ -35,7 +33,7 @@ const healthyMsMax = 10_000;
 export class Hosts {
   readonly folder: string;
   readonly #ports = new Map<string, number>();
-  readonly #servers = new Map<string, ChildProcess>();
+  readonly #servers = new Map<string, Program>();
   readonly #variables: Record<string, string>;
 
   private constructor(folder: string, storage: string) {
@@ -94,15 +92,11 @@ export class Hosts {
   async run(line: string, onOutput: (output: string) => void = () => {}): Promise<CommandResult> {
     const endMs = performance.now() + healthyMsMax;
     for (;;) {
-      const child = this.#spawn(line);
-      const output: string[] = [];
-      for (const stream of [child.stdout, child.stderr])
-        stream?.on("data", (text) => {
-          output.push(String(text));
-          onOutput(output.join(""));
-        });
-      await once(child, "close");
-      const result = { exitCode: child.exitCode, output: output.join("") };
+      const command = this.#spawn(line);
+      for (const stream of [command.process.stdout, command.process.stderr])
+        stream.on("data", () => onOutput(command.output));
+      await command.exited;
+      const result = { exitCode: command.process.exitCode, output: command.output };
       const isTooEarly = /has been connected for 5 seconds/.test(result.output) && performance.now() < endMs;
       if (!isTooEarly) return result;
       await sleep(500);
@@ -115,23 +109,12 @@ export class Hosts {
    */
   async serve(line: string): Promise<CommandResult> {
     const name = /--name (\S+)/.exec(line)?.[1] ?? "alone";
-    const child = this.#spawn(line);
-    this.#servers.set(name, child);
-    let output = "";
-    const log = createWriteStream(this.logPath(name), { flags: "a" });
-    child.stderr?.pipe(log);
-    return await new Promise((resolve) => {
-      const end = (exitCode: number | null): void => {
-        clearTimeout(timer);
-        resolve({ exitCode, output });
-      };
-      const timer = setTimeout(() => end(null), readyMsMax);
-      child.stderr?.on("data", (text) => {
-        output += String(text);
-        if (output.includes("serving the etcd API")) end(0);
-      });
-      child.once("close", end);
-    });
+    const server = this.#spawn(line);
+    this.#servers.set(name, server);
+    server.process.stderr.pipe(createWriteStream(this.logPath(name), { flags: "a" }));
+    const isServing = (): boolean => server.stderr.includes("serving the etcd API");
+    await until(() => isServing() || !server.isRunning, "", readyMsMax).catch(() => undefined);
+    return { exitCode: isServing() ? 0 : server.process.exitCode, output: server.stderr };
   }
 
   logPath(name: string): string {
@@ -162,19 +145,16 @@ export class Hosts {
   }
 
   async #terminate(name: string, signal: "SIGTERM" | "SIGKILL"): Promise<void> {
-    const child = this.#servers.get(name);
+    const server = this.#servers.get(name);
     this.#servers.delete(name);
-    if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
-    child.kill(signal);
-    await once(child, "exit");
+    await server?.kill(signal);
   }
 
-  #spawn(line: string): ChildProcess {
+  #spawn(line: string): Program {
     const [, ...args] = this.localize(line).split(/\s+/);
-    return spawn(process.execPath, [program, ...args], {
+    return new Program(metastoreCommand(args), {
       cwd: this.folder,
       env: { PATH: process.env["PATH"], ...this.#variables },
-      stdio: ["ignore", "pipe", "pipe"],
     });
   }
 
