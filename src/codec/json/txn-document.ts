@@ -88,7 +88,7 @@ const putSchema = z.strictObject({
   valueB64,
   lease: leaseId("Attach the key to this lease."),
   previous: flag("Return the key as it was before."),
-  ignoreValue: flag("Keep the current value, even if `value` is given. The key must exist."),
+  ignoreValue: flag("Keep the current value. The key must exist."),
   ignoreLease: flag("Keep the current lease. The key must exist."),
 });
 
@@ -251,7 +251,8 @@ function toGet(get: z.output<typeof getSchema>, path: string): RequestOp {
 function toPut(put: z.output<typeof putSchema>, path: string): RequestOp {
   const request = {
     key: requiredBytes(put, "key", path),
-    value: put.ignoreValue ? EMPTY : requiredBytes(put, "value", path),
+    // A value next to ignoreValue is passed on, so that the server rejects it as etcd does.
+    value: put.ignoreValue ? (optionalBytes(put, "value", path) ?? EMPTY) : requiredBytes(put, "value", path),
     lease: toLeaseId(put.lease ?? "0"),
     prevKv: put.previous ?? false,
     ignoreValue: put.ignoreValue ?? false,

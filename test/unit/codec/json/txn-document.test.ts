@@ -46,17 +46,23 @@ describe("The transaction document", () => {
     });
   });
 
-  it("accepts numbers as text, a lease id with 0x, null for a list, flag or operator, and an ignored value", () => {
+  it("accepts numbers as text, a lease id with 0x, and null for a list, flag or operator", () => {
     const request = convert(`{
       "if": [{"key": "a", "mod": "1e1", "op": null}, {"key": "a", "lease": "0.0"}],
-      "then": [{"put": {"key": "a", "value": "x", "lease": "0X1F", "ignoreValue": true, "previous": null}}],
+      "then": [{"put": {"key": "a", "value": "x", "lease": "0X1F", "previous": null}}],
       "else": null
     }`);
     assert.deepEqual(request, {
       compare: [compare.modRevision("a").equals(10), compare.lease("a").equals(0n)],
-      success: [op.put("a", "", { lease: 0x1fn, ignoreValue: true })],
+      success: [op.put("a", "x", { lease: 0x1fn })],
       failure: [],
     });
+  });
+
+  it("keeps a value that is given with ignoreValue, so that the server can reject the contradiction", () => {
+    const [put] = convert('{"then": [{"put": {"key": "a", "value": "x", "ignoreValue": true}}]}').success;
+    assert.ok(put?.case === "put");
+    assert.deepEqual([put.request.value, put.request.ignoreValue], ["x", true]);
   });
 
   it("accepts keys, values and range ends in base64", () => {
