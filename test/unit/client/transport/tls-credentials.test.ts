@@ -80,7 +80,8 @@ describe("The client over TLS", () => {
   it("keeps retrying watches and lease renewals if the server switches to an invalid certificate (GHSA-h8g9)", async () => {
     const { port } = server.address() as AddressInfo;
     const client = connect({ endpoints: `localhost:${port}`, tls: { ca }, timeoutMs: 200 });
-    await assert.rejects(client.kv.get("a"));
+    // The client must have trusted the server once, even if the handshake takes longer than the call.
+    await Promise.all([once(server, "secureConnection"), assert.rejects(client.kv.get("a"))]);
     server.setSecureContext({ cert: pem("other-name.cert"), key: pem("localhost.key") });
     const watcher = client.watch("a");
     watcher.once("error", assert.fail);
