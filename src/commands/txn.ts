@@ -180,6 +180,8 @@ export async function parseTxn(
     formatHint: documentHint,
     confirmationHint: "add --yes to confirm",
     isConfirmed,
+    acceptsNullIf: true,
+    rejectsOpenEnd: true,
     parseLine: (line, list) => (list === "if" ? parseCompare(line) : parseOperation(line, true)),
   });
 }

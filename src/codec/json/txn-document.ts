@@ -107,7 +107,7 @@ const operationOf = (txn: z.ZodType) =>
 
 const txnOf = (condition: z.ZodType, operation: z.ZodType) =>
   z.strictObject({
-    if: z.array(condition).nullish().describe("The conditions."),
+    if: z.array(condition).optional().describe("The conditions."),
     // biome-ignore lint/suspicious/noThenProperty: the format has this field, and its value is never a function.
     then: z.array(operation).nullish().describe("The operations to run if all conditions hold."),
     else: z.array(operation).nullish().describe("The operations to run otherwise."),
@@ -137,6 +137,10 @@ export interface TxnDocumentOptions {
   readonly confirmationHint: string;
   /** Confirms every such delete, as if it had the field `all`. */
   readonly isConfirmed?: boolean;
+  /** Reads `if: null`, which is YAML's empty `if:`, as no conditions. From a program, it is more likely a bug. */
+  readonly acceptsNullIf?: boolean;
+  /** Rejects an unconfirmed delete up to "\0", which is etcd's notation for `fromKey` but looks like an empty range. */
+  readonly rejectsOpenEnd?: boolean;
   /** Maximum number of conditions and operations, including nested ones. */
   readonly itemsMax?: number;
   /** Converts a list item that is a string to an object. By default such an item is invalid. */
@@ -162,7 +166,8 @@ class DocumentReader {
   }
 
   readTxn(txn: unknown, path: string): TxnRequest {
-    const lists = this.#validate(shallowTxnSchema, txn, path);
+    const dropsIf = this.#options.acceptsNullIf && (txn as { if?: unknown } | null)?.if === null;
+    const lists = this.#validate(shallowTxnSchema, dropsIf ? { ...(txn as object), if: [] } : txn, path);
     const { itemsMax = Number.POSITIVE_INFINITY, parseLine } = this.#options;
     const read = <T>(name: keyof typeof lists, convert: (item: unknown, path: string) => T): T[] =>
       (lists[name] ?? []).map((item, i) => {
@@ -264,14 +269,20 @@ function toPut(put: z.output<typeof putSchema>, path: string): RequestOp {
 function toDelete(
   deletion: z.output<typeof deleteSchema>,
   path: string,
-  { isConfirmed, confirmationHint }: TxnDocumentOptions,
+  { isConfirmed, confirmationHint, rejectsOpenEnd }: TxnDocumentOptions,
 ): RequestOp {
   const { key, rangeEnd } = toRange(deletion, path);
-  if (isEveryKey(key, rangeEnd) && !deletion.all && !isConfirmed) {
+  const isUnconfirmed = !deletion.all && !isConfirmed;
+  if (isEveryKey(key, rangeEnd) && isUnconfirmed) {
     const cause =
       requiredBytes(deletion, "key", path) === EMPTY ? "has an empty key" : "starts at the first key";
     throw new UsageError(`${path} ${cause} and would delete every key`, confirmationHint);
   }
+  if (rejectsOpenEnd && isUnconfirmed && optionalBytes(deletion, "rangeEnd", path) === OPEN_END)
+    throw new UsageError(
+      `${path} has the range end "\\0" and would delete every key from its key on`,
+      "if that is intended, use fromKey, or --from-key in a line of text",
+    );
   return { case: "deleteRange", request: { key, rangeEnd, prevKv: deletion.previous ?? false } };
 }
 

@@ -96,6 +96,25 @@ describe("The transaction document", () => {
       }
     });
 
+  it("rejects null for the conditions, unless the program accepts it", () => {
+    const json = '{"then":[{"txn":{"if":null,"then":[{"delete":{"key":"a"}}]}}]}';
+    assert.throws(() => convert(json), /then\[0\]\.txn\.if/);
+    assert.deepEqual(
+      toTxnRequest(JSON.parse(json), { ...options, acceptsNullIf: true }),
+      convert(json.replace("null", "[]")),
+    );
+  });
+
+  it("rejects a delete with the range end \\0 if the program asks for that, but accepts fromKey", () => {
+    const strictly = (range: string) =>
+      toTxnRequest(JSON.parse(`{"then":[{"delete":{"key":"a",${range}}}]}`), {
+        ...options,
+        rejectsOpenEnd: true,
+      });
+    assert.throws(() => strictly('"rangeEndB64":"AA=="'), /would delete every key from its key on/);
+    assert.deepEqual(strictly('"fromKey":true').success, [op.delete(fromKey("a"))]);
+  });
+
   it("needs no confirmation for a range that starts at the first key but has an end", () => {
     const { success } = convert('{"then":[{"delete":{"keyB64":"AA==","prefix":true}}]}');
     assert.deepEqual(success, [op.delete(prefix("\0"))]);
