@@ -73,6 +73,15 @@ describe("The table of commands", () => {
     }
   });
 
+  it("describes every kind with at least one field, for wal dump", () => {
+    for (const command of samples)
+      assert.notDeepEqual(
+        specOf(command).describe(command),
+        {},
+        `the description of ${command.kind} is empty`,
+      );
+  });
+
   it("distinguishes every kind from all others without decoding the entry", () => {
     for (const command of samples) {
       const entry = encodeProposed({ id, command });

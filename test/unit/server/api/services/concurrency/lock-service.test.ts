@@ -32,7 +32,7 @@ describe("Lock service", () => {
     const method = api.methods.get("/v3lockpb.Lock/Lock");
     assert.ok(method?.kind === "unary");
     const request = encodeLockRequest({ name: fromUtf8(name), lease });
-    return decodeLockResponse(await await method.handle(request, context));
+    return decodeLockResponse(await method.handle(request, context));
   };
   const unlock = async (key: string) =>
     decodeHeaderOnlyResponse(
