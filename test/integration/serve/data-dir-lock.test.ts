@@ -20,7 +20,7 @@ describe("data directory shared by two containers", function () {
       const client = connect({ endpoints: first.endpoint });
       try {
         await client.kv.put("a", "1");
-        await assert.rejects(startTestServer(options), /ended with 2:.*data directory .* is in use/s);
+        await assert.rejects(startTestServer(options), /exited with 2:.*data directory .* is in use/s);
         await client.kv.put("b", "2");
       } finally {
         client.destroy();
