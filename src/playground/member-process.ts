@@ -4,6 +4,7 @@
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
+import { finished } from "node:stream/promises";
 import type { MemberPorts } from "./member-ports.ts";
 
 /** The executable and arguments that start this same program in a child process. */
@@ -109,8 +110,10 @@ export class MemberProcess {
     const ended = this.#waitForExit(child);
     const ready = this.#followLog(child);
     const end = await Promise.race([ready, ended]);
-    if (end !== undefined)
-      throw new Error(`${this.name} exited with ${end} during start-up:\n${this.logTail}`);
+    if (end === undefined) return;
+    // The exit can be reported before the last output has been read.
+    await finished(child.stderr!).catch(() => {});
+    throw new Error(`${this.name} exited with ${end} during start-up:\n${this.logTail}`);
   }
 
   /** Kills the process with SIGKILL and waits for it to exit. */
