@@ -292,7 +292,7 @@ class EventQueue {
 
   /**
    * Adds a watch progress notification to the watcher's event queue. It replaces a progress notification at
-   * the end of the queue, so that they do not pile up while nobody reads.
+   * the end of the queue, so that they do not accumulate while nothing reads it.
    */
   pushProgress(revision: number): void {
     const isAfterProgress = !this.isEmpty && this.#entries.at(-1)!.type === "progress";

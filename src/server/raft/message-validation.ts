@@ -104,7 +104,7 @@ export function detectLogLoss(raft: RaftState, message: Message): StorageFailure
 }
 
 /**
- * Returns a copy of a heartbeat in which `logTerm` tells which term wrote the entry at its commit index.
+ * Returns a copy of a heartbeat in which `logTerm` is the term of the entry at its commit index.
  * Standard Raft leaves that field unset. The follower compares the term with its own log to detect that it
  * has lost an acknowledged entry. Other messages, and heartbeats that commit nothing, are returned unchanged.
  */

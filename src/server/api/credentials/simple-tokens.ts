@@ -127,7 +127,7 @@ interface Measurement {
 }
 
 /**
- * Tells the time on the other members. The age of a token is measured on the clock of the member that issued it, so
+ * Estimates the other members' clocks. The age of a token is measured on the clock of the member that issued it, so
  * that tokens work even if the members' clocks disagree.
  */
 class MemberClocks {

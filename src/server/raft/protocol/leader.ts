@@ -132,7 +132,7 @@ function handleSnapshotStatus(raft: RaftState, peer: Progress, succeeded: boolea
 }
 
 /**
- * Starts a leadership transfer, which replaces any transfer to another peer. The peer is told to campaign as
+ * Starts a leadership transfer, which replaces any transfer to another peer. The peer is asked to campaign as
  * soon as its log has caught up. A request that names the leader itself only cancels the current transfer.
  */
 function transferLeader(raft: RaftState, peer: Progress): void {

@@ -36,7 +36,7 @@ function renewing(ttlOf: (request: number, id: bigint) => number | undefined): D
   };
 }
 
-/** Returns a function that tells whether `signal` has fired. Reading `aborted` would itself check the clock. */
+/** Returns a function that reports whether `signal` has fired. Reading `aborted` would itself check the clock. */
 function watchAbort(signal: AbortSignal): () => boolean {
   let hasFired = false;
   signal.addEventListener("abort", () => (hasFired = true));
