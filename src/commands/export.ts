@@ -9,6 +9,7 @@ import { escapeControls } from "../cli/output/escape.ts";
 import type { Output } from "../cli/output/output.ts";
 import { withProgress } from "../cli/terminal/progress.ts";
 import { loadFormat, type TextFormat } from "../cli/transfer/formats/index.ts";
+import type { ExportPoint } from "../cli/transfer/formats/source.ts";
 import { formatOfFile, textFormats, writeDirectory } from "../cli/transfer/index.ts";
 import type { KeyValue } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
@@ -63,10 +64,12 @@ If the export fails, stdout ends with a syntax error, --file is left unchanged, 
     const prefix = Buffer.from(flags.prefix ?? "");
     const { client, library } = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
     const summary = { revision: 0, count: 0 };
+    const point = { clusterId: 0n, revision: 0 };
     await withProgress(out, "exporting", async (progress) => {
       async function* kvs() {
         for await (const page of client.list(library.prefix(prefix), { revision: flags.rev ?? 0 }).pages()) {
-          summary.revision = page.revision;
+          point.clusterId = page.clusterId;
+          summary.revision = point.revision = page.revision;
           summary.count = progress.total = page.count;
           yield* page.kvs;
           if (!(isStdout && out.isTerminal)) progress.advance(page.kvs.length);
@@ -77,11 +80,12 @@ If the export fails, stdout ends with a syntax error, --file is left unchanged, 
         return exportToFile(file, {
           kvs: kvs(),
           prefix,
+          point,
           format: flags.format ?? formatOfFile(file) ?? "jsonl",
         });
       }
       const ofOutput = out.isYaml ? "yaml" : out.format === "json" ? "json" : "jsonl";
-      return exportToStdout(out, { kvs: kvs(), prefix, format: flags.format ?? ofOutput });
+      return exportToStdout(out, { kvs: kvs(), prefix, point, format: flags.format ?? ofOutput });
     });
     if (out.isJson && !isStdout) await out.json(summary);
     out.remark(`exported ${countText(summary.count, "key")} · rev ${summary.revision}`);
@@ -101,6 +105,8 @@ const FAILURE_LINE = '\n"the export failed, and this output is incomplete\n';
 interface ExportSource {
   readonly kvs: AsyncIterable<KeyValue>;
   readonly prefix: Buffer;
+  /** Where the keys are read. It is valid once `kvs` has yielded a key. */
+  readonly point: ExportPoint;
   readonly format: TextFormat;
 }
 
@@ -143,16 +149,19 @@ export async function exportToFile(path: string, source: ExportSource): Promise<
  * Yields the text of an export in chunks. Each key is formatted only after the next one has been read,
  * because a format may write the last key differently.
  */
-async function* chunksOf({ kvs, prefix, format: name }: ExportSource): AsyncGenerator<string> {
+async function* chunksOf({ kvs, prefix, point, format: name }: ExportSource): AsyncGenerator<string> {
   const format = await loadFormat(name);
-  let chunk = format.opening;
+  let chunk = "";
   let held: KeyValue | undefined;
   for await (const kv of kvs) {
-    if (held !== undefined) chunk += format.write(held, prefix, false) + format.separator;
+    if (held === undefined) chunk = format.opening(point);
+    else chunk += format.write(held, { prefix, point, isLast: false }) + format.separator;
     held = kv;
     if (chunk.length < CHUNK_LENGTH) continue;
     yield chunk;
     chunk = "";
   }
-  yield held === undefined ? format.empty : chunk + format.write(held, prefix, true) + format.closing;
+  yield held === undefined
+    ? format.empty
+    : chunk + format.write(held, { prefix, point, isLast: true }) + format.closing;
 }

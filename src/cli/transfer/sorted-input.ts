@@ -2,6 +2,7 @@
 
 import { type ByteString, compare, fromBytes, toBytes } from "../../lib/bytes.ts";
 import { type Entry, type EntrySink, inputError, type Origin, originText, quoted } from "./formats/entry.ts";
+import type { Source } from "./formats/source.ts";
 import { type Extent, type Spool, SpooledList } from "./spool.ts";
 
 /**
@@ -15,10 +16,10 @@ const KEY_OVERHEAD_BYTES = 200;
  * A key that `import` has read. Its value is kept in a temporary file, and `value` is the position in that
  * file.
  */
-export interface InputKey {
+export interface InputKey extends Source {
   readonly key: ByteString;
   readonly value: Extent;
-  readonly lease: string | undefined;
+  readonly lease?: string | undefined;
   readonly origin: Origin;
 }
 
@@ -28,6 +29,11 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
   isPartial = false;
   /** Number of keys that `import` has read from its input, including duplicates. */
   count = 0;
+  /**
+   * The oldest revision at which a part of the input was exported, for each cluster ID. A key that is missing
+   * from the input may have been created after that revision.
+   */
+  readonly exportRevisions = new Map<string, number>();
   readonly #onEntry: () => void;
   readonly #runs: SpooledList<InputKey>[] = [];
   #unsorted: InputKey[] = [];
@@ -43,12 +49,17 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
    * Stores a key and value that `import` has read.
    * @throws UsageError if the key is empty or does not start with `--prefix`.
    */
-  add({ key, value, lease, origin }: Entry): void {
+  add(entry: Entry): void {
+    const { key, origin, clusterId, exportRevision } = entry;
     if (key.length === 0) throw inputError(origin, "the key is empty");
     if (!key.subarray(0, this.prefix.length).equals(this.prefix)) {
       throw inputError(origin, `key ${quoted(key)} does not start with --prefix ${quoted(this.prefix)}`);
     }
-    this.#unsorted.push({ key: fromBytes(key), value: this.spool.append(value), lease, origin });
+    this.#unsorted.push({ ...entry, key: fromBytes(key), value: this.spool.append(entry.value) });
+    if (clusterId !== undefined && exportRevision !== undefined) {
+      const oldest = this.exportRevisions.get(clusterId) ?? exportRevision;
+      this.exportRevisions.set(clusterId, Math.min(oldest, exportRevision));
+    }
     this.#unsortedBytes += key.length + KEY_OVERHEAD_BYTES;
     if (this.#unsortedBytes >= RUN_BYTES) this.#endRun();
     this.count++;

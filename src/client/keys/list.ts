@@ -47,6 +47,8 @@ export interface Page {
   readonly revision: number;
   /** The number of keys in all pages together. */
   readonly count: number;
+  /** The ID of the cluster that the page was read from. */
+  readonly clusterId: bigint;
 }
 
 /** The keys of a range at one revision. Each iteration reads the range again, one page at a time. */
@@ -126,7 +128,7 @@ export async function* readPages(
     revision ||= result.header.revision;
     count ??= result.count;
     const last = result.kvs.at(-1);
-    yield { kvs: result.kvs, revision, count };
+    yield { kvs: result.kvs, revision, count, clusterId: result.header.clusterId };
     if (!result.more || last === undefined || rangeEnd === EMPTY) return;
     key = keyAfter(last.message.key);
     limit = Math.min(pageSize, limit * pageGrowthMax, fittingCount(result.kvs));

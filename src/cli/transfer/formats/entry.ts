@@ -5,6 +5,7 @@ import type { KeyValue } from "../../../client/index.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import { CommandError, exitCode } from "../../errors/exit-codes.ts";
 import { toLine } from "../../output/escape.ts";
+import { type ExportPoint, fromSourceToken, type Source, toSourceToken } from "./source.ts";
 
 /**
  * Maximum size of one key and its value in the input of `import`, in bytes. It bounds the memory that
@@ -13,7 +14,7 @@ import { toLine } from "../../output/escape.ts";
 const ENTRY_BYTES_MAX = 32 * 1024 * 1024;
 
 /** A key and its value in the input of an import. */
-export interface Entry {
+export interface Entry extends Source {
   readonly key: Buffer;
   readonly value: Buffer;
   /**
@@ -44,7 +45,7 @@ export interface EntrySink {
 
 /** A text format. An export is `opening`, the entries joined by `separator`, and `closing`. */
 export interface Format {
-  readonly opening: string;
+  opening(point: ExportPoint): string;
   readonly separator: string;
   readonly closing: string;
   /** The complete text that `export` writes in this format if there are no keys to export. */
@@ -53,7 +54,7 @@ export interface Format {
    * Returns the text that `export` writes for one key and its value.
    * @throws CommandError if the format cannot represent the key or its value.
    */
-  write(kv: KeyValue, prefix: Buffer, isLast: boolean): string;
+  write(kv: KeyValue, context: { prefix: Buffer; point: ExportPoint; isLast: boolean }): string;
   /**
    * Parses the input of `import`, and adds each key and its value to `sink`.
    * @throws UsageError if the input is invalid.
@@ -65,17 +66,41 @@ export interface Format {
  * The comments that `export` writes at the start and the end of a YAML or env file. They let `import` detect
  * a truncated file, which could otherwise still be valid.
  */
-export const OPENING_COMMENT = '# MetaStore export. It is incomplete without the line "End of export".';
+const OPENING_COMMENT = '# MetaStore export. It is incomplete without the line "End of export".';
 export const CLOSING_COMMENT = "# End of export";
+
+/** The start of the comment that holds the source token of a YAML or env export. */
+const SOURCE_COMMENT = "# MetaStore source: ";
+
+/** Returns the comment lines at the start of a YAML or env export. */
+export function openingComments(point: ExportPoint): string {
+  return `${OPENING_COMMENT}\n${SOURCE_COMMENT}${toSourceToken(point)}\n`;
+}
 
 /**
  * Lets `import` detect a truncated YAML or env file: sets `sink.isPartial` at the comment that opens an
- * export, and clears it at the comment that closes one. Other lines are ignored.
+ * export, and clears it at the comment that closes one.
+ * @returns The source of the keys that follow, if the line is the comment with the source token.
  */
-export function noteComment(line: string, sink: EntrySink): void {
-  const text = line.trimEnd();
+export function readComment(lineText: string, line: number, sink: EntrySink): Source | undefined {
+  const text = lineText.trimEnd();
   if (text === OPENING_COMMENT) sink.isPartial = true;
   else if (text === CLOSING_COMMENT) sink.isPartial = false;
+  return text.startsWith(SOURCE_COMMENT) ? readSource(text.slice(SOURCE_COMMENT.length), line) : undefined;
+}
+
+/**
+ * Decodes a source token.
+ * @throws UsageError if the token was edited. Ignoring it would let the import overwrite later changes.
+ */
+export function readSource(token: unknown, line: number, key?: Buffer): Source {
+  const source = fromSourceToken(token, key);
+  if (source !== undefined) return source;
+  throw inputError(
+    line,
+    "the source token, which identifies the exported cluster and revision, is invalid",
+    "export the keys again, and make sure that your edit changes only keys and values",
+  );
 }
 
 export function originText(origin: Origin): string {

@@ -7,10 +7,11 @@ import {
   type Format,
   forEachLine,
   inputError,
-  noteComment,
-  OPENING_COMMENT,
+  openingComments,
+  readComment,
   unrepresentable,
 } from "./entry.ts";
+import type { Source } from "./source.ts";
 
 /** Matches the start of an assignment, and captures the name. */
 export const assignment = /^\s*(?:export\s+)?([A-Za-z_]\w*)=/;
@@ -18,11 +19,11 @@ export const assignment = /^\s*(?:export\s+)?([A-Za-z_]\w*)=/;
 const doubleQuoteEscapes: Record<string, string> = { n: "\n", '"': '"', "\\": "\\", $: "$", "`": "`" };
 
 export const envFile: Format = {
-  opening: `${OPENING_COMMENT}\n`,
+  opening: openingComments,
   separator: "\n",
   closing: `\n${CLOSING_COMMENT}\n`,
   empty: "",
-  write({ key, value }, prefix) {
+  write({ key, value }, { prefix }) {
     const name = key.toString("latin1", prefix.length);
     if (!/^[A-Za-z_]\w*$/.test(name)) {
       throw unrepresentable(
@@ -35,10 +36,14 @@ export const envFile: Format = {
   },
   async read(chunks, sink) {
     let open: { name: string; line: number; value: QuotedValue } | undefined;
+    let source: Source | undefined;
     await forEachLine(chunks, (text, line) => {
       let rest = text;
       if (open === undefined) {
-        if (/^\s*(#|$)/.test(text)) return noteComment(text, sink);
+        if (/^\s*(#|$)/.test(text)) {
+          source = readComment(text, line, sink) ?? source;
+          return;
+        }
         const match = assignment.exec(text);
         if (match === null) throw inputError(line, "expected NAME=VALUE");
         open = { name: match[1]!, line, value: new QuotedValue() };
@@ -52,7 +57,7 @@ export const envFile: Format = {
       assertEntrySize(open.value.text.length, open.line);
       if (!isComplete) return;
       const key = Buffer.concat([sink.prefix, Buffer.from(open.name)]);
-      sink.add({ key, value: Buffer.from(open.value.text), origin: open.line });
+      sink.add({ key, value: Buffer.from(open.value.text), origin: open.line, ...source });
       open = undefined;
     });
     if (open !== undefined) throw inputError(open.line, `the value of ${open.name} has no closing quote`);

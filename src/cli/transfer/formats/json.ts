@@ -13,20 +13,23 @@ import {
   forEachLine,
   inputError,
   keyText,
+  readSource,
   textBytes,
 } from "./entry.ts";
 import { splitJsonObject } from "./json-splitter.ts";
+import { toSourceToken } from "./source.ts";
 
 /**
- * The JSON Lines format of `export` and `import`: one key per line, as `get -o jsonl` prints it. Every line
- * but the last has `"more": true`, so that `import` can detect a truncated file.
+ * The JSON Lines format of `export` and `import`: one key per line, as `get -o jsonl` prints it, and its
+ * source token. Every line but the last has `"more": true`, so that `import` can detect a truncated file.
  */
 export const jsonLines: Format = {
-  opening: "",
+  opening: () => "",
   separator: "\n",
   closing: "\n",
   empty: "",
-  write: (kv, _prefix, isLast) => toJson(toPutRecord(kv, { hasMore: !isLast })),
+  write: (kv, { point, isLast }) =>
+    toJson({ ...toPutRecord(kv, { hasMore: !isLast }), source: toSourceToken(point, kv) }),
   read: (chunks, sink) =>
     forEachLine(chunks, (text, line) => {
       if (text.trim() === "") return;
@@ -41,7 +44,7 @@ export const jsonLines: Format = {
  * a range response with a `kvs` array.
  */
 export const jsonObject: Format = {
-  opening: "{\n",
+  opening: () => "{\n",
   separator: ",\n",
   closing: "\n}\n",
   empty: "{}\n",
@@ -107,6 +110,7 @@ const recordFields = new Set([
   "version",
   "lease",
   "more",
+  "source",
   "prevValue",
   "prevValueB64",
   "time",
@@ -138,7 +142,9 @@ function fromRecord(record: unknown, line: number): Entry {
     return base64Bytes(encoded, `"${name}B64"`, line);
   };
   const id = lease === undefined ? undefined : hexId(BigInt(`0x${lease}`));
-  return { key: field("key"), value: field("value"), lease: id, origin: line };
+  const key = field("key");
+  const source = "source" in record ? readSource(record["source"], line, key) : undefined;
+  return { key, value: field("value"), lease: id, origin: line, ...source };
 }
 
 /** Converts an element of `kvs` in etcd's JSON, which omits empty values and encodes all bytes in base64. */

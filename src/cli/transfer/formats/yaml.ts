@@ -5,15 +5,16 @@ import { toYaml } from "../../output/yaml.ts";
 import {
   assertEntrySize,
   CLOSING_COMMENT,
-  type EntrySink,
+  type Entry,
   type Format,
   forEachLine,
   inputError,
   keyText,
-  noteComment,
-  OPENING_COMMENT,
+  openingComments,
+  readComment,
 } from "./entry.ts";
 import { fromMapping, toMappedValue } from "./json.ts";
+import type { Source } from "./source.ts";
 
 /**
  * `import` parses YAML in sections of about this many characters, because the YAML library holds the whole
@@ -25,7 +26,7 @@ const SECTION_LENGTH = 65_536;
 const startsKey = /^(?![\s#]|[:-](\s|$)|---|\.\.\.)./s;
 
 export const yamlMapping: Format = {
-  opening: `---\n${OPENING_COMMENT}\n`,
+  opening: (point) => `---\n${openingComments(point)}`,
   separator: "",
   closing: `${CLOSING_COMMENT}\n`,
   empty: "---\n{}\n",
@@ -33,21 +34,23 @@ export const yamlMapping: Format = {
   async read(chunks, sink) {
     let section = "";
     let firstLine = 1;
+    let source: Source | undefined;
+    const add = (entry: Entry): void => sink.add({ ...entry, ...source });
     await forEachLine(chunks, (text, line) => {
       if (section.length > SECTION_LENGTH && startsKey.test(text)) {
-        readSection(section, firstLine, sink);
+        readSection(section, firstLine, add);
         section = "";
         firstLine = line;
       }
-      noteComment(text, sink);
+      source = readComment(text, line, sink) ?? source;
       section += `${text}\n`;
       assertEntrySize(section.length, firstLine);
     });
-    readSection(section, firstLine, sink);
+    readSection(section, firstLine, add);
   },
 };
 
-function readSection(text: string, firstLine: number, sink: EntrySink): void {
+function readSection(text: string, firstLine: number, add: (entry: Entry) => void): void {
   const lineCounter = new LineCounter();
   const lineAt = (offset = 0): number => firstLine - 1 + lineCounter.linePos(offset).line;
   // The failsafe schema reads every scalar as the text that was written, so that 010 and 1.10 are preserved.
@@ -64,6 +67,6 @@ function readSection(text: string, firstLine: number, sink: EntrySink): void {
   const plain = (node: unknown): unknown =>
     isScalar(node) ? node.value : isMap(node) ? node.toJSON() : null;
   for (const { key, value } of contents.items) {
-    sink.add(fromMapping(plain(key), plain(value), lineAt(isNode(key) ? key.range[0] : undefined)));
+    add(fromMapping(plain(key), plain(value), lineAt(isNode(key) ? key.range[0] : undefined)));
   }
 }

@@ -30,11 +30,12 @@ import type { ByteString } from "../../../../src/lib/bytes.ts";
 type Pairs = readonly (readonly [key: string, value: string])[];
 
 const prefix = Buffer.from("p/");
+const point = { clusterId: 0xdb1d_b130_3030_db11n, revision: 3_030 };
 const sorted = (pairs: Pairs): Pairs => [...pairs].sort(([left], [right]) => (left < right ? -1 : 1));
 
 async function* kvsOf(pairs: Pairs, failure?: Error): AsyncGenerator<KeyValue> {
   for (const [key, value] of sorted(pairs) as [ByteString, ByteString][]) {
-    yield new KeyValue({ key, value, createRevision: 1, modRevision: 1, version: 1, lease: 0n });
+    yield new KeyValue({ key, value, createRevision: 1, modRevision: 130, version: 1, lease: 0n });
   }
   if (failure) throw failure;
 }
@@ -44,14 +45,14 @@ async function exported(format: TextFormat, pairs: Pairs, failure?: Error): Prom
   const chunks: string[] = [];
   const stream = { write: (chunk: string | Uint8Array) => chunks.push(String(chunk)) > 0 };
   const out = new Output({ format: "simple", isColored: false, isQuiet: false }, stream, stream);
-  await exportToStdout(out, { kvs: kvsOf(pairs, failure), prefix, format }).catch((error) => {
+  await exportToStdout(out, { kvs: kvsOf(pairs, failure), prefix, point, format }).catch((error) => {
     if (error !== failure) throw error;
   });
   return chunks;
 }
 
 /** Reads text, whose format is recognized from its content, or a directory. */
-async function imported(input: string | Buffer | { dir: string }, chunkBytes = 1_000): Promise<Pairs> {
+async function entriesOf(input: string | Buffer | { dir: string }, chunkBytes = 1_000): Promise<Entry[]> {
   const entries: Entry[] = [];
   const sink = { prefix, isPartial: false, add: (entry: Entry) => void entries.push(entry) };
   if (typeof input === "object" && "dir" in input) await readDirectory(input.dir, sink);
@@ -63,6 +64,11 @@ async function imported(input: string | Buffer | { dir: string }, chunkBytes = 1
     await readEntries(Readable.from(chunks), undefined, sink);
     if (sink.isPartial) throw new Error("the input is partial");
   }
+  return entries;
+}
+
+async function imported(...input: Parameters<typeof entriesOf>): Promise<Pairs> {
+  const entries = await entriesOf(...input);
   return sorted(entries.map(({ key, value }) => [key.toString("latin1"), value.toString("latin1")]));
 }
 
@@ -130,6 +136,27 @@ describe("The file formats of the CLI's export and import commands", function ()
     });
   }
 
+  const sourcesOf = async (text: string) =>
+    (await entriesOf(text)).map((entry) => [entry.clusterId, entry.exportRevision, entry.modRevision]);
+  for (const format of ["jsonl", "yaml", "env"] as const) {
+    it(`${format} preserves the exported cluster and revisions if a filter replaces text that they contain`, async () => {
+      const text = (await exported(format, [["p/A", "db1:30"]])).join("");
+      assert.deepEqual(await sourcesOf(text.replaceAll("db1", "db2").replaceAll("30", "60")), [
+        ["db1db1303030db11", 3_030, format === "jsonl" ? 130 : undefined],
+      ]);
+    });
+
+    it(`import rejects ${format} input whose source token was edited`, async () => {
+      const text = (await exported(format, [["p/A", ""]])).join("");
+      await assert.rejects(imported(text.replace("XVk", "XVq")), /line \d: the source token.* is invalid/);
+    });
+  }
+
+  it("import does not apply a record's modification revision to another key", async () => {
+    const text = (await exported("jsonl", [["p/A", ""]])).join("");
+    assert.deepEqual(await sourcesOf(text.replace("p/A", "p/B")), [["db1db1303030db11", 3_030, undefined]]);
+  });
+
   it("export fails on a key or value that the format cannot represent", async () => {
     await assert.rejects(exported("json", [["\xff", ""]]), /key "\\xff": the key is not valid UTF-8/);
     await assert.rejects(exported("yaml", [["\xff", ""]]), /not valid UTF-8/);
@@ -195,10 +222,10 @@ describe("The file formats of the CLI's export and import commands", function ()
     const path = join(folder, "out");
     writeFileSync(path, "before");
     await assert.rejects(
-      exportToFile(path, { kvs: kvsOf(manyPairs, new Error("lost")), prefix, format: "jsonl" }),
+      exportToFile(path, { kvs: kvsOf(manyPairs, new Error("lost")), prefix, point, format: "jsonl" }),
     );
     assert.deepEqual([readdirSync(folder), readFileSync(path, "utf8")], [["out"], "before"]);
-    await exportToFile(path, { kvs: kvsOf(manyPairs), prefix, format: "jsonl" });
+    await exportToFile(path, { kvs: kvsOf(manyPairs), prefix, point, format: "jsonl" });
     assert.deepEqual(await imported(readFileSync(path)), sorted(manyPairs));
   });
 

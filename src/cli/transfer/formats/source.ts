@@ -1,0 +1,72 @@
+/**
+ * The source token of an export. It tells `import` from which cluster and revision a key was read, so that the
+ * import can detect later changes. The token passes through the user's filters, such as `sed s/db1/db2/` or
+ * `sed s/30/60/`, which would change a hexadecimal cluster ID or a decimal revision. It is therefore written
+ * in rare letters, and ends with a checksum.
+ */
+
+import { crc32 } from "../../../lib/hash/crc32.ts";
+import { hexId } from "../../../lib/text/format.ts";
+
+/** The cluster and the revision that an export reads. */
+export interface ExportPoint {
+  readonly clusterId: bigint;
+  readonly revision: number;
+}
+
+/** What an export saw. Each field is undefined if the input does not record it. */
+export interface Source {
+  /** The ID of the exported cluster, as `hexId` formats it. */
+  readonly clusterId?: string | undefined;
+  /** The revision at which the keys were read. */
+  readonly exportRevision?: number | undefined;
+  /**
+   * The key's modification revision at `exportRevision`. YAML and env exports do not record it, and neither
+   * does a record whose key was edited. The state that the user saw is then the key's state at
+   * `exportRevision`, in which the key may be absent.
+   */
+  readonly modRevision?: number | undefined;
+}
+
+/** The letters that stand for the hexadecimal digits 0 to f. */
+const LETTERS = "jkqvwxyzJKQVWXYZ";
+
+const tokenPattern = new RegExp(`^[${LETTERS}]{1,16}(?:(?:_[${LETTERS}]{1,16}){2}){1,2}$`);
+
+/** Returns the token of a whole export, or of one key if `kv` is given. */
+export function toSourceToken(point: ExportPoint, kv?: { key: Buffer; modRevision: number }): string {
+  const numbers = [BigInt.asUintN(64, point.clusterId), point.revision];
+  if (kv !== undefined) numbers.push(kv.modRevision, crc32(kv.key));
+  const body = numbers.map(toLetters).join("_");
+  return `${body}_${checksumOf(body)}`;
+}
+
+/** Returns what a token says about `key`, or undefined if the token is invalid. */
+export function fromSourceToken(token: unknown, key?: Buffer): Source | undefined {
+  if (typeof token !== "string" || !tokenPattern.test(token)) return undefined;
+  const parts = token.split("_");
+  if (parts.pop() !== checksumOf(parts.join("_"))) return undefined;
+  const [clusterId, revision, modRevision, keyHash] = parts.map(fromLetters);
+  const isSameKey = key !== undefined && Number(keyHash) === crc32(key);
+  return {
+    clusterId: hexId(clusterId!),
+    exportRevision: Number(revision),
+    modRevision: isSameKey ? Number(modRevision) : undefined,
+  };
+}
+
+function checksumOf(body: string): string {
+  return toLetters(crc32(Buffer.from(body)) >>> 8);
+}
+
+function toLetters(number: number | bigint): string {
+  let letters = "";
+  for (const digit of number.toString(16)) letters += LETTERS[Number.parseInt(digit, 16)];
+  return letters;
+}
+
+function fromLetters(letters: string): bigint {
+  let digits = "0x";
+  for (const letter of letters) digits += LETTERS.indexOf(letter).toString(16);
+  return BigInt(digits);
+}
