@@ -17,7 +17,7 @@ import {
   outputFlags,
   toConnectOptions,
 } from "./flags.ts";
-import { normalizeBooleanFlags } from "./input/boolean-flags.ts";
+import { normalizeBooleanFlags, normalizePrefixFlag } from "./input/boolean-flags.ts";
 import { readInput } from "./input/stdin.ts";
 import { watchForReaderGone } from "./output/broken-pipe.ts";
 import { Output, wantsColor } from "./output/output.ts";
@@ -140,7 +140,8 @@ export abstract class BaseCommand extends Command {
     B extends Interfaces.OutputFlags<Interfaces.FlagInput>,
     A extends Interfaces.OutputArgs<Interfaces.ArgInput>,
   >(options: Interfaces.Input<F, B, A>, argv = this.argv): Promise<Interfaces.ParserOutput<F, B, A>> {
-    return super.parse(options, normalizeBooleanFlags(argv, { ...options.baseFlags, ...options.flags }));
+    const flags = { ...options.baseFlags, ...options.flags };
+    return super.parse(options, normalizePrefixFlag(normalizeBooleanFlags(argv, flags), flags));
   }
 
   protected outputFor(flags: OutputFlagValues): Output {

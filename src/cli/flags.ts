@@ -18,6 +18,7 @@ import {
 } from "./contexts/selection.ts";
 import { clientPemFlags, readCaFile, readPair } from "./input/pem-files.ts";
 import { type OutputFormat, outputFormats } from "./output/output.ts";
+import { setCurrentCluster } from "./terminal/cluster-label.ts";
 
 const helpGroup = "GLOBAL";
 
@@ -129,7 +130,7 @@ type CliConnectOptions = ConnectOptions & { readonly timeoutMs: number };
 
 /**
  * Builds the options for `connect()`. Each setting comes from a flag, or else from a variable, or else from the
- * context. A missing password is requested from the user if there is a terminal.
+ * context. A missing password is requested from the user if there is a terminal. Later prompts name this cluster.
  *
  * @param unattended - If given, the user is never prompted, and the signal stops the password command.
  * @throws UsageError if a value is invalid or a file cannot be read.
@@ -149,13 +150,15 @@ export async function toConnectOptions(
   if (timeoutMs === 0)
     throw new UsageError("--timeout must be greater than zero", "use a duration such as 5s");
   const tls = await toTlsOptions(flags, selection);
-  const user = await toUser(flags, selection, readInput, unattended);
   const endpoints =
     flags.endpoints?.join(",") ??
     environmentSetting(environment, "ENDPOINTS") ??
-    context.endpoints?.join(",");
+    context.endpoints?.join(",") ??
+    "127.0.0.1:2379";
+  setCurrentCluster({ name: selection.name ?? endpoints, color: context.color });
+  const user = await toUser(flags, selection, readInput, unattended);
   return {
-    endpoints: endpoints ?? "127.0.0.1:2379",
+    endpoints,
     timeoutMs,
     connectTimeoutMs: Math.min(timeoutMs, 2_000),
     // A user or script is waiting, so fail quickly if no server responds.

@@ -33,6 +33,7 @@ export { CommandError, ExitWith, exitCode, exitCodeMeanings } from "./errors/exi
 export { ExplainedError } from "./errors/explained-error.ts";
 export { tooLargeHint } from "./errors/request-errors.ts";
 export { toConnectOptions, toConnectOptionsFor } from "./flags.ts";
+export { parseTime, pointFlags, resolveRevision, timeFlag, timeHelp } from "./history/points.ts";
 export {
   keyArg,
   parseWholeNumber,
@@ -41,13 +42,14 @@ export {
   toTarget,
   wholeNumberFlag,
 } from "./input/key-range-flags.ts";
+export { impliedPrefixFlag, keyArgument, keyFlag, parseKey, prefixArg, prefixFlag } from "./input/keys.ts";
 export { parseLeaseId } from "./input/lease-id.ts";
 export { newPasswordFlags, newPasswordOf } from "./input/new-password.ts";
 export { linesOfStdin, readInput, takeStdin } from "./input/stdin.ts";
 export { splitWords, withLineNumber } from "./input/txn-text.ts";
 export { MemberChangeCommand, memberArg } from "./member-command.ts";
 export { printAlarms } from "./output/alarm-printer.ts";
-export { shellFlag, shellWord, toJsonField, toLine, toText } from "./output/escape.ts";
+export { keyText, quotedKey, shellFlag, shellWord, toJsonField, toLine, toText } from "./output/escape.ts";
 export { type JsonRecord, toEventRecord, toPutRecord } from "./output/json-records.ts";
 export { type Output, wantsColor } from "./output/output.ts";
 export { programName, withProgramName } from "./program-name.ts";

@@ -7,7 +7,7 @@ import {
   diffText,
   explainCompacted,
   parseRevisionRange,
-  parseSince,
+  parseTime,
   revisionSince,
 } from "../cli/history/index.ts";
 import { ConnectedCommand, type Output, toLine } from "../cli/index.ts";
@@ -52,7 +52,7 @@ export default class Diff extends ConnectedCommand {
     const { args, flags } = await this.parse(Diff);
     const out = this.outputFor(flags);
     const range = flags.rev === undefined ? undefined : parseRevisionRange(flags.rev, "--rev");
-    const start = flags.since === undefined ? range?.from : parseSince(flags.since, "--since");
+    const start = flags.since === undefined ? range?.from : parseTime(flags.since, "--since");
     if (start === undefined)
       throw new UsageError(
         "diff needs an earlier revision or time to compare with",

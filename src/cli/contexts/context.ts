@@ -24,7 +24,7 @@ export interface Context {
   readonly readOnly?: boolean | undefined;
   /** The request timeout, as a duration such as "5s". */
   readonly timeout?: string | undefined;
-  /** The colour of the context's row in `context list`. */
+  /** The colour of the context's name in prompts, in the terminal UIs and in `context list`. */
   readonly color?: (typeof contextColors)[number] | undefined;
 }
 

@@ -35,6 +35,8 @@ export interface Selection {
    * file paths. Empty if no context is selected.
    */
   readonly context: Partial<Context>;
+  /** The name of the context, unless other endpoints replace those of the context. */
+  readonly name?: string;
 }
 
 /**
@@ -70,7 +72,7 @@ export async function selectContext(flags: SelectionFlags, environment: Environm
   const context = withAbsolutePaths(contextNamed(file, name), directory, environment);
   if (hasOtherEndpoints) return { environment, context: withoutCredentials(context) };
   // If --context overrides an ENDPOINTS variable, the TLS and user variables belong to that variable's cluster.
-  return { environment: hasVariable ? withoutClusterVariables(environment) : environment, context };
+  return { environment: hasVariable ? withoutClusterVariables(environment) : environment, context, name };
 }
 
 /**

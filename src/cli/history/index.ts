@@ -6,7 +6,6 @@ export {
   explainCompacted,
   parseRevision,
   parseRevisionRange,
-  parseSince,
   parseTime,
   revisionSince,
 } from "./points.ts";

@@ -1,19 +1,20 @@
 /** Parses the revisions and times that select a past state, and explains why such a state cannot be read. */
 
+import { Flags } from "@oclif/core";
 import type { KeyTarget, MetaStoreError, Namespace, TimeCompactedError } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { parseDuration } from "../../lib/settings.ts";
 import { ExplainedError } from "../errors/explained-error.ts";
-import { parseWholeNumber } from "../input/key-range-flags.ts";
+import { parseWholeNumber, wholeNumberFlag } from "../input/key-range-flags.ts";
 
 const rfc3339 = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d:\d\d)(\.\d+)?(Z|[+-]\d\d:\d\d)$/;
 
 /**
- * Parses a time such as "10m ago" or "2026-01-31T09:00:00Z".
- * @throws UsageError if the text is neither a duration followed by "ago" nor an RFC 3339 time.
+ * Parses a time such as "10m", "10m ago" or "2026-01-31T09:00:00Z".
+ * @throws UsageError for any other text. That includes a number without a unit, which may be meant as a revision.
  */
 export function parseTime(text: string, flag: string, nowMs = Date.now()): Date {
-  const duration = /^(\S+) +ago$/.exec(text)?.[1];
+  const duration = /^(\d[\d.a-z]*[a-z])(?: +ago)?$/.exec(text)?.[1];
   if (duration !== undefined) return new Date(Math.max(nowMs - parseDuration(duration), 1));
   const [, day, clock, fraction = "", zone] = rfc3339.exec(text.toUpperCase()) ?? [];
   const time = new Date(`${day}T${clock}${fraction}${zone}`);
@@ -22,13 +23,46 @@ export function parseTime(text: string, flag: string, nowMs = Date.now()): Date 
     return time;
   throw new UsageError(
     `${flag} is not a valid time: ${JSON.stringify(text)}`,
-    "use a duration such as '10m ago', or an RFC 3339 time with a time zone, such as 2026-01-31T09:00:00Z",
+    "use a duration such as 10m or '10m ago', or an RFC 3339 time with a time zone, such as 2026-01-31T09:00:00Z",
   );
 }
 
-/** Parses a duration that ends now, such as "1h", or any time that {@link parseTime} accepts. */
-export function parseSince(text: string, flag: string): Date {
-  return parseTime(/^[\d.a-z]+$/.test(text) ? `${text} ago` : text, flag);
+/** Defines a flag whose value is a time in any notation of {@link parseTime}. */
+export const timeFlag = Flags.custom<Date>({
+  helpValue: "<time>",
+  parse: async (text, _context, { name }) => parseTime(text, `--${name}`),
+});
+
+/** The sentences that end the description of every {@link timeFlag}. */
+export const timeHelp = "A time is 20m, '20m ago' or RFC 3339. etcd does not support times.";
+
+/**
+ * Defines `--rev` and `--at`, which select a past state. {@link resolveRevision} reads them.
+ * @param action - The start of both descriptions, such as "Read the keys as they were".
+ * @param aliases - Other names of the two flags.
+ */
+export function pointFlags(action: string, aliases: { rev?: string[]; at?: string[] } = {}) {
+  return {
+    rev: wholeNumberFlag(`${action} at this revision.`, "<revision>", aliases.rev),
+    at: timeFlag({
+      description: `${action} at this time. ${timeHelp}`,
+      exclusive: ["rev"],
+      aliases: aliases.at ?? [],
+    }),
+  };
+}
+
+/**
+ * Returns the revision that `--rev` or `--at` selects. Returns undefined for the present, which is selected by
+ * neither flag or, as in etcdctl, by `--rev 0`.
+ * @throws ExplainedError if the history does not reach back to the time.
+ */
+export async function resolveRevision(
+  store: Namespace,
+  { rev, at }: { readonly rev?: number | undefined; readonly at?: Date | undefined },
+): Promise<number | undefined> {
+  if (at === undefined) return rev || undefined;
+  return store.revisionAt(at).catch((error) => explainCompacted(store, error));
 }
 
 /**

@@ -1,5 +1,6 @@
 /**
  * Accepts Go-style boolean flags such as `--prefix=true`, which etcdctl supports and oclif's parser does not.
+ * Also lets a `--prefix` that takes a value be written like the boolean one.
  */
 
 import { UsageError } from "../../lib/errors.ts";
@@ -13,6 +14,7 @@ type FlagKinds = Readonly<
       readonly type: string;
       readonly allowNo?: boolean | undefined;
       readonly char?: string | undefined;
+      readonly charAliases?: readonly string[] | undefined;
       readonly aliases?: readonly string[] | undefined;
     }
   >
@@ -37,6 +39,42 @@ export function normalizeBooleanFlags(argv: readonly string[], flags: FlagKinds)
     else words = words.filter((each) => names.get(each) !== names.get(flag));
   }
   return [...words, ...argv.slice(end)];
+}
+
+/**
+ * Rewrites `P --prefix` to `--prefix P` for a command whose `--prefix` takes a value. P is the last positional
+ * argument. `argv` must be a result of {@link normalizeBooleanFlags}.
+ */
+export function normalizePrefixFlag(argv: readonly string[], flags: FlagKinds): string[] {
+  const at = argv.indexOf("--prefix");
+  const positions = positionalIndexes(argv, flags);
+  const last = positions.at(-1);
+  if (flags["prefix"]?.type !== "option" || at < 0 || positions.includes(at) || last === undefined)
+    return [...argv];
+  if (isValue(argv[at + 1], flags)) return [...argv];
+  return argv.flatMap((word, index) => (index === at ? [word, argv[last]!] : index === last ? [] : [word]));
+}
+
+/** Returns the indexes of the words that are neither flags nor their values. */
+export function positionalIndexes(argv: readonly string[], flags: FlagKinds): number[] {
+  const end = argv.includes("--") ? argv.indexOf("--") : argv.length;
+  const isPositional = (word: string, index: number): boolean =>
+    index > end || (!/^-./s.test(word) && flagNamed(argv[index - 1] ?? "", flags)?.type !== "option");
+  return argv.flatMap((word, index) => (isPositional(word, index) ? [index] : []));
+}
+
+/** Returns whether oclif takes `word` as the value of the flag before it. */
+function isValue(word: string | undefined, flags: FlagKinds): boolean {
+  if (word === undefined || word.startsWith("--")) return false;
+  return flagNamed(word.slice(0, 2), flags) === undefined;
+}
+
+function flagNamed(word: string, flags: FlagKinds): FlagKinds[string] | undefined {
+  return Object.entries(flags).find(
+    ([name, { char, charAliases = [], aliases = [] }]) =>
+      [name, ...aliases].some((long) => word === `--${long}`) ||
+      [char, ...charAliases].some((short) => word === `-${short}`),
+  )?.[1];
 }
 
 /** Maps every spelling of a boolean flag (long, alias and short) to the flag's name. */

@@ -17,7 +17,7 @@ const unsafeCharacters = /[\u0000-\u001f\u007f-\u009f\\\u2028\u2029]/g;
 const unsafeBytes = /[^\u0020-\u007e]|\\/g;
 
 /**
- * Formats bytes as a single line. Tabs, newlines, backslashes and control characters are escaped as in C, so
+ * Formats a value as a single line. Keys use {@link keyText}. Tabs, newlines, backslashes and control characters are escaped as in C, so
  * a `KEY<TAB>VALUE` line can always be split. If the bytes are not valid UTF-8, each non-ASCII byte becomes
  * \xNN.
  */
@@ -26,6 +26,32 @@ export function toLine(bytes: Buffer): string {
     return bytes.toString("utf8").replace(unsafeCharacters, escapeCharacter);
   }
   return bytes.toString("latin1").replace(unsafeBytes, escapeByte);
+}
+
+/** Matches an escape in a key, and captures its digits. Printable ASCII other than the backslash has no escape. */
+export const keyEscape = /\\x([0189a-fA-F][\da-fA-F]|5[cC]|7[fF])/;
+
+const unsafeKeyCharacters = /[\p{Cc}\p{Cf}\u2028\u2029\ufffd]/gu;
+const literalKeyEscapes = new RegExp(keyEscape, "g");
+
+/**
+ * Formats a key as a single line that every command accepts as that key. Control characters, invisible
+ * characters and the non-ASCII bytes of a binary key become \xNN. Unlike in {@link toLine}, a backslash is
+ * escaped only if it would be read as the start of such an escape.
+ */
+export function keyText(key: Buffer): string {
+  const [encoding, unsafe] = isUtf8(key)
+    ? (["utf8", unsafeKeyCharacters] as const)
+    : (["latin1", /[^ -~]/g] as const);
+  return key
+    .toString(encoding)
+    .replace(literalKeyEscapes, "\\x5cx$1")
+    .replace(unsafe, (character) => [...Buffer.from(character, encoding)].map(hexByte).join(""));
+}
+
+/** Formats a key for a message, in double quotes. */
+export function quotedKey(key: Buffer): string {
+  return `"${keyText(key)}"`;
 }
 
 /** Escapes a character as its UTF-8 bytes, so that different inputs never produce the same output. */

@@ -2,7 +2,7 @@
 
 import type { Interfaces } from "@oclif/core";
 import { UsageError } from "../../lib/errors.ts";
-import { normalizeBooleanFlags } from "../input/boolean-flags.ts";
+import { normalizeBooleanFlags, positionalIndexes } from "../input/boolean-flags.ts";
 
 /** A program and its arguments. */
 export type CommandLine = readonly [program: string, ...args: string[]];
@@ -28,12 +28,5 @@ export function splitCommand(
 }
 
 function hasPositional(argv: readonly string[], flags: FlagDefinitions): boolean {
-  const takingValue = Object.entries(flags)
-    .filter(([, { type }]) => type === "option")
-    .flatMap(([name, { char, charAliases = [], aliases = [] }]) => [
-      ...[name, ...aliases].map((long) => `--${long}`),
-      ...[char, ...charAliases].map((short) => `-${short}`),
-    ]);
-  const words = normalizeBooleanFlags(argv, flags);
-  return words.some((word, index) => !/^-./s.test(word) && !takingValue.includes(words[index - 1] ?? ""));
+  return positionalIndexes(normalizeBooleanFlags(argv, flags), flags).length > 0;
 }

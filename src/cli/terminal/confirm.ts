@@ -4,6 +4,7 @@ import { Flags } from "@oclif/core";
 import { UsageError } from "../../lib/errors.ts";
 import { CommandError, ExitWith, exitCode } from "../errors/exit-codes.ts";
 import { escapeControls } from "../output/escape.ts";
+import { withClusterName } from "./cluster-label.ts";
 
 /** The `--yes` flag of every command that calls {@link confirm}. */
 export const yesFlag = Flags.boolean({
@@ -28,6 +29,7 @@ export function canPrompt(): boolean {
 
 /**
  * Resolves if the change may proceed. Without `--yes`, shows the details on stderr and asks; the default is no.
+ * The question names the cluster whose connection options were built last.
  *
  * @throws UsageError if `--yes` is missing and there is no terminal.
  * @throws CommandError (exit code 1) if the user declines, and ExitWith (exit code 130) on Ctrl-C or Escape.
@@ -38,7 +40,7 @@ export async function confirm({ action, details = [], yes }: Confirmation): Prom
   for (const line of details) process.stderr.write(`${escapeControls(line)}\n`);
   const prompts = await import("@clack/prompts");
   const choice = await prompts.confirm({
-    message: escapeControls(`This will ${action}. Continue?`),
+    message: withClusterName(`This will ${action}. Continue?`),
     initialValue: false,
     output: process.stderr,
     withGuide: false,

@@ -1,7 +1,7 @@
 /** Checks the parsers for times and revision ranges. */
 
 import assert from "node:assert/strict";
-import { parseRevisionRange, parseSince, parseTime } from "../../../../src/cli/history/points.ts";
+import { parseRevisionRange, parseTime } from "../../../../src/cli/history/points.ts";
 
 describe("times and revisions as arguments", () => {
   it("parseTime accepts a duration followed by ago, and RFC 3339 times in any zone", () => {
@@ -12,12 +12,12 @@ describe("times and revisions as arguments", () => {
   });
 
   it("parseTime rejects times that are ambiguous or do not exist", () => {
-    for (const text of ["", "10m", "soon ago", "2026-01-31", "2026-01-31T12:00:00", "2026-02-30T12:00:00Z"])
+    for (const text of ["", "4711", "soon ago", "2026-01-31", "2026-01-31T12:00:00", "2026-02-30T12:00:00Z"])
       assert.throws(() => parseTime(text, "--at"), { name: "UsageError" }, text);
   });
 
-  it("parseSince takes a plain duration as that long ago", () => {
-    const [earliestMs, sinceMs] = [Date.now() - 3_600_000, parseSince("1h", "--since").getTime()];
+  it("parseTime takes a plain duration as that long ago", () => {
+    const [earliestMs, sinceMs] = [Date.now() - 3_600_000, parseTime("1h", "--since").getTime()];
     assert.ok(earliestMs <= sinceMs && sinceMs <= Date.now() - 3_600_000);
   });
 
