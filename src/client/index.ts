@@ -39,6 +39,7 @@ export type {
 export type { Mirror, MirrorEvents, MirrorOptions } from "./follow/mirror.ts";
 export type { Difference, DiffOptions } from "./history/diff.ts";
 export type { HistoryChange, HistoryCompacted, HistoryOptions } from "./history/history.ts";
+export type { Stamp } from "./history/stamps.ts";
 export { type Codec, type Entry, json, type SchemaResult, type StandardSchema, text } from "./keys/codec.ts";
 export { type OldestRevision, TimeCompactedError } from "./keys/commit-times.ts";
 export { ConflictError, ExistsError, InvalidValueError, NotFoundError } from "./keys/errors.ts";
@@ -73,7 +74,14 @@ export type {
   StatusResponse,
 } from "./maintenance.ts";
 export type { Namespace } from "./namespace.ts";
-export type { CallOptions, ConnectionEvent, ConnectOptions, TlsOptions, User } from "./options.ts";
+export type {
+  CallOptions,
+  ConnectionEvent,
+  ConnectOptions,
+  TlsOptions,
+  User,
+  WriteCallOptions,
+} from "./options.ts";
 export type { SnapshotDownload } from "./snapshot-download.ts";
 export { type Endpoint, parseEndpoints } from "./transport/endpoint.ts";
 export type { WatchEvent } from "./watch/watch-event.ts";

@@ -17,6 +17,7 @@ import {
   type HistoryOptions,
   keyHistory,
 } from "./history/history.ts";
+import { readStamps, type Stamp } from "./history/stamps.ts";
 import { type Codec, checkCodec, text } from "./keys/codec.ts";
 import { commitTimes, type OldestRevision, oldest, revisionAt } from "./keys/commit-times.ts";
 import { type Listing, type ListOptions, listKeys } from "./keys/list.ts";
@@ -35,7 +36,7 @@ import { allKeys, type Bytes, checkBytes, checkKey, checkTarget, type KeyTarget 
 import type { KeyValue } from "./kv/key-value.ts";
 import { KvClient } from "./kv/kv.ts";
 import type { TxnBuilder } from "./kv/txn.ts";
-import type { CallOptions } from "./options.ts";
+import type { CallOptions, WriteCallOptions } from "./options.ts";
 import type { Scope } from "./scope.ts";
 import type { WatchEvent } from "./watch/watch-event.ts";
 import type { Watcher, WatchOptions } from "./watch/watcher.ts";
@@ -247,6 +248,30 @@ export class Namespace {
   }
 
   /**
+   * Returns who made changes, when and why. A stamp is kept as long as its version, so the stamp of a key's current
+   * value survives compaction. All changes of one revision have the same stamp.
+   *
+   * @param versions - Any number of versions. Each is the put or the deletion of `key` at exactly `revision`.
+   * @param options - The timeout of each request, and cancellation. A long list takes several requests.
+   * @returns The stamp of each version. It is undefined if the version does not exist, is compacted, or was written
+   *   before the cluster began to record stamps. With etcd, all stamps are undefined.
+   * @throws {@link MetaStoreError} with `etcdCode` `"permissionDenied"` unless the user may read every key.
+   *
+   * @example
+   * ```ts
+   * const { revision } = await client.put("theme/font", "serif", { note: "OPS-112" });
+   * const [stamp] = await client.stamps([{ key: "theme/font", revision }]);
+   * console.log(stamp?.author, stamp?.time, stamp?.note);
+   * ```
+   */
+  stamps(
+    versions: readonly { readonly key: Bytes; readonly revision: number }[],
+    options: CallOptions = {},
+  ): Promise<(Stamp | undefined)[]> {
+    return readStamps(this.#scope, versions, options);
+  }
+
+  /**
    * Compares a range of any size at two revisions or times. Only one page of each state is held in memory. A key
    * that was written again with the same value and lease does not count as different.
    *
@@ -302,10 +327,10 @@ export class Namespace {
   /**
    * Starts building a transaction. This is a shorthand for {@link KvClient.txn}.
    *
-   * @param options - Timeout and cancellation of the commit.
+   * @param options - The note, timeout and cancellation of the commit.
    * @returns An empty transaction.
    */
-  txn(options: CallOptions = {}): TxnBuilder {
+  txn(options: WriteCallOptions = {}): TxnBuilder {
     return this.kv.txn(options);
   }
 

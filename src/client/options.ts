@@ -125,6 +125,13 @@ export interface ConnectOptions {
    * @defaultValue No limit
    */
   readonly responseBytesMax?: number;
+  /**
+   * The note of every write of this client that has no {@link WriteCallOptions.note | note} of its own. That includes
+   * the writes of locks, elections and sessions.
+   *
+   * @defaultValue No note
+   */
+  readonly note?: string | undefined;
   /** Called when a connection is established, is lost or cannot be established. It is meant for logging. */
   readonly onEvent?: (event: ConnectionEvent) => void;
 }
@@ -146,6 +153,20 @@ export interface CallOptions {
 
 export const callOptionKinds: OptionKinds<CallOptions> = { timeoutMs: kinds.above0, signal: kinds.signal };
 
+/** The options of a call that changes keys. */
+export interface WriteCallOptions extends CallOptions {
+  /**
+   * The reason for the change, such as a ticket number, in at most 200 bytes of UTF-8. The server stores it in the
+   * {@link Stamp} of each changed key, where everyone who may read the key can see it. etcd ignores it. A longer note
+   * causes a `TypeError`, and nothing is sent. An empty string means no note.
+   *
+   * @defaultValue The client's {@link ConnectOptions.note}
+   */
+  readonly note?: string | undefined;
+}
+
+export const writeCallOptionKinds: OptionKinds<WriteCallOptions> = { ...callOptionKinds, note: kinds.note };
+
 const connectOptionKinds: OptionKinds<ConnectOptions> = {
   endpoints: kinds.texts,
   tls: kinds.object,
@@ -156,6 +177,7 @@ const connectOptionKinds: OptionKinds<ConnectOptions> = {
   namespace: kinds.bytes,
   readOnly: kinds.flag,
   responseBytesMax: kinds.count,
+  note: kinds.note,
   onEvent: kinds.callback,
 };
 const tlsOptionKinds: OptionKinds<TlsOptions> = {
@@ -175,6 +197,7 @@ export interface ResolvedOptions {
   readonly user: User | undefined;
   readonly readOnly?: boolean;
   readonly responseBytesMax?: number | undefined;
+  readonly note?: string | undefined;
   readonly onEvent: ((event: ConnectionEvent) => void) | undefined;
 }
 
@@ -201,6 +224,7 @@ export function resolveOptions(options: ConnectOptions, clock: ClientClock): Res
     user: options.user,
     readOnly: options.readOnly === true,
     responseBytesMax: options.responseBytesMax,
+    note: options.note,
     onEvent: options.onEvent,
   };
 }

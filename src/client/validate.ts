@@ -4,6 +4,7 @@
  */
 
 import { types } from "node:util";
+import { noteProblemOf } from "../lib/rest/stamp.ts";
 
 /**
  * A run-time type check for an argument or option: a predicate, and a description of the expected type for
@@ -12,11 +13,14 @@ import { types } from "node:util";
 export interface Kind {
   readonly description: string;
   readonly matches: (value: unknown) => boolean;
+  /** Returns the reason why a value of the right type is invalid, or undefined if the value is valid. */
+  readonly problemOf?: (value: never) => string | undefined;
 }
 
 export const kinds = {
   flag: { description: "true or false", matches: (value) => typeof value === "boolean" },
   text: { description: "a string", matches: (value) => typeof value === "string" },
+  note: { description: "a string", matches: (value) => typeof value === "string", problemOf: noteProblemOf },
   bytes: {
     description: "a string or a Uint8Array",
     matches: (value): boolean => typeof value === "string" || types.isUint8Array(value),
@@ -75,7 +79,11 @@ export function oneOf(...choices: readonly string[]): Kind {
 
 /** Throws a TypeError if the argument `value` fails the run-time type check `kind`. */
 export function checkArgument(call: string, name: string, value: unknown, kind: Kind): void {
-  if (kind.matches(value)) return;
+  if (kind.matches(value)) {
+    const problem = kind.problemOf?.(value as never);
+    if (problem === undefined) return;
+    throw new TypeError(`${call}: ${problem}`);
+  }
   // These kinds cover passwords, and the `user` and `tls` options, where a caller may pass a secret by mistake.
   const mayBeSecret = kind === kinds.text || kind === kinds.object;
   const actual = mayBeSecret ? describeType(value) : describeValue(value);

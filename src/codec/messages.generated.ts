@@ -555,6 +555,119 @@ export type UnlockResponse = HeaderOnlyResponse;
 export const encodeUnlockResponse = encodeHeaderOnlyResponse;
 export const decodeUnlockResponse = decodeHeaderOnlyResponse;
 
+export interface StampsRequest {
+  /** At most 1,000 versions. */
+  readonly versions: readonly KeyVersion[];
+}
+
+export function writeStampsRequest(writer: Writer, message: StampsRequest): void {
+  writer.messages(10, message.versions, writeKeyVersion);
+}
+
+export function readStampsRequest(reader: Reader): StampsRequest {
+  const versions: KeyVersion[] = [];
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) versions.push(reader.message(readKeyVersion));
+    else reader.skip(tag);
+  }
+  return { versions };
+}
+
+export const encodeStampsRequest = /* @__PURE__ */ encoder(writeStampsRequest);
+export const decodeStampsRequest = /* @__PURE__ */ decoder(readStampsRequest);
+
+/** The put or the deletion of a key at exactly one revision. */
+export interface KeyVersion {
+  readonly key: ByteString;
+  readonly revision: number;
+}
+
+export function writeKeyVersion(writer: Writer, message: KeyVersion): void {
+  writer.int64(16, message.revision);
+  writer.bytes(10, message.key);
+}
+
+export function readKeyVersion(reader: Reader): KeyVersion {
+  let key = EMPTY;
+  let revision = 0;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) key = reader.bytes();
+    else if (tag === 16) revision = reader.clampedInt64();
+    else reader.skip(tag);
+  }
+  return { key, revision };
+}
+
+export const encodeKeyVersion = /* @__PURE__ */ encoder(writeKeyVersion);
+export const decodeKeyVersion = /* @__PURE__ */ decoder(readKeyVersion);
+
+export interface StampsResponse {
+  readonly header: ResponseHeader | undefined;
+  /** One stamp for each requested version. It is empty if the version does not exist or has no stamp. */
+  readonly stamps: readonly Stamp[];
+}
+
+export function writeStampsResponse(writer: Writer, message: StampsResponse): void {
+  writer.messages(18, message.stamps, writeStamp);
+  writer.message(10, message.header, writeResponseHeader);
+}
+
+export function readStampsResponse(reader: Reader): StampsResponse {
+  let header: ResponseHeader | undefined;
+  const stamps: Stamp[] = [];
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) header = reader.message(readResponseHeader);
+    else if (tag === 18) stamps.push(reader.message(readStamp));
+    else reader.skip(tag);
+  }
+  return { header, stamps };
+}
+
+export const encodeStampsResponse = /* @__PURE__ */ encoder(writeStampsResponse);
+export const decodeStampsResponse = /* @__PURE__ */ decoder(readStampsResponse);
+
+/**
+ * Who made a change, when and why. A client sends the note in the metadata "metastore-note", as percent-encoded UTF-8
+ * of at most 200 bytes. The server determines the other fields.
+ */
+export interface Stamp {
+  /** 1: an authenticated user. 2: the common name of a verified certificate. 3: the client's address. 4: the server. */
+  readonly authorKind: number;
+  readonly author: string;
+  /** The commit time in milliseconds since the Unix epoch, or 0 if it is unknown. */
+  readonly timeMs: number;
+  readonly note: string;
+}
+
+export function writeStamp(writer: Writer, message: Stamp): void {
+  writer.text(34, message.note);
+  writer.int64(24, message.timeMs);
+  writer.text(18, message.author);
+  writer.int64(8, message.authorKind);
+}
+
+export function readStamp(reader: Reader): Stamp {
+  let authorKind = 0;
+  let author = "";
+  let timeMs = 0;
+  let note = "";
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 8) authorKind = reader.uint64();
+    else if (tag === 18) author = reader.text();
+    else if (tag === 24) timeMs = reader.int64();
+    else if (tag === 34) note = reader.text();
+    else reader.skip(tag);
+  }
+  return { authorKind, author, timeMs, note };
+}
+
+export const encodeStamp = /* @__PURE__ */ encoder(writeStamp);
+export const decodeStamp = /* @__PURE__ */ decoder(readStamp);
+
 /** Times are in milliseconds since the Unix epoch. */
 export interface CommitTimesRequest {
   /** The revisions whose commit times are requested, at most 10,000. */
@@ -3771,6 +3884,12 @@ export const unaryMethods = {
     isRead: true,
     encode: encodeCommitTimesRequest,
     decode: decodeCommitTimesResponse,
+  },
+  stamps: {
+    path: "/metastorepb.History/Stamps",
+    isRead: true,
+    encode: encodeStampsRequest,
+    decode: decodeStampsResponse,
   },
   range: {
     path: "/etcdserverpb.KV/Range",

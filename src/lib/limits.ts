@@ -4,6 +4,7 @@
  */
 
 import { assert } from "./assert.ts";
+import { noteBytesMax } from "./rest/stamp.ts";
 
 /** The default value of each limit. */
 export const limits = {
@@ -328,6 +329,10 @@ export const limits = {
    * changing it requires a new cluster version.
    */
   commitTimeRowsMax: 250_000,
+  /** Maximum size of the note of a write in UTF-8, in bytes. */
+  noteBytesMax,
+  /** Maximum number of versions whose stamps one request may ask for. The client splits longer lists. */
+  stampsPerRequestMax: 1_000,
 } as const;
 
 assert(

@@ -13,13 +13,14 @@ import { allKeys, type Bytes, checkBytes, checkKey, KeyRange, toByteString } fro
 import { KeyValue } from "../kv/key-value.ts";
 import type { Compare, RequestOp } from "../kv/messages.ts";
 import { compare, op } from "../kv/txn.ts";
+import { type WriteCallOptions, writeCallOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { abortWith, onAbort, pause, unlessAborted } from "../transport/abort.ts";
 import { conflictBackoffMs } from "../transport/backoff.ts";
 import { checkArgument, checkOptions, kinds } from "../validate.ts";
 
 /** Options of {@link Namespace.atomic}. */
-export interface AtomicOptions {
+export interface AtomicOptions extends Pick<WriteCallOptions, "note"> {
   /**
    * Maximum duration of all attempts together, including the time spent in the function, in milliseconds. Each
    * request is also limited by the client's `timeoutMs`.
@@ -150,7 +151,10 @@ export class Transaction {
    * @internal Runs the function passed to `atomic()` once, and commits its writes. Returns undefined if the
    * function has to run again.
    */
-  async attempt<T>(body: (tx: Transaction) => T | Promise<T>): Promise<{ readonly result: T } | undefined> {
+  async attempt<T>(
+    body: (tx: Transaction) => T | Promise<T>,
+    note: string | undefined,
+  ): Promise<{ readonly result: T } | undefined> {
     let result: T;
     try {
       result = await unlessAborted((async () => body(this))(), this.#signal);
@@ -163,7 +167,7 @@ export class Transaction {
     // The function may have caught the error of a read, and then it has not seen the whole snapshot.
     if (this.#isSnapshotLost) return undefined;
     // Without writes, the transaction takes effect at its snapshot and needs no commit.
-    return this.#writes.size === 0 || (await this.#commit()) ? { result } : undefined;
+    return this.#writes.size === 0 || (await this.#commit(note)) ? { result } : undefined;
   }
 
   async #read(key: KeyRange): Promise<KeyValue | undefined> {
@@ -182,10 +186,10 @@ export class Transaction {
     }
   }
 
-  async #commit(): Promise<boolean> {
+  async #commit(note: string | undefined): Promise<boolean> {
     const request = { compare: [...this.#conditions], success: [...this.#writes.values()], failure: [] };
     try {
-      return (await this.#scope.kv.commit(request, { signal: this.#signal })).succeeded;
+      return (await this.#scope.kv.commit(request, { signal: this.#signal, note })).succeeded;
     } catch (error) {
       if (!(error instanceof MetaStoreError) || error.etcdCode !== "tooManyOps") throw error;
       // The advice is appended afterwards, because `etcdCode` is derived from the server's exact text.
@@ -216,7 +220,7 @@ export async function runAtomic<T>(
   options: AtomicOptions,
 ): Promise<T> {
   checkArgument("atomic", "the first argument", body, kinds.callback);
-  checkOptions("atomic", options, { timeoutMs: kinds.above0, signal: kinds.signal });
+  checkOptions("atomic", options, writeCallOptionKinds);
   const timeoutMs = Math.min(options.timeoutMs ?? 60_000, TIMER_MS_MAX);
   const ended = new AbortController();
   const { signal } = ended;
@@ -228,7 +232,7 @@ export async function runAtomic<T>(
     while (!signal.aborted) {
       attempts += 1;
       const startedAtMs = scope.clock.nowMs();
-      const outcome = await new Transaction(scope, signal).attempt(body);
+      const outcome = await new Transaction(scope, signal).attempt(body, options.note);
       if (outcome !== undefined) return outcome.result;
       await backOff(scope, conflictBackoffMs(attempts, scope.clock.nowMs() - startedAtMs), signal);
     }

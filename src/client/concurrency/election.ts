@@ -3,7 +3,12 @@
 import { isDeepStrictEqual } from "node:util";
 import { type Bytes, checkBytes, prefix } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
-import { type CallOptions, callOptionKinds } from "../options.ts";
+import {
+  type CallOptions,
+  callOptionKinds,
+  type WriteCallOptions,
+  writeCallOptionKinds,
+} from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { abortOnReturn } from "../transport/abort.ts";
 import { checkOptions, kinds } from "../validate.ts";
@@ -158,8 +163,8 @@ export class Leadership extends Lock {
    * @throws {@link MetaStoreError} if the call fails.
    * @throws TypeError if an argument has the wrong type or an option is unknown.
    */
-  async proclaim(value: Bytes, options: CallOptions = {}): Promise<void> {
-    checkOptions("proclaim", options, callOptionKinds);
+  async proclaim(value: Bytes, options: WriteCallOptions = {}): Promise<void> {
+    checkOptions("proclaim", options, writeCallOptionKinds);
     await this.put(this.key, value, { ...options, ignoreLease: true });
   }
 

@@ -6,7 +6,7 @@ import { closedError, closedText, inContext, type MetaStoreError } from "../erro
 import type { Written } from "../keys/write.ts";
 import { allKeys, type Bytes, checkBytes, checkKey } from "../kv/key.ts";
 import type { LeaseKeepAlive } from "../lease/keep-alive.ts";
-import { type CallOptions, callOptionKinds } from "../options.ts";
+import { type WriteCallOptions, writeCallOptionKinds } from "../options.ts";
 import { Scope } from "../scope.ts";
 import { checkOnRead, onAbort } from "../transport/abort.ts";
 import { checkOptions, kinds, type OptionKinds } from "../validate.ts";
@@ -138,10 +138,10 @@ export class Lease implements AsyncDisposable {
    * @throws {@link MetaStoreError} if the call fails.
    * @throws TypeError if an argument has the wrong type or an option is unknown.
    */
-  async put(key: Bytes, value: Bytes, options: CallOptions = {}): Promise<Written> {
+  async put(key: Bytes, value: Bytes, options: WriteCallOptions = {}): Promise<Written> {
     checkKey("lease.put", key);
     checkBytes("lease.put", "the value", value);
-    checkOptions("lease.put", options, callOptionKinds);
+    checkOptions("lease.put", options, writeCallOptionKinds);
     const scope = this.#scope;
     const put = () => scope.kv.put(key, value, { ...options, lease: this.id });
     const { header } = await scope.run("lease.put", key, () =>

@@ -5,7 +5,7 @@ import type { RequestOp } from "../kv/messages.ts";
 import type { DeleteOptions, PutOptions } from "../kv/requests.ts";
 import type { DeleteResult, PutResult, TxnResult } from "../kv/results.ts";
 import { op, TxnBuilder } from "../kv/txn.ts";
-import { type CallOptions, callOptionKinds } from "../options.ts";
+import { type WriteCallOptions, writeCallOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { checkOptions } from "../validate.ts";
 import { acquire, checkName, type LockOptions } from "./acquire.ts";
@@ -77,7 +77,7 @@ export class Lock implements AsyncDisposable {
    *   applied, but not after the lock has passed to another holder.
    * @throws TypeError if an argument has the wrong type or an option is unknown.
    */
-  async put(key: Bytes, value: Bytes, options: PutOptions & CallOptions = {}): Promise<PutResult> {
+  async put(key: Bytes, value: Bytes, options: PutOptions & WriteCallOptions = {}): Promise<PutResult> {
     checkKey(`${this.#kind}.put`, key);
     checkBytes(`${this.#kind}.put`, "the value", value);
     return this.#fenced<PutResult>(`${this.#kind}.put`, key, op.put(key, value, options), options);
@@ -93,7 +93,7 @@ export class Lock implements AsyncDisposable {
    * @throws {@link MetaStoreError} if the call fails, as for {@link Lock.put | put}.
    * @throws TypeError if an argument has the wrong type or an option is unknown.
    */
-  async delete(target: KeyTarget, options: DeleteOptions & CallOptions = {}): Promise<DeleteResult> {
+  async delete(target: KeyTarget, options: DeleteOptions & WriteCallOptions = {}): Promise<DeleteResult> {
     checkTarget(`${this.#kind}.delete`, target);
     return this.#fenced<DeleteResult>(`${this.#kind}.delete`, target, op.delete(target, options), options);
   }
@@ -106,8 +106,8 @@ export class Lock implements AsyncDisposable {
    * @returns An empty transaction.
    * @throws TypeError if an option is unknown or has the wrong type.
    */
-  txn(options: CallOptions = {}): TxnBuilder {
-    checkOptions(`${this.#kind}.txn`, options, callOptionKinds);
+  txn(options: WriteCallOptions = {}): TxnBuilder {
+    checkOptions(`${this.#kind}.txn`, options, writeCallOptionKinds);
     return new TxnBuilder((request) =>
       this.#fenced<TxnResult>(`${this.#kind}.txn`, this.#entry.queue.name, { case: "txn", request }, options),
     );
@@ -136,14 +136,14 @@ export class Lock implements AsyncDisposable {
     call: string,
     target: KeyTarget,
     operation: RequestOp,
-    { timeoutMs, signal }: CallOptions,
+    { timeoutMs, signal, note }: WriteCallOptions,
   ): Promise<Result> {
     const entry = this.#entry;
     const { scope } = entry.queue;
     const lostError = () => new LockLostError(call, scope.fullKey(target), entry.loss!);
     if (entry.signal.aborted) throw lostError();
     return scope.run(call, target, async () => {
-      const txn = scope.kv.txn({ timeoutMs, signal } as CallOptions);
+      const txn = scope.kv.txn({ timeoutMs, signal, note } as WriteCallOptions);
       const { succeeded, responses, header } = await txn.if(entry.isQueued).do(operation).commit();
       if (!succeeded) {
         entry.markDeleted();

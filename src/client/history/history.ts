@@ -12,6 +12,7 @@ import { type CallOptions, callOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { checkOptions, kinds, type OptionKinds } from "../validate.ts";
 import { replayDeletions } from "./deletions.ts";
+import { readStamps, type Stamp } from "./stamps.ts";
 
 /** Options of {@link Namespace.history}. `timeoutMs` applies to each request. */
 export interface HistoryOptions extends CallOptions {
@@ -33,6 +34,8 @@ export interface HistoryChange {
   readonly kv: KeyValue;
   /** The commit time. It is undefined with etcd, and if the time was compacted or never recorded. */
   readonly time: Date | undefined;
+  /** Who made the change, when and why. It is undefined with etcd, and if the cluster did not record it. */
+  readonly stamp: Stamp | undefined;
 }
 
 /** The last item in the history of a key if the store has been compacted. Older changes may be missing. */
@@ -120,13 +123,14 @@ class HistoryReader {
    * that revision.
    */
   async #latestChange(kv: KeyValue | undefined, revision: number): Promise<HistoryChange | undefined> {
-    if (kv) return { type: "put", revision: kv.modRevision, kv, time: await this.#timeOf(kv.modRevision) };
+    if (kv)
+      return { type: "put", revision: kv.modRevision, kv, ...(await this.#stampAndTimeOf(kv.modRevision)) };
     while ((this.#deletions.at(-1) ?? 0) > revision) this.#deletions.pop();
     if (this.#deletions.length === 0 && !this.#hasAllDeletions) await this.#replay(revision);
     const deleted = this.#deletions.pop();
     if (deleted === undefined) return undefined;
-    const time = await this.#timeOf(deleted);
-    return { type: "delete", revision: deleted, kv: tombstone(toByteString(this.#key), deleted), time };
+    const deletion = tombstone(toByteString(this.#key), deleted);
+    return { type: "delete", revision: deleted, kv: deletion, ...(await this.#stampAndTimeOf(deleted)) };
   }
 
   /** Collects the key's deletions from the oldest readable revision up to revision `to`. */
@@ -147,8 +151,14 @@ class HistoryReader {
     }
   }
 
+  async #stampAndTimeOf(revision: number): Promise<Pick<HistoryChange, "stamp" | "time">> {
+    // A server without commit times has no stamps either.
+    if (!this.#hasTimes) return { time: undefined, stamp: undefined };
+    const [stamp] = await readStamps(this.#scope, [{ key: this.#key, revision }], this.#options);
+    return { time: stamp?.time ?? (await this.#timeOf(revision)), stamp };
+  }
+
   async #timeOf(revision: number): Promise<Date | undefined> {
-    if (!this.#hasTimes) return undefined;
     try {
       return (await commitTimes(this.#scope, [revision], this.#options))[0];
     } catch (error) {

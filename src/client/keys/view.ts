@@ -6,7 +6,7 @@ import { MetaStoreError } from "../errors.ts";
 import { followValues, type Synced, type ValueChange, type ViewFollowOptions } from "../follow/follow.ts";
 import { allKeys, checkKey } from "../kv/key.ts";
 import { op } from "../kv/txn.ts";
-import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts";
+import { type CallOptions, sharedDeadline, type WriteCallOptions, writeCallOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { onAbort, pause } from "../transport/abort.ts";
 import { conflictBackoffMs } from "../transport/backoff.ts";
@@ -33,7 +33,7 @@ import {
  *
  * @typeParam T - The type of the values.
  */
-export interface UpdateOptions<T> extends CallOptions {
+export interface UpdateOptions<T> extends WriteCallOptions {
   /**
    * The value to pass to the update function if the key does not exist.
    *
@@ -125,7 +125,7 @@ export class View<T> {
   ): Promise<Entry<T>> {
     checkKey("update", key);
     checkArgument("update", "the second argument", change, kinds.callback);
-    checkOptions("update", options, { ...callOptionKinds, initial: kinds.any });
+    checkOptions("update", options, { ...writeCallOptionKinds, initial: kinds.any });
     const scope = this.#scope;
     const callOptions = sharedDeadline(options, scope.parts);
     const attempt = async (): Promise<Entry<T>> => {
@@ -138,7 +138,8 @@ export class View<T> {
       const value = await withinLimits(scope.clock, async () => change(old), callOptions());
       const bytes = await encodeValue(scope, this.#codec, "update", key, value);
       const put = op.put(key, bytes, { ignoreLease: kv !== undefined });
-      const { header } = await commitIf(scope, "update", key, kv?.modRevision ?? 0, put, callOptions());
+      const writeOptions = { ...callOptions(), note: options.note };
+      const { header } = await commitIf(scope, "update", key, kv?.modRevision ?? 0, put, writeOptions);
       return { key, value, revision: header.revision };
     };
     return scope.run("update", key, async () => {

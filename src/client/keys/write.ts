@@ -6,13 +6,13 @@ import { KeyRange } from "../kv/key.ts";
 import type { RequestOp } from "../kv/messages.ts";
 import type { TxnResult } from "../kv/results.ts";
 import { compare, op } from "../kv/txn.ts";
-import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts";
+import { sharedDeadline, type WriteCallOptions, writeCallOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { checkOptions, kinds, type OptionKinds } from "../validate.ts";
 import { ConflictError, ExistsError } from "./errors.ts";
 
 /** Options of {@link Namespace.create}. */
-export interface CreateOptions extends CallOptions {
+export interface CreateOptions extends WriteCallOptions {
   /**
    * Deletes the key after about this many seconds, by attaching it to a new lease. A later `put` replaces or
    * removes that lease, but {@link View.update} keeps it. The server enforces a minimum, which is 2 by default.
@@ -25,7 +25,7 @@ export interface CreateOptions extends CallOptions {
 }
 
 /** Options of {@link Namespace.delete}. */
-export interface ConditionOptions extends CallOptions {
+export interface ConditionOptions extends WriteCallOptions {
   /**
    * Changes the key only if its latest change has this revision. With 0, the key must not exist.
    *
@@ -54,8 +54,12 @@ export interface Deleted {
   readonly revision: number;
 }
 
-const createKinds: OptionKinds<CreateOptions> = { ...callOptionKinds, ttl: kinds.count, lease: kinds.id };
-const conditionKinds: OptionKinds<ConditionOptions> = { ...callOptionKinds, ifRevision: kinds.whole };
+const createKinds: OptionKinds<CreateOptions> = {
+  ...writeCallOptionKinds,
+  ttl: kinds.count,
+  lease: kinds.id,
+};
+const conditionKinds: OptionKinds<ConditionOptions> = { ...writeCallOptionKinds, ifRevision: kinds.whole };
 const writeKinds: OptionKinds<WriteOptions> = { ...createKinds, ...conditionKinds };
 
 /** Implements `put()` and `create()`. `create()` succeeds only if the key does not exist. */
@@ -72,9 +76,10 @@ export async function writeKey(
   const expected = operation === "create" ? 0 : expectedRevision(options);
   const callOptions = sharedDeadline(options, scope.parts);
   const write = async (lease: bigint): Promise<Written> => {
+    const writeOptions = { ...callOptions(), note: options.note };
     const { header } = await (expected === undefined
-      ? scope.kv.put(key, value, { lease, ...callOptions() })
-      : commitIf(scope, operation, key, expected, op.put(key, value, { lease }), callOptions()));
+      ? scope.kv.put(key, value, { lease, ...writeOptions })
+      : commitIf(scope, operation, key, expected, op.put(key, value, { lease }), writeOptions));
     return { revision: header.revision };
   };
   if (options.ttl === undefined) return write(options.lease ?? 0n);
@@ -125,7 +130,7 @@ export async function commitIf(
   key: Bytes,
   expected: number,
   change: RequestOp,
-  options: CallOptions,
+  options: WriteCallOptions,
 ): Promise<TxnResult> {
   const result = await scope.kv
     .txn(options)

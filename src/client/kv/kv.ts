@@ -1,7 +1,12 @@
 /** The client for etcd's KV service. */
 
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
-import { type CallOptions, callOptionKinds } from "../options.ts";
+import {
+  type CallOptions,
+  callOptionKinds,
+  type WriteCallOptions,
+  writeCallOptionKinds,
+} from "../options.ts";
 import { methods } from "../transport/methods.ts";
 import type { UnaryCaller } from "../transport/unary-caller.ts";
 import { checkArgument, checkOptions, kinds } from "../validate.ts";
@@ -126,7 +131,7 @@ export class KvClient {
    * console.log(header.revision);
    * ```
    */
-  async put(key: Bytes, value: Bytes, options: PutOptions & CallOptions = {}): Promise<PutResult> {
+  async put(key: Bytes, value: Bytes, options: PutOptions & WriteCallOptions = {}): Promise<PutResult> {
     const request = this.#prefix.addTo(toPutRequest(key, value, options));
     return toPutResult(
       this.#prefix.removeFrom(await this.#caller.callWithRetries(methods.put, request, options)),
@@ -149,7 +154,7 @@ export class KvClient {
    * console.log(`deleted ${deleted} keys`);
    * ```
    */
-  async delete(target: KeyTarget, options: DeleteOptions & CallOptions = {}): Promise<DeleteResult> {
+  async delete(target: KeyTarget, options: DeleteOptions & WriteCallOptions = {}): Promise<DeleteResult> {
     const request = this.#prefix.addTo(toDeleteRangeRequest(target, options));
     return toDeleteResult(
       this.#prefix.removeFrom(await this.#caller.callWithRetries(methods.deleteRange, request, options)),
@@ -159,7 +164,7 @@ export class KvClient {
   /**
    * Starts building a transaction. Nothing is sent until {@link TxnBuilder.commit} is called.
    *
-   * @param options - Timeout and cancellation of the commit.
+   * @param options - The note, timeout and cancellation of the commit.
    * @returns An empty transaction.
    * @throws TypeError if an option is unknown or has the wrong type.
    *
@@ -173,8 +178,8 @@ export class KvClient {
    * console.log(succeeded ? "created" : "already exists");
    * ```
    */
-  txn(options: CallOptions = {}): TxnBuilder {
-    checkOptions("txn", options, callOptionKinds);
+  txn(options: WriteCallOptions = {}): TxnBuilder {
+    checkOptions("txn", options, writeCallOptionKinds);
     return new TxnBuilder((request) => this.commit(request, options));
   }
 
@@ -183,13 +188,13 @@ export class KvClient {
    *
    * @param request - The transaction, from {@link TxnBuilder.request} or assembled from {@link compare} and
    *   {@link op}.
-   * @param options - Timeout and cancellation.
+   * @param options - The note, timeout and cancellation.
    * @returns Which branch ran, and the results of its operations.
    * @throws {@link MetaStoreError} if the call fails. If its `outcome` is `"unknown"`, the transaction may
    *   have been applied.
    * @throws TypeError if an option is unknown or has the wrong type.
    */
-  async commit(request: TxnRequest, options: CallOptions = {}): Promise<TxnResult> {
+  async commit(request: TxnRequest, options: WriteCallOptions = {}): Promise<TxnResult> {
     return toTxnResult(await this.rawTxn(request, options));
   }
 
@@ -198,14 +203,14 @@ export class KvClient {
    * is still removed from its keys. Most code uses {@link KvClient.commit | commit} instead.
    *
    * @param request - The transaction.
-   * @param options - Timeout and cancellation.
+   * @param options - The note, timeout and cancellation.
    * @returns The response message.
    * @throws {@link MetaStoreError} if the call fails. If its `outcome` is `"unknown"`, the transaction may
    *   have been applied.
    * @throws TypeError if an option is unknown or has the wrong type.
    */
-  async rawTxn(request: TxnRequest, options: CallOptions = {}): Promise<TxnResponse> {
-    checkOptions("txn", options, callOptionKinds);
+  async rawTxn(request: TxnRequest, options: WriteCallOptions = {}): Promise<TxnResponse> {
+    checkOptions("txn", options, writeCallOptionKinds);
     const prefixed = this.#prefix.addToTxn(request);
     return this.#prefix.removeFromTxn(
       await this.#caller.callWithRetries(methods.txn, prefixed, options, isReadOnlyTxn(request)),

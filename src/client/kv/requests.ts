@@ -8,7 +8,12 @@ import {
   sortTarget,
 } from "../../codec/index.ts";
 import { EMPTY } from "../../lib/bytes.ts";
-import { type CallOptions, callOptionKinds } from "../options.ts";
+import {
+  type CallOptions,
+  callOptionKinds,
+  type WriteCallOptions,
+  writeCallOptionKinds,
+} from "../options.ts";
 import { checkOptions, kinds, type OptionKinds, oneOf } from "../validate.ts";
 import { type Bytes, type KeyTarget, toByteString, toInterval } from "./key.ts";
 
@@ -149,15 +154,15 @@ const rangeOptionKinds: OptionKinds<RangeOptions & CallOptions> = {
   minCreateRevision: kinds.whole,
   maxCreateRevision: kinds.whole,
 };
-const putOptionKinds: OptionKinds<PutOptions & CallOptions> = {
-  ...callOptionKinds,
+const putOptionKinds: OptionKinds<PutOptions & WriteCallOptions> = {
+  ...writeCallOptionKinds,
   lease: kinds.id,
   previous: kinds.flag,
   ignoreValue: kinds.flag,
   ignoreLease: kinds.flag,
 };
-const deleteOptionKinds: OptionKinds<DeleteOptions & CallOptions> = {
-  ...callOptionKinds,
+const deleteOptionKinds: OptionKinds<DeleteOptions & WriteCallOptions> = {
+  ...writeCallOptionKinds,
   previous: kinds.flag,
 };
 const sortKinds: OptionKinds<SortOptions> = {

@@ -5,7 +5,14 @@ import { grpcCode } from "../../lib/errors.ts";
 import type { Timer } from "../clock.ts";
 import { closedText, MetaStoreError, readOnlyError } from "../errors.ts";
 import { type Header, jsonable, toHeader } from "../kv/key-value.ts";
-import { type CallOptions, callOptionKinds, type ResolvedOptions, timeoutMsOf } from "../options.ts";
+import {
+  type CallOptions,
+  callOptionKinds,
+  type ResolvedOptions,
+  timeoutMsOf,
+  type WriteCallOptions,
+  writeCallOptionKinds,
+} from "../options.ts";
 import type { EndpointPool } from "../transport/endpoint-pool.ts";
 import { methods } from "../transport/methods.ts";
 import type { UnaryCaller } from "../transport/unary-caller.ts";
@@ -122,9 +129,9 @@ export class LeaseClient {
    * @returns The response header.
    * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"leaseNotFound"`.
    */
-  async revoke(id: bigint, options: CallOptions = {}): Promise<Header> {
+  async revoke(id: bigint, options: WriteCallOptions = {}): Promise<Header> {
     checkArgument("leases.revoke", "the id", id, kinds.id);
-    checkOptions("leases.revoke", options, callOptionKinds);
+    checkOptions("leases.revoke", options, writeCallOptionKinds);
     const response = await this.#caller.callWithRetries(methods.leaseRevoke, { id }, options);
     this.#keepAliveStream.revoked(id);
     return toHeader(response.header);

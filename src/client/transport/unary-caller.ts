@@ -1,6 +1,8 @@
 /** Sends unary calls, with deadlines, failover and retries. */
 
+import type { Metadata } from "@grpc/grpc-js";
 import { DecodeError, grpcCode } from "../../lib/errors.ts";
+import { noteHeader } from "../../lib/rest/stamp.ts";
 import type { ClientClock, Timer } from "../clock.ts";
 import {
   createError,
@@ -10,7 +12,7 @@ import {
   outcomeOfWrite,
   readOnlyError,
 } from "../errors.ts";
-import { type CallOptions, type ResolvedOptions, timeoutMsOf } from "../options.ts";
+import { type ResolvedOptions, timeoutMsOf, type WriteCallOptions } from "../options.ts";
 import { abortedFailure, unlessAborted } from "./abort.ts";
 import type { Authenticator } from "./authenticator.ts";
 import { backoffMs } from "./backoff.ts";
@@ -44,6 +46,8 @@ const tooLateText = "the timeout expired before the request was sent";
 interface Attempt {
   readonly path: string;
   readonly bytes: Buffer;
+  /** The note of a write, or an empty string. */
+  readonly note: string;
   /**
    * The call's deadline as a time of the client's clock, which adjustments of the wall clock do not affect.
    */
@@ -93,7 +97,7 @@ export class UnaryCaller {
   async callWithRetries<Request, Response>(
     method: UnaryMethod<Request, Response>,
     request: Request,
-    options: CallOptions & CallTarget = {},
+    options: WriteCallOptions & CallTarget = {},
     isRead: boolean = method.isRead,
   ): Promise<Response> {
     if (this.#options.readOnly && !isRead) throw readOnlyError();
@@ -109,11 +113,12 @@ export class UnaryCaller {
   async #retry<Request, Response>(
     method: UnaryMethod<Request, Response>,
     request: Request,
-    options: CallOptions & CallTarget,
+    options: WriteCallOptions & CallTarget,
     isRead: boolean,
   ): Promise<Response> {
     const bytes = method.encode(request);
     const { signal, onSend } = options;
+    const note = isRead ? "" : (options.note ?? this.#options.note ?? "");
     const { clock } = this.#options;
     const deadlineMs = clock.nowMs() + timeoutMsOf(options, this.#options);
     /**
@@ -133,6 +138,7 @@ export class UnaryCaller {
           {
             path: method.path,
             bytes,
+            note,
             deadlineMs,
             signal,
             isMovable: endpoints > 1 && options.isTriedOnce !== true,
@@ -175,7 +181,7 @@ export class UnaryCaller {
    */
   async #attempt(
     connection: Connection,
-    { path, bytes, deadlineMs, signal, isMovable, onSend }: Attempt,
+    { path, bytes, note, deadlineMs, signal, isMovable, onSend }: Attempt,
     attemptTimeoutMs: number,
   ): Promise<Buffer> {
     if (signal?.aborted) throw abortedFailure(false);
@@ -192,7 +198,7 @@ export class UnaryCaller {
       if (clock.nowMs() >= deadlineMs) throw new CallFailure(grpcCode.deadlineExceeded, tooLateText, false);
       onSend?.();
       try {
-        return await connection.unary(path, bytes, metadata, deadlineMs, signal);
+        return await connection.unary(path, bytes, withNote(metadata, note), deadlineMs, signal);
       } catch (error) {
         if (!(error instanceof CallFailure)) throw error;
         if (!this.#authenticator.forgetIfStale(metadata, error) || isRenewed) throw error;
@@ -204,6 +210,13 @@ export class UnaryCaller {
     if (isMemberUnavailable(failure.grpc)) return isRead || !failure.isSent;
     return endpoints > 1 && isLearnerRejection(failure.message);
   }
+}
+
+function withNote(metadata: Metadata, note: string): Metadata {
+  if (note === "") return metadata;
+  const copy = metadata.clone();
+  copy.set(noteHeader, encodeURIComponent(note));
+  return copy;
 }
 
 /**

@@ -5,6 +5,8 @@
  * the document has a field such as `keyB64` instead. Lease, member and cluster ids are hexadecimal.
  */
 
+import type { JsonStamp } from "./stamp.ts";
+
 /** A key in a JSON document: `key` if its bytes are valid UTF-8, otherwise `keyB64`. */
 export interface JsonKey {
   readonly key?: string;
@@ -57,11 +59,9 @@ export interface WatchEvent extends Partial<KeyValue> {
 }
 
 /** One change in the history of a key. */
-export interface HistoryChange extends JsonValue {
+export interface HistoryChange extends JsonValue, JsonStamp {
   readonly type: "put" | "delete";
   readonly revision: number;
-  /** The approximate time of the change in RFC 3339 format, if the cluster recorded it. */
-  readonly time?: string;
   readonly version?: number;
   readonly lease?: string;
 }
