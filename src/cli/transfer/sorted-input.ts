@@ -27,6 +27,7 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
   readonly prefix: Buffer;
   readonly spool: Spool;
   isPartial = false;
+  readonly warnings: string[] = [];
   /** Number of keys that `import` has read from its input, including duplicates. */
   count = 0;
   /**

@@ -36,6 +36,8 @@ export interface EntrySink {
    */
   readonly prefix: Buffer;
   add(entry: Entry): void;
+  /** Sentences that tell the user which parts of the input cannot be imported. */
+  readonly warnings: string[];
   /**
    * True if the data that `import` has read so far is marked as incomplete: its JSON says `"more": true`, or
    * it has the opening comment of an export without the closing "End of export" comment.

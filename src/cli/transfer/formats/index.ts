@@ -51,7 +51,9 @@ export async function readEntries(
 function recognize(sample: string): TextFormat {
   const first = sample.split("\n").find((line) => !/^\s*(#|$)/.test(line)) ?? "";
   if (!/^\s*[{[]/.test(first)) return assignment.test(first) ? "env" : "yaml";
-  // A record has a field for the key on its first line. In a range response, that field is inside "kvs".
-  const isRecord = /[{,]\s*"key(B64)?"\s*:/.test(first) && !/[{,]\s*"kvs"\s*:\s*\[/.test(first);
+  if (/^\s*\[/.test(first) || /[{,]\s*"kvs"\s*:\s*\[/.test(sample)) return "json";
+  // A record has a field for the key on its first line. One that jq has spread over several lines differs from
+  // a mapping, whose keys are sorted and whose values are strings.
+  const isRecord = /[{,]\s*"key(B64)?"\s*:/.test(first) || /^\s*("modRevision": \d|"type": "put",\s*"key(B64)?":)/m.test(sample);
   return isRecord ? "jsonl" : "json";
 }

@@ -1,5 +1,5 @@
 /**
- * Splits a JSON object of any size into pieces that `JSON.parse` can take one at a time. It checks only the
+ * Splits a JSON object or array of any size into pieces that `JSON.parse` can take one at a time. It checks only the
  * punctuation between the pieces; parsing a piece checks the rest.
  */
 
@@ -20,15 +20,17 @@ export interface JsonPieces {
    * response.
    */
   onElement(text: string, line: number): void;
+  /** Receives the JSON text of each element, if the whole input is an array. */
+  onRootElement(text: string, line: number): void;
 }
 
 /**
- * Streams a JSON object, and passes the text of each top-level field or `kvs` element to the callbacks in
+ * Streams a JSON object or array, and passes the text of each top-level field or element to the callbacks in
  * `pieces`.
- * @throws UsageError if the input is not exactly one object, or if a field or element is too long or not
+ * @throws UsageError if the input is not exactly one object or array, or if a field or element is too long or not
  *   UTF-8.
  */
-export async function splitJsonObject(chunks: AsyncIterable<Buffer>, pieces: JsonPieces): Promise<void> {
+export async function splitJson(chunks: AsyncIterable<Buffer>, pieces: JsonPieces): Promise<void> {
   const splitter = new Splitter(pieces);
   for await (const chunk of chunks) splitter.write(chunk.toString("latin1"));
   splitter.end();
@@ -36,7 +38,7 @@ export async function splitJsonObject(chunks: AsyncIterable<Buffer>, pieces: Jso
 
 class Splitter {
   readonly #pieces: JsonPieces;
-  #place: "before" | "object" | "array" | "afterArray" | "after" = "before";
+  #place: "before" | "object" | "array" | "rootArray" | "afterArray" | "after" = "before";
   /** The bytes read so far of the current top-level JSON field or `kvs` element, as Latin-1 text. */
   #piece = "";
   #pieceLine = 1;
@@ -67,21 +69,22 @@ class Splitter {
   end(): void {
     if (this.#place === "after") return;
     const hint = "check that the command that produced the input succeeded";
-    throw inputError(this.#line, "the input ends before the JSON object is complete", hint);
+    throw inputError(this.#line, "the input ends before the JSON document is complete", hint);
   }
 
   /** Handles a token of the JSON input that is not inside a string literal. */
   #take(token: string): void {
     const place = this.#place;
     if (place === "before" && token === "{") this.#place = "object";
-    else if (place === "before") throw inputError(this.#line, "the input is not a JSON object");
+    else if (place === "before" && token === "[") this.#place = "rootArray";
+    else if (place === "before") throw inputError(this.#line, "the input is not a JSON object or array");
     else if (place === "after") {
       throw inputError(
         this.#line,
-        "unexpected text after the end of the JSON object",
+        "unexpected text after the end of the JSON document",
         "write one record per line, as jq -c does",
       );
-    } else if (this.#depth === 0 && (token === "," || token === (place === "array" ? "]" : "}"))) {
+    } else if (this.#depth === 0 && (token === "," || token === (place === "array" || place === "rootArray" ? "]" : "}"))) {
       this.#endPiece(token);
     } else if (place === "afterArray") throw inputError(this.#line, "invalid JSON: expected , or }");
     else if (place === "object" && token === "[" && /^"kvs"\s*:\s*$/.test(this.#piece)) {
@@ -99,13 +102,14 @@ class Splitter {
 
   #endPiece(token: string): void {
     const text = decodeText(Buffer.from(this.#piece, "latin1"), this.#pieceLine);
-    if (text !== "") this.#pieces[this.#place === "array" ? "onElement" : "onField"](text, this.#pieceLine);
+    const receiver = this.#place === "object" ? "onField" : this.#place === "array" ? "onElement" : "onRootElement";
+    if (text !== "") this.#pieces[receiver](text, this.#pieceLine);
     else if (this.#place !== "afterArray" && (token === "," || this.#isAfterComma)) {
       throw inputError(this.#line, `invalid JSON: unexpected ${token}`);
     }
     this.#piece = "";
     this.#isAfterComma = token === ",";
-    if (token !== ",") this.#place = token === "]" ? "afterArray" : "after";
+    if (token !== ",") this.#place = this.#place === "array" ? "afterArray" : "after";
     else if (this.#place === "afterArray") this.#place = "object";
   }
 }

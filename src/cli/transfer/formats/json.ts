@@ -1,11 +1,13 @@
-/** The JSON formats: JSON Lines, an object of keys and values, and the output of `get -o json` and etcdctl. */
+/** The JSON formats: JSON Lines, an object of keys and values, and the output of `get -o json`. */
 
 import { isUtf8 } from "node:buffer";
+import { UsageError } from "../../../lib/errors.ts";
 import { parseJson } from "../../../lib/json.ts";
 import { hexId } from "../../../lib/text/format.ts";
 import { escapeJsonControls } from "../../output/escape.ts";
 import { type JsonRecord, toPutRecord } from "../../output/json-records.ts";
 import {
+  assertEntrySize,
   base64Bytes,
   type Entry,
   type EntrySink,
@@ -16,7 +18,8 @@ import {
   readSource,
   textBytes,
 } from "./entry.ts";
-import { splitJsonObject } from "./json-splitter.ts";
+import { consulReader, type ElementReader, etcdReader, foreignFieldHint, isStrippedEtcdRecord } from "./foreign.ts";
+import { splitJson } from "./json-splitter.ts";
 import { toSourceToken } from "./source.ts";
 
 /**
@@ -30,18 +33,12 @@ export const jsonLines: Format = {
   empty: "",
   write: (kv, { point, isLast }) =>
     toJson({ ...toPutRecord(kv, { hasMore: !isLast }), source: toSourceToken(point, kv) }),
-  read: (chunks, sink) =>
-    forEachLine(chunks, (text, line) => {
-      if (text.trim() === "") return;
-      const record = parse(text, line);
-      sink.add(fromRecord(record, line));
-      sink.isPartial = (record as JsonRecord)["more"] === true;
-    }),
+  read: readRecords,
 };
 
 /**
  * The JSON format of `export` and `import`: one object that maps each key to its value. `import` also accepts
- * a range response with a `kvs` array.
+ * a range response with a `kvs` array, and Consul's export.
  */
 export const jsonObject: Format = {
   opening: () => "{\n",
@@ -49,7 +46,7 @@ export const jsonObject: Format = {
   closing: "\n}\n",
   empty: "{}\n",
   write: ({ key, value }) => `  ${toJson(keyText(key))}: ${toJson(toMappedValue(value))}`,
-  read: readObject,
+  read: readDocument,
 };
 
 /**
@@ -71,18 +68,43 @@ export function fromMapping(name: unknown, value: unknown, line: number): Entry 
   return { key, value: bytes, origin: line };
 }
 
-async function readObject(chunks: AsyncIterable<Buffer>, sink: EntrySink): Promise<void> {
-  // The first field determines the kind. A range response starts with `header`, a numeric `revision` or `kvs`.
-  let kind: "mapping" | "get" | "etcdctl" | undefined;
-  await splitJsonObject(chunks, {
+async function readRecords(chunks: AsyncIterable<Buffer>, sink: EntrySink): Promise<void> {
+  const records = recordReader(sink);
+  let pending = "";
+  let firstLine = 0;
+  const addPending = (): void => {
+    const record = parseRecord(pending, firstLine);
+    records.add(record, firstLine, pending);
+    sink.isPartial = record["more"] === true;
+    pending = "";
+  };
+  await forEachLine(chunks, (text, line) => {
+    if (text.trim() === "") return;
+    if (pending === "") firstLine = line;
+    // Without -c, jq prints each record on several lines, with each brace on a line of its own.
+    const isComplete = pending === "" ? text.trim() !== "{" : text.trim() === "}";
+    pending += `${text}\n`;
+    assertEntrySize(pending.length, firstLine);
+    if (isComplete) addPending();
+  });
+  if (pending !== "") addPending();
+  records.end?.();
+}
+
+async function readDocument(chunks: AsyncIterable<Buffer>, sink: EntrySink): Promise<void> {
+  // The first field determines the kind. No field of a range response is valid in a mapping.
+  let kind: "mapping" | "range" | undefined;
+  let elements: ElementReader | undefined;
+  await splitJson(chunks, {
     onField(text, line) {
       const [name, value] = Object.entries(parse(`{${text}}`, line) as JsonRecord)[0]!;
-      if (name === "header" && isObject(value) && !("valueB64" in value)) kind ??= "etcdctl";
-      if (name === "revision" && typeof value === "number") kind ??= "get";
-      kind ??= "mapping";
+      const isHeader = name === "header" && isObject(value) && !("valueB64" in value);
+      const isCount = (name === "revision" || name === "count") && typeof value === "number";
+      kind ??= isHeader || isCount ? "range" : "mapping";
       if (kind === "mapping") sink.add(fromMapping(name, value, line));
-      else if (name === "more" && value === true) sink.isPartial = true;
-      else if (!["header", "revision", "count", "more"].includes(name)) {
+      else if (isHeader && elements === undefined) elements = etcdReader(text, line, sink);
+      else if (name === "more") sink.isPartial = value !== false;
+      else if (name !== "revision" && name !== "count") {
         throw inputError(
           line,
           `unexpected field ${JSON.stringify(name)} in input that looks like the JSON output of get`,
@@ -90,44 +112,70 @@ async function readObject(chunks: AsyncIterable<Buffer>, sink: EntrySink): Promi
       }
     },
     onElement(text, line) {
-      kind ??= "get";
+      kind ??= "range";
       if (kind === "mapping")
         throw inputError(line, 'the key "kvs" has an array as its value, but values must be strings');
-      sink.add(kind === "get" ? fromRecord(parse(text, line), line) : fromEtcdctl(text, line));
+      elements ??= recordReader(sink);
+      elements.add(parseRecord(text, line), line, text);
+    },
+    onRootElement(text, line) {
+      elements ??= consulReader(sink);
+      elements.add(parseRecord(text, line), line, text);
     },
   });
+  elements?.end?.();
 }
 
-/** The fields of the records that `export`, `get`, `watch` and `history` print. */
-const recordFields = new Set([
-  "type",
-  "key",
-  "keyB64",
-  "value",
-  "valueB64",
-  "createRevision",
-  "modRevision",
-  "version",
-  "lease",
-  "more",
-  "source",
-  "prevValue",
-  "prevValueB64",
-  "time",
-]);
+/** Returns a reader for the records that `export` and `get` print. */
+function recordReader(sink: EntrySink): ElementReader {
+  let isFromEtcdctl: boolean | undefined;
+  return {
+    add(record, line) {
+      if (isFromEtcdctl !== false) isFromEtcdctl = isStrippedEtcdRecord(record);
+      sink.add(fromRecord(record, line));
+    },
+    end() {
+      if (!isFromEtcdctl) return;
+      throw new UsageError(
+        "every key and value in the input looks like base64, as in the output of etcdctl get -w json",
+        'name the fields "keyB64" and "valueB64" to decode them, or add "type": "put" to store them as they are; nothing was written',
+      );
+    },
+  };
+}
 
-function fromRecord(record: unknown, line: number): Entry {
-  if (!isObject(record)) throw inputError(line, "the record is not a JSON object");
-  const { type = "put", lease } = record;
-  if (type !== "put") throw inputError(line, `the record's type is ${JSON.stringify(type)}, not "put"`);
+/** The fields of the records that `export` writes, with their JSON types. */
+const recordFields = new Map(
+  Object.entries({
+    type: "string",
+    key: "string",
+    keyB64: "string",
+    value: "string",
+    valueB64: "string",
+    createRevision: "number",
+    modRevision: "number",
+    version: "number",
+    lease: "string",
+    more: "boolean",
+    source: "string",
+  }),
+);
+
+function fromRecord(record: JsonRecord, line: number): Entry {
   // The records of other tools, such as Consul and etcdctl, have base64 in fields that are text here.
   const foreign = Object.keys(record).find((name) => !recordFields.has(name));
   if (foreign !== undefined) {
-    throw inputError(
-      line,
-      `the record has the unknown field ${JSON.stringify(foreign)}, so it may come from another tool; keep only the key and the value, and name them "keyB64" or "valueB64" if they are base64`,
-    );
+    const problem = `the record has the field ${JSON.stringify(foreign)}, which export does not write`;
+    throw inputError(line, problem, foreignFieldHint(foreign));
   }
+  for (const [name, value] of Object.entries(record)) {
+    const expected = recordFields.get(name);
+    if (typeof value === expected) continue;
+    const hint = "correct the record; if each field is a key to import, use --format json";
+    throw inputError(line, `the field "${name}" is not a ${expected}`, hint);
+  }
+  const { type = "put", lease } = record;
+  if (type !== "put") throw inputError(line, `the record's type is ${JSON.stringify(type)}, not "put"`);
   if (lease !== undefined && (typeof lease !== "string" || !/^[0-9a-f]{1,16}$/i.test(lease))) {
     throw inputError(line, 'the field "lease" must be a lease id, as a string of 1 to 16 hexadecimal digits');
   }
@@ -147,14 +195,10 @@ function fromRecord(record: unknown, line: number): Entry {
   return { key, value: field("value"), lease: id, origin: line, ...source };
 }
 
-/** Converts an element of `kvs` in etcd's JSON, which omits empty values and encodes all bytes in base64. */
-function fromEtcdctl(text: string, line: number): Entry {
+function parseRecord(text: string, line: number): JsonRecord {
   const record = parse(text, line);
-  if (!isObject(record)) throw inputError(line, 'each element of the "kvs" array must be a JSON object');
-  // The id is taken from the text, because it has more digits than a JavaScript number can hold.
-  const lease = hexId(BigInt(/"lease"\s*:\s*"?(-?\d+)/.exec(text)?.[1] ?? 0));
-  const key = base64Bytes(record["key"], '"key"', line);
-  return { key, value: base64Bytes(record["value"] ?? "", '"value"', line), lease, origin: line };
+  if (!isObject(record)) throw inputError(line, "the record is not a JSON object");
+  return record;
 }
 
 function parse(text: string, line: number): unknown {

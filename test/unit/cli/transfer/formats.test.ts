@@ -54,7 +54,7 @@ async function exported(format: TextFormat, pairs: Pairs, failure?: Error): Prom
 /** Reads text, whose format is recognized from its content, or a directory. */
 async function entriesOf(input: string | Buffer | { dir: string }, chunkBytes = 1_000): Promise<Entry[]> {
   const entries: Entry[] = [];
-  const sink = { prefix, isPartial: false, add: (entry: Entry) => void entries.push(entry) };
+  const sink = { prefix, isPartial: false, warnings: [], add: (entry: Entry) => void entries.push(entry) };
   if (typeof input === "object" && "dir" in input) await readDirectory(input.dir, sink);
   else {
     const bytes = Buffer.from(input);
@@ -209,15 +209,6 @@ describe("The file formats of the CLI's export and import commands", function ()
     it(`report the line number when importing ${name}`, () => assert.rejects(imported(input), message));
   }
 
-  it("import rejects the base64 records of Consul and etcdctl instead of storing them as text", async () => {
-    await assert.rejects(imported('{"key":"a","flags":0,"value":"ZGIx"}'), /unknown field "flags"/);
-    await assert.rejects(
-      imported('{"key":"YQ==","mod_revision":2,"value":"ZGIx"}'),
-      /unknown field "mod_revision"/,
-    );
-    assert.deepEqual(await imported('{"key":"a","valueB64":"ZGIx"}'), [["a", "db1"]]);
-  });
-
   it("a failed export leaves an existing file unchanged", async () => {
     const path = join(folder, "out");
     writeFileSync(path, "before");
@@ -248,7 +239,7 @@ describe("The file formats of the CLI's export and import commands", function ()
   });
 
   it("the directory format rejects a key prefix that does not end with a slash", async () => {
-    const sink = { prefix: Buffer.from("p"), isPartial: false, add: () => undefined };
+    const sink = { prefix: Buffer.from("p"), isPartial: false, warnings: [], add: () => undefined };
     await assert.rejects(readDirectory(folder, sink), { hint: "use --prefix p/" });
     await assert.rejects(writeDirectory(folder, sink.prefix, kvsOf([])), { hint: "use --prefix p/" });
   });
