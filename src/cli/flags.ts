@@ -107,6 +107,13 @@ export const connectionFlags = {
   }),
 };
 
+/** The flag `-m` of every command that writes keys. Declare it as `message: noteFlag`. */
+export const noteFlag = Flags.string({
+  char: "m",
+  description: 'Note that "log" and "blame" show with the change, such as a reason or a ticket. etcd ignores it.',
+  helpValue: "<note>",
+});
+
 export interface OutputFlagValues {
   readonly output?: OutputFormat | undefined;
   readonly json: boolean;

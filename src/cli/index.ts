@@ -32,7 +32,7 @@ export { isTooLarge } from "./errors/error-report.ts";
 export { CommandError, ExitWith, exitCode, exitCodeMeanings } from "./errors/exit-codes.ts";
 export { ExplainedError } from "./errors/explained-error.ts";
 export { tooLargeHint } from "./errors/request-errors.ts";
-export { toConnectOptions, toConnectOptionsFor } from "./flags.ts";
+export { noteFlag, toConnectOptions, toConnectOptionsFor } from "./flags.ts";
 export { parseTime, pointFlags, resolveRevision, timeFlag, timeHelp } from "./history/points.ts";
 export {
   keyArg,

@@ -208,6 +208,16 @@ export class CompactedError extends MetaStoreError {
   }
 }
 
+/** The error with which MetaStore cancels a watch if the events of one revision do not fit in a response. */
+export class RevisionTooLargeError extends MetaStoreError {
+  readonly revision: number;
+
+  constructor(revision: number, message: string, endpoint: string) {
+    super({ grpc: grpcCode.canceled, message, endpoint });
+    this.revision = revision;
+  }
+}
+
 const namesByText = new Map<string, ErrorName>(
   (Object.keys(errorTable) as ErrorName[]).map((name) => [errorTable[name].text, name]),
 );

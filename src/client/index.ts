@@ -37,6 +37,7 @@ export type {
   ViewFollowOptions,
 } from "./follow/follow.ts";
 export type { Mirror, MirrorEvents, MirrorOptions } from "./follow/mirror.ts";
+export type { ChangesOptions } from "./history/changes.ts";
 export type { Difference, DiffOptions } from "./history/diff.ts";
 export type { HistoryChange, HistoryCompacted, HistoryOptions } from "./history/history.ts";
 export type { Stamp } from "./history/stamps.ts";

@@ -9,7 +9,7 @@ import { acquireLock, type Lock } from "./concurrency/lock.ts";
 import { Session } from "./concurrency/session.ts";
 import { type FollowOptions, followKeys, type KeyChange, type Synced } from "./follow/follow.ts";
 import { Mirror, type MirrorOptions } from "./follow/mirror.ts";
-import { type ReplayOptions, replayDeletions } from "./history/deletions.ts";
+import { type ChangesOptions, changesOf } from "./history/changes.ts";
 import { type Difference, type DiffOptions, diffKeys } from "./history/diff.ts";
 import {
   type HistoryChange,
@@ -294,13 +294,28 @@ export class Namespace {
     return diffKeys(this.#scope, target, options);
   }
 
-  /** @internal Calls `onDeletion` for each key that was deleted in a range of revisions. */
-  deletions(
-    target: KeyTarget,
-    options: ReplayOptions,
-    onDeletion: (event: WatchEvent) => void,
-  ): Promise<void> {
-    return replayDeletions(this.#scope, target, options, onDeletion);
+  /**
+   * Reads all events of a range of past revisions, oldest first. Unlike a watch, the iteration ends by itself.
+   * Apart from the revision that is being received, about 16 MiB of events are held in memory at most.
+   *
+   * @param target - A range such as `prefix("config/")`, or a single key.
+   * @param options - The revisions, whether to include previous values, timeout and cancellation.
+   * @returns The events of the revisions `from` to `to`, inclusive.
+   * @throws {@link CompactedError} from the iterator if a revision is compacted before it has been read. With
+   *   `previous`, this also applies to an update or a deletion at the compaction revision, whose previous value
+   *   is gone. `compactRevision` is then the revision after it.
+   *
+   * @example
+   * ```ts
+   * const { revision: from } = await client.put("limits/rate", "10");
+   * const { revision: to } = await client.put("limits/rate", "20");
+   * const values = [];
+   * for await (const event of client.changes(prefix("limits/"), { from, to })) values.push(event.kv.string());
+   * console.log(values.join(" ")); // => 10 20
+   * ```
+   */
+  changes(target: KeyTarget, options: ChangesOptions): AsyncIterable<WatchEvent> {
+    return changesOf(this.#scope, target, options);
   }
 
   /**

@@ -113,10 +113,10 @@ export class Rollback {
     const rollback = new Rollback(client, options, start);
     // A key that the first attempt restored and another client then deleted looks as if it had not been restored yet.
     const revisions = { from: rollback.base + 1, to: rollback.#start, previous: true };
-    await client.deletions(options.target, revisions, ({ kv, previous }) => {
-      if (!previous || previous.createRevision > rollback.base)
+    for await (const { type, kv, previous } of client.changes(options.target, revisions)) {
+      if (type === "delete" && (!previous || previous.createRevision > rollback.base))
         rollback.#shortLivedKeys.add(kv.key.toString("latin1"));
-    });
+    }
     return rollback;
   }
 

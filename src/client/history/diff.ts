@@ -74,14 +74,29 @@ export function diffKeys(scope: Scope, target: KeyTarget, options: DiffOptions):
 async function* differences(
   scope: Scope,
   target: KeyTarget,
-  { from, to = 0, onProgress, ...options }: DiffOptions,
+  options: DiffOptions,
 ): AsyncGenerator<Difference, void, undefined> {
+  for await (const { before, after } of pairKeys(scope, "diff", target, options)) {
+    if (!after) yield { type: "removed", key: before!.key, before, after };
+    else if (!before) yield { type: "added", key: after.key, before, after };
+    else if (before.message.value !== after.message.value || before.lease !== after.lease)
+      yield { type: "changed", key: after.key, before, after };
+  }
+}
+
+/** Yields the two states of each key that exists at one or both of two revisions or times, in key order. */
+export async function* pairKeys(
+  scope: Scope,
+  operation: string,
+  target: KeyTarget,
+  { from, to = 0, onProgress, ...options }: DiffOptions,
+): AsyncGenerator<Pick<Difference, "before" | "after">, void, undefined> {
   async function* listAt(point: number | Date): AsyncGenerator<KeyValue, undefined, undefined> {
     const revision =
       typeof point === "number"
         ? point
-        : await scope.run("diff", target, () => revisionAt(scope, "diff", point, options));
-    for await (const { kvs } of readPages(scope, "diff", target, { ...options, revision })) {
+        : await scope.run(operation, target, () => revisionAt(scope, operation, point, options));
+    for await (const { kvs } of readPages(scope, operation, target, { ...options, revision })) {
       onProgress?.(kvs.length);
       yield* kvs;
     }
@@ -89,18 +104,11 @@ async function* differences(
   const [first, second] = [listAt(from), listAt(to)];
   let before = (await first.next()).value;
   let after = (await second.next()).value;
-  for (;;) {
-    if (before && (!after || before.message.key < after.message.key)) {
-      yield { type: "removed", key: before.key, before, after: undefined };
-      before = (await first.next()).value;
-    } else if (after && before?.message.key !== after.message.key) {
-      yield { type: "added", key: after.key, before: undefined, after };
-      after = (await second.next()).value;
-    } else if (before && after) {
-      if (before.message.value !== after.message.value || before.lease !== after.lease)
-        yield { type: "changed", key: after.key, before, after };
-      before = (await first.next()).value;
-      after = (await second.next()).value;
-    } else return;
+  while (before || after) {
+    const isBefore = before && (!after || before.message.key <= after.message.key);
+    const isAfter = after && (!before || after.message.key <= before.message.key);
+    yield { before: isBefore ? before : undefined, after: isAfter ? after : undefined };
+    if (isBefore) before = (await first.next()).value;
+    if (isAfter) after = (await second.next()).value;
   }
 }

@@ -11,7 +11,7 @@ import type { KeyValue } from "../kv/key-value.ts";
 import { type CallOptions, callOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { checkOptions, kinds, type OptionKinds } from "../validate.ts";
-import { replayDeletions } from "./deletions.ts";
+import { replay } from "./changes.ts";
 import { readStamps, type Stamp } from "./stamps.ts";
 
 /** Options of {@link Namespace.history}. `timeoutMs` applies to each request. */
@@ -138,12 +138,12 @@ class HistoryReader {
     this.#deletions = [];
     this.#hasAllDeletions = true;
     try {
-      const options = { ...this.#options, from: this.#oldestRevision, to };
-      await replayDeletions(this.#scope, this.#key, options, ({ revision }) => {
-        if (this.#deletions.push(revision) < 2 * deletionsKept) return;
+      const options = { ...this.#options, from: this.#oldestRevision, to, only: "delete" } as const;
+      for await (const { revision } of replay(this.#scope, "history", this.#key, options)) {
+        if (this.#deletions.push(revision) < 2 * deletionsKept) continue;
         this.#deletions.splice(0, deletionsKept);
         this.#hasAllDeletions = false;
-      });
+      }
     } catch (error) {
       if (!(error instanceof CompactedError) || error.compactRevision <= this.#oldestRevision) throw error;
       this.#oldestRevision = error.compactRevision;

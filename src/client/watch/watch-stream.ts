@@ -11,7 +11,7 @@ import {
 import type { ByteString } from "../../lib/bytes.ts";
 import { DecodeError, errorTable, grpcCode } from "../../lib/errors.ts";
 import type { ClientClock, Timer } from "../clock.ts";
-import { CompactedError, isRejection, MetaStoreError } from "../errors.ts";
+import { CompactedError, isRejection, MetaStoreError, RevisionTooLargeError } from "../errors.ts";
 import { checkKey, KeyRange, type KeyTarget, toInterval } from "../kv/key.ts";
 import type { KeyPrefix } from "../kv/key-prefix.ts";
 import { onAbort } from "../transport/abort.ts";
@@ -263,6 +263,8 @@ export class WatchStream {
         return new CompactedError(response.compactRevision, this.#endpoint());
       return this.#error(errorTable.futureRevision.grpc, errorTable.futureRevision.text);
     }
+    if (response.compactRevision !== 0)
+      return new RevisionTooLargeError(response.compactRevision - 1, response.cancelReason, this.#endpoint());
     // Servers format the reason for a rejection as Go prints a gRPC status.
     const status = /^rpc error: code = (\w+) desc = (.*)$/s.exec(response.cancelReason);
     const text = status?.[2] ?? response.cancelReason;

@@ -1,7 +1,13 @@
-/** Checks `history` and `diff` in chosen cases. test/integration/history/model.test.ts checks random histories. */
+/** Checks `history`, `changes` and `diff` in chosen cases. test/integration/history/model.test.ts checks random histories. */
 
 import assert from "node:assert/strict";
-import { allKeys, type HistoryOptions, type Namespace, op } from "../../../src/client/index.ts";
+import {
+  allKeys,
+  type ChangesOptions,
+  type HistoryOptions,
+  type Namespace,
+  op,
+} from "../../../src/client/index.ts";
 import { compactAll } from "./follow-fixture.ts";
 import { forEachServer } from "./servers.ts";
 
@@ -12,7 +18,14 @@ async function historyOf(store: Namespace, key: string, options?: HistoryOptions
   return lines;
 }
 
-forEachServer("history and diff", (server) => {
+async function changesOf(store: Namespace, options: ChangesOptions): Promise<string[]> {
+  const lines: string[] = [];
+  for await (const { type, kv, previous } of store.changes(allKeys, options))
+    lines.push(`${type} ${kv.keyString()} ${previous?.string() ?? "-"}`);
+  return lines;
+}
+
+forEachServer("history, changes and diff", (server) => {
   it("history() lists the changes of a key that was deleted and recreated, newest first, and nothing for a key that never existed", async () => {
     const store = server.connect();
     await store.put("k", "1");
@@ -50,6 +63,52 @@ forEachServer("history and diff", (server) => {
       stop();
       await assert.rejects(items.next(), { code: "CANCELLED" });
     }
+  });
+
+  it("changes() yields the events of exactly the given revisions and ends, whether or not later events exist", async () => {
+    const store = server.connect();
+    const { revision: from } = await store.put("a", "1");
+    await store.txn().do(op.put("a", "2"), op.put("b", "1")).commit();
+    await store.delete(allKeys);
+    const to = (await server.connectAsRoot().put("unrelated", "")).revision;
+    assert.deepEqual(await changesOf(store, { from: from + 1, to: from + 1 }), ["put a -", "put b -"]);
+    const all = ["put a -", "put a 1", "put b -", "delete a 2", "delete b 1"];
+    assert.deepEqual(await changesOf(store, { from, to, previous: true }), all);
+    await store.put("a", "later");
+    assert.deepEqual(await changesOf(store, { from, to, previous: true }), all);
+    assert.deepEqual(await changesOf(store, { from: to, to: from }), []);
+    await assert.rejects(changesOf(store, { from, to: to + 10 }), { etcdCode: "futureRevision" });
+  });
+
+  it("changes() reads the compaction revision, but throws instead of leaving out a previous value", async () => {
+    const store = server.connect();
+    await store.put("k", "1");
+    const { revision: from } = await store.put("k", "2");
+    const { revision: to } = await store.put("k", "3");
+    await server.connectAsRoot().kv.compact(from, { physical: true });
+    assert.deepEqual(await changesOf(store, { from, to }), ["put k -", "put k -"]);
+    assert.deepEqual(await changesOf(store, { from: to, to, previous: true }), ["put k 2"]);
+    const name = "CompactedError";
+    await assert.rejects(changesOf(store, { from: from - 1, to }), { name, compactRevision: from });
+    await assert.rejects(changesOf(store, { from, to, previous: true }), { name, compactRevision: to });
+  });
+
+  it("changes() yields all events of a revision that arrives in fragments", async () => {
+    const store = server.connect();
+    for (let index = 0; index < 8; index++) await store.put(`k${index}`, "v".repeat(500_000));
+    const { revision } = await store.delete(allKeys);
+    assert.equal((await changesOf(store, { from: revision, to: revision, previous: true })).length, 8);
+  });
+
+  it("changes() throws instead of ending early when it is aborted", async () => {
+    const store = server.connect();
+    const { revision: from } = await store.put("k", "1");
+    const { revision: to } = await store.put("k", "2");
+    const controller = new AbortController();
+    const events = store.changes("k", { from, to, signal: controller.signal })[Symbol.asyncIterator]();
+    await events.next();
+    controller.abort();
+    await assert.rejects(events.next(), { code: "CANCELLED" });
   });
 
   it("diff() keeps comparing the same two revisions across several pages, even while the keys are being deleted", async () => {
