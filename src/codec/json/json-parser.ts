@@ -27,8 +27,8 @@ const literals = new Map<string, unknown>([
 ]);
 
 /**
- * Parses JSON text. An integer that a JavaScript number cannot safely hold is returned as a string. With
- * `keepsNumberText`, so is every other number.
+ * Parses JSON text. An integer that a JavaScript number cannot safely hold is returned as a string. So is
+ * any number that is the value of a property in `textProperties`.
  *
  * @throws DecodeError if the text is malformed, is nested too deeply or contains more than `valuesMax`
  *   values, or if an object repeats a property name or has more than 100 properties.
@@ -36,9 +36,9 @@ const literals = new Map<string, unknown>([
 export function parseJson(
   text: string,
   valuesMax: number = limits.httpGatewayRequestValuesMax,
-  keepsNumberText = false,
+  textProperties?: ReadonlySet<string>,
 ): unknown {
-  const reader = new JsonParser(text, valuesMax, keepsNumberText);
+  const reader = new JsonParser(text, valuesMax, textProperties);
   const value = reader.value(0);
   reader.end();
   return value;
@@ -47,17 +47,17 @@ export function parseJson(
 class JsonParser {
   readonly #text: string;
   readonly #valuesMax: number;
-  readonly #keepsNumberText: boolean;
+  readonly #textProperties: ReadonlySet<string> | undefined;
   #values = 0;
   #at = 0;
 
-  constructor(text: string, valuesMax: number, keepsNumberText: boolean) {
+  constructor(text: string, valuesMax: number, textProperties: ReadonlySet<string> | undefined) {
     this.#text = text;
     this.#valuesMax = valuesMax;
-    this.#keepsNumberText = keepsNumberText;
+    this.#textProperties = textProperties;
   }
 
-  value(depth: number): unknown {
+  value(depth: number, keepsNumberText = false): unknown {
     if (++this.#values > this.#valuesMax)
       throw new DecodeError(`the request has more than ${this.#valuesMax} JSON values`);
     if (depth > DEPTH_MAX)
@@ -67,7 +67,7 @@ class JsonParser {
     if (first === "{") return this.#object(depth + 1);
     if (first === "[") return this.#list(depth + 1);
     const literal = literals.get(first);
-    if (literal === undefined) return this.#number();
+    if (literal === undefined) return this.#number(keepsNumberText);
     if (!this.#text.startsWith(String(literal), this.#at)) throw this.#unexpected();
     this.#at += String(literal).length;
     return literal;
@@ -103,7 +103,7 @@ class JsonParser {
       if (Object.hasOwn(object, name)) throw new DecodeError(`duplicate field ${JSON.stringify(name)}`);
       if (this.#next() !== ":") throw this.#unexpected();
       this.#at++;
-      const value = this.value(depth);
+      const value = this.value(depth, this.#textProperties?.has(name));
       // Assigning "__proto__" would change the object's prototype, and no API field has that name.
       if (name !== "__proto__") object[name] = value;
     } while (this.#hasMore("}"));
@@ -154,10 +154,10 @@ class JsonParser {
     return (quote - first) % 2 === 1;
   }
 
-  #number(): number | string {
+  #number(keepsText: boolean): number | string {
     const found = this.#match(number);
     if (found === "") throw this.#unexpected();
-    if (this.#keepsNumberText) return found;
+    if (keepsText) return found;
     const value = Number(found);
     return /^-?\d+$/.test(found) && !Number.isSafeInteger(value) ? found : value;
   }

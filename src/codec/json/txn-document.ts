@@ -147,9 +147,12 @@ export interface TxnDocumentOptions {
   readonly parseLine?: (line: string, list: "if" | "then" | "else") => unknown;
 }
 
+/** The properties in which a number stands for the text that it was written as: the value 1.0 must not be stored as "1". */
+export const txnTextProperties: ReadonlySet<string> = new Set<BytesName>(["key", "value", "rangeEnd"]);
+
 /**
- * Validates a document and converts it to a request. The caller's parser must return numbers as the strings that
- * they were written as, or the value 1.0 would be stored as "1".
+ * Validates a document and converts it to a request. The caller's parser must return the numbers in
+ * {@link txnTextProperties} as strings.
  *
  * @throws UsageError for the first invalid item.
  */

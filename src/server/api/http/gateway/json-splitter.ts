@@ -133,9 +133,9 @@ export class JsonSplitter {
  * Parses a JSON body. Returns undefined for a blank body, which stands for a request without fields. Throws
  * DecodeError.
  */
-export function parseBody(text: Buffer, keepsNumberText = false): unknown {
+export function parseBody(text: Buffer, textProperties?: ReadonlySet<string>): unknown {
   // Decoding would replace invalid bytes with U+FFFD, so that different names could become equal.
   if (!isUtf8(text)) throw new DecodeError("the request body is not valid UTF-8");
   const json = text.toString("utf8").trim();
-  return json === "" ? undefined : parseJson(json, undefined, keepsNumberText);
+  return json === "" ? undefined : parseJson(json, undefined, textProperties);
 }

@@ -57,7 +57,7 @@ export function targetParser(route: Route): TargetParser {
 
 /** Reads a request body within the size limits, parses it as JSON and validates it. */
 export async function readJson(
-  { body = z.unknown(), validatesBody }: Route,
+  { body = z.unknown(), validatesBody, textProperties }: Route,
   req: IncomingMessage,
   res: ServerResponse,
   requestBytesMax: number,
@@ -65,7 +65,7 @@ export async function readJson(
 ): Promise<unknown> {
   const bytes = await readBodyForParsing(req, res, jsonBytesMax(requestBytesMax), memory);
   try {
-    const json = bytes.length === 0 ? {} : parseBody(bytes, validatesBody);
+    const json = bytes.length === 0 ? {} : parseBody(bytes, textProperties);
     return validatesBody ? json : validate(body, json, "request body");
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;

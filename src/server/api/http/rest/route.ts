@@ -95,8 +95,10 @@ export interface Route<Query = unknown, Body = unknown, Params = unknown> {
   readonly headers?: Readonly<Record<string, string>>;
   /** The schema of a JSON request body. An empty body is validated as `{}`. */
   readonly body?: z.ZodType<Body>;
-  /** True if the handler validates the body itself. It then gets every number as the string that the client wrote. */
+  /** True if the handler validates the body itself. */
   readonly validatesBody?: boolean;
+  /** The properties of the body in which a number is read as the string that the client wrote. */
+  readonly textProperties?: ReadonlySet<string>;
   /** Selects the fields of the body that the audit log shows. By default it shows none, because they may be secret. */
   audited?(body: Body): object;
   /** The description of a request body that the handler reads itself, as raw bytes. */

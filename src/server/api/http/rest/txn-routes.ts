@@ -5,7 +5,7 @@
 
 import { z } from "zod";
 import type { KeyValue, RequestOp, ResponseOp, TxnRequest, TxnResponse } from "../../../../codec/index.ts";
-import { toTxnRequest, txnSchema } from "../../../../codec/json/txn-document.ts";
+import { toTxnRequest, txnSchema, txnTextProperties } from "../../../../codec/json/txn-document.ts";
 import { assert } from "../../../../lib/assert.ts";
 import { grpcCode, UsageError } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
@@ -65,6 +65,7 @@ const runTxn = defineRoute({
   rpc,
   body: txnSchema,
   validatesBody: true,
+  textProperties: txnTextProperties,
   responses: { 200: { description: "The operations in `then` or in `else` ran.", schema: txnResultSchema } },
   errors: {
     400: "A get may read a revision that is compacted or in the future, or two operations may write the same key.",

@@ -51,6 +51,12 @@ describe("POST /v1/txn", () => {
     assert.equal(json.results[1].get.kvs[0].value, "1.0");
   });
 
+  it("rejects a lease id that is a number, instead of reading its digits as hexadecimal", async () => {
+    const { status, json } = await post('{"then":[{"put":{"key":"k","value":"v","lease":16}}]}');
+    assert.equal(status, 400);
+    assert.match(json.detail, /"then\[0\]\.put\.lease": expected string/);
+  });
+
   it("deletes every key only with `all`", async () => {
     const deletion = (more: string) => post(`{"then":[{"delete":{"keyB64":"AA==","fromKey":true${more}}}]}`);
     const { status, json } = await deletion("");
