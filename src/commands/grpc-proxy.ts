@@ -213,11 +213,16 @@ For compatibility with etcd, "grpc-proxy start" is also accepted. etcd's --names
         `updated the endpoints from the cluster's member list: ${updated.map(({ name }) => name).join()}`,
       );
     };
-    const failed = (error: Error): void => out.notice(`cannot refresh the endpoints: ${error.message}`);
+    let isStopping = false;
+    const failed = (error: Error): void => {
+      // Stopping the proxy cancels a refresh that is in progress.
+      if (!isStopping) out.notice(`cannot refresh the endpoints: ${error.message}`);
+    };
     const timer = syncMs === 0 ? undefined : new SystemClock().every(syncMs, () => void sync().catch(failed));
     const users = { proxy, upstream, members };
     const reloadTimer = startCertificateReload(flags, [tls, options.tls], users, (text) => out.notice(text));
     const failure = await stopped;
+    isStopping = true;
     timer?.cancel();
     clearInterval(reloadTimer);
     proxy.close();
