@@ -1,5 +1,6 @@
 /** Lets tests that use real sockets or promises control time, and compare costs without depending on the host's load. */
 
+import assert from "node:assert/strict";
 import type { Timer } from "../../../src/lib/clock.ts";
 import { SimClock } from "../../simulation/environment/clock.ts";
 import { settleIo, until } from "./polling.ts";
@@ -60,4 +61,22 @@ export function cpuMsOf(work: () => unknown): number | Promise<number> {
   };
   const result = work();
   return result instanceof Promise ? result.then(usedMs) : usedMs();
+}
+
+/** How often {@link assertCpuMsBelow} repeats work that took too long. */
+const CPU_ATTEMPTS = 5;
+
+/**
+ * Fails if `work` needs `limitMs` of CPU time or more in each of several attempts. It detects an algorithm of the wrong
+ * complexity, so the limit should be several times the usual cost. One attempt would not do, because the process's CPU time
+ * includes collecting the garbage of earlier tests.
+ */
+export function assertCpuMsBelow(limitMs: number, work: () => void): void {
+  const timesMs: number[] = [];
+  do timesMs.push(cpuMsOf(work));
+  while (timesMs.at(-1)! >= limitMs && timesMs.length < CPU_ATTEMPTS);
+  assert.ok(
+    timesMs.at(-1)! < limitMs,
+    `the limit is ${limitMs} ms of CPU time, but it took ${timesMs.join(", ")} ms`,
+  );
 }

@@ -1,7 +1,6 @@
-import assert from "node:assert/strict";
 import fc from "fast-check";
 import { DecodeError, RequestError } from "../../../src/lib/errors.ts";
-import { cpuMsOf } from "../../support/harness/test-clock.ts";
+import { assertCpuMsBelow } from "../../support/harness/test-clock.ts";
 import { type CodecUnderTest, codecsUnderTest } from "./codecs-under-test.ts";
 import { arbitraryMessage } from "./message-model.ts";
 
@@ -59,14 +58,13 @@ describe("Decoders given malformed input", () => {
 });
 
 function decodeOrReject(codec: CodecUnderTest, bytes: Uint8Array): void {
-  const tookMs = cpuMsOf(() => {
+  assertCpuMsBelow(decodeMsMax, () => {
     try {
       codec.decode(bytes);
     } catch (error) {
       if (!(error instanceof DecodeError || error instanceof RequestError)) throw error;
     }
   });
-  assert.ok(tookMs < decodeMsMax, `${tookMs} ms of CPU time`);
 }
 
 function mutate(bytes: Buffer, { kind, at, byte }: Mutation): Buffer {

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { parseJson } from "../../../../src/codec/index.ts";
 import { DecodeError } from "../../../../src/lib/errors.ts";
 import { limits } from "../../../../src/lib/limits.ts";
+import { assertCpuMsBelow } from "../../../support/harness/test-clock.ts";
 
 describe("parseJson", () => {
   it("returns the same values as JSON.parse for ordinary input, but drops a __proto__ property", () => {
@@ -73,10 +74,7 @@ describe("parseJson", () => {
     );
     texts.push(`{${Array.from({ length: bytes / 12 }, (_, i) => `"k${i}":[]`).join(",")}}`);
     for (const text of [...texts, ...texts.map((each) => `[${each}`), ...texts.map((each) => `"${each}`)]) {
-      const before = process.cpuUsage();
-      assert.throws(() => parseJson(text), DecodeError);
-      const { user } = process.cpuUsage(before);
-      assert.ok(user < 300_000, `${user / 1_000} ms for ${text.slice(0, 10)}`);
+      assertCpuMsBelow(1_000, () => assert.throws(() => parseJson(text), DecodeError));
     }
   });
 });

@@ -7,7 +7,7 @@ import {
 } from "../../../../src/codec/index.ts";
 import { DecodeError, RequestError, StatusError } from "../../../../src/lib/errors.ts";
 import { limits } from "../../../../src/lib/limits.ts";
-import { cpuMsOf } from "../../../support/harness/test-clock.ts";
+import { assertCpuMsBelow } from "../../../support/harness/test-clock.ts";
 
 /** Returns an encoded message whose only field is the embedded message `inner`. */
 function wrap(tag: number, inner: Buffer): Buffer {
@@ -94,12 +94,11 @@ describe("The transaction codec", () => {
   it("rejects a request with a million operations without decoding all of them", () => {
     const bytes = Buffer.alloc(2_000_000);
     for (let i = 0; i < bytes.length; i += 2) bytes[i] = 0x12;
-    const tookMs = cpuMsOf(() => {
+    assertCpuMsBelow(1_000, () => {
       for (let i = 0; i < 100; i++) {
         assert.throws(() => decodeTxnRequest(bytes, { opsMax: limits.txnOpsMax }), isTooManyOps);
       }
     });
-    assert.ok(tookMs < 1_000, `${tookMs} ms of CPU time`);
     assert.equal(decodeTxnRequest(bytes).success.length, 1_000_000);
   });
 });

@@ -4,6 +4,7 @@ import type { ByteString } from "../../../../src/lib/bytes.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
 import { limits } from "../../../../src/lib/limits.ts";
 import { LEASE_TIME_UNKNOWN, Lessor } from "../../../../src/server/lease/index.ts";
+import { assertCpuMsBelow } from "../../../support/harness/test-clock.ts";
 
 function key(text: string): ByteString {
   return text as ByteString;
@@ -390,19 +391,19 @@ describe("The periodic Raft log entry that records the deadlines of idle leases"
 
 describe("Lessor: many leases", () => {
   it("grants, renews and expires 100,000 leases quickly", () => {
-    const lessor = new Lessor();
-    promote(lessor, 0);
-    const count = 100_000;
-    const start = process.cpuUsage();
-    for (let i = 1; i <= count; i++) lessor.grant(BigInt(i), 60 + (i % 97), 0);
-    lessor.float(Array.from({ length: count }, (_, i) => BigInt(i + 1)));
-    for (let i = 1; i <= count; i++) lessor.renew(BigInt(i), 1_000);
-    let expired = 0;
-    for (let due = lessor.dueForRevoke(1e9, 500); due.length > 0; due = lessor.dueForRevoke(1e9, 500)) {
-      for (const id of due) lessor.revoke(id);
-      expired += due.length;
-    }
-    assert.equal(expired, count);
-    assert(process.cpuUsage(start).user < 5_000_000);
+    assertCpuMsBelow(5_000, () => {
+      const lessor = new Lessor();
+      promote(lessor, 0);
+      const count = 100_000;
+      for (let i = 1; i <= count; i++) lessor.grant(BigInt(i), 60 + (i % 97), 0);
+      lessor.float(Array.from({ length: count }, (_, i) => BigInt(i + 1)));
+      for (let i = 1; i <= count; i++) lessor.renew(BigInt(i), 1_000);
+      let expired = 0;
+      for (let due = lessor.dueForRevoke(1e9, 500); due.length > 0; due = lessor.dueForRevoke(1e9, 500)) {
+        for (const id of due) lessor.revoke(id);
+        expired += due.length;
+      }
+      assert.equal(expired, count);
+    });
   });
 });

@@ -10,6 +10,7 @@ import {
 } from "../../../../src/server/raft/index.ts";
 import { validateMessage } from "../../../../src/server/raft/message-validation.ts";
 import { makeMessage } from "../../../../src/server/raft/messages.ts";
+import { assertCpuMsBelow } from "../../../support/harness/test-clock.ts";
 import { TestCluster } from "./cluster.ts";
 
 const END = Number.MAX_SAFE_INTEGER;
@@ -182,7 +183,7 @@ describe("Raft message validation", () => {
     });
   });
 
-  it("validates a snapshot that lists 40,000 members in under a second", () => {
+  it("validates a snapshot that lists 40,000 members without comparing all pairs", () => {
     const target = new TestCluster(3).member(1);
     const ids = Array.from({ length: 40_000 }, (_, i) => BigInt(i + 1));
     const half = ids.length / 2;
@@ -195,12 +196,8 @@ describe("Raft message validation", () => {
     for (const part of [{ voters: ids }, { learners: ids }, mixed, joint]) {
       const metadata = { index: 100, term: 9, confState: { ...emptyConfState, ...part } };
       const snapshot = { metadata, data: nothing };
-      const before = process.cpuUsage();
-      target.raw.validateMessage(
-        makeMessage({ type: messageType.snap, from: 2n, to: 1n, term: 9, snapshot }),
-      );
-      const tookMs = process.cpuUsage(before).user / 1_000;
-      assert.ok(tookMs < 1_000, `${tookMs} ms`);
+      const message = makeMessage({ type: messageType.snap, from: 2n, to: 1n, term: 9, snapshot });
+      assertCpuMsBelow(1_000, () => target.raw.validateMessage(message));
     }
   });
 });

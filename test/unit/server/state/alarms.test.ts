@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { alarmAction, alarmType } from "../../../../src/codec/index.ts";
 import { Alarms } from "../../../../src/server/state/alarms.ts";
-import { cpuMsOf } from "../../../support/harness/test-clock.ts";
+import { assertCpuMsBelow } from "../../../support/harness/test-clock.ts";
 
 const raise = { action: alarmAction.activate, memberId: 1n, alarm: alarmType.noSpace };
 
@@ -48,10 +48,9 @@ describe("Alarms", () => {
   it("checks for an alarm quickly even if there are 100,000 alarms", () => {
     const alarms = new Alarms();
     for (let memberId = 1n; memberId <= 100_000n; memberId++) alarms.apply({ ...raise, memberId, alarm: 7 });
-    const tookMs = cpuMsOf(() => {
+    assertCpuMsBelow(1_000, () => {
       for (let i = 0; i < 10_000; i++) alarms.isActive(alarmType.noSpace);
     });
-    assert.ok(tookMs < 1_000, `${tookMs} ms of CPU time`);
   });
 
   it("restores the same alarms from the output of list()", () => {

@@ -1,6 +1,6 @@
 /**
  * Child process of grpc-server.test.ts. It opens and closes connections, four at a time, and prints how much
- * V8's old space grew, in bytes.
+ * V8's old space grew, in bytes. It needs `--expose-gc`, because it decides itself when garbage is collected.
  */
 import { Duplex } from "node:stream";
 import { setImmediate as turnEnd } from "node:timers/promises";
@@ -10,6 +10,7 @@ import { transportOptions } from "../../../../contract/transport-fixture.ts";
 
 const AT_A_TIME = 4;
 const ITERATIONS = 1_600;
+const ITERATIONS_PER_SCAVENGE = 50;
 
 const oldBytes = (): number => {
   const spaces = getHeapSpaceStatistics();
@@ -30,12 +31,20 @@ async function replaceConnections(): Promise<void> {
   last = sockets;
 }
 
-for (let i = 0; i < ITERATIONS; i++) await replaceConnections(); // Warm up, so that the server's tables reach old space.
-const before = oldBytes();
-let most = before;
-for (let i = 0; i < ITERATIONS; i++) {
-  await replaceConnections();
-  most = Math.max(most, oldBytes());
+/** Returns how much old space grows while thousands of connections come and go. */
+async function churn(): Promise<number> {
+  gc!(); // Moves the server's tables to old space, as in a server that has run for a while.
+  const before = oldBytes();
+  let most = before;
+  for (let i = 1; i <= ITERATIONS; i++) {
+    await replaceConnections();
+    if (i % ITERATIONS_PER_SCAVENGE === 0) gc!({ type: "minor" });
+    most = Math.max(most, oldBytes());
+  }
+  return most - before;
 }
+
+await churn(); // Compiled code fills old space at first.
+const grownBytes = await churn();
 await transport.close(0);
-process.stdout.write(String(most - before));
+process.stdout.write(String(grownBytes));

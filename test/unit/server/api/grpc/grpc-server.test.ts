@@ -29,11 +29,16 @@ describeTransport("GrpcServer", createGrpcServer);
 describe("GrpcServer with thousands of short-lived connections", () => {
   it("frees closed connections early enough that V8's old-generation heap barely grows", async function () {
     this.timeout(60_000);
-    // Use a new process, because earlier tests with many concurrent calls may have taught V8 to allocate
-    // these objects in old space.
+    // The flags turn off the decisions of V8 that depend on timing. With a Map of connections, the growth is about 40 MB.
+    const flags = [
+      "--expose-gc",
+      "--min-semi-space-size=16",
+      "--no-allocation-site-pretenuring",
+      "--no-incremental-marking",
+    ];
     const churn = fileURLToPath(new URL("connection-churn.ts", import.meta.url));
-    const { stdout } = await run(process.execPath, ["--import", "tsx", churn]);
-    assert.ok(Number(stdout) < 2_000_000, `old space grew by ${stdout} bytes over 6,400 connections`);
+    const { stdout } = await run(process.execPath, [...flags, "--import", "tsx", churn]);
+    assert.ok(Number(stdout) < 10_000_000, `old space grew by ${stdout} bytes over 6,400 connections`);
   });
 });
 

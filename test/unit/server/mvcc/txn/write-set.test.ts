@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import type { RequestOp, TxnRequest } from "../../../../../src/codec/index.ts";
 import { assertNoDuplicates } from "../../../../../src/server/mvcc/txn/write-set.ts";
-import { cpuMsOf } from "../../../../support/harness/test-clock.ts";
+import { assertCpuMsBelow, cpuMsOf } from "../../../../support/harness/test-clock.ts";
 import { inRange } from "../../../../support/in-range.ts";
 import { bytes, codeOf, op, txnOf } from "../store-fixture.ts";
 
@@ -155,23 +155,20 @@ describe("assertNoDuplicates (conflicting writes in a transaction)", () => {
     let request: TxnRequest = txnOf({ success: wide });
     for (let level = 0; level < 60; level++)
       request = txnOf({ success: [{ case: "txn", request }, op.del(`~${level}`, `~${level}x`)] });
-    const tookMs = cpuMsOf(() => {
+    assertCpuMsBelow(3_000, () => {
       assertNoDuplicates(request);
     });
-    assert.ok(tookMs < 3_000, `${tookMs} ms of CPU time`);
   });
 
   it("takes about as much CPU time for many deletes if further nested transactions follow them", () => {
     const deletes = op.txn({ success: Array.from({ length: 20_000 }, (_, i) => op.del(`${i}`, `${i}!`)) });
-    const cpuMsWith = (count: number): number => {
+    const checkWith = (count: number): (() => void) => {
       const more = Array.from({ length: count }, (_, i) =>
         op.txn({ success: [op.put(`a${i}`)], failure: [op.del(`b${i}`, `b${i}!`)] }),
       );
-      const start = process.cpuUsage();
-      assertNoDuplicates(txnOf({ success: [deletes, ...more] }));
-      return process.cpuUsage(start).user / 1_000;
+      return () => assertNoDuplicates(txnOf({ success: [deletes, ...more] }));
     };
-    assert.ok(cpuMsWith(2_000) < 20 * cpuMsWith(2) + 500);
+    assertCpuMsBelow(20 * cpuMsOf(checkWith(2)) + 500, checkWith(2_000));
   });
 });
 

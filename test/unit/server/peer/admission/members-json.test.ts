@@ -3,7 +3,7 @@ import fc from "fast-check";
 import type { Member } from "../../../../../src/codec/index.ts";
 import { DecodeError } from "../../../../../src/lib/errors.ts";
 import { decodeMembers, encodeMembers } from "../../../../../src/server/peer/admission/members-json.ts";
-import { cpuMsOf } from "../../../../support/harness/test-clock.ts";
+import { assertCpuMsBelow } from "../../../../support/harness/test-clock.ts";
 
 const members: fc.Arbitrary<Member> = fc.record(
   {
@@ -86,10 +86,9 @@ describe("Member list JSON", () => {
       "\\".repeat(100_000),
       `"${'\\"'.repeat(50_000)}`,
     ]) {
-      const tookMs = cpuMsOf(() => {
+      assertCpuMsBelow(500, () => {
         assert.throws(() => decodeMembers(text), DecodeError);
       });
-      assert.ok(tookMs < 500, `${tookMs} ms of CPU time`);
     }
   });
 });

@@ -3,7 +3,7 @@ import { DecodeError } from "../../../../../../src/lib/errors.ts";
 import { JsonSplitter, parseBody } from "../../../../../../src/server/api/http/gateway/json-splitter.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { createMemory, openAccount, requestCapacityOf } from "../../../../../support/client-memory.ts";
-import { cpuMsOf } from "../../../../../support/harness/test-clock.ts";
+import { assertCpuMsBelow } from "../../../../../support/harness/test-clock.ts";
 
 const memory = createMemory(new SimClock(), { bytesMax: 1 << 20 });
 const account = openAccount(memory);
@@ -42,7 +42,7 @@ describe("JsonSplitter (splits a request body into JSON objects)", () => {
   });
 
   it("takes less than two seconds to reject malformed input with hundreds of thousands of quotes or digits", () => {
-    const tookMs = cpuMsOf(() => {
+    assertCpuMsBelow(2_000, () => {
       for (const rest of [
         '""'.repeat(200_000),
         '\\"'.repeat(200_000),
@@ -52,7 +52,6 @@ describe("JsonSplitter (splits a request body into JSON objects)", () => {
         for (const start of ['[1234567890123456,"', "[1234567890123456,"])
           assert.throws(() => parseBody(Buffer.from(start + rest)), DecodeError);
     });
-    assert.ok(tookMs < 2_000, `${tookMs} ms of CPU time`);
   });
 
   it("rejects an object that is malformed or exceeds the size limit", () => {
