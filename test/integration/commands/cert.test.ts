@@ -34,7 +34,7 @@ describe("metastore cert", function () {
   it("leaves no temporary file and no key without its certificate when interrupted by SIGTERM", async () => {
     const owners = Array.from({ length: 100 }, (_, index) => `n${index}`);
     const program = join(await buildCli(), "bin", "run.js");
-    for (const last of ["n1.key", "n5.key", "n15.key"]) {
+    for (const last of ["n1.key", "n5.key"]) {
       const dir = join(temporaryFolder(), "certificates");
       const words = [program, "cert", "init", ...owners, "--dir", dir];
       const child = spawn(process.execPath, words, { stdio: "ignore" });

@@ -8,7 +8,7 @@ import { findProgram, ServerProcess } from "../../support/harness/index.ts";
 import { skip } from "../../support/harness/skip.ts";
 import { cleanUp, shell, startTestServer, temporaryFolder } from "../support/cli-process.ts";
 
-const MANY_KEYS = 100_000;
+const MANY_KEYS = process.env["METASTORE_FULL"] === "1" ? 100_000 : 10_000;
 const KEYS_PER_TXN = 100;
 const root = { name: "root", password: "pw" };
 const alice = { name: "alice", password: "hers" };
@@ -122,7 +122,7 @@ describe("Migration as in docs/operations/migrate-from-etcd.md", function () {
     await assert.rejects(kv.get("many/2"), { code: "PERMISSION_DENIED" });
   }
 
-  it("preserves 100,000 keys, history, leases, users, roles and hashes from etcd to MetaStore and back", async () => {
+  it(`preserves ${MANY_KEYS} keys, history, leases, users, roles and hashes from etcd to MetaStore and back`, async () => {
     const [toMetaStore, serve, toEtcd] = readMigrationCommands();
     const first = await ServerProcess.start({ kind: "etcd", folder: temporaryFolder() });
     running.push(first);

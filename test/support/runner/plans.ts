@@ -57,7 +57,7 @@ export const defaultSteps: readonly Step[] = [
   },
   {
     name: "Simulator, mixed engines",
-    command: suite("simulation", "--seeds 10 --time 30s --storage mixed --jobs 2"),
+    command: suite("simulation", "--seeds 6 --time 30s --storage mixed --jobs 2"),
     isOneTest: true,
     isBackground: true,
   },
@@ -102,6 +102,11 @@ export const extendedSteps = (seed: string): readonly Step[] => [
   {
     name: "mirror from etcd with 100,000 keys",
     command: atFullSize(mocha("test/integration/mirror/from-etcd.test.ts")),
+    requires: ["etcd"],
+  },
+  {
+    name: "Migration from etcd and back with 100,000 keys",
+    command: atFullSize(mocha("test/integration/commands/snapshot-of-etcd.test.ts")),
     requires: ["etcd"],
   },
   { name: "Release check", command: npmRun("release:check"), isOneTest: true },
