@@ -54,6 +54,8 @@ function recognize(sample: string): TextFormat {
   if (/^\s*\[/.test(first) || /[{,]\s*"kvs"\s*:\s*\[/.test(sample)) return "json";
   // A record has a field for the key on its first line. One that jq has spread over several lines differs from
   // a mapping, whose keys are sorted and whose values are strings.
-  const isRecord = /[{,]\s*"key(B64)?"\s*:/.test(first) || /^\s*("modRevision": \d|"type": "put",\s*"key(B64)?":)/m.test(sample);
+  const isRecord =
+    /[{,]\s*"key(B64)?"\s*:/.test(first) ||
+    /^\s*("modRevision": \d|"type": "put",\s*"key(B64)?":)/m.test(sample);
   return isRecord ? "jsonl" : "json";
 }

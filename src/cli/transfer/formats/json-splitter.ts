@@ -84,7 +84,10 @@ class Splitter {
         "unexpected text after the end of the JSON document",
         "write one record per line, as jq -c does",
       );
-    } else if (this.#depth === 0 && (token === "," || token === (place === "array" || place === "rootArray" ? "]" : "}"))) {
+    } else if (
+      this.#depth === 0 &&
+      (token === "," || token === (place === "array" || place === "rootArray" ? "]" : "}"))
+    ) {
       this.#endPiece(token);
     } else if (place === "afterArray") throw inputError(this.#line, "invalid JSON: expected , or }");
     else if (place === "object" && token === "[" && /^"kvs"\s*:\s*$/.test(this.#piece)) {
@@ -102,7 +105,8 @@ class Splitter {
 
   #endPiece(token: string): void {
     const text = decodeText(Buffer.from(this.#piece, "latin1"), this.#pieceLine);
-    const receiver = this.#place === "object" ? "onField" : this.#place === "array" ? "onElement" : "onRootElement";
+    const receiver =
+      this.#place === "object" ? "onField" : this.#place === "array" ? "onElement" : "onRootElement";
     if (text !== "") this.#pieces[receiver](text, this.#pieceLine);
     else if (this.#place !== "afterArray" && (token === "," || this.#isAfterComma)) {
       throw inputError(this.#line, `invalid JSON: unexpected ${token}`);

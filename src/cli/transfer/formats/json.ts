@@ -18,7 +18,13 @@ import {
   readSource,
   textBytes,
 } from "./entry.ts";
-import { consulReader, type ElementReader, etcdReader, foreignFieldHint, isStrippedEtcdRecord } from "./foreign.ts";
+import {
+  consulReader,
+  type ElementReader,
+  etcdReader,
+  foreignFieldHint,
+  isStrippedEtcdRecord,
+} from "./foreign.ts";
 import { splitJson } from "./json-splitter.ts";
 import { toSourceToken } from "./source.ts";
 

@@ -114,7 +114,11 @@ describe("The input of the CLI's import command", () => {
     ["an ID with an exponent", etcdctl.replace("7587899844677401093", "7.5e18"), /"lease" is not a decimal/],
     ["an unknown field in etcdctl's JSON", etcdctl.replace("version", "valueB64"), /field "valueB64"/],
     ["a mapping on one line", '{"key":"a","value":"b","time":"c"}', /"time".*--format json/],
-    ["a mapping with only known names", '{"key":"a","value":"b","version":"1.2"}', /"version".*--format json/],
+    [
+      "a mapping with only known names",
+      '{"key":"a","value":"b","version":"1.2"}',
+      /"version".*--format json/,
+    ],
     ["an array without Consul's flags", consul({ key: "a", value: "ZGIx" }), /line 2: .*"flags".*jq -c/],
     ["a record of Consul without a value", consul({ key: "a", flags: 0 }), /"value" is not valid base64/],
     ["an unknown field in Consul's export", consul({ ...one, session: "s" }), /field "session"/],
