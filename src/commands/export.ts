@@ -4,7 +4,7 @@ import { rmSync } from "node:fs";
 import { open, realpath, rename, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { Flags } from "@oclif/core";
-import { ConnectedCommand, countText, wholeNumberFlag } from "../cli/index.ts";
+import { ConnectedCommand, countText, pointFlags, prefixFlag, resolveRevision } from "../cli/index.ts";
 import { escapeControls } from "../cli/output/escape.ts";
 import type { Output } from "../cli/output/output.ts";
 import { withProgress } from "../cli/terminal/progress.ts";
@@ -22,18 +22,18 @@ export default class Export extends ConnectedCommand {
   static override description =
     `The default format, jsonl, has one record per key and can represent any bytes. json and yaml map each key to its value. env and --dir name each key by its part after the prefix. The export fails if its format cannot represent a key or value.
 
+jsonl, yaml and env record the cluster and the revision, so that an import into the same cluster skips the keys that have changed since. json and --dir hold only keys and values.
+
 If the export fails, stdout ends with a syntax error, --file is left unchanged, and --dir contains a file named %incomplete. Import also detects an export that was cut off. An export has no history, leases or users; for a backup, use snapshot save.`;
   static override examples = [
-    "<%= config.bin %> <%= command.id %> --prefix /config/ > config.jsonl",
-    "<%= config.bin %> <%= command.id %> --prefix /config/ --file config.yaml",
-    "<%= config.bin %> <%= command.id %> --prefix /config/app/ --format env",
-    "<%= config.bin %> <%= command.id %> --prefix /config/ --dir config",
+    "<%= config.bin %> <%= command.id %> /config/ --prefix > config.jsonl",
+    "<%= config.bin %> <%= command.id %> /config/ --prefix --file config.yaml",
+    "<%= config.bin %> <%= command.id %> /config/app/ --prefix --format env",
+    "<%= config.bin %> <%= command.id %> /config/ --prefix --dir config",
+    "<%= config.bin %> <%= command.id %> /config/ --prefix --at 20m --file before.jsonl",
   ];
   static override flags = {
-    prefix: Flags.string({
-      description: "Export the keys that start with this text. Default: all keys.",
-      helpValue: "<prefix>",
-    }),
+    prefix: prefixFlag({ description: "Export the keys that start with this text. Default: all keys." }),
     format: Flags.option({
       options: textFormats,
       description:
@@ -50,7 +50,7 @@ If the export fails, stdout ends with a syntax error, --file is left unchanged, 
       helpValue: "<directory>",
       exclusive: ["file", "format"],
     }),
-    rev: wholeNumberFlag("Export the keys as they were at this revision.", "<revision>"),
+    ...pointFlags("Export the keys as they were"),
   };
 
   protected override readsPastRevisions = true;
@@ -61,13 +61,14 @@ If the export fails, stdout ends with a syntax error, --file is left unchanged, 
     const file = flags.file === "-" ? undefined : flags.file;
     const isStdout = file === undefined && flags.dir === undefined;
     this.exitsOnBrokenPipe = isStdout;
-    const prefix = Buffer.from(flags.prefix ?? "");
+    const prefix = flags.prefix ?? Buffer.alloc(0);
     const { client, library } = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
+    const revision = (await resolveRevision(client, flags)) ?? 0;
     const summary = { revision: 0, count: 0 };
     const point = { clusterId: 0n, revision: 0 };
     await withProgress(out, "exporting", async (progress) => {
       async function* kvs() {
-        for await (const page of client.list(library.prefix(prefix), { revision: flags.rev ?? 0 }).pages()) {
+        for await (const page of client.list(library.prefix(prefix), { revision }).pages()) {
           point.clusterId = page.clusterId;
           summary.revision = point.revision = page.revision;
           summary.count = progress.total = page.count;

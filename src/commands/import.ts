@@ -2,19 +2,29 @@
 
 import { createReadStream } from "node:fs";
 import { Args, Flags } from "@oclif/core";
-import { ConnectedCommand, countText, type Output, takeStdin, toJsonField, toLine } from "../cli/index.ts";
+import {
+  ConnectedCommand,
+  countText,
+  keyFlag,
+  type Output,
+  takeStdin,
+  toJsonField,
+  toLine,
+} from "../cli/index.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
 import { confirm, yesFlag } from "../cli/terminal/confirm.ts";
 import { withProgress } from "../cli/terminal/progress.ts";
 import { unifiedDiff } from "../cli/terminal/unified-diff.ts";
 import {
   applyPlan,
+  type EntrySink,
   formatOfFile,
   leaseModes,
   makePlan,
   type Plan,
   readDirectory,
   readEntries,
+  replacingPrefix,
   SortedInput,
   Spool,
   type TextFormat,
@@ -30,13 +40,14 @@ const LISTED_KEYS_MAX = 20;
 export default class Import extends ConnectedCommand {
   static override summary = "Import keys from an export, writing only those that differ.";
   static override description =
-    `Reads every format of export, and the output of get -o json, get -o jsonl and etcdctl get -w json. The whole input is validated and compared with the store before the first write.
+    `Reads every format of export, and the output of get -o json, get -o jsonl, etcdctl get -w json and consul kv export. The whole input is validated and compared with the store before the first write.
 
 Changes are written in key order, deletions last, in transactions of up to ${limits.txnOpsMax} keys. A larger import is not atomic: if it fails, the error says what was written, and running it again completes it. If another client changes a key between its comparison and its write, the import stops with exit code 6.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> config.yaml --dry-run",
     "<%= config.bin %> export --prefix /config/ | sed s/old/new/ | <%= config.bin %> <%= command.id %> -",
     "<%= config.bin %> <%= command.id %> --dir config --prefix /config/ --prune",
+    "<%= config.bin %> export old/ --prefix | <%= config.bin %> <%= command.id %> - --replace-prefix old/ --prefix new/",
     'etcdctl get "" --prefix -w json | <%= config.bin %> <%= command.id %> -',
   ];
   static override args = {
@@ -55,8 +66,14 @@ Changes are written in key order, deletions last, in transactions of up to ${lim
     }),
     prefix: Flags.string({
       description:
-        "Prefix of all imported keys. It is added to the variable names of an env file and to the file names under --dir. In the other formats, every key must already start with it.",
+        "Prefix of all imported keys. It is added to the variable names of an env file and to the file names under --dir. In the other formats, every key must already start with it, or with --replace-prefix.",
       helpValue: "<prefix>",
+    }),
+    "replace-prefix": keyFlag({
+      description: "Replace this prefix, which every key in the input must have, with --prefix.",
+      helpValue: "<prefix>",
+      dependsOn: ["prefix"],
+      exclusive: ["dir"],
     }),
     prune: Flags.boolean({ description: "Delete the keys under --prefix that are not in the input." }),
     partial: Flags.boolean({
@@ -95,9 +112,11 @@ Changes are written in key order, deletions last, in transactions of up to ${lim
     this.#spool = spool;
     const input = await withProgress(out, "reading", async (progress) => {
       const sink = new SortedInput(spool, Buffer.from(flags.prefix ?? ""), () => progress.advance());
-      await read(sink, args.file, flags);
+      const oldPrefix = flags["replace-prefix"];
+      await read(oldPrefix === undefined ? sink : replacingPrefix(oldPrefix, sink), args.file, flags);
       return sink;
     });
+    for (const warning of input.warnings) out.notice(`Warning: ${warning}`);
     const plan = await withProgress(out, "comparing", (progress) => {
       progress.total = input.count;
       const options = {
@@ -131,7 +150,7 @@ Changes are written in key order, deletions last, in transactions of up to ${lim
 }
 
 async function read(
-  sink: SortedInput,
+  sink: EntrySink,
   file: string | undefined,
   flags: { readonly dir?: string | undefined; readonly format?: TextFormat | undefined },
 ): Promise<void> {

@@ -21,6 +21,7 @@ const expectedOutput: Record<string, readonly RegExp[]> = {
   "docs/guides/bulk-editing.md": [
     /^└── db\/$/m,
     /^\+db2.internal$/m,
+    /^test\/db\/$/m,
     /^0 created, 0 updated, 1 deleted, 2 unchanged$/m,
   ],
   "docs/guides/running-commands.md": [
@@ -66,7 +67,7 @@ mkdir node_modules && ln -s "${repositoryRoot}" node_modules/metastore-kv
 npm() { :; }
 sleep() { command sleep $(($1 * 2 - 1)); }
 command -v etcdctl || etcdctl() { :; }
-command -v jq || jq() { cat >/dev/null; echo blue; }
+command -v jq || jq() { cat >/dev/null; [[ $* == *@sh* ]] || echo blue; }
 `;
 
 /** Spells out the default ports of a member, so that `Terminal` can replace them with free ones. */

@@ -114,6 +114,12 @@ for (const kind of ["metastore", "etcd"] as const) {
 
     if (kind === "etcd") return;
 
+    it("export | import --replace-prefix copies a prefix, although the new keys were not exported", async () => {
+      await client!.put("/old/a", "1");
+      await run("metastore export /old/ --prefix | metastore import - --replace-prefix /old/ --prefix /new/");
+      assert.deepEqual([await contents("/old/"), await contents("/new/")], [["/old/a=1"], ["/new/a=1"]]);
+    });
+
     it("import --prune shows a diff with --dry-run, and requires --yes and a prefix", async () => {
       for (const key of ["/p/a", "/p/b", "/p0"]) await client!.put(key, "1");
       const command = "echo '/p/a: 2' | metastore import - --prune";
