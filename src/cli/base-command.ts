@@ -18,6 +18,7 @@ import {
   toConnectOptions,
 } from "./flags.ts";
 import { normalizeBooleanFlags, normalizePrefixFlag } from "./input/boolean-flags.ts";
+import { escapeNotice, parseKeyInput } from "./input/keys.ts";
 import { readInput } from "./input/stdin.ts";
 import { watchForReaderGone } from "./output/broken-pipe.ts";
 import { Output, wantsColor } from "./output/output.ts";
@@ -135,13 +136,30 @@ export abstract class BaseCommand extends Command {
     throw error;
   }
 
-  protected override parse<
+  protected override async parse<
     F extends Interfaces.OutputFlags<Interfaces.FlagInput>,
     B extends Interfaces.OutputFlags<Interfaces.FlagInput>,
     A extends Interfaces.OutputArgs<Interfaces.ArgInput>,
   >(options: Interfaces.Input<F, B, A>, argv = this.argv): Promise<Interfaces.ParserOutput<F, B, A>> {
     const flags = { ...options.baseFlags, ...options.flags };
-    return super.parse(options, normalizePrefixFlag(normalizeBooleanFlags(argv, flags), flags));
+    const parsed = await super.parse(options, normalizePrefixFlag(normalizeBooleanFlags(argv, flags), flags));
+    const args: Interfaces.ArgInput = options.args ?? {};
+    for (const token of parsed.raw) {
+      // Only the first word of a repeated argument has that argument's name.
+      const definition =
+        token.type === "flag" ? flags[token.flag] : (args[token.arg] ?? Object.values(args).at(-1));
+      if (definition?.parse === parseKeyInput)
+        this.noticeEscapes(token.input, parsed.flags as object as OutputFlagValues);
+    }
+    return parsed;
+  }
+
+  /** Tells the user if a key contains an escape, because etcdctl would take the same text literally. */
+  protected noticeEscapes(key: string, flags: OutputFlagValues): void {
+    const notice = escapeNotice(key);
+    if (notice === undefined) return;
+    const out = this.outputFor(flags);
+    if (!out.isJson) out.notice(notice);
   }
 
   protected outputFor(flags: OutputFlagValues): Output {
@@ -183,6 +201,9 @@ export abstract class ConnectedCommand extends BaseCommand {
     ...connectionFlags,
   };
 
+  /** The flags of the running `batch`. They apply to each of its commands that does not choose its own cluster. */
+  static batchFlags: Pick<ConnectionFlagValues, "user" | "force-write"> = {};
+
   #connected: Connected | undefined;
   #flags: ConnectionFlagValues | undefined;
   /**
@@ -208,6 +229,7 @@ export abstract class ConnectedCommand extends BaseCommand {
    * @throws UsageError if the connection flags are invalid.
    */
   protected async connect(flags: ConnectionFlagValues, extra: ConnectOptions = {}): Promise<Connected> {
+    flags = withBatchFlags(flags);
     this.#flags = flags;
     const options = { ...extra, ...(await toConnectOptions(flags, process.env, readInput)) };
     const library = await import("../client/index.ts");
@@ -231,6 +253,12 @@ export abstract class ConnectedCommand extends BaseCommand {
   protected override async dispose(): Promise<void> {
     this.#connected?.client.destroy();
   }
+}
+
+function withBatchFlags<F extends ConnectionFlagValues>(flags: F): F {
+  if (flags.context !== undefined || flags.endpoints !== undefined) return flags;
+  const { user, "force-write": isForced } = ConnectedCommand.batchFlags;
+  return { ...flags, user: flags.user ?? user, "force-write": flags["force-write"] ?? isForced };
 }
 
 /**

@@ -35,14 +35,21 @@ export { tooLargeHint } from "./errors/request-errors.ts";
 export { noteFlag, toConnectOptions, toConnectOptionsFor } from "./flags.ts";
 export { parseTime, pointFlags, resolveRevision, timeFlag, timeHelp } from "./history/points.ts";
 export {
-  keyArg,
   parseWholeNumber,
   type TargetFlags,
   targetFlags,
   toTarget,
   wholeNumberFlag,
 } from "./input/key-range-flags.ts";
-export { impliedPrefixFlag, keyArgument, keyFlag, parseKey, prefixArg, prefixFlag } from "./input/keys.ts";
+export {
+  impliedPrefixFlag,
+  keyArg,
+  keyArgument,
+  keyFlag,
+  parseKey,
+  prefixArg,
+  prefixFlag,
+} from "./input/keys.ts";
 export { parseLeaseId } from "./input/lease-id.ts";
 export { newPasswordFlags, newPasswordOf } from "./input/new-password.ts";
 export { linesOfStdin, readInput, takeStdin } from "./input/stdin.ts";

@@ -93,7 +93,7 @@ function assertUtf8Args(argv: readonly string[]): void {
   if (broken === undefined) return;
   throw new UsageError(
     `argument is not valid UTF-8 or contains the replacement character U+FFFD: ${JSON.stringify(broken)}`,
-    'pass a binary value with --file or on stdin, as in "metastore put KEY - < FILE"; for binary keys, use a client library or the HTTP API',
+    'pass a binary value with --file or on stdin, as in "metastore put KEY - < FILE"; write the bytes of a binary key as \\xNN',
   );
 }
 

@@ -2,13 +2,15 @@
 
 import { Flags } from "@oclif/core";
 import { childEnvironment } from "../cli/contexts/forwarding.ts";
-import { connectionFlags } from "../cli/flags.ts";
+import { connectionFlags, toConnectOptions } from "../cli/flags.ts";
 import {
   BaseCommand,
+  ConnectedCommand,
   ExitWith,
   exitCode,
   linesOfStdin,
   type PackageConfig,
+  readInput,
   splitWords,
   withLineNumber,
 } from "../cli/index.ts";
@@ -16,15 +18,15 @@ import {
 export default class Batch extends BaseCommand {
   static override summary = "Run commands from stdin, one per line, in a single process.";
   static override description =
-    `Each line is a command without the leading \`metastore\`, and prints its usual output. Words are separated by spaces and can be quoted. Double quotes support the escapes \\n, \\t, \\" and \\\\. Empty lines and lines that start with # are ignored.
+    `Each line is a command without the leading \`metastore\`, and prints its usual output. Words are separated by spaces and can be quoted. Single quotes keep a key as ls prints it. Double quotes support the escapes \\n, \\t, \\" and \\\\. Empty lines and lines that start with # are ignored.
 
-The batch stops at the first command that fails and exits with that command's exit code. A line with a usage error, or one that tries to read stdin, stops the batch even with --keep-going. Set the servers for all commands with --context or METASTORE_ENDPOINTS, and their output format with --output.`;
+The batch stops at the first command that fails and exits with that command's exit code. A line with a usage error, or one that tries to read stdin, stops the batch even with --keep-going. The global flags, such as --endpoints, --user and --output, apply to every line that does not set them itself. A line with its own --context or --endpoints does not get --user and --force-write.`;
   static override examples = [
     "printf 'put a 1\\nput b 2\\n' | <%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> --keep-going < commands.txt",
   ];
   static override flags = {
-    context: connectionFlags.context,
+    ...connectionFlags,
     "keep-going": Flags.boolean({ char: "k", description: "Continue after a command fails." }),
   };
 
@@ -35,14 +37,23 @@ The batch stops at the first command that fails and exits with that command's ex
     const { flags } = await this.parse(Batch);
     const out = this.outputFor(flags);
     const { runLine } = this.config as PackageConfig;
+    const lines = linesOfStdin();
     const environment = childEnvironment(flags, process.env);
     for (const name of Object.keys(process.env)) if (!(name in environment)) delete process.env[name];
     Object.assign(process.env, environment);
     // Every command in the batch reads its format from METASTORE_OUTPUT, unless its line has an output flag.
     process.env["METASTORE_OUTPUT"] = out.isYaml ? "yaml" : out.format;
+    if (flags.timeout !== undefined) process.env["METASTORE_TIMEOUT"] = flags.timeout;
+    // A password stays out of the environment, which the commands of `lock` and `watch` inherit.
+    const hasUser = flags.user !== undefined || flags["password-file"] !== undefined;
+    const user = hasUser ? (await toConnectOptions(flags, process.env, readInput)).user : undefined;
+    ConnectedCommand.batchFlags = {
+      user: user && `${user.name}:${user.password}`,
+      "force-write": flags["force-write"],
+    };
     let firstFailure = 0;
     let number = 0;
-    for await (const line of linesOfStdin()) {
+    for await (const line of lines) {
       number++;
       if (/^[ \t]*(#|$)/.test(line)) continue;
       // A syntax error is fatal even with --keep-going: after an unterminated quote, the next line may be the

@@ -4,7 +4,15 @@ import { once } from "node:events";
 import { createHistogram, type Histogram } from "node:perf_hooks";
 import { setImmediate as nextLoopIteration, setTimeout as sleep } from "node:timers/promises";
 import { Args, Flags } from "@oclif/core";
-import { CommandError, ConnectedCommand, exitCode, parseDuration, wholeNumberFlag } from "../cli/index.ts";
+import {
+  CommandError,
+  ConnectedCommand,
+  exitCode,
+  keyText,
+  parseDuration,
+  prefixFlag,
+  wholeNumberFlag,
+} from "../cli/index.ts";
 import { Progress } from "../cli/terminal/progress.ts";
 import type { Namespace } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
@@ -110,10 +118,8 @@ Failed requests are counted by error, and make the exit code 1. Ctrl-C prints th
       "<count>",
     ),
     "value-size": wholeNumberFlag("Size of each value in bytes. Default: 256.", "<bytes>"),
-    prefix: Flags.string({
-      description: "Create the benchmark's unique prefix under this prefix.",
-      helpValue: "<prefix>",
-      default: "/metastore-bench/",
+    prefix: prefixFlag({
+      description: "Create the benchmark's unique prefix under this prefix. Default: /metastore-bench/.",
     }),
   };
 
@@ -129,7 +135,10 @@ Failed requests are counted by error, and make the exit code 1. Ctrl-C prints th
     const { clients } = load;
     const { client, timeoutMs } = await this.connect(flags);
     await client.ready();
-    const prefix = `${flags.prefix}${secretBytes(8).toString("hex")}/`;
+    const prefix = Buffer.concat([
+      flags.prefix ?? Buffer.from("/metastore-bench/"),
+      Buffer.from(`${secretBytes(8).toString("hex")}/`),
+    ]);
     const lease = await client.lease({ ttl: LEASE_TTL_SECONDS });
     this.#hasLease = true;
     const progress = new Progress(out, workload, { unit: "requests" });
@@ -153,7 +162,7 @@ Failed requests are counted by error, and make the exit code 1. Ctrl-C prints th
     } finally {
       await lease.revoke().catch(({ message }: Error) => {
         out.notice(
-          `Warning: could not delete the benchmark's keys under ${prefix}; they may remain until their lease expires: ${message}`,
+          `Warning: could not delete the benchmark's keys under ${keyText(prefix)}; they may remain until their lease expires: ${message}`,
         );
       });
     }

@@ -1,9 +1,9 @@
 /** Implements `metastore browse`, which opens the dashboard's key browser. */
 
 import { Flags } from "@oclif/core";
-import { prefixArg, separatorFlag } from "../cli/browse/index.ts";
-import { ConnectedCommand, wantsColor } from "../cli/index.ts";
-import { fromUtf8 } from "../lib/bytes.ts";
+import { separatorFlag } from "../cli/browse/index.ts";
+import { ConnectedCommand, impliedPrefixFlag, prefixArg, wantsColor } from "../cli/index.ts";
+import { fromBytes } from "../lib/bytes.ts";
 import { UsageError } from "../lib/errors.ts";
 import { canShowDashboard, showDashboard } from "../tui/index.ts";
 
@@ -20,6 +20,7 @@ The browser is read-only unless --write is given. Every write asks first, and ap
   ];
   static override args = { prefix: prefixArg };
   static override flags = {
+    prefix: impliedPrefixFlag,
     separator: separatorFlag,
     write: Flags.boolean({
       description: "Allow editing, deleting and restoring keys, and moving the leader.",
@@ -31,7 +32,7 @@ The browser is read-only unless --write is given. Every write asks first, and ap
     if (!canShowDashboard() || flags.output !== undefined) {
       throw new UsageError(
         "the key browser requires a terminal for input and output, and has no --output format",
-        "use metastore ls, tree or get",
+        "use metastore ls or get",
       );
     }
     const connected = await this.connect({ ...flags, "force-write": false });
@@ -45,7 +46,7 @@ The browser is read-only unless --write is given. Every write asks first, and ap
       intervalMs: 1_000,
       isColored: !flags["no-color"] && wantsColor(true, process.env),
       browse: {
-        root: fromUtf8(args.prefix ?? ""),
+        root: fromBytes(args.prefix ?? Buffer.alloc(0)),
         separator: flags.separator,
         canWrite: flags.write === true,
       },

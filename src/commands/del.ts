@@ -1,6 +1,6 @@
 /** Implements `metastore del`, which deletes keys or a range of keys. */
 
-import { Args, Flags } from "@oclif/core";
+import { Flags } from "@oclif/core";
 import {
   CommandError,
   type Connected,
@@ -8,6 +8,10 @@ import {
   countText,
   ExplainedError,
   exitCode,
+  keyArgument,
+  keyFlag,
+  keyText,
+  quotedKey,
   shellWord,
   targetFlags,
   toLine,
@@ -15,16 +19,20 @@ import {
   toTarget,
   wholeNumberFlag,
 } from "../cli/index.ts";
+import { canPrompt, optionalYesFlag } from "../cli/terminal/confirm.ts";
+import { confirmRangeDeletion } from "../cli/terminal/confirm-deletion.ts";
 import type { DeleteResult, KeyTarget, KeyValue, MetaStoreError } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
 
+const zeroByte = Buffer.of(0);
+
 export default class Del extends ConnectedCommand {
   static override summary = "Delete keys.";
   static override description =
-    `Each argument is a separate key, never the end of a range. The keys are deleted in one transaction per ${limits.txnOpsMax} keys. To delete a range, use --prefix, --from-key or --range-end.
+    `Each argument is a separate key, unless --range is set. The keys are deleted in one transaction per ${limits.txnOpsMax} keys. To delete a range, use --prefix, --from-key, --range or --range-end. On a terminal, deleting a range of several keys asks first.
 
-Prints the number of keys deleted. A missing key is not an error unless --must-exist is set. An empty key with --prefix or --from-key deletes all keys and requires --yes.
+Prints the number of keys deleted. A missing key is not an error unless --must-exist is set. An empty key with --prefix or --from-key deletes all keys, and requires --yes in a script.
 
 With --if-rev or --if-value, one key is deleted only if the condition holds. Otherwise the exit code is 6.`;
   static override hiddenAliases = ["delete", "rm"];
@@ -32,22 +40,24 @@ With --if-rev or --if-value, one key is deleted only if the condition holds. Oth
     "<%= config.bin %> <%= command.id %> /config/color",
     "<%= config.bin %> <%= command.id %> key1 key2 key3",
     "<%= config.bin %> <%= command.id %> /config/ --prefix --dry-run",
-    "<%= config.bin %> <%= command.id %> a --range-end c --prev",
+    "<%= config.bin %> <%= command.id %> a c --range --prev",
     "<%= config.bin %> <%= command.id %> /jobs/42/owner --if-value worker-1",
   ];
   static override args = {
-    keys: Args.string({
+    keys: keyArgument({
       required: true,
       multiple: true,
-      ignoreStdin: true,
-      description: "Keys to delete. Put -- before a key that starts with a dash.",
+      description: "Keys to delete, as ls prints them. Put -- before a key that starts with a dash.",
     }),
   };
   static override flags = {
     ...targetFlags,
-    "range-end": Flags.string({
+    range: Flags.boolean({
+      description: "Delete the keys from the first argument up to, but not including, the second.",
+      exclusive: ["prefix", "from-key", "range-end"],
+    }),
+    "range-end": keyFlag({
       description: "Delete the keys from KEY up to, but not including, this key.",
-      helpValue: "<key>",
       exclusive: ["prefix", "from-key"],
     }),
     prev: Flags.boolean({ description: "Print the deleted keys and values.", aliases: ["prev-kv"] }),
@@ -62,25 +72,35 @@ With --if-rev or --if-value, one key is deleted only if the condition holds. Oth
         "Exit with code 3 if a key does not exist or the range is empty. Existing keys are still deleted.",
     }),
     "dry-run": Flags.boolean({ description: "Print what would be deleted, without deleting anything." }),
-    yes: Flags.boolean({ char: "y", description: "Confirm deleting all keys in the store." }),
+    yes: optionalYesFlag,
   };
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Del);
     const out = this.outputFor(flags);
-    const keys = [...new Set(args.keys as unknown as string[])];
-    const isRange = flags.prefix || flags["from-key"] || flags["range-end"] !== undefined;
+    const given = args.keys as unknown as Buffer[];
+    if (flags.range && given.length !== 2)
+      throw new UsageError(`--range requires two keys, but got ${given.length}`, "del FIRST END --range");
+    const rangeEnd = flags.range ? given.pop() : flags["range-end"];
+    const keys = [...new Map(given.map((key) => [key.toString("latin1"), key])).values()];
+    const isRange = flags.prefix || flags["from-key"] || rangeEnd !== undefined;
     if (isRange && keys.length > 1) {
       throw new UsageError(
         `deleting a range requires exactly one KEY, but ${keys.length} were given`,
         "specify only one key, or omit --prefix, --from-key and --range-end",
       );
     }
-    // An argument cannot contain a zero byte, but a line of `batch` can.
-    const isEveryKey = flags["from-key"] ? keys[0]! <= "\0" : flags.prefix && keys[0] === "";
-    if (isEveryKey && !flags.yes && !flags["dry-run"]) {
+    // The range end "\0" is etcd's notation for --from-key, but looks like an empty range.
+    if (rangeEnd?.equals(zeroByte) && !flags.yes && !flags["dry-run"])
       throw new UsageError(
-        `${keys[0] === "" ? "an empty KEY with --prefix or" : "a zero byte with"} --from-key would delete every key in the store`,
+        "the range end \\x00 would delete every key from KEY on",
+        "if that is intended, use --from-key",
+      );
+    const isEmpty = keys[0]!.length === 0;
+    const isEveryKey = flags["from-key"] ? isEmpty || keys[0]!.equals(zeroByte) : flags.prefix && isEmpty;
+    if (isEveryKey && !flags.yes && !flags["dry-run"] && !canPrompt()) {
+      throw new UsageError(
+        `${isEmpty ? "an empty KEY with --prefix or" : "a zero byte with"} --from-key would delete every key in the store`,
         "add --yes to confirm",
       );
     }
@@ -89,7 +109,8 @@ With --if-rev or --if-value, one key is deleted only if the condition holds. Oth
       throw new UsageError("--if-rev and --if-value apply to exactly one key", "for several keys, use txn");
     }
     const connected = await this.connect(flags);
-    const targets = keys.map((key) => toTarget(connected.library, key, flags["range-end"], flags));
+    const targets = keys.map((key) => toTarget(connected.library, key, rangeEnd, flags));
+    if (isRange && !flags["dry-run"]) await confirmRangeDeletion(connected, targets, flags.yes);
     const isReporting = flags.prev || flags["dry-run"];
     let result: DeleteResult;
     if (isConditional) result = await removeIf(connected, keys[0]!, flags);
@@ -105,7 +126,7 @@ With --if-rev or --if-value, one key is deleted only if the condition holds. Oth
     } else {
       await out.line(String(result.deleted));
       if (isReporting) {
-        for (const kv of result.previous) await out.line(`${toLine(kv.key)}\t${toLine(kv.value)}`);
+        for (const kv of result.previous) await out.line(`${keyText(kv.key)}\t${toLine(kv.value)}`);
       }
       const effect = flags["dry-run"] ? "would be deleted" : "deleted";
       out.remark(`${effect} · rev ${result.header.revision}`);
@@ -115,8 +136,8 @@ With --if-rev or --if-value, one key is deleted only if the condition holds. Oth
   }
 }
 
-function notFound(keys: readonly string[], isRange: boolean, missing: number): CommandError {
-  const key = JSON.stringify(keys[0]);
+function notFound(keys: readonly Buffer[], isRange: boolean, missing: number): CommandError {
+  const key = quotedKey(keys[0]!);
   let message = `key ${key} does not exist`;
   if (isRange) message = `no keys in the range starting at ${key}`;
   else if (keys.length > 1) message = `${missing} of ${keys.length} keys did not exist`;
@@ -126,7 +147,7 @@ function notFound(keys: readonly string[], isRange: boolean, missing: number): C
 /** Deletes one key if the condition in the flags holds. A dry run checks the condition and reads the key. */
 async function removeIf(
   { client, library: { compare, op } }: Connected,
-  key: string,
+  key: Buffer,
   flags: {
     readonly "if-rev"?: number | undefined;
     readonly "if-value"?: string | undefined;
@@ -152,12 +173,12 @@ async function removeIf(
   let state = `was last modified at revision ${found[0]?.modRevision}`;
   if (found.length === 0) state = "does not exist";
   else if (value !== undefined) state = "has a different value";
-  const message = `nothing was deleted: key ${JSON.stringify(key)} ${state}`;
+  const message = `nothing was deleted: key ${quotedKey(key)} ${state}`;
   throw new CommandError(
     "CONDITION_FAILED",
     exitCode.conditionFailed,
     message,
-    `metastore get ${shellWord(key)}`,
+    `metastore get ${shellWord(keyText(key))}`,
   );
 }
 

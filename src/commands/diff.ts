@@ -1,16 +1,23 @@
 /** Implements `metastore diff`, which compares the keys under a prefix at two revisions. */
 
-import { Args, Flags } from "@oclif/core";
+import { Flags } from "@oclif/core";
 import {
   currentRevision,
   differenceRecord,
   diffText,
   explainCompacted,
   parseRevisionRange,
-  parseTime,
   revisionSince,
 } from "../cli/history/index.ts";
-import { ConnectedCommand, type Output, toLine } from "../cli/index.ts";
+import {
+  ConnectedCommand,
+  impliedPrefixFlag,
+  keyText,
+  type Output,
+  prefixArg,
+  timeFlag,
+  timeHelp,
+} from "../cli/index.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
 import { withProgress } from "../cli/terminal/progress.ts";
 import type { KeyTarget, MetaStoreError, Namespace } from "../client/index.ts";
@@ -26,23 +33,15 @@ export default class Diff extends ConnectedCommand {
     "<%= config.bin %> <%= command.id %> /config/ --rev 100..200",
     "<%= config.bin %> <%= command.id %> --rev 100 --keys",
   ];
-  static override args = {
-    prefix: Args.string({
-      ignoreStdin: true,
-      description: "Prefix of the keys to compare. Default: all keys.",
-    }),
-  };
+  static override args = { prefix: prefixArg };
   static override flags = {
+    prefix: impliedPrefixFlag,
     rev: Flags.string({
       description: "Compare revision A with revision B, or with the present if B is omitted.",
       helpValue: "<A[..B]>",
       exclusive: ["since"],
     }),
-    since: Flags.string({
-      description:
-        "Compare with the state this long ago, such as 1h, or at an RFC 3339 time. etcd does not support this.",
-      helpValue: "<time>",
-    }),
+    since: timeFlag({ description: `Compare with the state at this time. ${timeHelp}`, aliases: ["at"] }),
     keys: Flags.boolean({ description: "Print only ADDED, CHANGED or REMOVED and the key." }),
   };
 
@@ -52,7 +51,7 @@ export default class Diff extends ConnectedCommand {
     const { args, flags } = await this.parse(Diff);
     const out = this.outputFor(flags);
     const range = flags.rev === undefined ? undefined : parseRevisionRange(flags.rev, "--rev");
-    const start = flags.since === undefined ? range?.from : parseTime(flags.since, "--since");
+    const start = flags.since ?? range?.from;
     if (start === undefined)
       throw new UsageError(
         "diff needs an earlier revision or time to compare with",
@@ -85,7 +84,7 @@ async function printDiff(
       if (out.isJson || isKeysOnly)
         await printer.add(
           differenceRecord(each, isKeysOnly),
-          `${each.type.toUpperCase()}\t${toLine(each.key)}`,
+          `${each.type.toUpperCase()}\t${keyText(each.key)}`,
         );
       else await out.bytes(diffText(each, { from, to, isColored: out.isColored }));
     }

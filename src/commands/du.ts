@@ -1,12 +1,21 @@
 /** Implements `metastore du`, which shows the number and size of keys by sub-prefix. */
 
 import { type Levels, subPrefixesOf } from "../cli/browse/hierarchy.ts";
-import { depthFlag, prefixArg, separatorFlag } from "../cli/browse/index.ts";
-import { ConnectedCommand, formatSize, toJsonField, toLine, wholeNumberFlag } from "../cli/index.ts";
+import { depthFlag, separatorFlag } from "../cli/browse/index.ts";
+import {
+  ConnectedCommand,
+  formatSize,
+  impliedPrefixFlag,
+  keyText,
+  pointFlags,
+  prefixArg,
+  resolveRevision,
+  toJsonField,
+} from "../cli/index.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
 import { withProgress } from "../cli/terminal/progress.ts";
 import type { Page } from "../client/index.ts";
-import { type ByteString, fromUtf8, toBytes } from "../lib/bytes.ts";
+import { type ByteString, fromBytes, toBytes } from "../lib/bytes.ts";
 import { limits } from "../lib/limits.ts";
 
 export default class Du extends ConnectedCommand {
@@ -21,9 +30,10 @@ In a pipe, each line is BYTES<tab>KEYS<tab>PREFIX.`;
   ];
   static override args = { prefix: prefixArg };
   static override flags = {
+    prefix: impliedPrefixFlag,
     depth: depthFlag("Number of levels of sub-prefixes to show. Default: 1."),
     separator: separatorFlag,
-    rev: wholeNumberFlag("Measure the keys as they were at this revision.", "<revision>"),
+    ...pointFlags("Measure the keys as they were"),
   };
 
   protected override readsPastRevisions = true;
@@ -33,12 +43,14 @@ In a pipe, each line is BYTES<tab>KEYS<tab>PREFIX.`;
     const { args, flags } = await this.parse(Du);
     const out = this.outputFor(flags);
     const levels = {
-      prefix: fromUtf8(args.prefix ?? ""),
+      prefix: fromBytes(args.prefix ?? Buffer.alloc(0)),
       separator: flags.separator,
       depth: flags.depth ?? 1,
     };
     const { client, library } = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
-    const listing = client.list(library.prefix(args.prefix ?? ""), { revision: flags.rev ?? 0 });
+    const listing = client.list(library.prefix(args.prefix ?? ""), {
+      revision: (await resolveRevision(client, flags)) ?? 0,
+    });
     const list = new ListPrinter(out, "prefixes");
     let revision = 0;
     await withProgress(out, "reading", async (progress) => {
@@ -52,7 +64,7 @@ In a pipe, each line is BYTES<tab>KEYS<tab>PREFIX.`;
         }
       }
       for await (const { prefix, keys, bytes } of usageOf(pages(), levels)) {
-        const name = toLine(toBytes(prefix));
+        const name = keyText(toBytes(prefix));
         const label = prefix === levels.prefix ? `${name} (total)`.trimStart() : name;
         const text =
           out.format === "table" ? row(formatSize(bytes), String(keys), label) : `${bytes}\t${keys}\t${name}`;

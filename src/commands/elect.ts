@@ -1,8 +1,8 @@
 /** Implements `metastore elect`, which campaigns in a leader election or observes it. */
 
 import { Args, Flags } from "@oclif/core";
-import { type Output, toJsonField, toLine } from "../cli/index.ts";
-import { HolderCommand, holderFlags, holderHelp, splitCommand } from "../cli/scripting/index.ts";
+import { keyArgument, keyText, type Output, toJsonField, toLine } from "../cli/index.ts";
+import { HolderCommand, holderFlags, holderHelp, nameText, splitCommand } from "../cli/scripting/index.ts";
 import { UsageError } from "../lib/errors.ts";
 
 export default class Elect extends HolderCommand {
@@ -22,9 +22,8 @@ ${holderHelp}`;
     "<%= config.bin %> <%= command.id %> --listen scheduler -o jsonl",
   ];
   static override args = {
-    name: Args.string({
+    name: keyArgument({
       required: true,
-      ignoreStdin: true,
       description: "Name of the election. Its candidates are the keys under NAME/.",
     }),
     value: Args.string({
@@ -44,8 +43,8 @@ ${holderHelp}`;
   protected override async execute(): Promise<void> {
     const { own, command } = splitCommand(this.argv, Elect);
     const { args, flags } = await this.parse(Elect, own);
-    const { name, value } = args;
-    if (name === "") throw new UsageError("the name is empty", "specify the name of the election");
+    const name = nameText(args.name);
+    const { value } = args;
     if (!flags.listen) {
       if (value === undefined)
         throw new UsageError("VALUE is missing", "specify a value such as the host name, or use --listen");
@@ -77,5 +76,5 @@ ${holderHelp}`;
 function printLeader(out: Output, key: Buffer, value: Buffer, fence: number): Promise<void> {
   return out.isJson
     ? out.record({ type: "leader", ...toJsonField("key", key), ...toJsonField("value", value), fence })
-    : out.line(`${toLine(key)}\t${toLine(value)}`);
+    : out.line(`${keyText(key)}\t${toLine(value)}`);
 }

@@ -1,6 +1,6 @@
 /** Implements `metastore get`, which reads a key or a range of keys. */
 
-import { Args, Flags } from "@oclif/core";
+import { Flags } from "@oclif/core";
 import {
   CommandError,
   ConnectedCommand,
@@ -8,7 +8,12 @@ import {
   exitCode,
   hexId,
   keyArg,
+  keyArgument,
+  keyText,
   type Output,
+  pointFlags,
+  quotedKey,
+  resolveRevision,
   targetFlags,
   toLine,
   toPutRecord,
@@ -16,22 +21,16 @@ import {
   toText,
   wholeNumberFlag,
 } from "../cli/index.ts";
-import type { KeyValue, MetaStoreError, RangeOptions, RangeResult } from "../client/index.ts";
+import type { KeyValue, RangeOptions, RangeResult } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
 
 const sortKeys = ["key", "version", "create", "mod", "value"] as const;
 type SortKey = (typeof sortKeys)[number];
 
-/**
- * Imports the helpers for `--at` and for compaction errors on demand, so that an ordinary `metastore get` starts
- * faster.
- */
-const loadPoints = () => import("../cli/history/points.ts");
-
 export default class Get extends ConnectedCommand {
   static override summary = "Read a key or a range of keys.";
   static override description =
-    `For a single key, prints the value. In a pipe, the default output is exactly the stored bytes. On a terminal, control characters are escaped unless --raw is set. For a range, prints a table on a terminal and otherwise one KEY<TAB>VALUE line per key, with tabs, newlines, backslashes and control characters escaped as in C.
+    `For a single key, prints the value. In a pipe, the default output is exactly the stored bytes. On a terminal, control characters are escaped unless --raw is set. For a range, prints a table on a terminal and otherwise one KEY<TAB>VALUE line per key. The key is printed as by ls. In the value, tabs, newlines, backslashes and control characters are escaped as in C.
 
 Exits with code 3 if a single key does not exist. An empty range is not an error.`;
   static override examples = [
@@ -44,20 +43,16 @@ Exits with code 3 if a single key does not exist. An empty range is not an error
   ];
   static override args = {
     key: keyArg,
-    rangeEnd: Args.string({
-      ignoreStdin: true,
+    rangeEnd: keyArgument({
       description: "Read the keys from KEY up to, but not including, this key.",
     }),
   };
   static override flags = {
     ...targetFlags,
-    rev: wholeNumberFlag("Read the keys as they were at this revision.", "<revision>"),
-    at: Flags.string({
-      description:
-        "Read the keys as they were at this time, such as '10m ago' or an RFC 3339 time. etcd does not support this.",
-      helpValue: "<time>",
-      exclusive: ["rev", "serializable"],
+    range: Flags.boolean({
+      description: "Has no effect, because a second key is always the end of a range.",
     }),
+    ...pointFlags("Read the keys as they were"),
     limit: wholeNumberFlag("Maximum number of keys to return. Default: 0 (no limit).", "<keys>"),
     keys: Flags.boolean({
       description: "Print only the keys, without values.",
@@ -79,10 +74,12 @@ Exits with code 3 if a single key does not exist. An empty range is not an error
     }),
     serializable: Flags.boolean({
       description: "Read from the contacted member's local state, which may be stale.",
+      exclusive: ["at"],
     }),
   };
 
   protected override exitsOnBrokenPipe = true;
+  protected override readsPastRevisions = true;
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Get);
@@ -90,26 +87,21 @@ Exits with code 3 if a single key does not exist. An empty range is not an error
     const isRange = args.rangeEnd !== undefined || flags.prefix || flags["from-key"];
     if (flags.raw && isRange)
       throw new UsageError("--raw cannot be used with a range", "specify a single key");
-    if (args.key === "" && !isRange) {
+    if (args.key.length === 0 && !isRange) {
       throw new UsageError("the key is empty", 'to read all keys, use get "" --prefix');
     }
     const sort = flags.sort === undefined ? undefined : toSort(flags.sort);
-    const at = flags.at === undefined ? undefined : (await loadPoints()).parseTime(flags.at, "--at");
     const { client, library } = await this.connect(flags);
     const target = toTarget(library, args.key, args.rangeEnd, flags);
-    const explain = async (error: MetaStoreError): Promise<never> => {
-      if (error.etcdCode !== "compacted") throw error;
-      return (await loadPoints()).explainCompacted(client, error);
-    };
     const options = {
-      revision: at === undefined ? (flags.rev ?? 0) : await client.revisionAt(at).catch(explain),
+      revision: (await resolveRevision(client, flags)) ?? 0,
       limit: flags.limit ?? 0,
       keysOnly: flags.keys,
       countOnly: flags.count,
       serializable: flags.serializable,
       ...(sort === undefined ? {} : { sort }),
     };
-    const result = await client.kv.range(target, options).catch(explain);
+    const result = await client.kv.range(target, options);
     if (flags.count) {
       await (out.isJson
         ? out.json({ revision: result.header.revision, count: result.count })
@@ -117,11 +109,7 @@ Exits with code 3 if a single key does not exist. An empty range is not an error
       return;
     }
     if (!isRange && result.kvs.length === 0) {
-      throw new CommandError(
-        "NOT_FOUND",
-        exitCode.notFound,
-        `key ${JSON.stringify(args.key)} does not exist`,
-      );
+      throw new CommandError("NOT_FOUND", exitCode.notFound, `key ${quotedKey(args.key)} does not exist`);
     }
     if (out.isJson && !flags.raw) await printJson(out, result, flags.keys);
     else if (isRange || flags.keys) await printRange(out, result, flags.keys);
@@ -158,7 +146,7 @@ async function printJson(out: Output, result: RangeResult, isKeysOnly: boolean):
 async function printRange(out: Output, result: RangeResult, isKeysOnly: boolean): Promise<void> {
   if (out.format === "table" && !isKeysOnly) {
     const rows = result.kvs.map((kv) => [
-      toLine(kv.key),
+      keyText(kv.key),
       String(kv.modRevision),
       String(kv.version),
       kv.lease === 0n ? "-" : hexId(kv.lease),
@@ -167,7 +155,7 @@ async function printRange(out: Output, result: RangeResult, isKeysOnly: boolean)
     await out.table(["KEY", "REV", "VERSION", "LEASE", "VALUE"], rows);
   } else {
     for (const kv of result.kvs) {
-      await out.line(isKeysOnly ? toLine(kv.key) : `${toLine(kv.key)}\t${toLine(kv.value)}`);
+      await out.line(isKeysOnly ? keyText(kv.key) : `${keyText(kv.key)}\t${toLine(kv.value)}`);
     }
   }
   const shown = result.more ? `${result.kvs.length} of ${result.count} keys` : countText(result.count, "key");

@@ -6,6 +6,7 @@ import {
   exitCode,
   keyArg,
   type Output,
+  quotedKey,
   toEventRecord,
   toLine,
   wholeNumberFlag,
@@ -34,7 +35,8 @@ If the store has been compacted, a message on stderr says from which revision on
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(History);
     const out = this.outputFor(flags);
-    if (args.key === "") throw new UsageError("the key is empty", "specify the key whose changes to list");
+    if (args.key.length === 0)
+      throw new UsageError("the key is empty", "specify the key whose changes to list");
     const { client } = await this.connect(flags);
     const printer = new ListPrinter(out, "changes");
     let count = 0;
@@ -73,10 +75,10 @@ function toRow(cells: readonly string[]): string {
   return cells.map((cell, column) => cell.padEnd(columnWidths[column] ?? 0)).join("  ");
 }
 
-function notFound(key: string, compactRevision: number | null): CommandError {
+function notFound(key: Buffer, compactRevision: number | null): CommandError {
   const reason =
     compactRevision === null
       ? "has never existed"
       : `did not exist at any revision from ${compactRevision} on; earlier revisions have been compacted`;
-  return new CommandError("NOT_FOUND", exitCode.notFound, `key ${JSON.stringify(key)} ${reason}`);
+  return new CommandError("NOT_FOUND", exitCode.notFound, `key ${quotedKey(key)} ${reason}`);
 }

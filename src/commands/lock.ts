@@ -1,16 +1,13 @@
-/** Implements `metastore lock`, which holds a lock while a command runs or until it is interrupted. */
-
-import { Args } from "@oclif/core";
-import { ExitWith, exitCode, toLine } from "../cli/index.ts";
+import { ExitWith, exitCode, keyArgument, keyText } from "../cli/index.ts";
 import {
   HolderCommand,
   holderFlags,
   holderHelp,
+  nameText,
   runWatchdog,
   splitCommand,
   watchdogArgument,
 } from "../cli/scripting/index.ts";
-import { UsageError } from "../lib/errors.ts";
 
 export default class Lock extends HolderCommand {
   static override summary = "Run a command while holding a lock.";
@@ -25,9 +22,8 @@ ${holderHelp}`;
     "<%= config.bin %> <%= command.id %> maintenance",
   ];
   static override args = {
-    name: Args.string({
+    name: keyArgument({
       required: true,
-      ignoreStdin: true,
       description: "Name of the lock. Its contenders are the keys under NAME/.",
     }),
   };
@@ -41,13 +37,13 @@ ${holderHelp}`;
     }
     const { own, command } = splitCommand(this.argv, Lock);
     const { args, flags } = await this.parse(Lock, own);
-    if (args.name === "") throw new UsageError("the name is empty", "specify the name of the lock");
+    const name = nameText(args.name);
     await this.hold(flags, {
-      title: `the lock ${JSON.stringify(args.name)}`,
+      title: `the lock ${JSON.stringify(name)}`,
       command,
-      acquire: (client, options) => client.lock(args.name, options),
+      acquire: (client, options) => client.lock(name, options),
       print: (out, { key, revision }) =>
-        out.isJson ? out.record({ key, fence: revision }) : out.line(toLine(Buffer.from(key))),
+        out.isJson ? out.record({ key, fence: revision }) : out.line(keyText(Buffer.from(key))),
     });
   }
 }

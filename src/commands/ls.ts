@@ -1,24 +1,54 @@
 /** Implements `metastore ls`, which lists one level of keys like a directory. */
 
-import { depthFlag, Hierarchy, prefixArg, separatorFlag, toEntryRecord } from "../cli/browse/index.ts";
-import { ConnectedCommand, toLine, wholeNumberFlag } from "../cli/index.ts";
+import { Flags } from "@oclif/core";
+import {
+  depthFlag,
+  Hierarchy,
+  type HierarchyEntry,
+  separatorFlag,
+  toEntryRecord,
+  treeLines,
+} from "../cli/browse/index.ts";
+import {
+  ConnectedCommand,
+  impliedPrefixFlag,
+  keyText,
+  pointFlags,
+  prefixArg,
+  resolveRevision,
+} from "../cli/index.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
-import { fromUtf8, toBytes } from "../lib/bytes.ts";
+import { fromBytes, toBytes } from "../lib/bytes.ts";
+
+/** The default limit of a tree, which is held in memory until it is complete. */
+const TREE_ENTRIES_MAX = 10_000;
 
 export default class Ls extends ConnectedCommand {
   static override summary = "List the keys and sub-prefixes under a prefix.";
   static override description =
-    "Keys that continue past the next separator are shown as one sub-prefix, which ends with the separator. The keys inside a sub-prefix are skipped, not read. All entries are from one revision.";
+    `Keys that continue past the next separator are shown as one sub-prefix, which ends with the separator. The keys inside a sub-prefix are skipped, not read. All entries are from one revision.
+
+Every command accepts a key as it is printed here. Control characters and the bytes of a binary key are printed as \\xNN. Any other backslash is part of the key. If it would be read as such an escape, it is printed as \\x5c.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> /config/",
+    "<%= config.bin %> <%= command.id %> /config/ --tree --at 10m",
     "<%= config.bin %> <%= command.id %> user: --separator : --depth 2",
   ];
   static override args = { prefix: prefixArg };
   static override flags = {
-    depth: depthFlag("Number of levels to show. Default: 1."),
+    prefix: impliedPrefixFlag,
+    depth: depthFlag("Number of levels to show. Default: 1, or all with --tree."),
     separator: separatorFlag,
-    rev: wholeNumberFlag("List the keys as they were at this revision.", "<revision>"),
+    tree: Flags.boolean({
+      description: 'Draw the entries as a tree. A key that ends with the separator is drawn as "".',
+    }),
+    limit: Flags.integer({
+      description: `Maximum number of entries. Default: no limit, or ${TREE_ENTRIES_MAX} with --tree.`,
+      helpValue: "<count>",
+      min: 1,
+    }),
+    ...pointFlags("List the keys as they were"),
   };
 
   protected override readsPastRevisions = true;
@@ -28,18 +58,29 @@ export default class Ls extends ConnectedCommand {
     const { args, flags } = await this.parse(Ls);
     const out = this.outputFor(flags);
     const levels = {
-      prefix: fromUtf8(args.prefix ?? ""),
+      prefix: fromBytes(args.prefix ?? Buffer.alloc(0)),
       separator: flags.separator,
-      depth: flags.depth ?? 1,
+      depth: flags.depth ?? (flags.tree ? Number.POSITIVE_INFINITY : 1),
     };
-    const hierarchy = new Hierarchy(await this.connect(flags), levels, flags.rev);
+    const connected = await this.connect(flags);
+    const hierarchy = new Hierarchy(connected, levels, await resolveRevision(connected.client, flags));
+    const limit = flags.limit ?? (flags.tree ? TREE_ENTRIES_MAX : undefined);
     const list = new ListPrinter(out, "entries");
+    const tree: HierarchyEntry[] | undefined = flags.tree && !out.isJson ? [] : undefined;
     let count = 0;
+    let more = false;
     for await (const entry of hierarchy.entries()) {
-      await list.add(toEntryRecord(entry), toLine(toBytes(entry.path)));
+      more = count === limit;
+      if (more) break;
+      if (tree === undefined) await list.add(toEntryRecord(entry), keyText(toBytes(entry.path)));
+      else tree.push(entry);
       count++;
     }
-    await list.end({ revision: hierarchy.revision });
+    if (tree !== undefined)
+      await out.line([keyText(toBytes(levels.prefix)) || ".", ...treeLines(tree, levels)].join("\n"));
+    await list.end({ ...(limit === undefined ? {} : { more }), revision: hierarchy.revision });
+    if (more && out.format !== "json")
+      out.notice(`Only the first ${limit} entries are shown. Use --depth, or raise --limit.`);
     out.remark(`${count} ${count === 1 ? "entry" : "entries"} · rev ${hierarchy.revision}`);
   }
 }

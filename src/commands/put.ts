@@ -1,5 +1,6 @@
 /** Implements `metastore put`, which stores a value under a key. */
 
+import { fstatSync } from "node:fs";
 import { Args, Flags } from "@oclif/core";
 import {
   CommandError,
@@ -9,9 +10,11 @@ import {
   hexId,
   isTooLarge,
   keyArg,
+  keyText,
   type Output,
   parseDuration,
   parseLeaseId,
+  quotedKey,
   readInput,
   shellWord,
   toJsonField,
@@ -40,7 +43,7 @@ To make the write conditional, use one of --if-absent, --if-rev and --if-value. 
     key: keyArg,
     value: Args.string({
       ignoreStdin: true,
-      description: "Value, as UTF-8 text. Use - to read it from stdin.",
+      description: "Value, as UTF-8 text. Use - to read it from stdin. After --, a - is the value itself.",
     }),
   };
   static override flags = {
@@ -80,8 +83,8 @@ To make the write conditional, use one of --if-absent, --if-rev and --if-value. 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Put);
     const out = this.outputFor(flags);
-    if (args.key === "") throw new UsageError("the key is empty", "specify a key of at least one byte");
-    const value = await readValue(args.value, flags.file, flags["ignore-value"]);
+    if (args.key.length === 0) throw new UsageError("the key is empty", "specify a key of at least one byte");
+    const value = await readValue(args.value, flags, this.argv);
     const ttl = flags.ttl === undefined ? undefined : toTtl(flags.ttl);
     const leaseFlag = flags.lease === undefined ? undefined : parseLeaseId(flags.lease);
     const connected = await this.connect(flags);
@@ -114,7 +117,7 @@ To make the write conditional, use one of --if-absent, --if-rev and --if-value. 
 
   async #putIf(
     { client, library }: Connected,
-    key: string,
+    key: Buffer,
     value: Buffer | string,
     options: { readonly lease: bigint; readonly previous: boolean },
     condition: Compare,
@@ -133,9 +136,9 @@ To make the write conditional, use one of --if-absent, --if-rev and --if-value. 
       "CONDITION_FAILED",
       exitCode.conditionFailed,
       current === undefined
-        ? `nothing was stored: key ${JSON.stringify(key)} does not exist`
-        : `nothing was stored: key ${JSON.stringify(key)} exists and was last modified at revision ${current.modRevision}`,
-      `metastore get ${shellWord(key)}`,
+        ? `nothing was stored: key ${quotedKey(key)} does not exist`
+        : `nothing was stored: key ${quotedKey(key)} exists and was last modified at revision ${current.modRevision}`,
+      `metastore get ${shellWord(keyText(key))}`,
     );
   }
 }
@@ -149,8 +152,11 @@ function withSize(error: MetaStoreError, value: Buffer | string): Error {
 
 async function readValue(
   text: string | undefined,
-  file: string | undefined,
-  ignoreValue: boolean,
+  {
+    file,
+    "ignore-value": ignoreValue,
+  }: { readonly file?: string | undefined; readonly "ignore-value": boolean },
+  argv: readonly string[],
 ): Promise<Buffer | string> {
   const given = [text !== undefined, file !== undefined, ignoreValue].filter(Boolean).length;
   if (given > 1)
@@ -165,7 +171,16 @@ async function readValue(
     );
   if (ignoreValue) return "";
   if (file !== undefined) return readInput(file);
-  return text === "-" ? readInput("-") : text!;
+  if (text !== "-") return text!;
+  const literal = argv.includes("--") ? argv.slice(argv.indexOf("--") + 1) : [];
+  if (literal.length === 0) return readInput("-");
+  // In "put -- KEY - < FILE", the two dashes may be meant only for the key.
+  const stdin = fstatSync(0);
+  if (literal.length === 1 || !(stdin.isFile() || stdin.isFIFO())) return text;
+  throw new UsageError(
+    'the value "-" after -- is ambiguous, because stdin is redirected',
+    'to store stdin, put "--file -" before --; to store a dash, redirect stdin from /dev/null',
+  );
 }
 
 function toTtl(text: string): number {
@@ -178,7 +193,7 @@ function toTtl(text: string): number {
 
 function conditionOf(
   { library }: Connected,
-  key: string,
+  key: Buffer,
   flags: {
     readonly "if-absent": boolean;
     readonly "if-rev"?: number | undefined;
@@ -193,7 +208,7 @@ function conditionOf(
 
 async function print(
   out: Output,
-  key: string,
+  key: Buffer,
   lease: bigint,
   result: PutResult,
   isPreviousWanted: boolean,
@@ -202,13 +217,13 @@ async function print(
   if (out.isJson) {
     await out.json({
       revision: header.revision,
-      ...toJsonField("key", Buffer.from(key)),
+      ...toJsonField("key", key),
       lease: hexId(lease),
       ...(isPreviousWanted ? { prev: previous === undefined ? null : toPutRecord(previous) } : {}),
     });
     return;
   }
   await out.line("OK");
-  if (previous !== undefined) await out.line(`${toLine(previous.key)}\t${toLine(previous.value)}`);
+  if (previous !== undefined) await out.line(`${keyText(previous.key)}\t${toLine(previous.value)}`);
   out.remark(`rev ${header.revision}${lease === 0n ? "" : ` · lease ${hexId(lease)}`}`);
 }

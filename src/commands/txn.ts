@@ -3,18 +3,25 @@
 import { extname } from "node:path";
 import { Args, Flags } from "@oclif/core";
 import {
+  type Connected,
   ConnectedCommand,
   ExitWith,
   exitCode,
   type JsonRecord,
+  keyText,
   type Output,
+  parseKey,
+  parseTime,
   readInput,
+  resolveRevision,
   toLine,
   toPutRecord,
   withProgramName,
 } from "../cli/index.ts";
-import { parseCompare, parseOperation, parseTxnText } from "../cli/input/txn-text.ts";
-import type { OperationResult, TxnRequest, TxnResult } from "../client/index.ts";
+import { parseCompare, parseOperation, parseTxnText, type RevisionAt } from "../cli/input/txn-text.ts";
+import { canPrompt, optionalYesFlag } from "../cli/terminal/confirm.ts";
+import { confirmRangeDeletion } from "../cli/terminal/confirm-deletion.ts";
+import type { KeyTarget, OperationResult, TxnRequest, TxnResult } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { parseJson } from "../lib/json.ts";
 
@@ -46,9 +53,9 @@ In YAML or JSON, each item is either a line of the text format or a mapping.
 
 Conditions compare version, create, mod, value or lease with = != < >. The operations are put, get and del. In a mapping, del is spelled delete, and txn nests a transaction. The mappings are those of POST /v1/txn, so arbitrary bytes go in keyB64, valueB64 and rangeEndB64.
 
-In the text format, "del A B" deletes the range from A up to B, as in etcdctl. In YAML or JSON, such a line requires --range.
+Keys are written as ls prints them. "del A B --range" deletes the range from A up to B. Without --range, the line is rejected, because it is a range for etcdctl and two keys for the del command.
 
-A delete of all keys, such as an empty key with --prefix, requires --yes, or "all: true" in its mapping.
+On a terminal, deleting a range of several keys asks first. In a script, a delete of all keys, such as an empty key with --prefix, requires --yes, or "all: true" in its mapping.
 
 Exits with code 6 if the conditions fail and there are no else operations. If the else operations run, the exit code is 0.`;
   static override examples = [
@@ -66,7 +73,7 @@ Exits with code 6 if the conditions fail and there are no else operations. If th
       options: ["text", "yaml", "json"] as const,
       description: "Format of the transaction. Default: detected automatically.",
     })(),
-    yes: Flags.boolean({ char: "y", description: "Confirm deleting all keys in the store." }),
+    yes: optionalYesFlag,
   };
 
   protected override async execute(): Promise<void> {
@@ -78,14 +85,38 @@ Exits with code 6 if the conditions fail and there are no else operations. If th
     }
     const source = readTxnText(await readInput(path));
     const format = flags.format ?? formatsByExtension.get(extname(path).toLowerCase());
-    const request = await parseTxn(source, format, flags.yes);
-    const { client } = await this.connect(flags);
+    const isConfirmed = flags.yes || canPrompt();
+    // The input is validated before the command connects. If it has times, it is parsed again with their revisions.
+    const times = new Map<string, Date>();
+    let request = await parseTxn(source, format, isConfirmed, {
+      revisionAt: (text) => {
+        times.set(text, parseTime(text, "--at"));
+        return 0;
+      },
+      onKey: (text) => this.noticeEscapes(text, flags),
+    });
+    const connected = await this.connect(flags);
+    const { client } = connected;
+    const revisions = new Map<string, number | undefined>();
+    for (const [text, at] of times) revisions.set(text, await resolveRevision(client, { at }));
+    if (times.size > 0)
+      request = await parseTxn(source, format, isConfirmed, { revisionAt: (text) => revisions.get(text)! });
+    await confirmRangeDeletion(connected, deletedRanges(connected, request), flags.yes);
     const result = await client.kv.commit(request);
     if (out.isJson) await out.json(toRecord(result));
     else await print(out, result);
     out.remark(`rev ${result.header.revision}`);
     if (!result.succeeded && request.failure.length === 0) throw new ExitWith(exitCode.conditionFailed);
   }
+}
+
+/** Returns the ranges that a transaction deletes in any of its branches. */
+function deletedRanges(connected: Connected, { success, failure }: TxnRequest): KeyTarget[] {
+  return [...success, ...failure].flatMap((operation) => {
+    if (operation?.case === "txn") return deletedRanges(connected, operation.request);
+    if (operation?.case !== "deleteRange" || operation.request.rangeEnd === "") return [];
+    return [new connected.library.KeyRange(operation.request.key, operation.request.rangeEnd)];
+  });
 }
 
 function toRecord(result: TxnResult): JsonRecord {
@@ -125,17 +156,17 @@ async function print(out: Output, result: TxnResult): Promise<void> {
     await out.line("");
     switch (response.kind) {
       case "range":
-        for (const kv of response.kvs) await out.line(`${toLine(kv.key)}\t${toLine(kv.value)}`);
+        for (const kv of response.kvs) await out.line(`${keyText(kv.key)}\t${toLine(kv.value)}`);
         break;
       case "put":
         await out.line("OK");
         if (response.previous) {
-          await out.line(`${toLine(response.previous.key)}\t${toLine(response.previous.value)}`);
+          await out.line(`${keyText(response.previous.key)}\t${toLine(response.previous.value)}`);
         }
         break;
       case "delete":
         await out.line(String(response.deleted));
-        for (const kv of response.previous) await out.line(`${toLine(kv.key)}\t${toLine(kv.value)}`);
+        for (const kv of response.previous) await out.line(`${keyText(kv.key)}\t${toLine(kv.value)}`);
         break;
       case "txn":
         await print(out, response);
@@ -157,7 +188,7 @@ export function readTxnText(bytes: Uint8Array): string {
   } catch {
     throw new UsageError(
       "the transaction is not UTF-8 text",
-      "use a client library for binary keys and values",
+      "write the bytes of a binary key as \\xNN, and put a binary value in valueB64",
     );
   }
 }
@@ -172,17 +203,22 @@ export async function parseTxn(
   source: string,
   format = detectFormat(source),
   isConfirmed = false,
+  { revisionAt, onKey }: { readonly revisionAt?: RevisionAt; readonly onKey?: (text: string) => void } = {},
 ): Promise<TxnRequest> {
   const { toTxnRequest } = await import("../codec/json/txn-document.ts");
   const parse = { text: parseTxnText, json: parseJsonDocument, yaml: parseYaml }[format];
-  return toTxnRequest(await parse(source), {
+  return toTxnRequest(await parse(source, revisionAt), {
     subject: "transaction",
     formatHint: documentHint,
     confirmationHint: "add --yes to confirm",
     isConfirmed,
     acceptsNullIf: true,
     rejectsOpenEnd: true,
-    parseLine: (line, list) => (list === "if" ? parseCompare(line) : parseOperation(line, true)),
+    parseLine: (line, list) => (list === "if" ? parseCompare(line) : parseOperation(line, revisionAt)),
+    parseKey: (text) => {
+      onKey?.(text);
+      return parseKey(text);
+    },
   });
 }
 

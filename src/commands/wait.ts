@@ -3,7 +3,7 @@
 import { Flags } from "@oclif/core";
 import type { Connected } from "../cli/base-command.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
-import { ConnectedCommand, keyArg, parseDuration, toPutRecord } from "../cli/index.ts";
+import { ConnectedCommand, keyArg, parseDuration, quotedKey, toPutRecord } from "../cli/index.ts";
 import type { Output } from "../cli/output/output.ts";
 import type { KeyValue, MetaStoreError } from "../client/index.ts";
 import { TIMER_MS_MAX } from "../lib/clock.ts";
@@ -39,7 +39,7 @@ Prints nothing by default. With -o json, prints the revision at which the condit
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Wait);
     const out = this.outputFor(flags);
-    if (args.key === "") throw new UsageError("the key is empty", "specify the key to wait for");
+    if (args.key.length === 0) throw new UsageError("the key is empty", "specify the key to wait for");
     const timeoutMs = flags.timeout === undefined ? undefined : parseDuration(flags.timeout);
     if (timeoutMs === 0)
       throw new UsageError("--timeout must be greater than zero", "omit --timeout to wait without a limit");
@@ -55,7 +55,7 @@ Prints nothing by default. With -o json, prints the revision at which the condit
  * What `metastore wait` waits for. If neither `value` nor `isAbsent` is set, it waits for the key to exist.
  */
 interface KeyCondition {
-  readonly key: string;
+  readonly key: Buffer;
   readonly value: string | undefined;
   readonly isAbsent: boolean;
 }
@@ -118,5 +118,5 @@ async function waitForKey(
 
 function describe({ key, value, isAbsent }: KeyCondition): string {
   const state = value === undefined ? "exist" : `have the value ${JSON.stringify(value)}`;
-  return `the key ${JSON.stringify(key)} to ${isAbsent ? "be absent" : state}`;
+  return `the key ${quotedKey(key)} to ${isAbsent ? "be absent" : state}`;
 }

@@ -1,7 +1,8 @@
 /** Implements `metastore watch`, which prints changes to a key or a range of keys, and can run a command for them. */
 
-import { Args, Flags, type Interfaces } from "@oclif/core";
+import { Flags, type Interfaces } from "@oclif/core";
 import { childEnvironment } from "../cli/contexts/forwarding.ts";
+import { explainCompacted, revisionSince } from "../cli/history/points.ts";
 import {
   CommandError,
   type Connected,
@@ -9,6 +10,9 @@ import {
   exitCode,
   formatDuration,
   keyArg,
+  keyArgument,
+  keyText,
+  pointFlags,
   targetFlags,
   toTarget,
   wholeNumberFlag,
@@ -46,21 +50,20 @@ A failed run is reported, and the watch continues. With --once or --until-rev, t
   ];
   static override args = {
     key: keyArg,
-    rangeEnd: Args.string({
-      ignoreStdin: true,
+    rangeEnd: keyArgument({
       description: "Watch the keys from KEY up to, but not including, this key.",
     }),
   };
   static override flags = {
     ...targetFlags,
-    rev: wholeNumberFlag("Start with the changes at this revision.", "<revision>"),
+    ...pointFlags("Start with the changes"),
     prev: Flags.boolean({
       description: "Also print the previous value with each change.",
       aliases: ["prev-kv"],
     }),
     initial: Flags.boolean({
       description: "Print the current keys first, then the changes that follow.",
-      exclusive: ["rev"],
+      exclusive: ["rev", "at"],
     }),
     events: Flags.string({
       description: 'Print only these event types: "put", "delete" or "put,delete".',
@@ -105,7 +108,9 @@ A failed run is reported, and the watch continues. With --once or --until-rev, t
     await this.exitWhenPipeCloses();
     const target = toTarget(connected.library, args.key, args.rangeEnd, flags);
     const printer = new WatchPrinter(out, flags.control, async (change) => this.#runner?.add(change));
-    const startRevision = flags.initial ? await printInitial(connected, target, printer, only) : flags.rev;
+    const startRevision = flags.initial
+      ? await printInitial(connected, target, printer, only)
+      : await firstRevisionOf(connected, target, flags);
     const untilRevision = flags["until-rev"];
     if (isBeyond(startRevision, untilRevision)) return;
     const watcher = connected.client.watch(target, {
@@ -122,6 +127,12 @@ A failed run is reported, and the watch continues. With --once or --until-rev, t
       ? printEvents(printer, watcher, flags.once)
       : printUntil(printer, watcher, untilRevision, flags.once));
   }
+}
+
+/** Returns the revision of the first change to print. The revision of a time was committed before that time. */
+async function firstRevisionOf({ client }: Connected, target: KeyTarget, { rev, at }: WatchFlags) {
+  if (at === undefined) return rev;
+  return 1 + (await revisionSince(client, target, at).catch((error) => explainCompacted(client, error)));
 }
 
 /** Returns whether the start revision is past --until-rev, so that there is nothing to print. */
@@ -256,7 +267,7 @@ class WatchPrinter {
   /** Prints a key-value pair that existed when the watch started. */
   async initial(kv: KeyValue): Promise<void> {
     if (this.#out.isJson) await this.#out.record(toPutRecord(kv));
-    else await this.#out.line(`PUT\t${toLine(kv.key)}\t${toLine(kv.value)}`);
+    else await this.#out.line(`PUT\t${keyText(kv.key)}\t${toLine(kv.value)}`);
     await this.#onPrinted?.({ type: "put", kv });
   }
 
@@ -269,7 +280,7 @@ class WatchPrinter {
   async #eventLine(event: WatchEvent): Promise<void> {
     const value = event.type === "put" ? `\t${toLine(event.kv.value)}` : "";
     const previous = event.previous === undefined ? "" : `\tprev ${toLine(event.previous.value)}`;
-    await this.#out.line(`${event.type.toUpperCase()}\t${toLine(event.kv.key)}${value}${previous}`);
+    await this.#out.line(`${event.type.toUpperCase()}\t${keyText(event.kv.key)}${value}${previous}`);
   }
 
   /**

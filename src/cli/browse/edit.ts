@@ -12,7 +12,7 @@ import type { Connected } from "../base-command.ts";
 import { callReport } from "../errors/error-report.ts";
 import { CommandError, type ExitCode, exitCode, exitSignals } from "../errors/exit-codes.ts";
 import { ExplainedError } from "../errors/explained-error.ts";
-import { shellWord } from "../output/escape.ts";
+import { keyText, quotedKey, shellWord } from "../output/escape.ts";
 
 export interface EditOptions {
   /** The shell command that starts the user's editor. `edit` appends the name of the file to open. */
@@ -30,21 +30,21 @@ export interface EditOptions {
  */
 export async function editKey(
   connected: Connected,
-  key: string,
+  key: Buffer,
   options: EditOptions,
 ): Promise<number | undefined> {
   const current = await connected.client.get(key);
   const original = current?.value ?? Buffer.alloc(0);
   if (!isUtf8(original) || original.includes(0)) {
     throw new UsageError(
-      `the value of ${JSON.stringify(key)} is binary, and a text editor could corrupt it`,
-      `metastore get ${shellWord(key)} --raw > FILE, change the file, and store it with put --file`,
+      `the value of ${quotedKey(key)} is binary, and a text editor could corrupt it`,
+      `metastore get ${shellWord(keyText(key))} --raw > FILE, change the file, and store it with put --file`,
     );
   }
   // Only the owner can enter this directory, which also protects the editor's swap and backup files.
   const folder = await mkdtemp(join(tmpdir(), "metastore-edit-"));
   // The file is named after the key, so that the editor can choose its syntax from the extension.
-  const file = join(folder, /\w[\w.-]{0,99}$/.exec(key)?.[0] ?? "value");
+  const file = join(folder, /\w[\w.-]{0,99}$/.exec(key.toString("latin1"))?.[0] ?? "value");
   await writeFile(file, original, { mode: 0o600 });
   const signals = new EditSignals();
   try {
@@ -56,6 +56,11 @@ export async function editKey(
       const message = `nothing was stored: ${failure}${isChanged ? `; ${keptText(file)}` : ""}`;
       const hint = isChanged ? storeCommand(key, file, current) : "set VISUAL or EDITOR to your editor";
       throw new CommandError("EDITOR", signals.exitCode ?? exitCode.runtime, message, hint);
+    }
+    if (isChanged && /^\r?\n?$/.test(edited.toString("latin1"))) {
+      await rm(folder, { recursive: true, force: true });
+      const hint = `to store an empty value, run: metastore put ${shellWord(keyText(key))} ''`;
+      throw new CommandError("CANCELLED", exitCode.runtime, "nothing was stored: the file is empty", hint);
     }
     const revision = isChanged ? await save(connected, { key, current, edited, file }, signals) : undefined;
     // A failure to clean up must not turn a successful write into an error.
@@ -78,7 +83,7 @@ async function readEdited(file: string, keepsNewline: boolean): Promise<Buffer> 
 }
 
 interface Edit {
-  readonly key: string;
+  readonly key: Buffer;
   /** The key as it was when the editor opened. */
   readonly current: KeyValue | undefined;
   readonly edited: Buffer;
@@ -115,7 +120,7 @@ async function save({ client, library }: Connected, edit: Edit, signals: EditSig
   throw new CommandError(
     "CONDITION_FAILED",
     exitCode.conditionFailed,
-    `nothing was stored: key ${JSON.stringify(key)} was ${change} while you were editing; ${keptText(file)}`,
+    `nothing was stored: key ${quotedKey(key)} was ${change} while you were editing; ${keptText(file)}`,
     `${merge}: ${storeCommand(key, file, latest)}`,
   );
 }
@@ -129,10 +134,10 @@ function keptText(file: string): string {
  * failed. That put succeeds only if the key still has the revision of `expected`, or is absent if that is
  * undefined.
  */
-function storeCommand(key: string, file: string, expected: KeyValue | undefined): string {
+function storeCommand(key: Buffer, file: string, expected: KeyValue | undefined): string {
   const condition =
     expected === undefined ? "--if-absent" : `--if-rev ${expected.modRevision} --ignore-lease`;
-  return `metastore put ${shellWord(key)} --file ${shellWord(file)} ${condition}`;
+  return `metastore put ${shellWord(keyText(key))} --file ${shellWord(file)} ${condition}`;
 }
 
 /**

@@ -1,12 +1,7 @@
-/** The argument and flags that `ls`, `tree` and `du` share. */
+/** The flags that `ls`, `du` and `browse` share. */
 
-import { Args, Flags } from "@oclif/core";
+import { Flags } from "@oclif/core";
 import { UsageError } from "../../lib/errors.ts";
-
-export const prefixArg = Args.string({
-  ignoreStdin: true,
-  description: "Start of the keys, usually ending with the separator. Default: all keys.",
-});
 
 export const separatorFlag = Flags.string({
   description: "ASCII character that separates the levels of a key.",

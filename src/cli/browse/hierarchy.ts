@@ -7,7 +7,7 @@ import { toJsonField } from "../output/escape.ts";
 import type { JsonRecord } from "../output/json-records.ts";
 
 /**
- * Number of keys that `ls` and `tree` request in their first page, and the minimum for later pages. It is
+ * Number of keys that `ls` requests in its first page, and the minimum for later pages. It is
  * small because a page may consist of nested keys that are not shown.
  */
 const PAGE_KEYS_MIN = 32;

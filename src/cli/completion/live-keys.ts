@@ -1,8 +1,9 @@
 /** Lists the keys that continue a partly typed key, one path segment at a time. */
 
-import { isUtf8 } from "node:buffer";
 import { between, fromKey, type MetaStoreClient } from "../../client/index.ts";
 import { type ByteString, prefixEnd } from "../../lib/bytes.ts";
+import { parseKey } from "../input/keys.ts";
+import { keyText } from "../output/escape.ts";
 import type { Candidate } from "./expectation.ts";
 
 const CANDIDATES_MAX = 500;
@@ -10,15 +11,17 @@ const PAGE_KEYS = 100;
 const SLASH = 0x2f;
 
 /**
- * Returns the keys that start with `typed`, each cut off after the next slash. Segments that are not valid
- * UTF-8 are omitted. The keys below a segment are skipped, so a large subtree costs one request. The list
+ * Returns the keys that start with `typed`, each cut off after the next slash. They are written as `ls`
+ * prints them. The keys below a segment are skipped, so a large subtree costs one request. The list
  * is cut short soon after it reaches `CANDIDATES_MAX` entries.
  */
 export async function keyCandidates(
   client: Pick<MetaStoreClient, "kv">,
   typed: string,
 ): Promise<Candidate[]> {
-  const typedBytes = Buffer.from(typed);
+  // The cursor may be in the middle of an escape. The caller drops the candidates that do not continue it.
+  const stem = typed.replace(/\\(x[\da-f]?)?$/, "");
+  const typedBytes = parseKey(stem);
   const end = after(typedBytes);
   const segments: Buffer[] = [];
   for (let start: Buffer | undefined = typedBytes; start !== undefined; ) {
@@ -35,12 +38,10 @@ export async function keyCandidates(
     start = more ? nextStart(segments, typedBytes.length) : undefined;
     if (start !== undefined && end !== undefined && start.compare(end) >= 0) break;
   }
-  return segments
-    .filter((segment) => isUtf8(segment))
-    .map((segment) => ({
-      value: segment.toString("utf8"),
-      isPartial: segment.at(-1) === SLASH,
-    }));
+  return segments.map((segment) => ({
+    value: stem + keyText(segment.subarray(typedBytes.length)),
+    isPartial: segment.at(-1) === SLASH,
+  }));
 }
 
 /**

@@ -4,15 +4,14 @@ import type { Config } from "@oclif/core";
 import { UsageError } from "../../lib/errors.ts";
 import { suggest } from "../errors/suggestion.ts";
 
-const listHint =
-  'metastore get "" --prefix --keys lists all keys; metastore get DIR/ --prefix lists the keys under a prefix';
+const listHint = "metastore ls PREFIX";
 
 /**
  * Hints for commands that users know from etcdctl or other tools, but that have another name here or do not
  * exist.
  */
 const commandHints = new Map([
-  ["ls", listHint],
+  ["tree", "metastore ls PREFIX --tree"],
   ["list", listHint],
   ["keys", listHint],
   ["kv", 'get, put, del and txn are top-level commands, for example "metastore get KEY"'],

@@ -76,7 +76,7 @@ export class MetaStoreHelp extends Help {
 /** The sections of the top-level help. Maps each heading to the names of the commands listed under it, in order. */
 export const commandGroups: Readonly<Record<string, readonly string[]>> = {
   "READ AND WRITE KEYS": ["get", "put", "del", "edit", "txn", "batch"],
-  "BROWSE AND COPY": ["browse", "ls", "tree", "du", "export", "import", "mirror"],
+  "BROWSE AND COPY": ["browse", "ls", "du", "export", "import", "mirror"],
   "REVIEW AND UNDO CHANGES": ["history", "diff", "rollback"],
   "WATCH AND COORDINATE": ["watch", "wait", "lock", "elect", "lease"],
   "RUN SERVERS": ["serve", "playground", "gateway", "grpc-proxy"],

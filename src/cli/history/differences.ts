@@ -2,7 +2,7 @@
 
 import type { Difference, KeyValue } from "../../client/index.ts";
 import { hexId } from "../../lib/text/format.ts";
-import { escapeControls, toJsonField, toLine } from "../output/escape.ts";
+import { escapeControls, keyText, toJsonField } from "../output/escape.ts";
 import { type JsonRecord, toPutRecord } from "../output/json-records.ts";
 import { unifiedDiff } from "../terminal/unified-diff.ts";
 
@@ -28,5 +28,5 @@ export function diffText(
   const text = unifiedDiff({ key, before: before?.value, after: after?.value, ...labels }, { isColored });
   if (!before || !after || before.lease === after.lease) return text;
   const [oldLease, newLease] = [before, after].map(({ lease }) => (lease === 0n ? "none" : hexId(lease)));
-  return `${text}Leases of ${escapeControls(toLine(key))} differ (${oldLease} -> ${newLease})\n`;
+  return `${text}Leases of ${escapeControls(keyText(key))} differ (${oldLease} -> ${newLease})\n`;
 }

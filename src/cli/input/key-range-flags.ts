@@ -1,6 +1,6 @@
 /** Arguments and flags that select keys, key ranges and revisions. */
 
-import { Args, Flags } from "@oclif/core";
+import { Flags } from "@oclif/core";
 import type { KeyTarget } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 
@@ -18,24 +18,14 @@ export const targetFlags = {
 };
 
 /**
- * The KEY argument of CLI commands. By default the oclif framework reads a missing argument from stdin,
- * waiting 10 ms and trimming the input. `ignoreStdin` turns that off.
- */
-export const keyArg = Args.string({
-  required: true,
-  ignoreStdin: true,
-  description: "Key, as UTF-8 text. Put -- before a key that starts with a dash.",
-});
-
-/**
  * Returns the key or range that the arguments and flags select.
  * @throws UsageError if the range is specified in more than one way, or if the key is empty without
  *   `--prefix` or `--from-key`.
  */
 export function toTarget(
   helpers: RangeHelpers,
-  key: string,
-  rangeEnd: string | undefined,
+  key: Buffer,
+  rangeEnd: Buffer | undefined,
   flags: TargetFlags,
 ): KeyTarget {
   if ([rangeEnd !== undefined, flags.prefix, flags["from-key"]].filter(Boolean).length > 1)
@@ -45,9 +35,9 @@ export function toTarget(
     );
   if (flags.prefix) return helpers.prefix(key);
   if (flags["from-key"]) return helpers.fromKey(key);
-  if (key === "") throw new UsageError("the key is empty", 'to select all keys, use "" --prefix');
+  if (key.length === 0) throw new UsageError("the key is empty", 'to select all keys, use "" --prefix');
   // An empty RANGE_END selects a single key, as in etcdctl.
-  return rangeEnd ? helpers.between(key, rangeEnd) : key;
+  return rangeEnd?.length ? helpers.between(key, rangeEnd) : key;
 }
 
 /**

@@ -15,6 +15,12 @@ export function parseKey(text: string): Buffer {
   return Buffer.concat(parts.map((part, index) => Buffer.from(part, index % 2 === 0 ? "utf8" : "hex")));
 }
 
+/** Returns the message that tells the user that a key was not taken literally, or undefined if it was. */
+export function escapeNotice(text: string): string | undefined {
+  const [found] = keyEscape.exec(text) ?? [];
+  return found && `Reading ${found} in ${text} as one byte. For a literal backslash, write \\x5c.`;
+}
+
 /** The `parse` function of every key argument and key flag. */
 export const parseKeyInput = async (text: string): Promise<Buffer> => parseKey(text);
 
@@ -23,6 +29,12 @@ export const parseKeyInput = async (text: string): Promise<Buffer> => parseKey(t
  * 10 ms and trimming the input. `ignoreStdin` turns that off.
  */
 export const keyArgument = Args.custom<Buffer>({ ignoreStdin: true, parse: parseKeyInput });
+
+/** The KEY argument. */
+export const keyArg = keyArgument({
+  required: true,
+  description: "Key, as ls prints it. Put -- before a key that starts with a dash.",
+});
 
 /** Defines a flag whose value is a key. */
 export const keyFlag = Flags.custom<Buffer>({ helpValue: "<key>", parse: parseKeyInput });

@@ -20,6 +20,11 @@ export function linesOfStdin(): AsyncIterable<string> {
   return linesOf(reserveStdin("commands"));
 }
 
+/** Returns whether `batch` reads its commands from stdin, so that a prompt could not read its answer. */
+export function isStdinCommands(): boolean {
+  return use === "commands";
+}
+
 /**
  * Returns stdin if this module has reserved it for command input, and undefined otherwise. Use this instead
  * of `process.stdin` where stdin must not be opened as a side effect.

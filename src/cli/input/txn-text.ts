@@ -5,14 +5,18 @@
 
 import { isUtf8 } from "node:buffer";
 import { UsageError } from "../../lib/errors.ts";
+import { keyEscape } from "../output/escape.ts";
 import { parseBooleanFlag } from "./boolean-flags.ts";
+
+/** Returns the revision for the value of an `--at` flag. */
+export type RevisionAt = (time: string) => number;
 
 /**
  * Parses a transaction in etcdctl's text format: the comparisons, the success operations and the failure
  * operations, in three blocks separated by empty lines. Missing blocks are empty.
  * @throws UsageError with the number of the invalid line.
  */
-export function parseTxnText(text: string): object {
+export function parseTxnText(text: string, revisionAt?: RevisionAt): object {
   const blocks: { line: string; number: number }[][] = [[]];
   text.split(/\r?\n/).forEach((line, index) => {
     if (/^[ \t]*$/.test(line)) blocks.push([]);
@@ -29,7 +33,7 @@ export function parseTxnText(text: string): object {
   }
   const [compare = [], success = [], failure = []] = blocks.map((block, index) =>
     block.map(({ line, number }) =>
-      withLineNumber(number, () => (index === 0 ? parseCompare(line) : parseOperation(line))),
+      withLineNumber(number, () => (index === 0 ? parseCompare(line) : parseOperation(line, revisionAt))),
     ),
   );
   // biome-ignore lint/suspicious/noThenProperty: the format has this field, and its value is never a function.
@@ -82,12 +86,12 @@ export function parseCompare(line: string): object {
       `backquotes are not supported: ${line}`,
       "put keys and values in single or double quotes",
     );
-  const [key, ...moreKeys] = splitWords(match[2]!, unquotedWord);
-  const [operand, ...moreOperands] = splitWords(match[4]!, unquotedWord);
+  const [key, ...moreKeys] = splitMarked(match[2]!, unquotedWord);
+  const [operand, ...moreOperands] = splitMarked(match[4]!, unquotedWord);
   if (key === undefined || operand === undefined || moreKeys.length > 0 || moreOperands.length > 0) {
     throw new UsageError(`not a comparison: ${line}`, "quote keys and values that contain spaces");
   }
-  return { key, op: match[3], [target]: operand };
+  return { key: asKey(key), op: match[3], [target]: asText(operand) };
 }
 
 /**
@@ -98,7 +102,9 @@ const operationFlags = {
   get: {
     prefix: "switch",
     "from-key": "switch",
+    range: "switch",
     rev: "value",
+    at: "value",
     limit: "value",
     "keys-only": "switch",
     keys: "switch",
@@ -112,17 +118,24 @@ const operationFlags = {
     "ignore-value": "switch",
     "ignore-lease": "switch",
   },
-  del: { prefix: "switch", "from-key": "switch", "prev-kv": "switch", prev: "switch", range: "switch" },
+  del: {
+    prefix: "switch",
+    "from-key": "switch",
+    "prev-kv": "switch",
+    prev: "switch",
+    range: "switch",
+    "range-end": "value",
+  },
 } as const;
 type OperationName = keyof typeof operationFlags;
 
 /**
- * Parses one operation, such as `put key "a value" --lease 1f`, `get key --prefix` or `del a c`.
- * @param requiresRangeFlag - Rejects `del a c` without `--range`. The same words are two keys for `metastore del`.
+ * Parses one operation, such as `put key "a value" --lease 1f`, `get key --prefix` or `del a c --range`.
+ * Rejects `del a c`, which is a range for etcdctl but two keys for `metastore del`.
  * @throws UsageError if the line is not a valid operation.
  */
-export function parseOperation(line: string, requiresRangeFlag = false): object {
-  const [name, ...words] = splitWords(line, unquotedWord);
+export function parseOperation(line: string, revisionAt?: RevisionAt): object {
+  const [name, ...words] = splitMarked(line, unquotedWord);
   if (name === undefined || !Object.hasOwn(operationFlags, name)) {
     throw new UsageError(`not an operation: ${line}`, 'start the line with "get", "put" or "del"');
   }
@@ -136,8 +149,8 @@ export function parseOperation(line: string, requiresRangeFlag = false): object 
     if (second === undefined && !has("ignore-value"))
       throw new UsageError(`missing value: ${line}`, "put KEY VALUE");
     const put = {
-      key,
-      value: second ?? "",
+      key: asKey(key),
+      value: asText(second ?? ""),
       lease: flags.get("lease"),
       previous: has("prev", "prev-kv"),
       ignoreValue: has("ignore-value"),
@@ -145,17 +158,28 @@ export function parseOperation(line: string, requiresRangeFlag = false): object 
     };
     return { put };
   }
-  if (name === "del" && second && requiresRangeFlag && !has("range")) {
+  if (name === "del" && second && !has("range")) {
     throw new UsageError(
       `this would delete the range between the two keys: ${line}`,
       "to delete two keys, write one del for each; to delete the range, add --range",
     );
   }
-  const range = { key, rangeEnd: second, prefix: has("prefix"), fromKey: has("from-key") };
+  if (has("range") ? second === undefined || has("range-end") : second !== undefined && has("range-end"))
+    throw new UsageError(`the range needs exactly one end: ${line}`, `${name} FIRST END --range`);
+  const end = second ?? flags.get("range-end");
+  const range = {
+    key: asKey(key),
+    rangeEnd: end && asKey(end),
+    prefix: has("prefix"),
+    fromKey: has("from-key"),
+  };
   if (name === "del") return { delete: { ...range, previous: has("prev", "prev-kv") } };
+  const at = flags.get("at");
+  if (at !== undefined && has("rev"))
+    throw new UsageError(`--at and --rev cannot be used together: ${line}`, "remove one of them");
   const get = {
     ...range,
-    revision: flags.get("rev"),
+    revision: at === undefined ? flags.get("rev") : revisionAt?.(at),
     limit: flags.get("limit"),
     keysOnly: has("keys", "keys-only"),
     countOnly: has("count", "count-only"),
@@ -240,11 +264,53 @@ const unquotedWord = /[^ \t\n"'][^ \t\n]*/y;
 /**
  * Splits a line into words at unquoted spaces, tabs and newlines. Double quotes support the escapes \n, \t, \r, \0,
  * \\, \", \x1b, \033 and \u00e9. Text in single quotes is literal.
+ * @throws UsageError for an unterminated quote or an unknown escape, and for a backslash in double quotes that a
+ *   key argument would decode a second time.
+ */
+export function splitWords(line: string): string[] {
+  const words = splitMarked(line);
+  if (words.some((word) => keyEscape.test(word.replaceAll("\\", "").replaceAll(mark(0x5c), "\\"))))
+    throw new UsageError(`ambiguous backslash in double quotes: ${line}`, "put the word in single quotes");
+  return words.map(asText);
+}
+
+/**
+ * Represents a backslash or a byte outside UTF-8 that an escape in double quotes stands for. Keys and values treat
+ * these differently. The mark is a lone surrogate, which valid input does not contain.
+ */
+const mark = (byte: number): string => String.fromCharCode(0xdc00 + byte);
+const marks = /[\udc00-\udcff]/gu;
+const markEscape = (marked: string): string => `\\x${(marked.charCodeAt(0) - 0xdc00).toString(16)}`;
+
+/** Converts a word to the notation of a key argument. */
+function asKey(word: string): string {
+  // Only a backslash that would start an escape needs one.
+  return word.replace(marks, (marked, at: number) =>
+    marked === mark(0x5c) && !keyEscape.test(`\\${word.slice(at + 1, at + 4)}`) ? "\\" : markEscape(marked),
+  );
+}
+
+function asText(word: string): string {
+  return word.replace(marks, (marked) => {
+    if (marked === mark(0x5c)) return "\\";
+    throw new UsageError(
+      `${markEscape(marked)} in double quotes is not part of a UTF-8 character`,
+      "put a binary key in single quotes, and a binary value in valueB64 or in a file",
+    );
+  });
+}
+
+/**
+ * Splits a line like {@link splitWords}, but leaves {@link mark}s in the words.
  * @param literalWord - Matches the words whose inner quotes are kept. By default all quotes are removed, as
  *   in a shell.
- * @throws UsageError for an unterminated quote or an unknown escape.
  */
-export function splitWords(line: string, literalWord?: RegExp): string[] {
+function splitMarked(line: string, literalWord?: RegExp): string[] {
+  if (!line.isWellFormed())
+    throw new UsageError(
+      `the line is not valid Unicode: ${line}`,
+      "write the bytes of a binary key as \\xNN",
+    );
   const words: string[] = [];
   let word: string | undefined;
   let quote: string | undefined;
@@ -259,7 +325,7 @@ export function splitWords(line: string, literalWord?: RegExp): string[] {
       if (character === quote) quote = undefined;
       else if (character === "\\" && quote === '"') {
         const found = escapeAt(line, index + 1);
-        word += found.text;
+        word += found.text === "\\" ? mark(0x5c) : found.text;
         index += found.length;
       } else word += character;
     } else if (character === '"' || character === "'") {
@@ -294,8 +360,8 @@ function wordAt(line: string, index: number, literalWord: RegExp): string | unde
  */
 const numberedEscape = /^(?:x[0-7][\da-fA-F]|[01][0-7]{2}|u(?![dD][89a-fA-F])[\da-fA-F]{4})/;
 /**
- * Matches a run of \xNN escapes for bytes of 0x80 and above. The parser accepts such a run only if the bytes
- * are valid UTF-8, such as \xc2\x85.
+ * Matches a run of \xNN escapes for bytes of 0x80 and above. Except in a key, the bytes must be valid UTF-8,
+ * such as \xc2\x85.
  */
 const highBytes = /^x[89a-fA-F][\da-fA-F](?:\\x[89a-fA-F][\da-fA-F])*/;
 
@@ -313,8 +379,12 @@ function escapeAt(line: string, index: number): { readonly text: string; readonl
   }
   const run = highBytes.exec(line.slice(index))?.[0] ?? "";
   const bytes = Buffer.from(run.replace(/\\?x/g, ""), "hex");
-  if (run !== "" && isUtf8(bytes)) return { text: bytes.toString("utf8"), length: run.length };
-  const written = run || (/^\d{1,3}/.exec(line.slice(index))?.[0] ?? next);
+  if (run !== "")
+    return {
+      text: isUtf8(bytes) ? bytes.toString("utf8") : [...bytes].map(mark).join(""),
+      length: run.length,
+    };
+  const written = /^\d{1,3}/.exec(line.slice(index))?.[0] ?? next;
   const simple = simpleEscapes.get(written);
   if (simple !== undefined) return { text: simple, length: 1 };
   throw new UsageError(

@@ -1,5 +1,6 @@
 /** The base class, flags and help text that `lock` and `elect` share. */
 
+import { isUtf8 } from "node:buffer";
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Flags } from "@oclif/core";
@@ -150,5 +151,17 @@ async function release(lock: Lock, title: string, out: Output): Promise<void> {
     out.notice(
       `the server did not confirm the release of ${title} (${error.message}); it is released at the latest when its lease expires`,
     ),
+  );
+}
+
+/**
+ * Returns the NAME argument of `lock` or `elect` as text.
+ * @throws UsageError if the name is empty or not UTF-8.
+ */
+export function nameText(name: Buffer): string {
+  if (name.length > 0 && isUtf8(name)) return name.toString();
+  throw new UsageError(
+    `the name is ${name.length === 0 ? "empty" : "not UTF-8"}`,
+    "specify a name such as deploy",
   );
 }

@@ -1,8 +1,11 @@
 /** Asks the user to confirm a destructive change, or requires `--yes` if there is no terminal to ask on. */
 
+import { ReadStream } from "node:tty";
 import { Flags } from "@oclif/core";
 import { UsageError } from "../../lib/errors.ts";
+import type { Connected } from "../base-command.ts";
 import { CommandError, ExitWith, exitCode } from "../errors/exit-codes.ts";
+import { isStdinCommands } from "../input/stdin.ts";
 import { escapeControls } from "../output/escape.ts";
 import { withClusterName } from "./cluster-label.ts";
 
@@ -10,6 +13,12 @@ import { withClusterName } from "./cluster-label.ts";
 export const yesFlag = Flags.boolean({
   char: "y",
   description: "Do not ask for confirmation. Required if stdin or stderr is not a terminal.",
+});
+
+/** The `--yes` flag of a command that asks only if {@link shouldAsk} says so. */
+export const optionalYesFlag = Flags.boolean({
+  char: "y",
+  description: "Do not ask for confirmation on a terminal.",
 });
 
 /** A change that needs the user's consent. */
@@ -24,7 +33,15 @@ export interface Confirmation {
 
 /** Returns whether the user can be asked a question, which requires stdin and stderr to be terminals. */
 export function canPrompt(): boolean {
-  return process.stderr.isTTY === true && process.stdin.isTTY === true && !process.stdin.readableEnded;
+  return process.stderr.isTTY === true && process.stdin.isTTY === true;
+}
+
+/**
+ * Returns whether to confirm a change that a script may make without `--yes`. A read-only client rejects the
+ * change anyway.
+ */
+export function shouldAsk({ options }: Connected, yes: boolean): boolean {
+  return !yes && options.readOnly !== true && canPrompt();
 }
 
 /**
@@ -36,12 +53,15 @@ export function canPrompt(): boolean {
  */
 export async function confirm({ action, details = [], yes }: Confirmation): Promise<void> {
   if (yes) return;
-  if (!canPrompt()) throw new UsageError(`this would ${action}`, "add --yes to confirm");
+  if (!canPrompt() || isStdinCommands()) throw new UsageError(`this would ${action}`, "add --yes to confirm");
   for (const line of details) process.stderr.write(`${escapeControls(line)}\n`);
   const prompts = await import("@clack/prompts");
+  // Ctrl-D ends the stream of typed input, but the terminal stays open.
+  const input = process.stdin.readableEnded ? new ReadStream(0) : process.stdin;
   const choice = await prompts.confirm({
     message: withClusterName(`This will ${action}. Continue?`),
     initialValue: false,
+    input,
     output: process.stderr,
     withGuide: false,
   });

@@ -3,7 +3,7 @@
 import { isUtf8 } from "node:buffer";
 import { Chalk } from "chalk";
 import { structuredPatch } from "diff";
-import { escapeControls, toLine } from "../output/escape.ts";
+import { escapeControls, keyText } from "../output/escape.ts";
 
 /**
  * Maximum number of added and removed lines in a minimal diff, which takes quadratic time to find. A larger change
@@ -41,7 +41,7 @@ export function unifiedDiff(change: ValueChange, options: { readonly isColored: 
     "@": chalk.cyan,
   };
   const heading = (mark: string, value: Buffer | undefined, label: string | undefined): string => {
-    const name = value === undefined ? "/dev/null" : toLine(key);
+    const name = value === undefined ? "/dev/null" : keyText(key);
     return chalk.bold(escapeControls(`${mark} ${name}${label === undefined ? "" : `\t${label}`}`));
   };
   const body = bodyLines(before, after).map((line) => (colors[line[0]!] ?? String)(escapeControls(line)));

@@ -143,6 +143,8 @@ export interface TxnDocumentOptions {
   readonly rejectsOpenEnd?: boolean;
   /** Maximum number of conditions and operations, including nested ones. */
   readonly itemsMax?: number;
+  /** Converts the text of `key` and `rangeEnd` to bytes. By default the text is encoded as UTF-8. */
+  readonly parseKey?: (text: string) => Buffer;
   /** Converts a list item that is a string to an object. By default such an item is invalid. */
   readonly parseLine?: (line: string, list: "if" | "then" | "else") => unknown;
 }
@@ -182,7 +184,9 @@ class DocumentReader {
         return convert(fields, joinPath(path, `${name}[${i}]`));
       });
     return {
-      compare: read("if", (item, at) => toCompare(this.#validate(conditionSchema, item, at), at)),
+      compare: read("if", (item, at) =>
+        toCompare(this.#withKeys(this.#validate(conditionSchema, item, at)), at),
+      ),
       success: read("then", (item, at) => this.#readOperation(item, at)),
       failure: read("else", (item, at) => this.#readOperation(item, at)),
     };
@@ -197,10 +201,23 @@ class DocumentReader {
         "put each get, put, delete or txn in its own list item",
       );
     }
-    if (operation.get !== undefined) return toGet(operation.get, `${path}.get`);
-    if (operation.put !== undefined) return toPut(operation.put, `${path}.put`);
-    if (operation.delete !== undefined) return toDelete(operation.delete, `${path}.delete`, this.#options);
+    if (operation.get !== undefined) return toGet(this.#withKeys(operation.get), `${path}.get`);
+    if (operation.put !== undefined) return toPut(this.#withKeys(operation.put), `${path}.put`);
+    if (operation.delete !== undefined)
+      return toDelete(this.#withKeys(operation.delete), `${path}.delete`, this.#options);
     return { case: "txn", request: this.readTxn(operation.txn, `${path}.txn`) };
+  }
+
+  /** Applies the option `parseKey`. Invalid fields are left as they are, for the later checks to report. */
+  #withKeys<T extends BytesFields>(fields: T): T {
+    const { parseKey } = this.#options;
+    let result = fields;
+    for (const name of ["key", "rangeEnd"] as const) {
+      const plain = fields[name]?.toString();
+      if (parseKey !== undefined && plain?.isWellFormed() && fields[`${name}B64`] === undefined)
+        result = { ...result, [name]: undefined, [`${name}B64`]: parseKey(plain).toString("base64") };
+    }
+    return result;
   }
 
   #validate<T>(schema: z.ZodType<T>, input: unknown, path: string): T {

@@ -6,9 +6,9 @@ import {
   ConnectedCommand,
   exitCode,
   hexId,
+  keyText,
   parseLeaseId,
   toJsonField,
-  toLine,
 } from "../../cli/index.ts";
 
 export default class LeaseShow extends ConnectedCommand {
@@ -47,6 +47,6 @@ export default class LeaseShow extends ConnectedCommand {
       return;
     }
     await out.line(`lease ${hexId(id)} granted with TTL(${lease.grantedTtl}s), remaining(${lease.ttl}s)`);
-    for (const key of lease.keys) await out.line(toLine(key));
+    for (const key of lease.keys) await out.line(keyText(key));
   }
 }

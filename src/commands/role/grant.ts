@@ -4,9 +4,10 @@ import { Args } from "@oclif/core";
 import {
   ConnectedCommand,
   keyArg,
+  keyArgument,
+  keyText,
   type TargetFlags,
   targetFlags,
-  toLine,
   toTarget,
 } from "../../cli/index.ts";
 import type { PermissionType } from "../../client/index.ts";
@@ -27,7 +28,7 @@ export default class RoleGrant extends ConnectedCommand {
       description: "Type of access to grant.",
     }),
     key: keyArg,
-    rangeEnd: Args.string({ ignoreStdin: true, description: "End of the key range (exclusive)." }),
+    rangeEnd: keyArgument({ description: "End of the key range (exclusive)." }),
   };
   static override flags = targetFlags;
 
@@ -50,15 +51,14 @@ const verbs: Readonly<Record<PermissionType, string>> = {
 };
 
 function grantedText(
-  { role, key, rangeEnd }: { role: string; key: string; rangeEnd?: string | undefined },
+  { role, key, rangeEnd }: { role: string; key: Buffer; rangeEnd?: Buffer | undefined },
   access: string,
   flags: TargetFlags,
 ): string {
-  const first = toLine(Buffer.from(key));
-  if (flags.prefix && key === "") return `role ${role} may ${access} every key`;
+  const first = keyText(key);
+  if (flags.prefix && key.length === 0) return `role ${role} may ${access} every key`;
   if (flags.prefix) return `role ${role} may ${access} every key that starts with ${first}`;
   if (flags["from-key"]) return `role ${role} may ${access} every key from ${first} onward`;
-  if (rangeEnd)
-    return `role ${role} may ${access} the keys from ${first} up to ${toLine(Buffer.from(rangeEnd))}`;
+  if (rangeEnd?.length) return `role ${role} may ${access} the keys from ${first} up to ${keyText(rangeEnd)}`;
   return `role ${role} may ${access} ${first}`;
 }

@@ -1,7 +1,7 @@
 /** Implements `metastore role revoke`, which removes a permission from a role. */
 
 import { Args } from "@oclif/core";
-import { ConnectedCommand, keyArg, targetFlags, toTarget } from "../../cli/index.ts";
+import { ConnectedCommand, keyArg, keyArgument, targetFlags, toTarget } from "../../cli/index.ts";
 
 export default class RoleRevoke extends ConnectedCommand {
   static override summary = "Revoke a permission from a role.";
@@ -11,7 +11,7 @@ export default class RoleRevoke extends ConnectedCommand {
   static override args = {
     role: Args.string({ required: true, ignoreStdin: true, description: "Role name." }),
     key: keyArg,
-    rangeEnd: Args.string({ ignoreStdin: true, description: "End of the key range (exclusive)." }),
+    rangeEnd: keyArgument({ description: "End of the key range (exclusive)." }),
   };
   static override flags = targetFlags;
 

@@ -1,7 +1,7 @@
 /** Implements `metastore role show`, which lists the permissions of a role. */
 
 import { Args } from "@oclif/core";
-import { ConnectedCommand, toJsonField, toLine } from "../../cli/index.ts";
+import { ConnectedCommand, keyText, toJsonField } from "../../cli/index.ts";
 
 export default class RoleShow extends ConnectedCommand {
   static override summary = "List the permissions of a role.";
@@ -29,9 +29,9 @@ export default class RoleShow extends ConnectedCommand {
     }
     for (const { type, key, rangeEnd } of permissions) {
       const isOpen = rangeEnd.length === 1 && rangeEnd[0] === 0;
-      if (isOpen) await out.line(`${type} ${toLine(key)} and all following keys`);
-      else if (rangeEnd.length === 0) await out.line(`${type} ${toLine(key)}`);
-      else await out.line(`${type} ${toLine(key)} to ${toLine(rangeEnd)}`);
+      if (isOpen) await out.line(`${type} ${keyText(key)} and all following keys`);
+      else if (rangeEnd.length === 0) await out.line(`${type} ${keyText(key)}`);
+      else await out.line(`${type} ${keyText(key)} to ${keyText(rangeEnd)}`);
     }
     if (permissions.length === 0) out.remark("no permissions");
   }

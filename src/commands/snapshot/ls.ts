@@ -5,12 +5,14 @@ import {
   BaseCommand,
   countText,
   hexId,
+  impliedPrefixFlag,
   type JsonRecord,
+  keyText,
+  prefixArg,
   takeStdin,
-  toLine,
   toPutRecord,
 } from "../../cli/index.ts";
-import { fromUtf8, toBytes } from "../../lib/bytes.ts";
+import { fromBytes, toBytes } from "../../lib/bytes.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
 import type { ListedKey } from "../../server/index.ts";
 
@@ -19,7 +21,7 @@ export default class SnapshotLs extends BaseCommand {
   static override description =
     `Lists the keys that exist at the snapshot's revision, in byte order. Accepts MetaStore and etcd snapshots, and does not contact a server. The whole file is verified before any key is printed. Exits with code 74 if the file is corrupt.
 
-In a pipe, prints one key per line, escaped as by get. With -o json or -o jsonl, prints the same records as get, without values. A prefix that matches no keys is not an error.`;
+In a pipe, prints one key per line, escaped as by ls. With -o json or -o jsonl, prints the same records as get, without values. A prefix that matches no keys is not an error.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> backup.snap",
     "<%= config.bin %> <%= command.id %> backup.snap /config/ -o jsonl | jq .modRevision",
@@ -27,11 +29,9 @@ In a pipe, prints one key per line, escaped as by get. With -o json or -o jsonl,
   ];
   static override args = {
     file: Args.string({ required: true, ignoreStdin: true, description: "Snapshot file (- for stdin)." }),
-    prefix: Args.string({
-      ignoreStdin: true,
-      description: "List only the keys that start with this prefix.",
-    }),
+    prefix: prefixArg,
   };
+  static override flags = { prefix: impliedPrefixFlag };
 
   protected override exitsOnBrokenPipe = true;
 
@@ -41,13 +41,13 @@ In a pipe, prints one key per line, escaped as by get. With -o json or -o jsonl,
     const server = await import("../../server/index.ts");
     const backup = await server.BackupFile.named(new NodeFs(), args.file, takeStdin);
     const { revision, keys } = await server
-      .listBackup(backup, fromUtf8(args.prefix ?? ""))
+      .listBackup(backup, fromBytes(args.prefix ?? Buffer.alloc(0)))
       .finally(() => backup.close());
     if (out.format === "json")
       await out.json({ revision, count: keys.length, more: false, kvs: keys.map(toRecord) });
     else if (out.format === "jsonl") for (const each of keys) await out.record(toRecord(each));
     else if (out.format === "table") await out.table(["KEY", "REV", "VERSION", "LEASE"], keys.map(toRow));
-    else for (const { key } of keys) await out.line(toLine(toBytes(key)));
+    else for (const { key } of keys) await out.line(keyText(toBytes(key)));
     out.remark(`${countText(keys.length, "key")} · rev ${revision}`);
   }
 }
@@ -58,5 +58,5 @@ function toRecord(listed: ListedKey): JsonRecord {
 }
 
 function toRow({ key, modRevision, version, lease }: ListedKey): string[] {
-  return [toLine(toBytes(key)), String(modRevision), String(version), lease === 0n ? "-" : hexId(lease)];
+  return [keyText(toBytes(key)), String(modRevision), String(version), lease === 0n ? "-" : hexId(lease)];
 }

@@ -1,7 +1,7 @@
 /** Formats a value as text, JSON, a hex dump or a diff, and divides the result into the rows of a pane. */
 
 import { isUtf8 } from "node:buffer";
-import { toLine, toText } from "../../cli/index.ts";
+import { keyText as keyArgumentText, toText } from "../../cli/index.ts";
 import { unifiedDiff } from "../../cli/terminal/unified-diff.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { indentJson } from "../../lib/text/indent-json.ts";
@@ -29,9 +29,10 @@ function escapeInvisible(text: string): string {
     .replace(invisible, (character) => `\\u{${character.codePointAt(0)!.toString(16)}}`);
 }
 
-/** Formats a key or a part of a key as one line that is safe for a terminal. */
+/** Formats a key or a part of a key as one line that is safe for a terminal, and that commands accept. */
 export function keyText(key: string): string {
-  return escapeInvisible(toLine(toBytes(key as ByteString)));
+  const hexBytes = (character: string) => Buffer.from(character).toString("hex").replace(/../g, "\\x$&");
+  return keyArgumentText(toBytes(key as ByteString)).replace(invisible, hexBytes);
 }
 
 export function isBinary(value: Buffer): boolean {

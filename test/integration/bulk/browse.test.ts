@@ -1,14 +1,14 @@
-/** Tests the logic of `ls`, `tree`, `du` and `edit` against a server in the test's own process. */
+/** Tests the logic of `ls`, `du` and `edit` against a server in the test's own process. */
 
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Connected } from "../../../src/cli/base-command.ts";
 import { editKey, Hierarchy, type HierarchyEntry } from "../../../src/cli/browse/index.ts";
+import { treeLines } from "../../../src/cli/browse/tree-lines.ts";
 import { formatErrorReport, toErrorReport } from "../../../src/cli/errors/error-report.ts";
 import * as library from "../../../src/client/index.ts";
 import { usageOf } from "../../../src/commands/du.ts";
-import { treeLines } from "../../../src/commands/tree.ts";
 import { fromUtf8 } from "../../../src/lib/bytes.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
@@ -98,7 +98,7 @@ describe("The CLI commands for browsing and editing keys", function () {
   function edit(key: string, script: string, using = connected): Promise<number | undefined> {
     const path = join(temporaryFolder(), "editor.sh");
     writeFileSync(path, script);
-    return editKey(using, key, { editor: `sh ${path}`, keepsNewline: false });
+    return editKey(using, Buffer.from(key), { editor: `sh ${path}`, keepsNewline: false });
   }
 
   /** Returns the exit code of a failed edit, and the text in the file that its error names. */
@@ -122,6 +122,15 @@ describe("The CLI commands for browsing and editing keys", function () {
     const kv = (await client.get("e/../app.yaml"))!;
     const [, file] = /^drwx------ -rw------- (\S+app\.yaml)$/.exec(kv.string()) ?? assert.fail(kv.string());
     assert.deepEqual([kv.lease, existsSync(dirname(file!))], [id, false]);
+  });
+
+  it("edit stores nothing if the file was emptied", async () => {
+    for (const value of ["a", "a\n"]) {
+      await client.put("e/emptied", value);
+      for (const script of [': > "$1"', 'echo > "$1"'])
+        await assert.rejects(edit("e/emptied", script), /nothing was stored: the file is empty/);
+      assert.equal((await client.get("e/emptied"))?.string(), value);
+    }
   });
 
   it("edit removes the editor's final newline only if the value had none", async () => {

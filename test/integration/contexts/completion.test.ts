@@ -23,9 +23,9 @@ const keys = [
   "app/name",
   "url:x=y/z",
   hostile,
-  "h/\x1b[2J",
-  "h/\ntouch ran",
-  "h/\u202e",
+  "i/\x1b[2J",
+  "i/\ntouch ran",
+  "i/\u202e",
   "--prefix",
   "~root",
 ];
@@ -42,7 +42,7 @@ describe("Shell completion", function () {
     definitions = await loadFullConfig({ root }, {});
     cluster = await startCluster({ members: 1, flags: { "max-txn-ops": 2_000 } });
     const many = Array.from({ length: 700 }, (_, index) => `many/a${1_000 + index}`);
-    const all = [...keys, Buffer.from("h/\xff", "latin1"), ...many, "many/b"];
+    const all = [...keys, Buffer.from("i/\xff/a", "latin1"), ...many, "many/b"];
     await cluster
       .connect()
       .kv.txn()
@@ -116,9 +116,13 @@ printf 'ARGS'; printf '«%s»' "$@"; echo END`;
     }
   });
 
-  it("omits keys that would control the terminal or be taken for flags", async () => {
+  it("offers keys as ls prints them, and omits those that would be taken for flags", async () => {
     assert.deepEqual(await candidates("get h/"), [hostile]);
-    assert.deepEqual(await candidates("del "), ["app/", "h/", "many/", "url:x=y/", "~root"]);
+    const escaped = ["i/\\x0atouch ran", "i/\\x1b[2J", "i/\\xe2\\x80\\xae", "i/\\xff/"];
+    assert.deepEqual(await candidates("get i/"), escaped);
+    assert.deepEqual(await candidates("get 'i/\\xf"), ["i/\\xff/"]);
+    assert.deepEqual(await candidates("get 'i/\\xff/"), ["i/\\xff/a"]);
+    assert.deepEqual(await candidates("del "), ["app/", "h/", "i/", "many/", "url:x=y/", "~root"]);
     assert.deepEqual(await candidates("del -- -"), ["--prefix"]);
   });
 

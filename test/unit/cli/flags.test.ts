@@ -121,11 +121,14 @@ describe("The CLI's handling of its command line and environment", () => {
   it("turns key arguments into a key or a range, and rejects an end key combined with --prefix", () => {
     const helpers = { prefix, fromKey, between };
     const none = { prefix: false, "from-key": false };
-    assert.equal(toTarget(helpers, "k", undefined, none), "k");
-    assert.deepEqual(toTarget(helpers, "a", "c", none), between("a", "c"));
-    assert.deepEqual(toTarget(helpers, "", undefined, { ...none, prefix: true }), prefix(""));
-    assert.throws(() => toTarget(helpers, "", undefined, none), UsageError);
-    assert.throws(() => toTarget(helpers, "a", "c", { ...none, prefix: true }), UsageError);
+    assert.deepEqual(toTarget(helpers, Buffer.from("k"), undefined, none), Buffer.from("k"));
+    assert.deepEqual(toTarget(helpers, Buffer.from("a"), Buffer.from("c"), none), between("a", "c"));
+    assert.deepEqual(toTarget(helpers, Buffer.from(""), undefined, { ...none, prefix: true }), prefix(""));
+    assert.throws(() => toTarget(helpers, Buffer.from(""), undefined, none), UsageError);
+    assert.throws(
+      () => toTarget(helpers, Buffer.from("a"), Buffer.from("c"), { ...none, prefix: true }),
+      UsageError,
+    );
   });
 
   it("tells whether a file descriptor is open for reading by parsing its /proc fdinfo entry", () => {

@@ -7,7 +7,7 @@ import {
   parseTxnText,
   splitWords,
 } from "../../../../src/cli/input/txn-text.ts";
-import { toLine } from "../../../../src/cli/output/escape.ts";
+import { keyEscape, toLine } from "../../../../src/cli/output/escape.ts";
 import { allKeys, between, compare, op, prefix } from "../../../../src/client/index.ts";
 import { parseTxn, readTxnText } from "../../../../src/commands/txn.ts";
 
@@ -15,7 +15,7 @@ const operationOf = async (line: string) => (await parseTxn(`\n${line}`, "text")
 
 describe("transaction text parser", () => {
   it("parses comparisons, success operations and failure operations separated by empty lines", async () => {
-    const text = 'mod("k 1") > "0"\nver(k)="3"\n\nput k "v v"\n\nget k --prefix\ndel a c\n\n';
+    const text = 'mod("k 1") > "0"\nver(k)="3"\n\nput k "v v"\n\nget k --prefix\ndel a c --range\n\n';
     assert.deepEqual(await parseTxn(text), {
       compare: [compare.modRevision("k 1").greaterThan(0), compare.version("k").equals(3)],
       success: [op.put("k", "v v")],
@@ -130,18 +130,18 @@ describe("transaction text parser", () => {
     // Python and other languages escape JSON strings this way.
     assert.deepEqual(splitWords('"caf\\u00e9 \\u2028"'), ["caf\u00e9 \u2028"]);
     assert.deepEqual(splitWords('"\\033[1m\\0011"'), ["\x1b[1m\x011"]);
-    for (const unknown of ["\\xff", "\\x4", "\\ud83d", "\\u00e", "\\q", "\\U0001f600", "\\01", "\\377"])
+    for (const unknown of ["\\x4", "\\ud83d", "\\u00e", "\\q", "\\U0001f600", "\\01", "\\377"])
       assert.throws(() => splitWords(`"a${unknown}"`), /unknown escape .* in double quotes/);
   });
 
-  it("reads a printed key back as the same bytes, and rejects a key that is not UTF-8", () => {
+  it("reads a printed value back as the same bytes, and rejects a value that is not UTF-8", () => {
     const texts = [..."\0\t\n\r\x1b\x7f\x85\u2028\ufeff\u00e9\\\"' 0157xu"].map((text) => Buffer.from(text));
     const pieces = fc.constantFrom(...texts, Buffer.of(0xc3), Buffer.of(0xa9));
     const readsBack = (key: Buffer): void => {
       const read = () =>
         splitWords(`"${toLine(key).replaceAll('"', '\\"')}"`).map((word) => Buffer.from(word));
-      if (isUtf8(key)) assert.deepEqual(read(), [key]);
-      else assert.throws(read, /unknown escape .* in double quotes/);
+      if (isUtf8(key) && !keyEscape.test(key.toString())) assert.deepEqual(read(), [key]);
+      else assert.throws(read, /not part of a UTF-8 character|ambiguous backslash/);
     };
     readsBack(Buffer.from("idx\x0053"));
     fc.assert(
@@ -181,7 +181,7 @@ describe("transaction text parser", () => {
 
 describe("parseTxn", () => {
   it("rejects an operation with conflicting range options, such as --prefix together with --from-key", async () => {
-    for (const line of ["del a --prefix --from-key", "get a b --prefix", "del a b --from-key"])
+    for (const line of ["del a --prefix --from-key", "get a b --prefix", "del a b --range --from-key"])
       await assert.rejects(operationOf(line), /more than one of prefix, fromKey and rangeEnd/, line);
   });
 
@@ -254,7 +254,7 @@ describe("YAML and JSON transaction parser", () => {
 
   it("rejects unpaired surrogates, which would make different keys equal", async () => {
     for (const item of ['{"put": {"key": "a\\ud83d", "value": ""}}', '"del a\\ude00"'])
-      await assert.rejects(parseTxn(`{"then": [${item}]}`, "json"), /then\[0\]\S* is not valid Unicode/);
+      await assert.rejects(parseTxn(`{"then": [${item}]}`, "json"), /is not valid Unicode/);
     await parseTxn('{"then": ["del a\\ud83d\\ude00"]}', "json");
   });
 
