@@ -16,6 +16,7 @@ import {
   selectContext,
   withoutClusterVariables,
 } from "./contexts/selection.ts";
+import { defaultEndpoint } from "./errors/error-report.ts";
 import { clientPemFlags, readCaFile, readPair } from "./input/pem-files.ts";
 import { type OutputFormat, outputFormats } from "./output/output.ts";
 import { setCurrentCluster } from "./terminal/cluster-label.ts";
@@ -110,7 +111,8 @@ export const connectionFlags = {
 /** The flag `-m` of every command that writes keys. Declare it as `message: noteFlag`. */
 export const noteFlag = Flags.string({
   char: "m",
-  description: 'Note that "log" and "blame" show with the change, such as a reason or a ticket. etcd ignores it.',
+  description:
+    'Note that "log" and "blame" show with the change, such as a reason or a ticket. etcd ignores it.',
   helpValue: "<note>",
 });
 
@@ -161,7 +163,7 @@ export async function toConnectOptions(
     flags.endpoints?.join(",") ??
     environmentSetting(environment, "ENDPOINTS") ??
     context.endpoints?.join(",") ??
-    "127.0.0.1:2379";
+    defaultEndpoint;
   setCurrentCluster({ name: selection.name ?? endpoints, color: context.color });
   const user = await toUser(flags, selection, readInput, unattended);
   return {

@@ -28,7 +28,7 @@ export {
 export { commandNotFound } from "./dispatch/command-not-found.ts";
 export type { PackageConfig } from "./dispatch/package-config.ts";
 export { showHelp } from "./dispatch/top-level-args.ts";
-export { isTooLarge } from "./errors/error-report.ts";
+export { isTooLarge, quorumHint } from "./errors/error-report.ts";
 export { CommandError, ExitWith, exitCode, exitCodeMeanings } from "./errors/exit-codes.ts";
 export { ExplainedError } from "./errors/explained-error.ts";
 export { tooLargeHint } from "./errors/request-errors.ts";
@@ -56,9 +56,19 @@ export { linesOfStdin, readInput, takeStdin } from "./input/stdin.ts";
 export { splitWords, withLineNumber } from "./input/txn-text.ts";
 export { MemberChangeCommand, memberArg } from "./member-command.ts";
 export { printAlarms } from "./output/alarm-printer.ts";
-export { keyText, quotedKey, shellFlag, shellWord, toJsonField, toLine, toText } from "./output/escape.ts";
+export {
+  escapeControls,
+  keyText,
+  quotedKey,
+  shellFlag,
+  shellWord,
+  toJsonField,
+  toLine,
+  toText,
+} from "./output/escape.ts";
 export { type JsonRecord, toEventRecord, toPutRecord } from "./output/json-records.ts";
 export { type Output, wantsColor } from "./output/output.ts";
 export { programName, withProgramName } from "./program-name.ts";
 export { stopRequested } from "./signals.ts";
 export { notifySystemdReady } from "./systemd.ts";
+export { type ClusterLabel, currentCluster } from "./terminal/cluster-label.ts";

@@ -3,7 +3,7 @@
  * whether it can be retried.
  */
 
-import { type ErrorName, errorTable, type GrpcCode, grpcCode, readOnlyText } from "../lib/errors.ts";
+import { type ErrorName, errorTable, type GrpcCode, grpcCode } from "../lib/errors.ts";
 
 /** The canonical names of the gRPC status codes. */
 const statusNames = {
@@ -40,6 +40,28 @@ export type StatusName = (typeof statusNames)[GrpcCode];
  *   writing again.
  */
 export type Outcome = "not-applied" | "unknown";
+
+/**
+ * The cause of a failure that has no `etcdCode`, because the client or the network caused it.
+ *
+ * - `"readOnly"`: the client has the option `readOnly`, and did not send the write.
+ * - `"requestTooLarge"`: the request exceeds the server's gRPC message size limit.
+ * - `"connectionRefused"`, `"noRoute"`, `"connectTimeout"`: no connection was established.
+ * - `"unknownHost"`, `"lookupFailed"`: the host name does not exist, or could not be resolved at the moment.
+ * - `"connectionClosed"`, `"connectionSilent"`: the server closed the connection, or stopped responding on it.
+ * - `"connectionFailed"`: any other failure of the connection, such as a failed TLS handshake.
+ */
+export type FailureReason =
+  | "readOnly"
+  | "requestTooLarge"
+  | "connectionRefused"
+  | "noRoute"
+  | "connectTimeout"
+  | "unknownHost"
+  | "lookupFailed"
+  | "connectionClosed"
+  | "connectionSilent"
+  | "connectionFailed";
 
 /** The arguments of the {@link MetaStoreError} constructor. */
 export interface MetaStoreErrorFields {
@@ -87,6 +109,8 @@ export class MetaStoreError extends Error {
    * unrecognized error texts.
    */
   readonly etcdCode: ErrorName | undefined;
+  /** The cause of a failure in the client or the network, such as `"connectionRefused"`. Otherwise undefined. */
+  readonly reason: FailureReason | undefined;
   /**
    * The address, such as `host:port`, of the server that responded or could not be reached. It is empty if no
    * server was involved.
@@ -125,6 +149,7 @@ export class MetaStoreError extends Error {
     this.key = fields.key;
     this.code = statusNames[fields.grpc as GrpcCode] ?? "UNKNOWN";
     this.etcdCode = errorNameOf(fields.message);
+    this.reason = reasonOf(fields.grpc, fields.message);
     this.endpoint = fields.endpoint;
     this.outcome = fields.outcome ?? "not-applied";
     this.retryable = this.outcome === "not-applied" && isRetryable(fields.grpc, fields.message);
@@ -168,6 +193,8 @@ export function inContext(error: unknown, operation: string, key: () => string):
   const isLowLevel = error instanceof MetaStoreError && error.operation === undefined;
   return isLowLevel && !(error instanceof CompactedError) ? error.with({ operation, key: key() }) : error;
 }
+
+const readOnlyText = "the client is read-only";
 
 /** Returns the error for a write that a client with the `readOnly` option rejects. */
 export function readOnlyError(): MetaStoreError {
@@ -227,6 +254,28 @@ const namesByText = new Map<string, ErrorName>(
  */
 function errorNameOf(message: string): ErrorName | undefined {
   return namesByText.get(message);
+}
+
+/** The texts with which Node, grpc-js and the client's transport report a failed connection. */
+const connectionTexts: readonly (readonly [RegExp, FailureReason])[] = [
+  [/ECONNREFUSED/, "connectionRefused"],
+  [/ENOTFOUND|Name resolution failed/, "unknownHost"],
+  [/EAI_AGAIN/, "lookupFailed"],
+  [/ECONNRESET|reset the call|Connection dropped/, "connectionClosed"],
+  [
+    /ETIMEDOUT|no connection within|connection attempt timed out|had not accepted the connection/,
+    "connectTimeout",
+  ],
+  [/the server stopped responding/, "connectionSilent"],
+  [/EHOSTUNREACH|ENETUNREACH/, "noRoute"],
+];
+
+/** Returns the cause of a failure that no server reported with one of etcd's errors. Only the text identifies it. */
+export function reasonOf(grpc: number, message: string): FailureReason | undefined {
+  if (grpc === grpcCode.permissionDenied && message === readOnlyText) return "readOnly";
+  if (grpc === grpcCode.resourceExhausted && oversizedRequest.test(message)) return "requestTooLarge";
+  if (grpc !== grpcCode.unavailable || message.startsWith("etcdserver:")) return undefined;
+  return connectionTexts.find(([text]) => text.test(message))?.[1] ?? "connectionFailed";
 }
 
 const tokenTexts = new Set([
@@ -291,7 +340,7 @@ const rejectionCodes = new Set<number>([
 export function outcomeOfWrite(grpc: number, message: string): Outcome {
   const name = errorNameOf(message);
   if (name !== undefined && rejectedBeforeProposal.has(name)) return "not-applied";
-  if (grpc === grpcCode.resourceExhausted && oversizedRequest.test(message)) return "not-applied";
+  if (reasonOf(grpc, message) === "requestTooLarge") return "not-applied";
   return rejectionCodes.has(grpc) ? "not-applied" : "unknown";
 }
 

@@ -21,6 +21,7 @@ export type { Lock } from "./concurrency/lock.ts";
 export type { Session, SessionEvents } from "./concurrency/session.ts";
 export {
   CompactedError,
+  type FailureReason,
   MetaStoreError,
   type MetaStoreErrorFields,
   type Outcome,

@@ -1,12 +1,17 @@
 /** Implements `metastore du`, which shows the number and size of keys by sub-prefix. */
 
+import { Flags } from "@oclif/core";
 import { type Levels, subPrefixesOf } from "../cli/browse/hierarchy.ts";
+import { historyUsage } from "../cli/browse/history-usage.ts";
 import { depthFlag, separatorFlag } from "../cli/browse/index.ts";
+import { currentRevision } from "../cli/history/points.ts";
 import {
+  type Connected,
   ConnectedCommand,
   formatSize,
   impliedPrefixFlag,
   keyText,
+  type Output,
   pointFlags,
   prefixArg,
   resolveRevision,
@@ -23,16 +28,23 @@ export default class Du extends ConnectedCommand {
   static override description =
     `The size is that of the keys and their values at one revision, without history or storage overhead. Every value under the prefix is read. The last row is the total for the prefix.
 
-In a pipe, each line is BYTES<tab>KEYS<tab>PREFIX.`;
+With --history, the size is that of all changes since the last compaction, and the rows are sorted by size. This shows which keys fill the storage quota by being rewritten.
+
+In a pipe, each line is BYTES<tab>COUNT<tab>PREFIX.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> /registry/",
     "<%= config.bin %> <%= command.id %> /registry/ --depth 2 | sort -n | tail",
+    "<%= config.bin %> <%= command.id %> --history --depth 2",
   ];
   static override args = { prefix: prefixArg };
   static override flags = {
     prefix: impliedPrefixFlag,
     depth: depthFlag("Number of levels of sub-prefixes to show. Default: 1."),
     separator: separatorFlag,
+    history: Flags.boolean({
+      description: "Measure the changes since the last compaction instead of the current keys.",
+      exclusive: ["rev", "at"],
+    }),
     ...pointFlags("Measure the keys as they were"),
   };
 
@@ -48,6 +60,7 @@ In a pipe, each line is BYTES<tab>KEYS<tab>PREFIX.`;
       depth: flags.depth ?? 1,
     };
     const { client, library } = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
+    if (flags.history) return printHistory({ client, library }, levels, out);
     const listing = client.list(library.prefix(args.prefix ?? ""), {
       revision: (await resolveRevision(client, flags)) ?? 0,
     });
@@ -75,6 +88,31 @@ In a pipe, each line is BYTES<tab>KEYS<tab>PREFIX.`;
     await list.end({ revision });
     out.remark(`rev ${revision}`);
   }
+}
+
+async function printHistory(
+  connected: Pick<Connected, "client" | "library">,
+  levels: Levels,
+  out: Output,
+): Promise<void> {
+  const to = await currentRevision(connected.client, connected.library.prefix(toBytes(levels.prefix)));
+  const { from, rows } = await withProgress(out, "reading", (progress) =>
+    historyUsage(connected, levels, to, () => progress.advance(1)),
+  );
+  const list = new ListPrinter(out, "prefixes");
+  if (out.format === "table") await out.line(row("SIZE", "CHANGES", "KEY OR PREFIX"));
+  for (const usage of rows) {
+    const { prefix, changes, bytes } = usage;
+    const name = keyText(toBytes(prefix));
+    const label = usage === rows.at(-1) ? `${name} (total)`.trimStart() : name;
+    const text =
+      out.format === "table"
+        ? row(formatSize(bytes), String(changes), label)
+        : `${bytes}\t${changes}\t${name}`;
+    await list.add({ ...toJsonField("prefix", toBytes(prefix)), changes, bytes }, text);
+  }
+  await list.end({ fromRevision: from, toRevision: to });
+  out.remark(`rev ${from}..${to}`);
 }
 
 /**

@@ -3,7 +3,7 @@
 import { Flags } from "@oclif/core";
 import type { Connected } from "../cli/base-command.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
-import { ConnectedCommand, keyArg, parseDuration, quotedKey, toPutRecord } from "../cli/index.ts";
+import { ConnectedCommand, keyArg, parseDuration, quorumHint, quotedKey, toPutRecord } from "../cli/index.ts";
 import type { Output } from "../cli/output/output.ts";
 import type { KeyValue, MetaStoreError } from "../client/index.ts";
 import { TIMER_MS_MAX } from "../lib/clock.ts";
@@ -107,12 +107,11 @@ async function waitForKey(
   if (!isKnown && failure !== undefined) throw failure;
   const message = `timed out after ${formatDuration(timeoutMs ?? 0)} while waiting for ${describe(condition)}`;
   if (isKnown) throw new CommandError("TIMEOUT", exitCode.unavailable, message);
-  const hint = "metastore cluster health";
   throw new CommandError(
     "UNAVAILABLE",
     exitCode.unavailable,
     `${message}; the cluster did not respond`,
-    hint,
+    quorumHint,
   );
 }
 

@@ -13,6 +13,7 @@ import {
   keyArgument,
   keyText,
   pointFlags,
+  quorumHint,
   targetFlags,
   toTarget,
   wholeNumberFlag,
@@ -184,9 +185,7 @@ function accepted(watcher: Watcher, { client, timeoutMs }: Connected): Promise<n
     watcher.on("disconnected", onDisconnected);
     const timer = setTimeout(() => {
       const message = `${client.endpoints.join(", ")} did not accept the watch within ${formatDuration(timeoutMs)}`;
-      reject(
-        new CommandError("UNAVAILABLE", exitCode.unavailable, message, "metastore cluster status --once"),
-      );
+      reject(new CommandError("UNAVAILABLE", exitCode.unavailable, message, quorumHint));
     }, timeoutMs);
     watcher.created.then(resolve, reject).finally(() => {
       clearTimeout(timer);

@@ -18,7 +18,11 @@ const portStep = 10;
  * Returns a client URL for a new member. It uses the host of the member's first peer URL and a port that none
  * of `others` uses on that host, because several members on one host cannot share the default port.
  */
-function freeClientUrl(peerUrls: readonly string[], others: readonly MemberUrls[]): URL {
+function freeClientUrl(
+  peerUrls: readonly string[],
+  others: readonly MemberUrls[],
+  replaced?: MemberUrls,
+): URL {
   const { hostname } = new URL(peerUrls[0]!);
   const taken = new Set(
     [...peerUrls, ...others.flatMap((other) => [...other.peerUrls, ...other.clientUrls])]
@@ -27,7 +31,7 @@ function freeClientUrl(peerUrls: readonly string[], others: readonly MemberUrls[
       .filter((url) => canonicalHost(url) === canonicalHost({ hostname }))
       .map(({ port }) => Number(port)),
   );
-  let port = portMin;
+  let port = Number(tcpUrls(replaced?.clientUrls ?? [])[0]?.port ?? portMin);
   while (taken.has(port)) port += portStep;
   const isSecure = others.some(({ clientUrls }) => clientUrls.some((url) => url.startsWith("https:")));
   return new URL(`${isSecure ? "https" : "http"}://${hostname}:${port}`);
@@ -37,14 +41,36 @@ function canonicalHost({ hostname }: Pick<URL, "hostname">): string {
   return ["localhost", "[::1]"].includes(hostname) ? "127.0.0.1" : hostname;
 }
 
-/** Returns the `metastore serve` flags that give a new member a client URL that none of the `others` uses. */
-export function clientFlags(peerUrls: readonly string[], others: readonly MemberUrls[]): string[] {
-  const { origin, protocol, hostname, port } = freeClientUrl(peerUrls, others);
-  const isAddress = hostname === "localhost" || isIP(hostname.replace(/^\[|\]$/g, "")) !== 0;
+/**
+ * Returns the `metastore serve` flags that give a new member a client URL that none of the `others` uses.
+ * @param replaced - The member that the new one replaces. On the same host, the new member keeps its client URLs.
+ */
+export function clientFlags(
+  peerUrls: readonly string[],
+  others: readonly MemberUrls[],
+  replaced?: MemberUrls,
+): string[] {
+  const kept = replaced === undefined ? [] : keptClientUrls(peerUrls, replaced);
+  const urls = kept.length > 0 ? kept : [freeClientUrl(peerUrls, others, replaced)];
+  const origins = urls.map(({ origin }) => origin).join(",");
+  const isAddress = ({ hostname }: URL) =>
+    hostname === "localhost" || isIP(hostname.replace(/^\[|\]$/g, "")) !== 0;
+  if (urls.every(isAddress)) return [`--listen-client-urls ${origins}`];
   // A server can listen only on an address, so a host name is used only in the advertised URL.
-  return isAddress
-    ? [`--listen-client-urls ${origin}`]
-    : [`--listen-client-urls ${protocol}//0.0.0.0:${port}`, `--advertise-client-urls ${origin}`];
+  const wildcards = new Set(urls.map(({ protocol, port }) => `${protocol}//0.0.0.0:${port}`));
+  return [`--listen-client-urls ${[...wildcards].join(",")}`, `--advertise-client-urls ${origins}`];
+}
+
+function keptClientUrls(peerUrls: readonly string[], replaced: MemberUrls): URL[] {
+  const host = canonicalHost(new URL(peerUrls[0]!));
+  return tcpUrls(replaced.peerUrls).some((url) => canonicalHost(url) === host)
+    ? tcpUrls(replaced.clientUrls)
+    : [];
+}
+
+function tcpUrls(texts: readonly string[]): URL[] {
+  const urls = texts.filter((text) => URL.canParse(text)).map((text) => new URL(text));
+  return urls.filter(({ protocol, port }) => protocol.startsWith("http") && port !== "");
 }
 
 /**

@@ -306,6 +306,3 @@ export function isDiskFull(error: unknown): boolean {
 function systemCode(error: unknown): string {
   return errorCode(error) ?? errorCode(isError(error) ? error.cause : undefined) ?? "";
 }
-
-/** The text of the error with which a read-only client rejects a write. The CLI recognizes the error by it. */
-export const readOnlyText = "the client is read-only";

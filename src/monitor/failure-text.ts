@@ -1,5 +1,6 @@
 /** Short descriptions of failed requests, for the dashboard and `cluster status`. */
 
+import type { FailureReason, MetaStoreError } from "../client/index.ts";
 import { plainText } from "./model/format.ts";
 
 /**
@@ -13,21 +14,23 @@ export function isLateText(text: string | undefined): boolean {
   return text === lateText || text === unconnectedText;
 }
 
-const causes: readonly (readonly [RegExp, string])[] = [
-  [/ECONNREFUSED/, "connection refused"],
-  [/ENOTFOUND|Name resolution failed/, "unknown host name"],
-  [/EAI_AGAIN/, "host name not resolved"],
-  [/ECONNRESET|reset the call|Connection dropped/, "connection closed"],
-  [/ETIMEDOUT|no connection within|connection attempt timed out|slow to accept/, unconnectedText],
+const causes: Partial<Record<FailureReason, string>> = {
+  connectionRefused: "connection refused",
+  unknownHost: "unknown host name",
+  lookupFailed: "host name not resolved",
+  connectionClosed: "connection closed",
+  connectTimeout: unconnectedText,
   // The client reports this when it gives up on a silent connection, as with a paused member.
-  [/the server stopped responding/, lateText],
-  [/EHOSTUNREACH|ENETUNREACH/, "no route to the host"],
-];
+  connectionSilent: lateText,
+  noRoute: "no route to the host",
+};
 const textLengthMax = 120;
 
 /** Returns a description of a failed call that is short enough for one line. */
 export function failureText(error: Error): string {
-  if ("code" in error && error.code === "DEADLINE_EXCEEDED") return lateText;
-  for (const [pattern, text] of causes) if (pattern.test(error.message)) return text;
+  const { code, reason } = error as Partial<MetaStoreError>;
+  if (code === "DEADLINE_EXCEEDED") return lateText;
+  const cause = reason && causes[reason];
+  if (cause !== undefined) return cause;
   return plainText(error.message.replace(/^etcdserver: /, "")).slice(0, textLengthMax);
 }

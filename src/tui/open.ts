@@ -1,7 +1,7 @@
 /** Opens the dashboard for a command. The dashboard's code is imported on first use. */
 
 import { isatty, type ReadStream, type WriteStream } from "node:tty";
-import { type Connected, ExitWith, exitCode } from "../cli/index.ts";
+import { type Connected, currentCluster, ExitWith, exitCode } from "../cli/index.ts";
 import type { MetaStoreError } from "../client/index.ts";
 import { EMPTY } from "../lib/bytes.ts";
 import { ClusterObserver } from "../monitor/index.ts";
@@ -77,6 +77,7 @@ export async function showDashboard(
       stdout: process.stdout as WriteStream,
       stderr: process.stderr,
       isColored,
+      cluster: currentCluster(),
       intervalMs,
       sample: async () => {
         const sample = await observer.sample();

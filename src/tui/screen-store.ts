@@ -1,5 +1,6 @@
 /** Holds the data that the dashboard displays, and notifies React when a poll or a key press changes it. */
 
+import type { ClusterLabel } from "../cli/index.ts";
 import type { ClusterModel } from "../monitor/index.ts";
 import { initialScreenState, type ScreenAbilities, type ScreenState } from "./screen-state.ts";
 
@@ -13,6 +14,7 @@ export interface Size {
 /** All the data needed to draw the dashboard once. */
 export interface ScreenView {
   readonly model: ClusterModel | undefined;
+  readonly cluster?: ClusterLabel | undefined;
   readonly state: ScreenState;
   readonly size: Size;
   readonly now: { readonly atMs: number; readonly wallMs: number };
@@ -30,7 +32,7 @@ export class ScreenStore {
   #view: ScreenView;
   readonly #listeners = new Set<() => void>();
 
-  constructor(start: Pick<ScreenView, "size" | "now" | "abilities">) {
+  constructor(start: Pick<ScreenView, "cluster" | "size" | "now" | "abilities">) {
     this.#view = { ...start, model: undefined, state: initialScreenState, nextSampleAtMs: undefined };
   }
 

@@ -1,9 +1,10 @@
 /** Lines of coloured text, and functions that measure and fit them in terminal columns. */
 
 import { eastAsianWidth } from "get-east-asian-width";
+import type { ClusterLabel } from "../cli/index.ts";
 import type { Tone as MonitorTone } from "../monitor/index.ts";
 
-export type Tone = MonitorTone | "selected";
+export type Tone = MonitorTone | "selected" | NonNullable<ClusterLabel["color"]>;
 
 export interface Segment {
   readonly text: string;

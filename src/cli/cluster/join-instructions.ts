@@ -26,8 +26,9 @@ const certificatesNote =
 /**
  * Returns the instructions for starting an added member.
  * @param name - The new member's name. The cluster learns it only when the member starts.
+ * @param replaced - The member that the new one replaces, whose client URLs it keeps if possible.
  */
-export function joinInstructions(added: AddedMember, name: string): JoinInstructions {
+export function joinInstructions(added: AddedMember, name: string, replaced?: Member): JoinInstructions {
   const nameOf = (member: Member): string => {
     if (member.id === added.member.id) return name;
     // A member that has not started has no name yet. Its id can stand in, because members are matched by peer
@@ -52,7 +53,7 @@ export function joinInstructions(added: AddedMember, name: string): JoinInstruct
       `--initial-advertise-peer-urls ${shellWord(peerUrls)}`,
       `--initial-cluster ${shellWord(initialCluster)}`,
       "--initial-cluster-state existing",
-      ...clientFlags(added.member.peerUrls, others).map(shellFlag),
+      ...clientFlags(added.member.peerUrls, others, replaced).map(shellFlag),
     ].join(" "),
     note: added.member.peerUrls.some((url) => url.startsWith("https:")) ? certificatesNote : undefined,
   };

@@ -2,6 +2,7 @@
 
 import type { EndpointStatus, Member } from "../../client/index.ts";
 import type { Connected } from "../base-command.ts";
+import { quorumHint } from "../errors/error-report.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 
 export interface FoundLeader {
@@ -24,12 +25,7 @@ export async function findLeader({ client }: Connected): Promise<FoundLeader> {
   if (newest === undefined) {
     const failure = statuses.find(({ status }) => status === undefined)?.error;
     if (failure !== undefined && statuses.every(({ status }) => status === undefined)) throw failure;
-    throw new CommandError(
-      "UNAVAILABLE",
-      exitCode.unavailable,
-      "the cluster has no leader",
-      'a majority of the voting members must be running and connected; check with "metastore cluster status --once"',
-    );
+    throw new CommandError("UNAVAILABLE", exitCode.unavailable, "the cluster has no leader", quorumHint);
   }
   const { leader: leaderId, raftTerm: term } = newest.status;
   const { members } = await client.cluster.memberList({ serializable: true });

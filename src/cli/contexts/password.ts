@@ -3,7 +3,7 @@
 import { spawn } from "node:child_process";
 import { CommandError, ExitWith, exitCode } from "../errors/exit-codes.ts";
 import { openedStdin } from "../input/stdin.ts";
-import { escapeControls } from "../output/escape.ts";
+import { withClusterName } from "../terminal/cluster-label.ts";
 import { canPrompt } from "../terminal/confirm.ts";
 
 const OUTPUT_BYTES_MAX = 64 * 1024;
@@ -22,7 +22,7 @@ const passwords = new Map<string, string>();
 export async function promptForPassword(user: string): Promise<string | undefined> {
   if (!canPrompt() || openedStdin() !== undefined) return undefined;
   const prompts = await import("@clack/prompts");
-  const message = escapeControls(`Password for ${user}`);
+  const message = withClusterName(`Password for ${user}`);
   const password = await prompts.password({ message, output: process.stderr, withGuide: false });
   if (prompts.isCancel(password)) throw new ExitWith(exitCode.interrupted);
   return password ?? "";

@@ -122,7 +122,7 @@ function freeSpaceSteps({ member, quotaBytes, ratio }: Usage, examination: Exami
   const compact: Step[] = [];
   if (revision > (metrics?.compactRevision ?? 0)) {
     compact.push({
-      text: "Discard the history. Current values stay, but reads and watches at older revisions then fail.",
+      text: 'Discard the history. Current values stay, but reads and watches at older revisions then fail. Before that, "du --history" shows which keys the history belongs to.',
       command: commands.connected(["compact", String(revision), "--physical"]),
     });
   }

@@ -3,8 +3,8 @@
  * and formats the report as text or JSON.
  */
 
-import type { MetaStoreError } from "../../client/index.ts";
-import { type ErrorName, readOnlyText } from "../../lib/errors.ts";
+import type { FailureReason, MetaStoreError } from "../../client/index.ts";
+import type { ErrorName } from "../../lib/errors.ts";
 import { escapeControls, escapeJsonControls } from "../output/escape.ts";
 import { withProgramName } from "../program-name.ts";
 import { CommandError, type ExitCode, exitCode } from "./exit-codes.ts";
@@ -135,11 +135,8 @@ export function callReport(error: MetaStoreError): ErrorReport {
 
 type CallText = Pick<ErrorReport, "exitCode" | "message" | "why" | "hint">;
 
-/** The gRPC error for a request that is too large to reach the service. */
-const oversizedText = /received message larger than max/;
-
-export function isTooLarge({ etcdCode, message }: MetaStoreError): boolean {
-  return etcdCode === "requestTooLarge" || oversizedText.test(message);
+export function isTooLarge({ etcdCode, reason }: MetaStoreError): boolean {
+  return etcdCode === "requestTooLarge" || reason === "requestTooLarge";
 }
 
 function knownCallReport(error: MetaStoreError): CallText {
@@ -167,13 +164,17 @@ function memberReport(error: MetaStoreError): CallText | undefined {
   return { exitCode: exit, ...text, why: undefined };
 }
 
-const authErrorTexts = new Set([
-  "etcdserver: user name is empty",
-  "etcdserver: authentication failed, invalid user ID or password",
-]);
+const permissionHint =
+  "authenticate as a user with the required permission, using --user and --password-file";
+
+/** Hints for the authentication errors that have the gRPC code of an invalid argument. */
+const authHints: Partial<Readonly<Record<ErrorName, string>>> = {
+  userEmpty: "the cluster requires authentication; add --user and --password-file",
+  authFailed: "check the name in --user and the password",
+};
 
 function codeReport(error: MetaStoreError, at: string): CallText {
-  if (error.code === "PERMISSION_DENIED" && error.message.endsWith(readOnlyText)) {
+  if (error.reason === "readOnly") {
     return {
       exitCode: exitCode.forbidden,
       message: "the context is read-only, so the change was not sent",
@@ -181,24 +182,19 @@ function codeReport(error: MetaStoreError, at: string): CallText {
       hint: "add --force-write to make the change anyway, or choose another context with --context",
     };
   }
-  if (
-    error.code === "UNAUTHENTICATED" ||
-    error.code === "PERMISSION_DENIED" ||
-    authErrorTexts.has(error.message)
-  ) {
-    return {
-      exitCode: exitCode.forbidden,
-      message: error.message,
-      why: undefined,
-      hint: "authenticate as a user with the required permission, using --user and --password-file",
-    };
-  }
-  if (error.code === "UNAVAILABLE" && !error.message.startsWith("etcdserver:")) {
+  const isDenied = error.code === "UNAUTHENTICATED" || error.code === "PERMISSION_DENIED";
+  const authHint = (error.etcdCode && authHints[error.etcdCode]) ?? (isDenied ? permissionHint : undefined);
+  if (authHint !== undefined)
+    return { exitCode: exitCode.forbidden, message: error.message, why: undefined, hint: authHint };
+  if (error.code === "UNAVAILABLE" && error.reason !== undefined) {
+    const isFirstUse = at === defaultEndpoint && error.reason === "connectionRefused";
     return {
       exitCode: exitCode.unavailable,
       message: error.outcome === "unknown" ? `lost the connection to ${at}` : `cannot reach ${at}`,
-      why: connectionCause(error.message),
-      hint: 'start a local server with "metastore serve", or choose another server with --endpoints. A running server may be waiting for quorum; its log lists the unreachable peers',
+      why: connectionCauses[error.reason] ?? error.message,
+      hint: isFirstUse
+        ? `${unreachableHint}. If you have no server yet, "metastore serve" starts one`
+        : unreachableHint,
     };
   }
   if (error.code === "UNAVAILABLE" || error.code === "DEADLINE_EXCEEDED") {
@@ -213,14 +209,18 @@ function codeReport(error: MetaStoreError, at: string): CallText {
     };
   }
   const message = error.message.replace(/^etcdserver: /, "");
-  const hint = message.startsWith("Auth.Authenticate")
-    ? "omit --user and unset METASTORE_USER and ETCDCTL_USER"
-    : undefined;
-  return { exitCode: exitCode.runtime, message, why: undefined, hint };
+  return { exitCode: exitCode.runtime, message, why: undefined, hint: undefined };
 }
 
-const quorumHint =
-  'check with "metastore cluster status --once" that a majority of the members is running, and start any that are down. If a majority is permanently lost, run "metastore serve --force-new-cluster" on a surviving member';
+/** The endpoint of a command for which no flag, variable or context names one. */
+export const defaultEndpoint = "127.0.0.1:2379";
+
+const unreachableHint =
+  'check that the server is running and that --endpoints names it, or run "metastore doctor"';
+
+/** The hint for a cluster that may have lost its quorum. */
+export const quorumHint =
+  'run "metastore doctor" to find out whether a majority of the members is running, and what to do if not';
 
 /**
  * Returns whether the call failed because the contacted member has no leader or lost its connection to the
@@ -230,21 +230,14 @@ function isLeaderless({ etcdCode }: MetaStoreError): boolean {
   return etcdCode === "noLeader" || etcdCode === "timeoutConnectionLost";
 }
 
-const socketCauses = new Map([
-  ["ECONNREFUSED", "connection refused: nothing is listening at that address"],
-  ["ENOTFOUND", "the host name does not resolve"],
-  ["Name resolution failed", "the host name does not resolve"],
-  ["EAI_AGAIN", "temporary failure in name resolution"],
-  ["ECONNRESET", "the server closed the connection"],
-  ["ETIMEDOUT", "the connection timed out"],
-  ["EHOSTUNREACH", "no route to the host"],
-  ["ENETUNREACH", "no route to the host"],
-]);
-
-function connectionCause(message: string): string {
-  for (const [code, cause] of socketCauses) if (message.includes(code)) return cause;
-  return message;
-}
+const connectionCauses: Partial<Readonly<Record<FailureReason, string>>> = {
+  connectionRefused: "connection refused: nothing is listening at that address",
+  unknownHost: "the host name does not resolve",
+  lookupFailed: "temporary failure in name resolution",
+  connectionClosed: "the server closed the connection",
+  connectTimeout: "the connection timed out",
+  noRoute: "no route to the host",
+};
 
 /** Messages and hints for etcd errors that concern cluster members, by error name. */
 const memberErrorTexts: Partial<Readonly<Record<ErrorName, { message: string; hint: string }>>> = {
@@ -324,11 +317,12 @@ const dashHint = 'if a key or value starts with a dash, put "--" before it';
 function parserErrorText(error: ParserError): { readonly message: string; readonly hint: string } {
   const { flags, args, parse } = error;
   if (flags?.[0] !== undefined) return unknownFlagText(flags[0], parse?.input ?? {});
-  if (error.message.startsWith("Unexpected argument") && typeof args?.[0] === "string") {
+  // Unexpected arguments are listed as their text, and missing ones as their definitions.
+  if (typeof args?.[0] === "string") {
     const hint = "quote keys and values that contain spaces";
     return { message: `unexpected argument ${JSON.stringify(args[0])}`, hint };
   }
-  if (error.message.startsWith("Missing ") && args !== undefined) {
+  if (args?.[0] !== undefined) {
     const names = args.map((arg) => (typeof arg === "string" ? arg : arg.name).toUpperCase());
     return { message: `missing ${names.join(" and ")}`, hint: helpHint };
   }

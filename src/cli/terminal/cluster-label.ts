@@ -18,6 +18,11 @@ export function setCurrentCluster(label: ClusterLabel): void {
   current = label;
 }
 
+/** Returns the cluster of the running command, or undefined before the command has connected. */
+export function currentCluster(): ClusterLabel | undefined {
+  return current;
+}
+
 /** Starts a question with the cluster's name in its colour, as in "[prod] Continue?". */
 export function withClusterName(question: string): string {
   if (current === undefined) return escapeControls(question);

@@ -11,6 +11,7 @@ import {
   type MetaStoreError,
   outcomeOfWrite,
   readOnlyError,
+  reasonOf,
 } from "../errors.ts";
 import { type ResolvedOptions, timeoutMsOf, type WriteCallOptions } from "../options.ts";
 import { abortedFailure, unlessAborted } from "./abort.ts";
@@ -127,6 +128,8 @@ export class UnaryCaller {
      */
     const attempts: Promise<Buffer>[] = [];
     let failure: CallFailure | undefined;
+    /** The last failure on a member that is running. It says more than a failure to connect to another member. */
+    let reached: [CallFailure, Connection] | undefined;
     for (let attempt = 1; ; attempt++) {
       const connection = options.connection ?? this.#pool.current();
       const endpoints = options.connection ? 1 : this.#pool.size;
@@ -167,6 +170,9 @@ export class UnaryCaller {
         attempt >= this.#options.retryRoundsMax * endpoints || clock.nowMs() + delayMs >= deadlineMs;
       const last = isSafe && isLast ? await lateResponse(attempts, failure) : failure;
       if (Buffer.isBuffer(last)) return decodeResponse(method, last, connection, isRead);
+      const isUnreached = isSafe && isConnectionFailure(last);
+      if (isSafe && !isUnreached && isMemberUnavailable(last.grpc)) reached = [last, connection];
+      if (isLast && isUnreached && reached !== undefined) throw toMetaStoreError(...reached, isRead, signal);
       if (!isSafe || isLast) throw toMetaStoreError(last, connection, isRead, signal);
       if (delayMs > 0) await this.#pool.pause(delayMs, signal);
     }
@@ -217,6 +223,10 @@ function withNote(metadata: Metadata, note: string): Metadata {
   const copy = metadata.clone();
   copy.set(noteHeader, encodeURIComponent(note));
   return copy;
+}
+
+function isConnectionFailure({ grpc, message }: CallFailure): boolean {
+  return grpc === grpcCode.unavailable && reasonOf(grpc, message) !== undefined;
 }
 
 /**

@@ -74,7 +74,7 @@ Start the new member with an empty data directory while this command is waiting.
       existingLearner === undefined
         ? await retry(() => cluster.memberAdd(peerUrls, { learner: true }), isTransientAddError, addTimeoutMs)
         : { ...list, member: existingLearner };
-    const { command, note } = joinInstructions(added, name);
+    const { command, note } = joinInstructions(added, name, old);
     const id = hexId(added.member.id);
     const removed = old === undefined ? {} : { removed: hexId(old.id) };
     if (out.isJson) await out.json({ ...removed, member: toMemberRecord(added.member), command });

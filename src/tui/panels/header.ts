@@ -1,9 +1,9 @@
 /** Renders the dashboard's first line. */
 
-import { countText } from "../../cli/index.ts";
+import { type ClusterLabel, countText, escapeControls } from "../../cli/index.ts";
 import type { ClusterHealth, ClusterModel } from "../../monitor/index.ts";
 import { formatAge, formatClock, formatCount } from "../../monitor/index.ts";
-import { lineWidth, type Segment, type StyledLine, spread } from "../styled-line.ts";
+import { lineWidth, type Segment, type StyledLine, spread, toWidth } from "../styled-line.ts";
 
 const healths: Record<ClusterHealth, Segment> = {
   healthy: { text: "● HEALTHY", tone: "good" },
@@ -34,16 +34,20 @@ interface Part {
 }
 
 /**
- * Renders the dashboard's header: the cluster id, revision, term, health, voter count and time. Items that do
+ * Renders the dashboard's header: the context or endpoints, cluster id, revision, term, health, voter count and time. Items that do
  * not fit are left out. While no member responds, the age of the last response replaces the voter count.
  */
 export function headerLine(
   model: ClusterModel | undefined,
   now: { readonly atMs: number; readonly wallMs: number },
   width: number,
+  cluster?: ClusterLabel,
 ): StyledLine {
   const clock: StyledLine = [{ text: ` ${formatClock(now.wallMs)} ` }];
-  const title: Part = { line: [{ text: "metastore", tone: "title" }], weight: 0 };
+  const title: Part =
+    cluster === undefined
+      ? { line: [{ text: "metastore", tone: "title" }], weight: 0 }
+      : { line: [nameSegment(cluster, width)], weight: 5 };
   if (model === undefined)
     return spread([{ text: " " }, ...title.line, { text: "  connecting" }], clock, width);
   const parts: Part[] = [
@@ -51,7 +55,7 @@ export function headerLine(
     { line: [{ text: `cluster ${model.clusterId ?? "unknown"}` }], weight: 2 },
     { line: [{ text: `rev ${model.revision === 0 ? "-" : formatCount(model.revision)}` }], weight: 3 },
     { line: [{ text: `term ${model.term || "-"}` }], weight: 1 },
-    { line: [healthLabel(model)], weight: 5 },
+    { line: [healthLabel(model)], weight: 6 },
     {
       line: [{ text: model.failure !== undefined ? lastResponseText(model, now.atMs) : votersText(model) }],
       weight: 4,
@@ -64,6 +68,12 @@ export function headerLine(
     if (shown.size === 0 || lineWidth(join(more)) + lineWidth(clock) <= width) shown.add(part);
   }
   return spread(join(parts.filter((part) => shown.has(part))), clock, width);
+}
+
+/** Formats the cluster's name. A long list of endpoints is cut, to leave room for the health. */
+function nameSegment({ name, color }: ClusterLabel, width: number): Segment {
+  const text = escapeControls(name);
+  return { text: `[${toWidth(text, Math.floor(width / 3)).trimEnd()}]`, tone: color ?? "title" };
 }
 
 function lastResponseText({ respondedAtMs }: ClusterModel, atMs: number): string {

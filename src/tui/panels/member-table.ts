@@ -86,7 +86,10 @@ const allColumns: readonly Column[] = [
     head: "VERSION",
     align: "left",
     cell: ({ status, metastoreVersion }) =>
-      number(status && metastoreVersion ? `${metastoreVersion} (API ${status.version})` : status?.version),
+      number(
+        status &&
+          (metastoreVersion ? `${metastoreVersion} (API ${status.version})` : `API ${status.version}`),
+      ),
   },
 ];
 

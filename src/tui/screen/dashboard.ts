@@ -6,6 +6,7 @@
 import { EventEmitter } from "node:events";
 import { constants } from "node:os";
 import type { ReadStream, WriteStream } from "node:tty";
+import type { ClusterLabel } from "../../cli/index.ts";
 import { createDeferred } from "../../lib/async/deferred.ts";
 import type { ClusterSample } from "../../monitor/index.ts";
 import { failureText, updateModel } from "../../monitor/index.ts";
@@ -21,6 +22,8 @@ export interface DashboardOptions {
   readonly stdout: WriteStream;
   readonly stderr: NodeJS.WriteStream;
   readonly isColored: boolean;
+  /** The name of the cluster in the header. */
+  readonly cluster?: ClusterLabel | undefined;
   /**
    * Time between the starts of two polls of the cluster, in milliseconds. Polls can be less frequent while no
    * member responds.
@@ -104,6 +107,7 @@ class Dashboard {
     this.#terminal = new Terminal(options);
     this.#canvas = new Canvas(this.#terminal);
     this.#store = new ScreenStore({
+      cluster: options.cluster,
       size: this.#terminal.size,
       now: nowOf(),
       abilities: {
@@ -128,7 +132,7 @@ class Dashboard {
     // meantime.
     const { size, now } = this.#store.get();
     this.#terminal.draw(
-      headerLine(undefined, now, size.columns)
+      headerLine(undefined, now, size.columns, this.#options.cluster)
         .map(({ text }) => text)
         .join(""),
     );

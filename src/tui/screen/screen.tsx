@@ -25,7 +25,7 @@ export function Screen({ view }: { readonly view: ScreenView }) {
   const area = { columns, rows: rows - 1 - footer.length };
   return (
     <Box flexDirection="column" width={columns} height={rows} overflow="hidden">
-      <Lines lines={[headerLine(model, now, columns)]} isStale={false} />
+      <Lines lines={[headerLine(model, now, columns, view.cluster)]} isStale={false} />
       {browser === undefined ? (
         <Cluster view={view} area={area} />
       ) : (
@@ -189,6 +189,12 @@ const styles: Record<Tone, (text: string) => string> = {
   accent: chalk.cyan,
   title: chalk.bold,
   selected: chalk.inverse,
+  red: chalk.bold.red,
+  green: chalk.bold.green,
+  yellow: chalk.bold.yellow,
+  blue: chalk.bold.blue,
+  magenta: chalk.bold.magenta,
+  cyan: chalk.bold.cyan,
 };
 
 /**

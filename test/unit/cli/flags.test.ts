@@ -201,8 +201,7 @@ describe("CLI error reports", () => {
     assert.equal(
       formatErrorReport(report),
       "Error: cannot reach h:1\nWhy:   connection refused: nothing is listening at that address\n" +
-        'Try:   start a local server with "metastore serve", or choose another server with --endpoints. A running server ' +
-        "may be waiting for quorum; its log lists the unreachable peers\n",
+        'Try:   check that the server is running and that --endpoints names it, or run "metastore doctor"\n',
     );
     const offline = "connect ENETUNREACH 192.0.2.1:2379 - Local (0.0.0.0:0)";
     assert.equal(toErrorReport(failure(grpcCode.unavailable, offline)).why, "no route to the host");
@@ -220,10 +219,7 @@ describe("CLI error reports", () => {
   it("suggest checking the quorum, not a longer timeout, if there is no leader", () => {
     const hintOf = (text: string): string => toErrorReport(failure(grpcCode.unavailable, text)).hint ?? "";
     for (const text of ["no leader", "request timed out, possibly due to connection lost"]) {
-      assert.match(
-        hintOf(`etcdserver: ${text}`),
-        /^check with "metastore cluster status --once" .*--force-new-cluster/,
-      );
+      assert.match(hintOf(`etcdserver: ${text}`), /^run "metastore doctor"/);
       assert.doesNotMatch(hintOf(`etcdserver: ${text}`), /--timeout/);
     }
     const { message, why } = toErrorReport(failure(grpcCode.unavailable, "etcdserver: leader changed"));
@@ -234,15 +230,6 @@ describe("CLI error reports", () => {
     assert.match(
       hintOf("etcdserver: unhealthy cluster"),
       /remove it with "metastore member remove" before adding another/,
-    );
-  });
-
-  it("suggest omitting --user if the server does not support authentication", () => {
-    const text = "Auth.Authenticate is not served by this version of MetaStore";
-    const report = toErrorReport(failure(grpcCode.unimplemented, `etcdserver: ${text}`));
-    assert.equal(
-      formatErrorReport(report),
-      `Error: ${text}\nTry:   omit --user and unset METASTORE_USER and ETCDCTL_USER\n`,
     );
   });
 

@@ -50,6 +50,17 @@ describe("The instructions for starting a newly added member", () => {
     }
   });
 
+  it("keep the client URL of a replaced member on the same host, and its port on another host", () => {
+    const header = { clusterId: 1n, memberId: 1n, revision: 0, raftTerm: 2 };
+    const old = { ...member(2n, "n2", "http://10.0.0.2:2380"), clientUrls: ["http://10.9.0.2:4001"] };
+    const commandOn = (host: string): string => {
+      const successor = member(3n, "", `http://${host}:2380`);
+      return joinInstructions({ header, member: successor, members: [successor] }, "n3", old).command;
+    };
+    assert.match(commandOn("10.0.0.2"), / --listen-client-urls http:\/\/10.9.0.2:4001$/);
+    assert.match(commandOn("10.0.0.3"), / --listen-client-urls http:\/\/10.0.0.3:4001$/);
+  });
+
   it("include a note about certificates if the peer URLs use https", () => {
     assert.equal(guide.note, undefined);
     const secured = member(3n, "", "https://10.0.0.3:2380");

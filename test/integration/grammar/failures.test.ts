@@ -1,0 +1,203 @@
+/** Runs every command without a server, without a quorum, without credentials and without permission. */
+
+import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { exitCode } from "../../../src/cli/errors/exit-codes.ts";
+import { commands } from "../../../src/program.ts";
+import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
+import { until } from "../../support/harness/polling.ts";
+import { freePort } from "../../support/harness/ports.ts";
+import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
+import { run } from "./in-process.ts";
+
+type Situation = "noServer" | "noQuorum" | "noCredentials" | "noPermission";
+
+/** An exit code, and a text that the command prints instead of the usual hint. */
+type Expected = readonly [exitCode: number, printed?: RegExp];
+
+/** A command's arguments, and the situations in which it does not fail in the usual way. */
+type Row = { readonly args: string } & Partial<Record<Situation, Expected>>;
+
+const usual: Record<Situation, readonly [exitCode: number, hint: RegExp]> = {
+  noServer: [exitCode.unavailable, /"metastore doctor"/],
+  noQuorum: [exitCode.unavailable, /"metastore doctor"/],
+  noCredentials: [exitCode.forbidden, /--user and --password-file/],
+  noPermission: [exitCode.forbidden, /a user with the required permission/],
+};
+
+const succeeds: Expected = [exitCode.ok];
+
+/** The commands that use no client, or that run other commands, or that need a terminal or outlast every failure. */
+const exempt = [
+  ...[
+    "batch",
+    "browse",
+    "cert init",
+    "cert status",
+    "completion",
+    "gateway",
+    "grpc-proxy",
+    "help",
+    "playground",
+  ],
+  ...["context add", "context list", "context remove", "context show", "context use"],
+  ...["serve", "snapshot ls", "snapshot restore", "snapshot status", "wal dump"],
+];
+
+/** In `args`, DIR is a temporary directory, LEASE a lease with a key, and MEMBER the name of a running member. */
+const rows: Record<string, Row> = {
+  "alarm disarm": { args: "" },
+  "alarm list": { args: "" },
+  "auth disable": { args: "" },
+  "auth enable": { args: "" },
+  "auth status": { args: "" },
+  bench: { args: "put --total 1" },
+  "cluster health": { args: "" },
+  "cluster status": { args: "--once" },
+  compact: { args: "1 --yes" },
+  defrag: { args: "" },
+  del: { args: "k --prefix --yes" },
+  diff: { args: "k --rev 1" },
+  doctor: { args: "" },
+  du: { args: "k" },
+  edit: { args: "k" },
+  elect: { args: "k v" },
+  export: { args: "k --prefix" },
+  get: { args: "k" },
+  history: { args: "k" },
+  import: { args: "DIR/keys.yaml --yes" },
+  "leader move": { args: "MEMBER" },
+  "leader show": { args: "" },
+  "lease grant": { args: "60" },
+  "lease keep-alive": { args: "LEASE --once" },
+  "lease list": { args: "" },
+  "lease revoke": { args: "LEASE --yes" },
+  "lease show": { args: "LEASE --keys" },
+  lock: { args: "k" },
+  ls: { args: "k" },
+  "member add": { args: "new --peer-urls http://127.0.0.1:1" },
+  "member list": { args: "" },
+  "member promote": { args: "MEMBER" },
+  "member remove": { args: "MEMBER" },
+  "member replace": { args: "MEMBER --name new --peer-urls http://127.0.0.1:1" },
+  "member update": { args: "MEMBER --peer-urls http://127.0.0.1:1" },
+  mirror: { args: "k --prefix --once --yes --from ENDPOINTS --to OTHER" },
+  put: { args: "k v" },
+  "role add": { args: "r" },
+  "role grant": { args: "r read k" },
+  "role list": { args: "" },
+  "role remove": { args: "r" },
+  "role revoke": { args: "r k" },
+  "role show": { args: "r" },
+  rollback: { args: "--prefix k --to-rev 1 --yes" },
+  "snapshot save": { args: "DIR/backup.snap" },
+  txn: { args: "DIR/txn.yaml" },
+  "user add": { args: "u --no-password" },
+  "user grant": { args: "u r" },
+  "user list": { args: "" },
+  "user password": { args: "root --new-password-file DIR/password" },
+  "user remove": { args: "u" },
+  "user revoke": { args: "u r" },
+  "user show": { args: "root" },
+  version: { args: "" },
+  wait: { args: "k" },
+  watch: { args: "k" },
+};
+
+describe("Every command", function () {
+  this.timeout(120_000);
+  const clusters: TestCluster[] = [];
+  const endpoints = {} as Record<Situation, string>;
+  const words: Record<string, string> = {};
+  const { VISUAL } = process.env;
+
+  before(async () => {
+    const folder = temporaryFolder();
+    writeFileSync(join(folder, "keys.yaml"), "k: v\n");
+    writeFileSync(join(folder, "txn.yaml"), 'then: ["put k v"]\n');
+    writeFileSync(join(folder, "password"), "a long enough password\n");
+    const [secured, broken, other] = await Promise.all([
+      startCluster({ members: 1, flags: { "bcrypt-cost": 4 } }),
+      startCluster({ members: 2 }),
+      startCluster({ members: 1 }),
+    ]);
+    clusters.push(secured, broken, other);
+    const client = secured.connect();
+    const { id } = await client.leases.grant(600);
+    await client.put("k", "v", { lease: id });
+    for (const name of ["root", "nobody"]) await client.auth.userAdd(name, "secret-password");
+    await client.auth.roleAdd("root");
+    await client.auth.userGrantRole("root", "root");
+    await client.auth.enable();
+    await broken.members[1]!.kill();
+    const probe = broken.connect({ endpoints: [broken.members[0].endpoint] });
+    await until(async () => (await probe.maintenance.status()).leader === 0n, "the survivor has no leader");
+    endpoints.noServer = `127.0.0.1:${await freePort()}`;
+    // The dead member is tried last, so its failure must not hide that of the survivor.
+    endpoints.noQuorum = broken.endpoints.join(",");
+    endpoints.noCredentials = endpoints.noPermission = secured.endpoints[0]!;
+    Object.assign(words, {
+      DIR: folder,
+      LEASE: id.toString(16),
+      MEMBER: secured.members[0].name,
+      OTHER: other.endpoints[0],
+    });
+    process.env["VISUAL"] = "false";
+    // Each running command listens for signals, and for errors on stdout.
+    for (const emitter of [process, process.stdout]) emitter.setMaxListeners(0);
+  });
+
+  after(async () => {
+    for (const emitter of [process, process.stdout]) emitter.setMaxListeners(10);
+    if (VISUAL === undefined) delete process.env["VISUAL"];
+    else process.env["VISUAL"] = VISUAL;
+    await Promise.all(clusters.map((cluster) => cluster.close()));
+    cleanUp();
+  });
+
+  /** Returns what is wrong with the result of a command, or undefined. */
+  async function problemOf(name: string, row: Row, situation: Situation): Promise<string | undefined> {
+    const values: Record<string, string> = { ...words, ENDPOINTS: endpoints[situation] };
+    const args = row.args.replace(/[A-Z]{3,}/g, (word) => values[word]!);
+    const [code, text] = row[situation] ?? usual[situation];
+    // A slow host causes the same exit code and hint as the failure that the short timeout waits for.
+    const timeout = code === exitCode.unavailable && !row[situation] ? "1s" : "60s";
+    const flags = ["--timeout", timeout];
+    if (!row.args.includes("ENDPOINTS")) flags.push("--endpoints", endpoints[situation]);
+    if (situation === "noPermission") flags.push("--user", "nobody:secret-password");
+    const ran = await run([...`${name} ${args}`.trim().split(" "), ...flags]);
+    const said = row[situation] ? ran.stdout + ran.stderr : (ran.hint ?? "");
+    const isRight =
+      ran.exitCode === code && (text?.test(said) ?? true) && !/metastore serve/.test(ran.hint ?? "");
+    return isRight ? undefined : `${name}: ${JSON.stringify(ran)}`;
+  }
+
+  it("has a row in the table of failures, or is exempt from it", () => {
+    assert.deepEqual([...Object.keys(rows), ...exempt].sort(), Object.keys(commands).sort());
+  });
+
+  for (const [situation, title] of [
+    ["noServer", "without a server"],
+    ["noQuorum", "without a quorum"],
+    ["noCredentials", "without credentials"],
+    ["noPermission", "without permission"],
+  ] as const) {
+    it(`has the expected exit code and hint ${title}`, async () => {
+      const problems = await Promise.all(
+        Object.entries(rows).map(([name, row]) => problemOf(name, row, situation)),
+      );
+      assert.equal(problems.filter(Boolean).join("\n"), "");
+    });
+  }
+
+  it("reports the member that has no quorum, whichever endpoint is tried last", async () => {
+    const [survivor, dead] = endpoints.noQuorum.split(",");
+    const client = clusters[1]!.connect({ endpoints: [survivor!, dead!], retryRoundsMax: 1 });
+    await client.kv.range("k", { serializable: true });
+    await assert.rejects(client.kv.range("k", { timeoutMs: 1_000 }), {
+      endpoint: survivor,
+      reason: undefined,
+    });
+  });
+});

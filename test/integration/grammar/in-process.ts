@@ -1,0 +1,47 @@
+/** Runs a command of the command table inside the test process, so that hundreds of runs are cheap. */
+
+import { findCommand } from "../../../src/cli/dispatch/command-table.ts";
+import { PackageConfig } from "../../../src/cli/dispatch/package-config.ts";
+import { toErrorReport } from "../../../src/cli/errors/error-report.ts";
+import { ExitWith } from "../../../src/cli/errors/exit-codes.ts";
+import { Output } from "../../../src/cli/output/output.ts";
+import { commands } from "../../../src/program.ts";
+import { repositoryRoot } from "../../support/harness/index.ts";
+
+export interface Ran {
+  readonly exitCode: number;
+  readonly stdout: string;
+  /** The notices, followed by the message of the error. */
+  readonly stderr: string;
+  readonly hint: string | undefined;
+}
+
+const config = new PackageConfig(
+  { root: repositoryRoot },
+  commands,
+  async (words) => (await run(words)).exitCode,
+);
+
+/** Runs a command line as if its output were piped. The command must not read stdin. */
+export async function run(words: readonly string[]): Promise<Ran> {
+  const { load, argv } = findCommand(commands, words)!;
+  const printed = { stdout: "", stderr: "" };
+  const stream = (name: keyof typeof printed) => ({
+    write: (chunk: string | Uint8Array): boolean => {
+      printed[name] += chunk;
+      return true;
+    },
+  });
+  const options = { format: "simple", isColored: false, isQuiet: false } as const;
+  const command = Object.assign(new (await load()).default(argv, config), {
+    outputFor: () => new Output(options, stream("stdout"), stream("stderr")),
+  });
+  try {
+    await command.start();
+    return { ...printed, exitCode: 0, hint: undefined };
+  } catch (error) {
+    if (error instanceof ExitWith) return { ...printed, exitCode: error.exitCode, hint: undefined };
+    const { exitCode, message, hint } = toErrorReport(error);
+    return { stdout: printed.stdout, stderr: printed.stderr + message, exitCode, hint };
+  }
+}
