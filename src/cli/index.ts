@@ -28,7 +28,7 @@ export {
 export { commandNotFound } from "./dispatch/command-not-found.ts";
 export type { PackageConfig } from "./dispatch/package-config.ts";
 export { showHelp } from "./dispatch/top-level-args.ts";
-export { isTooLarge, quorumHint } from "./errors/error-report.ts";
+export { isForbidden, isTooLarge, quorumHint } from "./errors/error-report.ts";
 export { CommandError, ExitWith, exitCode, exitCodeMeanings } from "./errors/exit-codes.ts";
 export { ExplainedError } from "./errors/explained-error.ts";
 export { tooLargeHint } from "./errors/request-errors.ts";

@@ -3,7 +3,7 @@
  * system.
  */
 
-import { ConnectedCommand, ExitWith, exitCode, formatDuration } from "../cli/index.ts";
+import { ConnectedCommand, ExitWith, exitCode, formatDuration, isForbidden } from "../cli/index.ts";
 import type { MetaStoreError } from "../client/index.ts";
 
 export default class Defrag extends ConnectedCommand {
@@ -25,8 +25,8 @@ export default class Defrag extends ConnectedCommand {
       try {
         await client.maintenance.defragment({ endpointIndex });
       } catch (error) {
-        // With a single endpoint, report its error as the command's error.
-        if (client.endpoints.length === 1 || this.isOver) throw error;
+        // With a single endpoint, report its error as the command's error. A missing permission applies to all.
+        if (client.endpoints.length === 1 || this.isOver || isForbidden(error as MetaStoreError)) throw error;
         failures += 1;
         out.notice(`${endpoint}: ${(error as MetaStoreError).message}`);
         continue;

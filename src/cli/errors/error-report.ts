@@ -139,6 +139,11 @@ export function isTooLarge({ etcdCode, reason }: MetaStoreError): boolean {
   return etcdCode === "requestTooLarge" || reason === "requestTooLarge";
 }
 
+/** Returns whether a call failed because of missing or wrong credentials, or a missing permission. */
+export function isForbidden(error: MetaStoreError | undefined): boolean {
+  return error !== undefined && knownCallReport(error).exitCode === exitCode.forbidden;
+}
+
 function knownCallReport(error: MetaStoreError): CallText {
   const at = `${error.endpoint}`;
   const code = isTooLarge(error) ? "requestTooLarge" : error.etcdCode;

@@ -1,7 +1,14 @@
 /** Implements `metastore cluster health`, which checks whether each endpoint is healthy. */
 
 import { Flags } from "@oclif/core";
-import { type Connected, ConnectedCommand, ExitWith, exitCode, type JsonRecord } from "../../cli/index.ts";
+import {
+  type Connected,
+  ConnectedCommand,
+  ExitWith,
+  exitCode,
+  isForbidden,
+  type JsonRecord,
+} from "../../cli/index.ts";
 import type { EndpointHealth } from "../../client/index.ts";
 
 export default class ClusterHealth extends ConnectedCommand {
@@ -9,7 +16,7 @@ export default class ClusterHealth extends ConnectedCommand {
   static override description =
     `An endpoint is healthy if it can serve a linearizable read, which requires a leader and a quorum, and no alarm is active. A learner cannot serve such reads; it is healthy while it follows a leader.
 
-Exits with code 9 if some endpoints are unhealthy, and with code 4 if none can serve the read or responds as a learner.`;
+Exits with code 9 if some endpoints are unhealthy, with code 4 if none can serve the read or responds as a learner, and with code 5 if all reject the credentials.`;
   static override hiddenAliases = ["endpoint:health", "health"];
   static override examples = [
     "<%= config.bin %> <%= command.id %> --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379",
@@ -48,6 +55,7 @@ Exits with code 9 if some endpoints are unhealthy, and with code 4 if none can s
       );
     } else for (const health of healths) await out.line(healthLine(health));
     if (isHealthy) return;
+    if (healths.every(({ error }) => isForbidden(error))) throw healths[0]!.error;
     throw new ExitWith(
       healths.every((health) => health.error !== undefined && !isLearner(health))
         ? exitCode.unavailable

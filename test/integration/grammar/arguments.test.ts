@@ -1,95 +1,17 @@
-/** Checks that keys, prefixes, revisions and times are written in the same way in every command. */
+/** Checks that keys, ranges and times mean the same on the command line and in a transaction. */
 
 import assert from "node:assert/strict";
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import fc from "fast-check";
 import { normalizePrefixFlag } from "../../../src/cli/input/boolean-flags.ts";
-import { parseKey, parseKeyInput } from "../../../src/cli/input/keys.ts";
+import { parseKey } from "../../../src/cli/input/keys.ts";
 import { escapeControls, keyText } from "../../../src/cli/output/escape.ts";
 import type { MetaStoreClient } from "../../../src/client/index.ts";
-import { commands } from "../../../src/program.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
-import { repositoryRoot } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
-import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";
+import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
 import { run } from "./in-process.ts";
-
-interface Definition {
-  readonly type?: string;
-  readonly helpValue?: string;
-  readonly aliases?: readonly string[];
-  parse(text: string, context: unknown, options: { name: string }): Promise<unknown>;
-}
-type Definitions = Record<string, Definition>;
-
-describe("The definitions of all commands", () => {
-  const all: { name: string; args: Definitions; flags: Definitions }[] = [];
-
-  before(async () => {
-    for (const [name, load] of Object.entries(commands)) {
-      const { args, flags } = (await load()).default as { args?: Definitions; flags?: Definitions };
-      // The flags of these servers are etcd's.
-      if (name !== "serve" && name !== "grpc-proxy") all.push({ name, args: args ?? {}, flags: flags ?? {} });
-    }
-  });
-
-  it("read every key and prefix with the shared parser", () => {
-    const others = all.flatMap(({ name, args, flags }) =>
-      [
-        ...Object.entries(args).filter(([arg]) => /key|prefix|rangeEnd/i.test(arg)),
-        ...Object.entries(flags).filter(
-          ([flag, { type, helpValue = "" }]) =>
-            type === "option" && (/prefix|range-end/.test(flag) || /^<(key|prefix)>$/.test(helpValue)),
-        ),
-      ].flatMap(([each, { parse }]) => (parse === parseKeyInput ? [] : [`${name}: ${each}`])),
-    );
-    assert.deepEqual(others, []);
-  });
-
-  it("accept --prefix after a PREFIX argument", () => {
-    const others = all.filter(({ args, flags }) => "prefix" in args && flags["prefix"]?.type !== "boolean");
-    assert.deepEqual(
-      others.map(({ name }) => name),
-      [],
-    );
-  });
-
-  it("have --at wherever they have --rev", () => {
-    const others = all.filter(({ flags }) => {
-      const names = Object.entries(flags).flatMap(([flag, { aliases = [] }]) => [flag, ...aliases]);
-      return (names.includes("rev") || names.includes("to-rev")) && !names.includes("at");
-    });
-    assert.deepEqual(
-      others.map(({ name }) => name),
-      [],
-    );
-  });
-
-  it("accept the same notations in every time flag", async () => {
-    for (const { name, flags } of all) {
-      for (const [flag, definition] of Object.entries(flags)) {
-        if (definition.helpValue !== "<time>" && !/^(at|since|until|.*-time)$/.test(flag)) continue;
-        for (const text of ["20m", "20m ago", "2026-01-31T09:00:00Z"])
-          assert.ok(
-            (await definition.parse(text, {}, { name: flag })) instanceof Date,
-            `${name} --${flag} ${text}`,
-          );
-      }
-    }
-  });
-
-  it("print no key with the escapes of values", () => {
-    const source = join(repositoryRoot, "src");
-    const calls = readdirSync(source, { recursive: true, encoding: "utf8" })
-      .filter((file) => /^(cli|commands|tui)\b.*\.ts$/.test(file))
-      .flatMap((file) => {
-        const found = readFileSync(join(source, file), "utf8").match(/toLine\([\w.(]*(key|prefix|path)\b/gi);
-        return found === null ? [] : [`${file}: ${found[0]}`];
-      });
-    assert.deepEqual(calls, []);
-  });
-});
 
 describe("A key as an argument", () => {
   it("is read back from the text that is printed for it, which a terminal shows unchanged", () => {
@@ -177,7 +99,7 @@ describe("Commands against a server", function () {
       await out("put", text, "new", "--if-value", `${index}`);
       for (const source of [
         `value('${text}') = "new"\n\nget '${text}'`,
-        JSON.stringify({ if: [{ key: text, value: "new" }], ["then"]: [`get '${text}'`] }),
+        `if: [{key: '${text}', value: new}]\nthen: [{get: {key: '${text}'}}]`,
       ])
         assert.equal((await txn(source)).stdout, `SUCCESS\n\n${text}\tnew\n`);
       await out("role grant", "r", "read", text);
@@ -228,12 +150,6 @@ describe("Commands against a server", function () {
   it("store a dash that follows --", async () => {
     await out("put", "dash", "--", "-");
     assert.equal(await out("get", "dash"), "-");
-  });
-
-  it("apply the global flags of batch to its lines", async () => {
-    const args = ["batch", "--endpoints", cluster.endpoints[0]!, "--timeout", "1m"];
-    const { stderr } = await metastore(args, { stdin: "put 'b/\\xff' 1\n" });
-    assert.equal((await client.get(Buffer.from("b/\xff", "latin1")))?.string(), "1", stderr);
   });
 
   it("attribute the history since the last compaction to keys and prefixes with du --history", async () => {

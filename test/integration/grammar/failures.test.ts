@@ -8,13 +8,13 @@ import { commands } from "../../../src/program.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { freePort } from "../../support/harness/ports.ts";
-import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
+import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";
 import { run } from "./in-process.ts";
 
 type Situation = "noServer" | "noQuorum" | "noCredentials" | "noPermission";
 
-/** An exit code, and a text that the command prints instead of the usual hint. */
-type Expected = readonly [exitCode: number, printed?: RegExp];
+/** The possible exit codes, and a text that the command prints instead of the usual hint. */
+type Expected = readonly [exitCode: number | readonly number[], printed?: RegExp];
 
 /** A command's arguments, and the situations in which it does not fail in the usual way. */
 type Row = { readonly args: string } & Partial<Record<Situation, Expected>>;
@@ -47,19 +47,29 @@ const exempt = [
 
 /** In `args`, DIR is a temporary directory, LEASE a lease with a key, and MEMBER the name of a running member. */
 const rows: Record<string, Row> = {
-  "alarm disarm": { args: "" },
-  "alarm list": { args: "" },
+  "alarm disarm": { args: "", noPermission: succeeds },
+  "alarm list": { args: "", noPermission: succeeds },
   "auth disable": { args: "" },
   "auth enable": { args: "" },
-  "auth status": { args: "" },
+  "auth status": { args: "", noCredentials: succeeds, noPermission: succeeds },
   bench: { args: "put --total 1" },
-  "cluster health": { args: "" },
-  "cluster status": { args: "--once" },
+  "cluster health": {
+    args: "",
+    noServer: [exitCode.unavailable, /is unhealthy/],
+    noQuorum: [exitCode.unavailable, /is unhealthy/],
+    noPermission: succeeds,
+  },
+  "cluster status": { args: "--once", noPermission: succeeds },
   compact: { args: "1 --yes" },
-  defrag: { args: "" },
+  defrag: { args: "", noQuorum: [exitCode.partial, /^defragmented/] },
   del: { args: "k --prefix --yes" },
   diff: { args: "k --rev 1" },
-  doctor: { args: "" },
+  doctor: {
+    args: "",
+    noServer: [exitCode.unavailable, /cluster-unreachable/],
+    noQuorum: [exitCode.unavailable, /CRITICAL/],
+    noPermission: [[exitCode.ok, exitCode.partial], /See "Add a member" in \S+.docs.operations/],
+  },
   du: { args: "k" },
   edit: { args: "k" },
   elect: { args: "k v" },
@@ -67,9 +77,9 @@ const rows: Record<string, Row> = {
   get: { args: "k" },
   history: { args: "k" },
   import: { args: "DIR/keys.yaml --yes" },
-  "leader move": { args: "MEMBER" },
-  "leader show": { args: "" },
-  "lease grant": { args: "60" },
+  "leader move": { args: "MEMBER", noPermission: succeeds },
+  "leader show": { args: "", noPermission: succeeds },
+  "lease grant": { args: "60", noPermission: succeeds },
   "lease keep-alive": { args: "LEASE --once" },
   "lease list": { args: "" },
   "lease revoke": { args: "LEASE --yes" },
@@ -77,12 +87,19 @@ const rows: Record<string, Row> = {
   lock: { args: "k" },
   ls: { args: "k" },
   "member add": { args: "new --peer-urls http://127.0.0.1:1" },
-  "member list": { args: "" },
+  "member list": { args: "", noPermission: succeeds },
   "member promote": { args: "MEMBER" },
   "member remove": { args: "MEMBER" },
-  "member replace": { args: "MEMBER --name new --peer-urls http://127.0.0.1:1" },
+  "member replace": {
+    args: "MEMBER --name new --peer-urls http://127.0.0.1:1",
+    noPermission: [exitCode.runtime, /it is the only voting member/],
+  },
   "member update": { args: "MEMBER --peer-urls http://127.0.0.1:1" },
-  mirror: { args: "k --prefix --once --yes --from ENDPOINTS --to OTHER" },
+  mirror: {
+    args: "k --prefix --once --yes --from ENDPOINTS --to OTHER",
+    noServer: [exitCode.unavailable, /doctor|check --from and --to/],
+    noQuorum: [exitCode.unavailable, /doctor|check --from and --to/],
+  },
   put: { args: "k v" },
   "role add": { args: "r" },
   "role grant": { args: "r read k" },
@@ -91,7 +108,7 @@ const rows: Record<string, Row> = {
   "role revoke": { args: "r k" },
   "role show": { args: "r" },
   rollback: { args: "--prefix k --to-rev 1 --yes" },
-  "snapshot save": { args: "DIR/backup.snap" },
+  "snapshot save": { args: "DIR/backup.snap", noQuorum: succeeds },
   txn: { args: "DIR/txn.yaml" },
   "user add": { args: "u --no-password" },
   "user grant": { args: "u r" },
@@ -100,7 +117,13 @@ const rows: Record<string, Row> = {
   "user remove": { args: "u" },
   "user revoke": { args: "u r" },
   "user show": { args: "root" },
-  version: { args: "" },
+  version: {
+    args: "",
+    noServer: succeeds,
+    noQuorum: succeeds,
+    noCredentials: succeeds,
+    noPermission: succeeds,
+  },
   wait: { args: "k" },
   watch: { args: "k" },
 };
@@ -113,6 +136,7 @@ describe("Every command", function () {
   const { VISUAL } = process.env;
 
   before(async () => {
+    await Promise.all(Object.values(commands).map((load) => load()));
     const folder = temporaryFolder();
     writeFileSync(join(folder, "keys.yaml"), "k: v\n");
     writeFileSync(join(folder, "txn.yaml"), 'then: ["put k v"]\n');
@@ -162,14 +186,16 @@ describe("Every command", function () {
     const args = row.args.replace(/[A-Z]{3,}/g, (word) => values[word]!);
     const [code, text] = row[situation] ?? usual[situation];
     // A slow host causes the same exit code and hint as the failure that the short timeout waits for.
-    const timeout = code === exitCode.unavailable && !row[situation] ? "1s" : "60s";
+    const timeout = code === exitCode.unavailable ? "1s" : "60s";
     const flags = ["--timeout", timeout];
     if (!row.args.includes("ENDPOINTS")) flags.push("--endpoints", endpoints[situation]);
     if (situation === "noPermission") flags.push("--user", "nobody:secret-password");
     const ran = await run([...`${name} ${args}`.trim().split(" "), ...flags]);
-    const said = row[situation] ? ran.stdout + ran.stderr : (ran.hint ?? "");
+    const said = row[situation] ? ran.stdout + ran.stderr + ran.hint : (ran.hint ?? "");
     const isRight =
-      ran.exitCode === code && (text?.test(said) ?? true) && !/metastore serve/.test(ran.hint ?? "");
+      [code].flat().includes(ran.exitCode) &&
+      (text?.test(said) ?? true) &&
+      !/metastore serve/.test(ran.hint ?? "");
     return isRight ? undefined : `${name}: ${JSON.stringify(ran)}`;
   }
 
@@ -184,12 +210,30 @@ describe("Every command", function () {
     ["noPermission", "without permission"],
   ] as const) {
     it(`has the expected exit code and hint ${title}`, async () => {
+      // Only the commands that wait for their timeout run concurrently, so that they cannot delay the others.
+      const waits = (row: Row) => (row[situation] ?? usual[situation])[0] === exitCode.unavailable;
+      const all = Object.entries(rows);
       const problems = await Promise.all(
-        Object.entries(rows).map(([name, row]) => problemOf(name, row, situation)),
+        all.map(([name, row]) => waits(row) && problemOf(name, row, situation)),
       );
+      for (const [name, row] of all) if (!waits(row)) problems.push(await problemOf(name, row, situation));
       assert.equal(problems.filter(Boolean).join("\n"), "");
     });
   }
+
+  it("gets the endpoints and the user of the batch that it is a line of", async () => {
+    const args = [
+      "batch",
+      "--endpoints",
+      endpoints.noPermission,
+      "--timeout",
+      "1m",
+      "--user",
+      "root:secret-password",
+    ];
+    const { stdout, stderr } = await metastore(args, { stdin: "put 'b/\\xff' 1\nls b/\n" });
+    assert.equal(stdout.toString(), "OK\nb/\\xff\n", stderr);
+  });
 
   it("reports the member that has no quorum, whichever endpoint is tried last", async () => {
     const [survivor, dead] = endpoints.noQuorum.split(",");
