@@ -1,50 +1,51 @@
 /** Implements `metastore import`, which makes keys match a file, a stream or a directory. */
 
 import { createReadStream } from "node:fs";
+import { basename } from "node:path";
 import { Args, Flags } from "@oclif/core";
 import {
-  ConnectedCommand,
+  CommandError,
   countText,
+  exitCode,
   keyFlag,
   type Output,
+  prefixFlag,
   takeStdin,
-  toJsonField,
-  toLine,
 } from "../cli/index.ts";
-import { ListPrinter } from "../cli/output/list-printer.ts";
-import { confirm, yesFlag } from "../cli/terminal/confirm.ts";
+import { countsText, type Plan, PlanCommand, planFlags, planHelp, printPlan } from "../cli/plan/index.ts";
 import { withProgress } from "../cli/terminal/progress.ts";
-import { unifiedDiff } from "../cli/terminal/unified-diff.ts";
 import {
-  applyPlan,
   type EntrySink,
   formatOfFile,
   leaseModes,
-  makePlan,
-  type Plan,
+  planImport,
   readDirectory,
   readEntries,
   replacingPrefix,
   SortedInput,
-  Spool,
   type TextFormat,
   textFormats,
 } from "../cli/transfer/index.ts";
-import { toBytes } from "../lib/bytes.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
 
-/** Maximum number of keys that are listed before the user is asked to confirm their deletion. */
-const LISTED_KEYS_MAX = 20;
+/** How `import` reports conflicts if its input is an export of the same cluster. */
+const exportConflicts = {
+  cause: "changed after the export",
+  hint: "export the keys again and repeat your edit; to overwrite the later changes on purpose, add --force",
+};
 
-export default class Import extends ConnectedCommand {
+export default class Import extends PlanCommand {
   static override summary = "Import keys from an export, writing only those that differ.";
   static override description =
     `Reads every format of export, and the output of get -o json, get -o jsonl, etcdctl get -w json and consul kv export. The whole input is validated and compared with the store before the first write.
 
-Changes are written in key order, deletions last, in transactions of up to ${limits.txnOpsMax} keys. A larger import is not atomic: if it fails, the error says what was written, and running it again completes it. If another client changes a key between its comparison and its write, the import stops with exit code 6.`;
+If the input is an export of the same cluster, a key that was changed, deleted or created after the export is a conflict. To restore an old export on purpose, use --force. The command asks before it deletes keys.
+
+${planHelp}`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> config.yaml --dry-run",
+    "<%= config.bin %> <%= command.id %> config.yaml --prefix /config/ --prune --check",
     "<%= config.bin %> export --prefix /config/ | sed s/old/new/ | <%= config.bin %> <%= command.id %> -",
     "<%= config.bin %> <%= command.id %> --dir config --prefix /config/ --prune",
     "<%= config.bin %> export old/ --prefix | <%= config.bin %> <%= command.id %> - --replace-prefix old/ --prefix new/",
@@ -64,10 +65,9 @@ Changes are written in key order, deletions last, in transactions of up to ${lim
       helpValue: "<directory>",
       exclusive: ["format"],
     }),
-    prefix: Flags.string({
+    prefix: prefixFlag({
       description:
         "Prefix of all imported keys. It is added to the variable names of an env file and to the file names under --dir. In the other formats, every key must already start with it, or with --replace-prefix.",
-      helpValue: "<prefix>",
     }),
     "replace-prefix": keyFlag({
       description: "Replace this prefix, which every key in the input must have, with --prefix.",
@@ -82,15 +82,18 @@ Changes are written in key order, deletions last, in transactions of up to ${lim
     }),
     leases: Flags.option({
       options: leaseModes,
-      default: "ignore" as const,
+      default: "skip" as const,
       description:
-        "For keys that have a lease in the input: ignore the lease (existing keys keep theirs, new keys get none), skip the key, or keep the lease, which must exist.",
+        "For keys that have a lease in the input or in the store: skip the key, ignore the input's lease (existing keys keep theirs, new keys get none), or keep that lease, which must exist. --prune never deletes a key with a lease.",
     })(),
-    "dry-run": Flags.boolean({ description: "Print the changes as a diff, without writing anything." }),
-    yes: yesFlag,
+    force: Flags.boolean({
+      description: "Overwrite the changes that were made after the export, and accept an input without keys.",
+    }),
+    check: Flags.boolean({
+      description: "Print the differences without writing anything, and exit with code 6 if there are any.",
+    }),
+    ...planFlags,
   };
-
-  #spool: Spool | undefined;
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Import);
@@ -101,51 +104,50 @@ Changes are written in key order, deletions last, in transactions of up to ${lim
         "specify FILE, - for stdin, or --dir",
       );
     }
-    if (flags.prune && !flags.prefix) {
+    if (flags.prune && !flags.prefix?.length) {
       throw new UsageError(
         "--prune requires a --prefix that is not empty",
         "add --prefix PREFIX; --prune deletes the keys under it that are not in the input",
       );
     }
     const connected = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
-    const spool = new Spool();
-    this.#spool = spool;
     const input = await withProgress(out, "reading", async (progress) => {
-      const sink = new SortedInput(spool, Buffer.from(flags.prefix ?? ""), () => progress.advance());
+      const sink = new SortedInput(this.spool, flags.prefix ?? Buffer.alloc(0), () => progress.advance());
       const oldPrefix = flags["replace-prefix"];
       await read(oldPrefix === undefined ? sink : replacingPrefix(oldPrefix, sink), args.file, flags);
       return sink;
     });
     for (const warning of input.warnings) out.notice(`Warning: ${warning}`);
-    const plan = await withProgress(out, "comparing", (progress) => {
+    const { plan, leasesDropped } = await withProgress(out, "comparing", (progress) => {
       progress.total = input.count;
-      const options = {
+      return planImport(connected.client, input, {
         prunes: flags.prune,
         acceptsPartial: flags.partial,
+        acceptsEmpty: flags.force,
+        overridesExport: flags.force || flags.check,
         leases: flags.leases,
-        recordsBefore: flags["dry-run"],
-      };
-      return makePlan(connected, input, { ...options, onProgress: (count) => progress.advance(count) });
+        onProgress: (count) => progress.advance(count),
+      });
     });
-    if (plan.leasesDropped > 0 && !out.isJson) {
+    if (flags.check) return check(out, plan);
+    if (leasesDropped > 0 && !out.isJson) {
       out.notice(
-        `Warning: the lease of ${countText(plan.leasesDropped, "new key")} is ignored, and keys without a lease never expire. See --leases.`,
+        `Warning: the lease of ${countText(leasesDropped, "new key")} is ignored, and keys without a lease never expire. See --leases.`,
       );
     }
-    if (flags["dry-run"]) return printPlan(out, plan);
-    if (plan.counts.delete > 0) await confirmDeletes(plan, flags.yes);
-    const revision = await withProgress(out, "writing", (progress) => {
-      progress.total = plan.counts.create + plan.counts.update + plan.counts.delete;
-      return applyPlan(connected, plan, (count) => progress.advance(count));
-    });
-    if (out.isJson) return out.json({ revision, ...totalsOf(plan), leasesDropped: plan.leasesDropped });
-    await out.line(totalsText(plan));
-    if (revision !== undefined) out.remark(`rev ${revision}`);
-  }
-
-  protected override async dispose(): Promise<void> {
-    await super.dispose();
-    this.#spool?.close();
+    const isExport = !flags.force && input.exportRevisions.has(plan.base.clusterId);
+    await this.carryOut(
+      plan,
+      { "dry-run": flags["dry-run"], yes: flags.yes || plan.counts.delete === 0 },
+      {
+        connected,
+        out,
+        command: "import",
+        note: flags.message ?? defaultNote(args.file ?? flags.dir!),
+        fields: { leasesDropped },
+        ...(isExport && { conflicts: exportConflicts }),
+      },
+    );
   }
 }
 
@@ -167,49 +169,21 @@ async function read(
   }
 }
 
-function totalsOf({ counts }: Plan): Record<string, number> {
-  const { create: created, update: updated, delete: deleted, unchanged, skipped } = counts;
-  return { created, updated, deleted, unchanged, skipped };
+function defaultNote(path: string): string {
+  const note = `import ${basename(path)}`;
+  return path === "-" || Buffer.byteLength(note) > limits.noteBytesMax ? "import" : note;
 }
 
-function totalsText(plan: Plan): string {
-  const shown = Object.entries(totalsOf(plan)).filter(([name, count]) => name !== "skipped" || count > 0);
-  return shown.map(([name, count]) => `${count} ${name}`).join(", ");
-}
-
-async function printPlan(out: Output, plan: Plan): Promise<void> {
-  const list = new ListPrinter(out, "changes");
-  for (const changes of [plan.puts, plan.deletes]) {
-    for (const { action, lease, ...change } of changes) {
-      const key = toBytes(change.key);
-      const [before, after] = [change.before, change.after].map(
-        (extent) => extent && plan.spool.read(extent),
-      );
-      if (out.isJson) {
-        const values = {
-          ...(before && toJsonField("prevValue", before)),
-          ...(after && toJsonField("value", after)),
-        };
-        await list.add({ action, ...toJsonField("key", key), ...values, ...(lease && { lease }) }, "");
-      } else {
-        const diff = unifiedDiff({ key, before, after }, out);
-        await (diff === ""
-          ? out.line(`Key ${toLine(key)} keeps its value; its lease changes to ${lease}`)
-          : out.bytes(diff));
-      }
-    }
+/** Implements `--check`. Keys with a lease are listed, but are no drift, because an import would skip them. */
+async function check(out: Output, plan: Plan): Promise<void> {
+  await printPlan(out, plan, { equal: plan.writeCount === 0 });
+  if (plan.writeCount > 0) {
+    throw new CommandError(
+      "CONDITION_FAILED",
+      exitCode.conditionFailed,
+      `the store differs from the input in ${countText(plan.writeCount, "key")}`,
+      "update the input, or import it without --check",
+    );
   }
-  await list.end({ dryRun: true, ...totalsOf(plan), leasesDropped: plan.leasesDropped });
-  if (!out.isJson) out.notice(`Dry run, nothing was written. The result would be: ${totalsText(plan)}.`);
-}
-
-function confirmDeletes({ deletes, counts }: Plan, yes: boolean): Promise<void> {
-  const details: string[] = [];
-  for (const { key } of deletes) {
-    if (details.push(`delete ${toLine(toBytes(key))}`) === LISTED_KEYS_MAX) break;
-  }
-  if (counts.delete > details.length)
-    details.push(`and ${counts.delete - details.length} more (see --dry-run)`);
-  const action = `delete ${countText(counts.delete, "key")}, create ${counts.create} and update ${counts.update}`;
-  return confirm({ action, details, yes });
+  if (!out.isJson) out.notice(`The store matches the input: ${countsText(plan.counts)}.`);
 }

@@ -2,31 +2,33 @@
 
 import { Flags } from "@oclif/core";
 import { diagnoseConnection } from "../cli/errors/connection-diagnosis.ts";
-import { type ConnectionFlagValues, connectionFlags, flagsForCluster } from "../cli/flags.ts";
+import { type ConnectionFlagValues, connectionFlags, flagsForCluster, noteFlag } from "../cli/flags.ts";
 import {
   BaseCommand,
   CommandError,
   countText,
   ExplainedError,
   exitCode,
+  keyText,
   type Output,
   parseDuration,
+  prefixFlag,
+  quotedKey,
   readInput,
   toConnectOptionsFor,
   toJsonField,
-  toLine,
 } from "../cli/index.ts";
 import {
   assertDistinct,
   type Clusters,
   leaseModes,
   type MirrorEvent,
-  type Overwrites,
   readHeader,
   runMirror,
   verify,
 } from "../cli/mirror/index.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
+import { HeldSignals, type Plan, questionFor } from "../cli/plan/index.ts";
 import { confirm, yesFlag } from "../cli/terminal/confirm.ts";
 import * as library from "../client/index.ts";
 
@@ -43,7 +45,7 @@ export default class Mirror extends BaseCommand {
   static override description =
     `Compares both clusters, writes what differs, and then applies the source's changes in order until it is stopped. Either cluster may be etcd. The command stores no state; to resume, run it again.
 
-The prefix at the destination becomes equal to the source. If that overwrites or deletes keys, the command asks first; --yes covers only this initial plan. If another client writes to the prefix at the destination, or if either cluster is replaced or restored, the command stops with exit code 6. Revisions, history, leases, users and roles are not copied.
+The prefix at the destination becomes equal to the source. If that overwrites or deletes keys, the command asks first; --yes covers only this initial plan. Keys that have a lease in either cluster are skipped. If another client writes to the prefix at the destination, or if either cluster is replaced or restored, the command stops with exit code 6. Revisions, history, leases, users and roles are not copied.
 
 The TLS and user flags apply to clusters that are given as endpoints. A context uses its own settings.`;
   static override examples = [
@@ -55,11 +57,7 @@ The TLS and user flags apply to clusters that are given as endpoints. A context 
     ...sharedConnectionFlags,
     from: clusterFlag("Source"),
     to: clusterFlag("Destination"),
-    prefix: Flags.string({
-      required: true,
-      description: 'Prefix of the keys. Use "" for all keys.',
-      helpValue: "<prefix>",
-    }),
+    prefix: prefixFlag({ required: true, description: 'Prefix of the keys. Use "" for all keys.' }),
     leases: Flags.option({
       options: leaseModes,
       default: "skip" as const,
@@ -76,7 +74,11 @@ The TLS and user flags apply to clusters that are given as endpoints. A context 
       helpValue: "<duration>",
       dependsOn: ["verify"],
     }),
+    force: Flags.boolean({
+      description: "Accept an empty source, which deletes the keys at the destination.",
+    }),
     yes: yesFlag,
+    message: noteFlag,
   };
 
   readonly #clients: library.MetaStoreClient[] = [];
@@ -102,7 +104,13 @@ The TLS and user flags apply to clusters that are given as endpoints. A context 
     await runMirror(clusters, {
       once: flags.once,
       signal: this.#stopped.signal,
-      confirm: flags.yes ? undefined : (overwrites) => confirmOverwrites(out, overwrites),
+      note: flags.message ?? "mirror",
+      acceptsEmpty: flags.force,
+      confirm: flags.yes ? undefined : (plan) => confirmPlan(out, plan),
+      holdSignals: () =>
+        new HeldSignals((isHeld) => {
+          this.handlesSignals = isHeld;
+        }),
       onProgress: progressPrinter(out, "syncing"),
       onEvent: eventPrinter(out, clusters),
     });
@@ -158,32 +166,35 @@ function progressPrinter(out: Output, label: string): (done: number, total: numb
     out.progress(`${label}: ${done.toLocaleString("en-US")} of ${total.toLocaleString("en-US")} keys`);
 }
 
-function confirmOverwrites(out: Output, { changed, extra, examples }: Overwrites): Promise<void> {
+function confirmPlan(out: Output, plan: Plan): Promise<void> {
   out.progress(undefined);
-  const details = examples.map(
-    ({ type, key }) => `${type === "extra" ? "delete" : "overwrite"} ${toLine(key)}`,
-  );
-  if (changed + extra > details.length)
-    details.push(`and ${changed + extra - details.length} more (see --verify)`);
-  const action = `overwrite ${countText(changed, "key")} and delete ${countText(extra, "key")} at the destination`;
-  return confirm({ action, details, yes: false });
+  return confirm({ ...questionFor(plan, " at the destination"), yes: false });
 }
 
 function eventPrinter(out: Output, clusters: Clusters): (event: MirrorEvent) => void {
   let lagPrintedMs = Number.NEGATIVE_INFINITY;
   return (event) => {
-    if (out.isJson) return void out.record({ ...event });
+    if (out.isJson) {
+      const record =
+        event.type === "leased"
+          ? { type: event.type, side: event.side, ...toJsonField("key", event.key) }
+          : event;
+      return void out.record({ ...record });
+    }
     out.progress(undefined);
     if (event.type === "synced") {
-      const { revision, created, updated, deleted, leased } = event;
+      const { revision, created, overwritten, deleted, leased } = event;
       void out.line(
-        `Synced to source revision ${revision}: ${created} created, ${updated} updated, ${deleted} deleted`,
+        `Synced to source revision ${revision}: ${created} created, ${overwritten} overwritten, ${deleted} deleted`,
       );
       warnOfLeases(out, clusters, leased);
     } else if (event.type === "retrying") {
       out.notice(
         `Mirroring was interrupted and will resume after comparing both clusters again: ${event.reason}`,
       );
+    } else if (event.type === "leased") {
+      const others = event.side === "source" ? " Further such keys are not listed. See --leases." : "";
+      out.notice(`Skipped key ${quotedKey(event.key)}, which has a lease at the ${event.side}.${others}`);
     } else if (event.type === "split") {
       out.notice(
         `Warning: source revision ${event.revision} (${event.keys} keys) is too large for one transaction, and is written in parts.`,
@@ -213,7 +224,7 @@ async function printDifferences(out: Output, clusters: Clusters, waitMs: number)
     onProgress: progressPrinter(out, "comparing"),
     onDifference: (type, key) => {
       out.progress(undefined);
-      return list.add({ type, ...toJsonField("key", key) }, `${type}\t${toLine(key)}`);
+      return list.add({ type, ...toJsonField("key", key) }, `${type}\t${keyText(key)}`);
     },
   });
   out.progress(undefined);

@@ -1,4 +1,4 @@
-/** Formats the difference between two states of a key, for the output of `diff` and `rollback --dry-run`. */
+/** Formats the difference between two states of a key, for the output of `diff`. */
 
 import type { Difference, KeyValue } from "../../client/index.ts";
 import { hexId } from "../../lib/text/format.ts";

@@ -1,4 +1,4 @@
-/** The logic of the commands that read or restore past states: `history`, `get --at`, `diff` and `rollback`. */
+/** The logic of the commands that read past states: `history`, `get --at` and `diff`. */
 
 export { differenceRecord, diffText } from "./differences.ts";
 export {
@@ -9,5 +9,3 @@ export {
   parseTime,
   revisionSince,
 } from "./points.ts";
-export { Rollback, stepsPerTxnDefault } from "./rollback.ts";
-export { previewRollback, runRollback } from "./rollback-report.ts";

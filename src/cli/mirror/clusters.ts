@@ -1,8 +1,9 @@
 /** The two clusters of a mirror, and the comparison of their keys. */
 
 import type { KeyRange, KeyValue, MetaStoreClient, MetaStoreError } from "../../client/index.ts";
-import { toBytes } from "../../lib/bytes.ts";
+import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
+import type { KeyContent } from "../../lib/rest/key-action.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
 
 /** What to do with a key that has a lease at the source: leave the key out, or copy it without the lease. */
@@ -21,20 +22,16 @@ export interface Clusters {
   readonly leases: (typeof leaseModes)[number];
 }
 
-/** A key that the destination lacks ("missing"), should not have ("extra"), or has in another state ("changed"). */
-export interface Difference {
-  readonly type: "missing" | "extra" | "changed";
-  readonly key: Buffer;
-  readonly wanted: KeyValue | undefined;
+/** A key that exists in at least one of the clusters: `original` at the source, `found` at the destination. */
+export interface Pair {
+  readonly key: ByteString;
+  readonly original: KeyValue | undefined;
   readonly found: KeyValue | undefined;
 }
 
-/**
- * Returns `kv` if `mirror` copies this source key to the destination. Returns undefined if the key has a
- * lease and the mirror is set to skip such keys.
- */
-export function mirrored({ leases }: Clusters, kv: KeyValue): KeyValue | undefined {
-  return leases === "skip" && kv.lease !== 0n ? undefined : kv;
+/** Returns the content that the copy of a source key should have. With `--leases ignore`, it has no lease. */
+export function wantedOf({ leases }: Clusters, kv: KeyValue | undefined): KeyContent | undefined {
+  return kv && { value: kv.message.value, hasLease: leases === "skip" && kv.lease !== 0n };
 }
 
 /** Returns a cluster's revision and ID from a linearizable read, for which read permission for `range` suffices. */
@@ -80,7 +77,7 @@ export class Comparison {
   revision = 0;
   /**
    * Number of keys in the mirrored range of the source cluster, and how many of them have a lease. Both are
-   * final once `differences()` has been read to its end.
+   * final once `pairs()` has been read to its end.
    */
   keys = 0;
   leased = 0;
@@ -99,28 +96,19 @@ export class Comparison {
     this.#onProgress = onProgress;
   }
 
-  /**
-   * Yields the keys that differ between a mirror's source and destination, in key order. A key that has a
-   * lease at the destination always counts as different, because the mirror never attaches leases.
-   */
-  async *differences(): AsyncGenerator<Difference> {
+  /** Yields every key of either cluster, in key order. */
+  async *pairs(): AsyncGenerator<Pair> {
     const sourceKeys = this.#sourceKeys();
     const destinationKeys = this.#clusters.destination.list(this.#clusters.range)[Symbol.asyncIterator]();
-    let wanted = (await sourceKeys.next()).value;
+    let original = (await sourceKeys.next()).value;
     let found: KeyValue | undefined = (await destinationKeys.next()).value;
-    for (;;) {
-      if (wanted && (!found || wanted.message.key < found.message.key)) {
-        yield { type: "missing", key: wanted.key, wanted, found: undefined };
-        wanted = (await sourceKeys.next()).value;
-      } else if (found && wanted?.message.key !== found.message.key) {
-        yield { type: "extra", key: found.key, wanted: undefined, found };
-        found = (await destinationKeys.next()).value;
-      } else if (wanted && found) {
-        if (wanted.message.value !== found.message.value || found.lease !== 0n)
-          yield { type: "changed", key: wanted.key, wanted, found };
-        wanted = (await sourceKeys.next()).value;
-        found = (await destinationKeys.next()).value;
-      } else return;
+    while (original || found) {
+      const { key } = (original && (!found || original.message.key < found.message.key) ? original : found!)
+        .message;
+      const [isAtSource, isAtDestination] = [original?.message.key === key, found?.message.key === key];
+      yield { key, original: isAtSource ? original : undefined, found: isAtDestination ? found : undefined };
+      if (isAtSource) original = (await sourceKeys.next()).value;
+      if (isAtDestination) found = (await destinationKeys.next()).value;
     }
   }
 
@@ -131,7 +119,7 @@ export class Comparison {
       for (const kv of kvs) {
         this.#observer?.noteChange(kv);
         if (kv.lease !== 0n) this.leased++;
-        if (mirrored(this.#clusters, kv)) yield kv;
+        yield kv;
       }
       this.keys += kvs.length;
       this.#onProgress(this.keys, count);

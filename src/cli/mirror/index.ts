@@ -1,5 +1,5 @@
 /** The logic of `mirror`, which copies a prefix from one cluster to another and keeps the copy current. */
 
 export { assertDistinct, type Clusters, leaseModes, readHeader } from "./clusters.ts";
-export { type MirrorEvent, type Overwrites, runMirror } from "./run.ts";
+export { type MirrorEvent, runMirror } from "./run.ts";
 export { verify } from "./verify.ts";

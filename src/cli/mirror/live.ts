@@ -6,11 +6,12 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Watcher } from "../../client/index.ts";
 import { limits } from "../../lib/limits.ts";
-import { CommandError, exitCode } from "../errors/exit-codes.ts";
+import { sizeBytesOf } from "../plan/plan.ts";
 import { BATCH_BYTES } from "../transfer/batches.ts";
-import { type Clusters, mirrored } from "./clusters.ts";
+import { type Clusters, wantedOf } from "./clusters.ts";
 import type { Continuity } from "./continuity.ts";
-import { sizeBytesOf, type Write, type Writer } from "./writer.ts";
+import type { Guard, Write } from "./guard.ts";
+import { Interruption, type Revision, writeRevisions } from "./revisions.ts";
 
 const REPORT_INTERVAL_MS = 1_000;
 const POLL_INTERVAL_MS = 10;
@@ -34,23 +35,21 @@ export type LiveEvent =
       readonly type: "split";
       readonly revision: number;
       readonly keys: number;
+    }
+  | {
+      /** Reports a key that is skipped because it has a lease. Of the source's keys, only the first is reported. */
+      readonly type: "leased";
+      readonly side: "source" | "destination";
+      readonly key: Buffer;
     };
-
-/**
- * An error after which `mirror` compares both clusters again and continues (except with `--once`), such as a
- * disconnected watch. Failed requests use other error classes.
- */
-export class Interruption extends CommandError {
-  constructor(message: string) {
-    super("UNAVAILABLE", exitCode.unavailable, message, "run the mirror again to complete the copy");
-  }
-}
 
 /** The objects that a running `mirror` command keeps when it starts over after a temporary failure. */
 export interface Mirror {
   readonly clusters: Clusters;
   readonly continuity: Continuity;
-  readonly writer: Writer;
+  readonly guard: Guard;
+  /** The note of the mirror's writes. */
+  readonly note: string;
 }
 
 interface Context extends Mirror {
@@ -65,18 +64,14 @@ interface Context extends Mirror {
   readonly onEvent: (event: LiveEvent) => void;
 }
 
-interface Revision {
-  readonly revision: number;
-  readonly writes: readonly Write[];
-}
-
 /**
  * Copies the source cluster's changes after revision `after` to the mirror's destination, until an error
  * occurs or `context.attempt` is aborted. Then waits for the write in flight to settle, and rejects with the
  * error or the abort reason.
  */
 export async function applyChanges(context: Context, after: number): Promise<never> {
-  const { clusters, continuity, watcher, attempt } = context;
+  const { clusters, continuity, guard, watcher, attempt, onEvent } = context;
+  let hasReportedSource = false;
   const queue = new RevisionQueue(context, after);
   // The loop below receives the events that precede a progress notification a few microtasks after it is emitted.
   watcher.on("progress", (revision) => setImmediate(() => queue.add({ revision, writes: [] })));
@@ -87,10 +82,17 @@ export async function applyChanges(context: Context, after: number): Promise<nev
       const { revision } = events[0]!;
       if (revision <= after) continue;
       for (const { kv } of events) continuity.noteChange(kv);
-      const writes = events.map(({ type, kv }) => ({
-        key: kv.key,
-        wanted: type === "put" ? mirrored(clusters, kv) : undefined,
-      }));
+      const writes: Write[] = [];
+      for (const { type, kv } of events) {
+        const { key, value } = kv.message;
+        if (type === "put" && wantedOf(clusters, kv)!.hasLease) {
+          if (!hasReportedSource) onEvent({ type: "leased", side: "source", key: kv.key });
+          hasReportedSource = true;
+        } else if (guard.leased.has(key)) {
+          guard.leased.set(key, type === "put");
+          onEvent({ type: "leased", side: "destination", key: kv.key });
+        } else writes.push({ key, after: type === "put" ? value : undefined });
+      }
       queue.add({ revision, writes });
       if (queue.isFull) await queue.writing;
     }
@@ -136,7 +138,7 @@ class RevisionQueue {
   }
 
   async #writeAll(): Promise<void> {
-    const { writer, attempt, onEvent } = this.#context;
+    const { attempt, onEvent } = this.#context;
     const onSplit = ({ revision, writes }: Revision) =>
       onEvent({ type: "split", revision, keys: writes.length });
     try {
@@ -144,7 +146,7 @@ class RevisionQueue {
         const revisions = this.#revisions.splice(0);
         this.#count = 0;
         this.#bytes = 0;
-        await writer.writeRevisions(revisions, attempt.signal, onSplit);
+        await writeRevisions(this.#context, revisions, attempt.signal, onSplit);
         for (const { revision } of revisions) this.applied = Math.max(this.applied, revision);
       }
     } catch (error) {

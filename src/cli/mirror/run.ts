@@ -8,19 +8,21 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { MetaStoreError } from "../../client/index.ts";
-import { limits } from "../../lib/limits.ts";
+import { toBytes } from "../../lib/bytes.ts";
 import { countText } from "../../lib/text/format.ts";
-import { BATCH_BYTES } from "../transfer/batches.ts";
-import { type Clusters, Comparison, type Difference } from "./clusters.ts";
+import { ExitWith } from "../errors/exit-codes.ts";
+import { Journal } from "../plan/journal.ts";
+import type { Plan } from "../plan/plan.ts";
+import { keysWith, stoppedError } from "../plan/report.ts";
+import { Spool } from "../transfer/spool.ts";
+import type { Clusters } from "./clusters.ts";
 import { Continuity, discontinuityError } from "./continuity.ts";
-import { applyChanges, Interruption, type LiveEvent, type Mirror } from "./live.ts";
-import { sizeBytesOf, type Write, Writer } from "./writer.ts";
+import { type CopyOptions, planCopy, writeCopy } from "./copy.ts";
+import { foreignWriteError, Guard } from "./guard.ts";
+import { applyChanges, type LiveEvent, type Mirror } from "./live.ts";
+import { Interruption } from "./revisions.ts";
 
 const RETRY_DELAY_MS = 1_000;
-/**
- * Maximum number of keys that `mirror` lists as examples when it asks before overwriting or deleting keys.
- */
-const EXAMPLES_MAX = 20;
 
 export type MirrorEvent =
   | LiveEvent
@@ -32,37 +34,36 @@ export type MirrorEvent =
       readonly type: "synced";
       readonly revision: number;
       readonly created: number;
-      readonly updated: number;
+      readonly overwritten: number;
       readonly deleted: number;
       /** Number of keys that have a lease at the source. */
       readonly leased: number;
     }
   | { readonly type: "retrying"; readonly reason: string };
 
-/** The keys of the destination that a mirror would overwrite ("changed") or delete ("extra"). */
-export interface Overwrites {
-  changed: number;
-  extra: number;
-  readonly examples: Pick<Difference, "type" | "key">[];
-}
-
-export interface MirrorOptions {
-  /** If true, the mirror ends after its first complete copy instead of following later changes. */
-  readonly once: boolean;
+export interface MirrorOptions extends CopyOptions {
+  /** The note of the mirror's writes. */
+  readonly note: string;
   /** Aborting this signal stops the mirror without an error. */
   readonly signal: AbortSignal;
   /**
    * Asks the user for confirmation before `mirror` first writes, if it would overwrite or delete keys at the
    * destination. If the promise rejects, nothing is copied. Undefined to skip the question.
    */
-  readonly confirm: ((overwrites: Overwrites) => Promise<void>) | undefined;
-  readonly onProgress: (done: number, total: number) => void;
+  readonly confirm: ((plan: Plan) => Promise<void>) | undefined;
   readonly onEvent: (event: MirrorEvent) => void;
+}
+
+interface Running extends Mirror {
+  /** True once the first plan has been accepted. */
+  isConfirmed: boolean;
+  /** The journal of the latest copy, if that has not been completed. */
+  unfinished: Journal | undefined;
 }
 
 /**
  * Mirrors until the signal is aborted or, with `once`, until the first copy is complete. Temporary failures are
- * reported as events and retried, except with `once` and during the initial reads and the confirmation.
+ * reported as events and retried, except with `once` and during the first read of each cluster.
  * @throws CommandError if another client writes to the destination, or if a replaced or restored cluster is detected.
  * @throws MetaStoreError for a failed request that is not retried.
  */
@@ -73,23 +74,26 @@ export async function runMirror(clusters: Clusters, options: MirrorOptions): Pro
   const continuity = new Continuity(clusters);
   await continuity.readRevision("source");
   const revision = await continuity.readRevision("destination");
-  const writer = new Writer(clusters, continuity, revision);
-  const mirror = { clusters, continuity, writer };
+  const guard = new Guard(continuity, revision);
+  const mirror: Running = {
+    clusters,
+    continuity,
+    guard,
+    note: options.note,
+    isConfirmed: false,
+    unfinished: undefined,
+  };
   let attempt = new AbortController();
   signal.addEventListener("abort", () => attempt.abort(signal.reason));
-  const onLateWrite = () =>
-    attempt.abort(
-      new Interruption(
-        "a write that had timed out or lost its connection was applied late at the destination",
-      ),
-    );
+  const onStale = (reason: string): void => {
+    if (!options.once) attempt.abort(new Interruption(reason));
+  };
   const watcher = destination.watch(range, { startRevision: revision + 1, signal });
   watcher.on("disconnected", ({ message }) =>
     attempt.abort(new Interruption(`the watch on the destination was disconnected: ${message}`)),
   );
-  writer.guard(watcher, onLateWrite).catch((error) => stopped.abort(error));
+  guard.watch(watcher, onStale).catch((error) => stopped.abort(error));
   try {
-    if (options.confirm) await confirmOverwrites(mirror, options);
     while (!signal.aborted) {
       attempt = new AbortController();
       try {
@@ -105,6 +109,15 @@ export async function runMirror(clusters: Clusters, options: MirrorOptions): Pro
     // The watch also fails if the destination was replaced, but its error does not say which cluster that is.
     if (stopped.signal.reason instanceof MetaStoreError) await continuity.readRevision("destination");
     throw stopped.signal.reason;
+  } catch (error) {
+    if (mirror.unfinished === undefined) throw error;
+    const signalled = error instanceof ExitWith ? error : undefined;
+    throw stoppedError(
+      error as Error,
+      mirror.unfinished,
+      signalled && "run the mirror again to complete the copy",
+      signalled,
+    );
   } finally {
     stopped.abort();
   }
@@ -117,32 +130,12 @@ function isTemporary(error: unknown): boolean {
   return error.retryable || isHistoryLost || codes.includes(error.code);
 }
 
-async function confirmOverwrites(
-  { clusters, continuity }: Mirror,
-  { confirm, onProgress }: MirrorOptions,
-): Promise<void> {
-  if ((await clusters.destination.kv.range(clusters.range, { countOnly: true })).count === 0) return;
-  const overwrites: Overwrites = { changed: 0, extra: 0, examples: [] };
-  for await (const { type, key } of new Comparison(clusters, onProgress, continuity).differences()) {
-    if (type === "missing") continue;
-    overwrites[type]++;
-    if (overwrites.examples.length < EXAMPLES_MAX) overwrites.examples.push({ type, key });
-  }
-  if (overwrites.examples.length > 0) await confirm?.(overwrites);
-}
-
-async function rejectOverwrites({ changed, extra }: Overwrites): Promise<void> {
-  throw discontinuityError(
-    `continuing would overwrite or delete ${countText(changed + extra, "key")} at the destination. The source may have been replaced or restored; this cannot be checked, because its history has been compacted`,
-  );
-}
-
 /**
  * Copies the keys that differ from the mirror's source to its destination. Then, unless `once` is set, keeps
  * copying new changes until it fails or `attempt` is aborted, and throws the reason.
  */
 async function mirrorUntilInterrupted(
-  mirror: Mirror,
+  mirror: Running,
   attempt: AbortController,
   options: MirrorOptions,
 ): Promise<void> {
@@ -156,41 +149,58 @@ async function mirrorUntilInterrupted(
   );
   try {
     await watcher.created;
-    if (!(await continuity.check()))
-      await confirmOverwrites(mirror, { ...options, confirm: rejectOverwrites });
+    const isContinuous = await continuity.check();
     const listedAtMs = performance.now();
-    const revision = await copyDifferences(mirror, signal, options);
+    const revision = await copy(mirror, signal, isContinuous, options);
     if (options.once) return;
     await applyChanges({ ...mirror, watcher, attempt, listedAtMs, onEvent: options.onEvent }, revision);
   } catch (error) {
-    throw signal.aborted ? signal.reason : error;
+    throw signal.aborted && !(error instanceof ExitWith) ? signal.reason : error;
   } finally {
     attempt.abort();
   }
 }
 
-/** Makes the destination equal to the source at one revision, and returns that revision. */
-async function copyDifferences(
-  { clusters, continuity, writer }: Mirror,
+/**
+ * Makes the destination equal to the source at one revision, and returns that revision.
+ * @param isContinuous - False if the source may have been replaced or restored since the previous copy.
+ */
+async function copy(
+  mirror: Running,
   signal: AbortSignal,
-  { onProgress, onEvent }: MirrorOptions,
+  isContinuous: boolean,
+  options: MirrorOptions,
 ): Promise<number> {
-  const comparison = new Comparison(clusters, onProgress, continuity);
-  const counts = { missing: 0, changed: 0, extra: 0 };
-  const writes: Write[] = [];
-  let bytes = 0;
-  for await (const { type, key, wanted, found } of comparison.differences()) {
-    if (found) writer.assertOwn(found);
-    counts[type]++;
-    bytes += sizeBytesOf({ key, wanted });
-    if (writes.push({ key, wanted }) < limits.txnOpsMax && bytes < BATCH_BYTES) continue;
-    await writer.write(writes.splice(0), signal);
-    bytes = 0;
+  const spool = new Spool();
+  try {
+    const { plan, comparison } = await planCopy(mirror, spool, options);
+    const replaced = plan.counts.overwrite + plan.counts.delete;
+    if (replaced > 0 && !mirror.isConfirmed) await options.confirm?.(plan);
+    else if (replaced > 0 && !isContinuous) {
+      throw discontinuityError(
+        `continuing would overwrite or delete ${countText(replaced, "key")} at the destination. The source may have been replaced or restored; this cannot be checked, because its history has been compacted`,
+      );
+    }
+    mirror.isConfirmed = true;
+    const journal = new Journal(plan);
+    mirror.unfinished = journal;
+    const signalled = await writeCopy(mirror, journal, signal, options);
+    const { create: created, overwrite: overwritten, delete: deleted, ...others } = journal.counts();
+    if (others.conflict + others.unknown + others.leased > plan.counts.leased) {
+      // A running mirror leaves it to its guard to tell another client's write from a late one of its own.
+      if (!options.once || others.conflict === 0)
+        throw new Interruption("a key was changed at the destination");
+      throw foreignWriteError(keysWith(journal, "conflict"));
+    }
+    signal.throwIfAborted();
+    mirror.unfinished = undefined;
+    for (const key of mirror.guard.leased.keys())
+      options.onEvent({ type: "leased", side: "destination", key: toBytes(key) });
+    const { revision, leased } = comparison;
+    options.onEvent({ type: "synced", revision, created, overwritten, deleted, leased });
+    if (signalled && !options.once) throw signalled;
+    return revision;
+  } finally {
+    spool.close();
   }
-  await writer.write(writes, signal);
-  signal.throwIfAborted();
-  const { revision, leased } = comparison;
-  const { missing: created, changed: updated, extra: deleted } = counts;
-  onEvent({ type: "synced", revision, created, updated, deleted, leased });
-  return revision;
 }

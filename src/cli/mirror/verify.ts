@@ -9,9 +9,9 @@
 import { createHash } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type KeyValue, op } from "../../client/index.ts";
-import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
+import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { inBatches } from "../transfer/batches.ts";
-import { type Clusters, Comparison, type Difference, mirrored } from "./clusters.ts";
+import { type Clusters, Comparison, wantedOf } from "./clusters.ts";
 
 const POLL_INTERVAL_MS = 100;
 /**
@@ -24,6 +24,9 @@ const SUSPECTS_BYTES_MAX = 64 * 1024 * 1024;
  */
 const SUSPECT_BYTES = 400;
 
+/** The destination lacks a key ("missing"), should not have it ("extra"), or has another state of it ("changed"). */
+type DifferenceType = "missing" | "extra" | "changed";
+
 export interface VerifyOptions {
   /**
    * How long verification waits for the mirror's destination to catch up on keys that differ. With 0, every
@@ -31,7 +34,7 @@ export interface VerifyOptions {
    */
   readonly waitMs: number;
   readonly onProgress: (done: number, total: number) => void;
-  readonly onDifference: (type: Difference["type"], key: Buffer) => Promise<void>;
+  readonly onDifference: (type: DifferenceType, key: Buffer) => Promise<void>;
 }
 
 /**
@@ -39,7 +42,7 @@ export interface VerifyOptions {
  * `digests` has a hash of each state that the key has had at the source since the comparison.
  */
 interface Suspect {
-  readonly type: Difference["type"];
+  readonly type: DifferenceType;
   readonly digests: Set<string>;
 }
 
@@ -53,13 +56,17 @@ export async function verify(clusters: Clusters, { waitMs, onProgress, onDiffere
   const suspects = new Map<ByteString, Suspect>();
   let bytes = 0;
   let differences = 0;
-  for await (const { type, key, wanted } of comparison.differences()) {
+  for await (const { key, original, found } of comparison.pairs()) {
+    // A key with a lease is a difference only if it takes the place of a key that the mirror would copy.
+    if (original ? wantedOf(clusters, original)!.hasLease : found?.lease) continue;
+    if (original?.message.value === found?.message.value && !found?.lease) continue;
+    const type = original ? (found ? "changed" : "missing") : "extra";
     bytes += key.length + SUSPECT_BYTES;
     if (waitMs > 0 && bytes <= SUSPECTS_BYTES_MAX) {
-      suspects.set(fromBytes(key), { type, digests: new Set([digestOf(wanted)]) });
+      suspects.set(key, { type, digests: new Set([digestOf(original)]) });
     } else {
       differences++;
-      await onDifference(type, key);
+      await onDifference(type, toBytes(key));
     }
   }
   const { revision, keys, leased } = comparison;
@@ -85,7 +92,8 @@ async function removeCaughtUp(
     failure = error;
   });
   watcher.on("event", ({ type, kv }) => {
-    suspects.get(kv.message.key)?.digests.add(digestOf(type === "put" ? mirrored(clusters, kv) : undefined));
+    if (wantedOf(clusters, kv)!.hasLease) suspects.delete(kv.message.key);
+    else suspects.get(kv.message.key)?.digests.add(digestOf(type === "put" ? kv : undefined));
   });
   const readAgain = async (keys: readonly ByteString[]): Promise<void> => {
     const reads = keys.map((key) => op.range(toBytes(key)));
@@ -96,7 +104,7 @@ async function removeCaughtUp(
     for (const [index, key] of keys.entries()) {
       const response = responses[index];
       const found = response?.kind === "range" ? response.kvs[0] : undefined;
-      if (!found?.lease && suspects.get(key)!.digests.has(digestOf(found))) suspects.delete(key);
+      if (!found?.lease && suspects.get(key)?.digests.has(digestOf(found))) suspects.delete(key);
     }
   };
   try {

@@ -1,14 +1,14 @@
-/** Groups the operations of an import or a mirror into transactions that fit the limits of the server. */
+/** Groups the operations of a plan or a mirror into transactions that fit the limits of the server. */
 
 import type { MetaStoreError } from "../../client/index.ts";
 import { limits } from "../../lib/limits.ts";
 import { isTooLarge } from "../errors/error-report.ts";
 
 /**
- * Maximum total size of the keys and values that `import` and `mirror` combine in one transaction, in bytes.
- * A larger item is sent on its own.
+ * Maximum total size of the keys and values that are combined in one transaction, in bytes. It leaves room for
+ * the request's header. A larger item is sent on its own.
  */
-export const BATCH_BYTES = 1024 * 1024;
+export const BATCH_BYTES = limits.requestSizeBytesMax - 16 * 1024;
 
 /**
  * Calls `send` with consecutive batches of `items`, one at a time. A server does not publish its limits, so
@@ -25,10 +25,12 @@ export async function inBatches<T>(
   const iterator = items[Symbol.iterator]();
   const queue: T[] = [];
   for (;;) {
-    while (queue.length < countMax) {
+    let queuedBytes = queue.reduce((sum, item) => sum + sizeBytesOf(item), 0);
+    while (queue.length < countMax && queuedBytes <= bytesMax) {
       const next = iterator.next();
       if (next.done) break;
       queue.push(next.value);
+      queuedBytes += sizeBytesOf(next.value);
     }
     if (queue.length === 0) return;
     let count = 1;

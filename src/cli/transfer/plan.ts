@@ -1,155 +1,158 @@
-/** Compares the input of an import with the store, and lists the changes that would make them equal. */
+/** Compares the input of an import with the store, and plans the changes that make them equal. */
 
-import type { KeyValue } from "../../client/index.ts";
-import { type ByteString, toBytes } from "../../lib/bytes.ts";
+import { type KeyValue, type MetaStoreClient, type MetaStoreError, prefix } from "../../client/index.ts";
+import { fromBytes, toBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { hexId } from "../../lib/text/format.ts";
-import type { Connected } from "../base-command.ts";
+import { crc32 } from "../../lib/hash/crc32.ts";
+import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { parseLeaseId } from "../input/lease-id.ts";
+import { type Candidate, Plan, type PlanBase } from "../plan/plan.ts";
+import { readBase, readKeys } from "../plan/reads.ts";
 import { inBatches } from "./batches.ts";
-import { inputError, type Origin } from "./formats/entry.ts";
+import { inputError } from "./formats/entry.ts";
 import type { InputKey, SortedInput } from "./sorted-input.ts";
-import { type Extent, type Spool, SpooledList } from "./spool.ts";
 
 /**
- * The values of `import --leases`, which decides what happens to a key that has a lease in the imported data:
- * ignore the lease, skip the key, or keep the lease.
+ * The values of `import --leases`, which decides what happens to a key that has a lease in the input or in the
+ * store: skip the key, ignore the input's lease, or keep that lease.
  */
-export const leaseModes = ["ignore", "skip", "keep"] as const;
+export const leaseModes = ["skip", "ignore", "keep"] as const;
 
-export type Store = Pick<Connected, "client" | "library">;
-
-export interface PlanOptions {
-  /** If true, `import` deletes the stored keys under `--prefix` that are missing from the imported data. */
+export interface ImportOptions {
+  /** If true, the keys under `--prefix` that the input lacks are deleted. */
   readonly prunes: boolean;
-  /**
-   * If true, `import` accepts data that is marked as incomplete, such as a truncated export, unless `prunes`
-   * is set.
-   */
+  /** If true, an input that is marked as incomplete is accepted, unless `prunes` is set. */
   readonly acceptsPartial?: boolean;
+  /** If true, an input without keys is accepted. */
+  readonly acceptsEmpty?: boolean;
+  /** If true, changes that were made after the export are overwritten like any other difference. */
+  readonly overridesExport?: boolean;
   readonly leases: (typeof leaseModes)[number];
-  /**
-   * If true, `import` saves the stored value of each key that it would update or delete, so that it can print
-   * a diff.
-   */
-  readonly recordsBefore: boolean;
   /** Called with the number of keys that were compared since the last call. */
   readonly onProgress: (count: number) => void;
 }
 
-export interface Change {
-  readonly action: "create" | "update" | "delete";
-  readonly key: ByteString;
-  /** The key's modification revision when `import` compared it with the input, or 0 if it did not exist. */
-  readonly revision: number;
-  readonly before?: Extent | undefined;
-  readonly after?: Extent;
-  /** The lease to attach the key to, in hexadecimal. If undefined, an existing key keeps its lease. */
-  readonly lease?: string | undefined;
-  readonly origin?: Origin;
-}
-
-export interface Plan {
-  readonly spool: Spool;
-  /** The keys to create or update, and the keys to delete, each in ascending order. */
-  readonly puts: SpooledList<Change>;
-  readonly deletes: SpooledList<Change>;
-  readonly counts: Record<Change["action"] | "unchanged" | "skipped", number>;
-  /** Number of keys that have a lease in the input and will be created without one. */
-  leasesDropped: number;
-}
+/** The state that the user saw of a key that has certainly changed since. */
+const superseded = { modRevision: 0, isSuperseded: true };
 
 /**
- * Compares the input of `import` with the store, and returns the puts and deletes to make. Nothing is written
- * to the store.
- * @throws UsageError if the input has conflicting duplicates, names a missing lease that is to be kept, is
- *   incomplete (see `acceptsPartial`), or is empty while `prunes` is set.
+ * Plans an import. `leasesDropped` is the number of keys that have a lease in the input and get none.
+ * @throws UsageError if the input has conflicting duplicates, names a missing lease that is to be kept, or is
+ *   incomplete.
+ * @throws CommandError (exit code 3) if the input is empty.
  */
-export async function makePlan(store: Store, input: SortedInput, options: PlanOptions): Promise<Plan> {
-  if (input.isPartial && (options.prunes || !options.acceptsPartial)) {
+export async function planImport(
+  client: MetaStoreClient,
+  input: SortedInput,
+  options: ImportOptions,
+): Promise<{ plan: Plan; leasesDropped: number }> {
+  assertUsable(input, options);
+  const [first] = input;
+  const plan = new Plan(
+    input.spool,
+    await readBase(client, first ? toBytes(first.key) : prefix(input.prefix)),
+  );
+  // A new cluster may have the ID of the exported one, and has no changes to protect.
+  const isGuarded = !options.overridesExport && plan.base.revision > 1;
+  const isExported = ({ clusterId }: InputKey): boolean => isGuarded && clusterId === plan.base.clusterId;
+  const knownLeases = new Set(["0"]);
+  let leasesDropped = 0;
+  const add = async (batch: readonly InputKey[]): Promise<void> => {
+    if (options.leases === "keep") await assertLeasesExist(client, batch, knownLeases);
+    const states = await readKeys(client, batch);
+    const absent = batch.filter((entry, index) => isExported(entry) && states[index] === undefined);
+    const added = await addedByUser(client, absent);
+    for (const [index, entry] of batch.entries()) {
+      const { key, origin } = entry;
+      const current = states[index];
+      const wanted = {
+        value: fromBytes(input.spool.read(entry.value)),
+        hasLease: (entry.lease ?? "0") !== "0",
+      };
+      const lease = { skip: undefined, ignore: "current", keep: entry.lease ?? "current" }[options.leases];
+      const seen =
+        isExported(entry) && !added.has(entry) ? exportedState(entry, current, plan.base) : undefined;
+      const action = plan.add({ key, wanted, current, seen, lease, origin });
+      if (action === "create" && wanted.hasLease && lease === "current") leasesDropped++;
+    }
+    options.onProgress(batch.length);
+  };
+  await inBatches(input, ({ key, value }) => key.length + value[1], add);
+  const exportRevision = isGuarded ? input.exportRevisions.get(plan.base.clusterId) : undefined;
+  if (options.prunes) await planDeletions(client, plan, input, exportRevision);
+  return { plan, leasesDropped };
+}
+
+function assertUsable(input: SortedInput, { prunes, acceptsPartial, acceptsEmpty }: ImportOptions): void {
+  if (input.isPartial && (prunes || !acceptsPartial)) {
     throw new UsageError(
       "the input is incomplete: it looks like a truncated export, or a listing of only a part of its range of keys",
       "check that the command that produced the input succeeded; if you filtered or limited it on purpose, use --partial without --prune; nothing was written",
     );
   }
-  if (options.prunes && input.count === 0) {
-    throw new UsageError(
-      "the input has no keys, so --prune would delete every key under the prefix",
-      "check the command that produced the input; to delete all keys under a prefix, use del --prefix",
-    );
-  }
-  const { spool } = input;
-  const counts = { create: 0, update: 0, delete: 0, unchanged: 0, skipped: 0 };
-  const plan: Plan = {
-    spool,
-    puts: new SpooledList(spool),
-    deletes: new SpooledList(spool),
-    counts,
-    leasesDropped: 0,
-  };
-  const knownLeases = new Set(["0"]);
-  const sizeBytesOf = ({ key, value }: InputKey): number => key.length + value[1];
-  await inBatches(input, sizeBytesOf, async (batch) => {
-    if (options.leases === "keep") await assertLeasesExist(store, batch, knownLeases);
-    const reads = batch.map(({ key }) => store.library.op.range(toBytes(key)));
-    const { responses } = await store.client
-      .txn()
-      .do(...reads)
-      .commit();
-    for (const [index, response] of responses.entries()) {
-      planPut(plan, batch[index]!, response.kind === "range" ? response.kvs[0] : undefined, options);
-    }
-    options.onProgress(batch.length);
-  });
-  if (options.prunes) await planDeletes(store, plan, input, options);
-  spool.flush();
-  return plan;
+  if (input.count > 0 || acceptsEmpty) return;
+  throw new CommandError(
+    "NOT_FOUND",
+    exitCode.notFound,
+    `the input has no keys${prunes ? ", so --prune would delete every key under the prefix" : ""}`,
+    "check the command that produced the input; if the input is empty on purpose, add --force",
+  );
 }
 
-function planPut(plan: Plan, wanted: InputKey, current: KeyValue | undefined, options: PlanOptions): void {
-  const { key, value, origin } = wanted;
-  const hasLease = (wanted.lease ?? "0") !== "0";
-  const lease = options.leases === "keep" ? wanted.lease : undefined;
-  if (hasLease && options.leases === "skip") plan.counts.skipped++;
-  else if (current === undefined) {
-    plan.counts.create++;
-    if (hasLease && lease === undefined) plan.leasesDropped++;
-    plan.puts.push({ action: "create", key, revision: 0, after: value, lease, origin });
-  } else if (
-    current.value.equals(plan.spool.read(value)) &&
-    (lease === undefined || lease === hexId(current.lease))
-  ) {
-    plan.counts.unchanged++;
-  } else {
-    plan.counts.update++;
-    const before = options.recordsBefore ? plan.spool.append(current.value) : undefined;
-    plan.puts.push({
-      action: "update",
-      key,
-      revision: current.modRevision,
-      before,
-      after: value,
-      lease,
-      origin,
+/** Returns the state that the user saw of a key in an export of this cluster. */
+function exportedState(entry: InputKey, current: KeyValue | undefined, base: PlanBase): Candidate["seen"] {
+  const { modRevision, valueHash, exportRevision } = entry;
+  if (current === undefined) return superseded;
+  if (modRevision === undefined) return stateAt(exportRevision!, current, base);
+  // A cluster that was restored from a backup uses the same revisions again, for other values.
+  return valueHash === undefined || valueHash === crc32(current.value) ? { modRevision } : superseded;
+}
+
+/**
+ * Returns the state that an existing key had at the exported revision. If the cluster has not reached that
+ * revision, it was restored from a backup, and any of its keys may be newer than the export.
+ */
+function stateAt(exportRevision: number, { modRevision }: KeyValue, base: PlanBase): Candidate["seen"] {
+  return modRevision <= exportRevision && exportRevision <= base.revision ? { modRevision } : superseded;
+}
+
+/**
+ * Returns those of some absent keys that did not exist at the exported revision either. The others were deleted
+ * after the export, or may have been if that revision cannot be read.
+ */
+async function addedByUser(client: MetaStoreClient, absent: readonly InputKey[]): Promise<Set<InputKey>> {
+  const unrecorded = absent.filter(({ modRevision }) => modRevision === undefined);
+  const added = new Set<InputKey>();
+  for (const revision of new Set(unrecorded.map(({ exportRevision }) => exportRevision!))) {
+    const entries = unrecorded.filter(({ exportRevision }) => exportRevision === revision);
+    const states = await readKeys(client, entries, { revision }).catch((error: MetaStoreError) => {
+      if (error.etcdCode === "compacted" || error.etcdCode === "futureRevision") return [];
+      throw error;
     });
+    for (const [index, kv] of states.entries()) if (kv === undefined) added.add(entries[index]!);
   }
+  return added;
 }
 
-async function planDeletes({ client, library }: Store, plan: Plan, input: SortedInput, options: PlanOptions) {
+async function planDeletions(
+  client: MetaStoreClient,
+  plan: Plan,
+  input: SortedInput,
+  exportRevision: number | undefined,
+): Promise<void> {
   const wanted = input[Symbol.iterator]();
   let next = wanted.next();
-  for await (const kv of client.list(library.prefix(input.prefix), { keysOnly: !options.recordsBefore })) {
-    const { key } = kv.message;
+  for await (const current of client.list(prefix(input.prefix))) {
+    const { key } = current.message;
     while (!next.done && next.value.key < key) next = wanted.next();
     if (!next.done && next.value.key === key) continue;
-    plan.counts.delete++;
-    const before = options.recordsBefore ? plan.spool.append(kv.value) : undefined;
-    plan.deletes.push({ action: "delete", key, revision: kv.modRevision, before });
+    const seen = exportRevision === undefined ? undefined : stateAt(exportRevision, current, plan.base);
+    plan.add({ key, wanted: undefined, current, seen });
   }
 }
 
 async function assertLeasesExist(
-  { client }: Store,
+  client: MetaStoreClient,
   batch: readonly InputKey[],
   known: Set<string>,
 ): Promise<void> {

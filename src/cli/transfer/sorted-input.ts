@@ -1,16 +1,9 @@
-/** Collects the input of an import on disk and returns it in key order, by an external merge sort. */
+/** Collects the input of an import on disk and returns it in key order. */
 
-import { type ByteString, compare, fromBytes, toBytes } from "../../lib/bytes.ts";
+import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
 import { type Entry, type EntrySink, inputError, type Origin, originText, quoted } from "./formats/entry.ts";
 import type { Source } from "./formats/source.ts";
-import { type Extent, type Spool, SpooledList } from "./spool.ts";
-
-/**
- * `import` sorts its keys in batches that take about `RUN_BYTES` of memory. Each key counts as its length
- * plus `KEY_OVERHEAD_BYTES`.
- */
-const RUN_BYTES = 8 * 1024 * 1024;
-const KEY_OVERHEAD_BYTES = 200;
+import { type Extent, SortedList, type Spool } from "./spool.ts";
 
 /**
  * A key that `import` has read. Its value is kept in a temporary file, and `value` is the position in that
@@ -36,13 +29,12 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
    */
   readonly exportRevisions = new Map<string, number>();
   readonly #onEntry: () => void;
-  readonly #runs: SpooledList<InputKey>[] = [];
-  #unsorted: InputKey[] = [];
-  #unsortedBytes = 0;
+  readonly #keys: SortedList<InputKey>;
 
   constructor(spool: Spool, prefix: Buffer, onEntry: () => void = () => undefined) {
     this.spool = spool;
     this.prefix = prefix;
+    this.#keys = new SortedList(spool);
     this.#onEntry = onEntry;
   }
 
@@ -56,13 +48,11 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
     if (!key.subarray(0, this.prefix.length).equals(this.prefix)) {
       throw inputError(origin, `key ${quoted(key)} does not start with --prefix ${quoted(this.prefix)}`);
     }
-    this.#unsorted.push({ ...entry, key: fromBytes(key), value: this.spool.append(entry.value) });
+    this.#keys.push({ ...entry, key: fromBytes(key), value: this.spool.append(entry.value) });
     if (clusterId !== undefined && exportRevision !== undefined) {
       const oldest = this.exportRevisions.get(clusterId) ?? exportRevision;
       this.exportRevisions.set(clusterId, Math.min(oldest, exportRevision));
     }
-    this.#unsortedBytes += key.length + KEY_OVERHEAD_BYTES;
-    if (this.#unsortedBytes >= RUN_BYTES) this.#endRun();
     this.count++;
     this.#onEntry();
   }
@@ -72,9 +62,8 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
    * @throws UsageError if the input has a key twice, with different values or leases.
    */
   *[Symbol.iterator](): Generator<InputKey> {
-    this.#endRun();
     let previous: InputKey | undefined;
-    for (const each of merged(this.#runs)) {
+    for (const each of this.#keys) {
       if (each.key !== previous?.key) yield each;
       else if (
         each.lease !== previous.lease ||
@@ -89,28 +78,4 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
       previous = each;
     }
   }
-
-  #endRun(): void {
-    if (this.#unsorted.length === 0) return;
-    const run = new SpooledList<InputKey>(this.spool);
-    for (const each of this.#unsorted.sort((left, right) => compare(left.key, right.key))) run.push(each);
-    this.#runs.push(run);
-    this.#unsorted = [];
-    this.#unsortedBytes = 0;
-  }
-}
-
-/**
- * Merges lists that are each sorted by key into one sorted sequence. Among equal keys, those of earlier lists
- * come first.
- */
-function* merged(runs: readonly Iterable<InputKey>[]): Generator<InputKey> {
-  if (runs.length <= 1) return yield* runs[0] ?? [];
-  const left = merged(runs.slice(0, runs.length >> 1));
-  let head = left.next();
-  for (const each of merged(runs.slice(runs.length >> 1))) {
-    for (; !head.done && head.value.key <= each.key; head = left.next()) yield head.value;
-    yield each;
-  }
-  for (; !head.done; head = left.next()) yield head.value;
 }

@@ -1,18 +1,23 @@
-/** Temporary storage on disk, so that an import does not have to hold its input in memory. */
+/** Temporary storage on disk, so that the input of an import and a plan need not fit in memory. */
 
 import { closeSync, openSync, readSync, unlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { type ByteString, compare } from "../../lib/bytes.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 
 /**
- * Bytes that `import` buffers before it writes to its temporary file. A {@link SpooledList} stores its items
+ * Bytes that are buffered before a write to the temporary file. A {@link SpooledList} stores its items
  * in that file in blocks of about the same size.
  */
 const BLOCK_BYTES = 32_768;
 
-/** The offset and length of some bytes in the temporary file of an import ({@link Spool}). */
+/** A {@link SortedList} sorts about `RUN_BYTES` in memory. An item counts as its size plus `ITEM_OVERHEAD_BYTES`. */
+const RUN_BYTES = 8 * 1024 * 1024;
+const ITEM_OVERHEAD_BYTES = 200;
+
+/** The offset and length of some bytes in a {@link Spool}. */
 export type Extent = readonly [offset: number, length: number];
 
 /** An append-only temporary file. It is unlinked as soon as it is open, so that a crash leaves no data behind. */
@@ -23,7 +28,7 @@ export class Spool {
   #sizeBytes = 0;
 
   constructor() {
-    const path = join(tmpdir(), `metastore-import-${secretBytes(16).toString("hex")}`);
+    const path = join(tmpdir(), `metastore-spool-${secretBytes(16).toString("hex")}`);
     this.#descriptor = explained(() => openSync(path, "wx+", 0o600));
     unlinkSync(path);
   }
@@ -54,7 +59,7 @@ export class Spool {
 
   close(): void {
     closeSync(this.#descriptor);
-    // An interrupted import may still be running, and must not use a number that now belongs to another file.
+    // An interrupted command may still be running, and must not use a number that now belongs to another file.
     this.#descriptor = -1;
   }
 }
@@ -102,4 +107,56 @@ export class SpooledList<T> implements Iterable<T> {
     for (const block of this.#blocks) yield* itemsOf(this.#spool.read(block).toString());
     yield* itemsOf(this.#tail);
   }
+}
+
+interface Keyed {
+  readonly key: ByteString;
+}
+
+/** A list that returns its items in key order, by an external merge sort. Equal keys keep their order. */
+export class SortedList<T extends Keyed> implements Iterable<T> {
+  readonly #spool: Spool;
+  readonly #runs: SpooledList<T>[] = [];
+  #unsorted: T[] = [];
+  #unsortedBytes = 0;
+
+  constructor(spool: Spool) {
+    this.#spool = spool;
+  }
+
+  /** @param valueBytes - The size of the values that the item holds besides its key. */
+  push(item: T, valueBytes = 0): void {
+    this.#unsorted.push(item);
+    this.#unsortedBytes += item.key.length + valueBytes + ITEM_OVERHEAD_BYTES;
+    if (this.#unsortedBytes >= RUN_BYTES) this.#endRun();
+  }
+
+  [Symbol.iterator](): Generator<T> {
+    this.#endRun();
+    return merged(this.#runs);
+  }
+
+  #endRun(): void {
+    if (this.#unsorted.length === 0) return;
+    const run = new SpooledList<T>(this.#spool);
+    for (const each of this.#unsorted.sort((left, right) => compare(left.key, right.key))) run.push(each);
+    this.#runs.push(run);
+    this.#unsorted = [];
+    this.#unsortedBytes = 0;
+  }
+}
+
+/**
+ * Merges lists that are each sorted by key into one sorted sequence. Among equal keys, those of earlier lists
+ * come first.
+ */
+function* merged<T extends Keyed>(runs: readonly Iterable<T>[]): Generator<T> {
+  if (runs.length <= 1) return yield* runs[0] ?? [];
+  const left = merged(runs.slice(0, runs.length >> 1));
+  let head = left.next();
+  for (const each of merged(runs.slice(runs.length >> 1))) {
+    for (; !head.done && head.value.key <= each.key; head = left.next()) yield head.value;
+    yield each;
+  }
+  for (; !head.done; head = left.next()) yield head.value;
 }

@@ -22,7 +22,7 @@ const expectedOutput: Record<string, readonly RegExp[]> = {
     /^└── db\/$/m,
     /^\+db2.internal$/m,
     /^test\/db\/$/m,
-    /^0 created, 0 updated, 1 deleted, 2 unchanged$/m,
+    /^0 created, 0 overwritten, 1 deleted, 2 unchanged$/m,
   ],
   "docs/guides/running-commands.md": [
     /^go$/m,

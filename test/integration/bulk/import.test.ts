@@ -3,27 +3,25 @@
 import assert from "node:assert/strict";
 import { Readable } from "node:stream";
 import { formatErrorReport, toErrorReport } from "../../../src/cli/errors/error-report.ts";
-import {
-  applyPlan,
-  makePlan,
-  type Plan,
-  readEntries,
-  SortedInput,
-  Spool,
-} from "../../../src/cli/transfer/index.ts";
-import type { PlanOptions, Store } from "../../../src/cli/transfer/plan.ts";
+import { Journal } from "../../../src/cli/plan/journal.ts";
+import type { Plan } from "../../../src/cli/plan/plan.ts";
+import { stoppedError } from "../../../src/cli/plan/report.ts";
+import { toSourceToken } from "../../../src/cli/transfer/formats/source.ts";
+import { planImport, readEntries, SortedInput, Spool } from "../../../src/cli/transfer/index.ts";
+import type { ImportOptions } from "../../../src/cli/transfer/plan.ts";
 import * as library from "../../../src/client/index.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
+import { write } from "../history/fixture.ts";
 
 describe("metastore import (loads keys from a file)", function () {
   this.timeout(60_000);
   let cluster: TestCluster;
-  let store: Store;
+  let store: { readonly client: library.MetaStoreClient };
   let spool: Spool;
 
   before(async () => {
     cluster = await startCluster({ members: 1, flags: { "max-txn-ops": 10, "max-request-bytes": 20_000 } });
-    store = { client: cluster.connect({ timeoutMs: 30_000 }), library };
+    store = { client: cluster.connect({ timeoutMs: 30_000 }) };
     spool = new Spool();
   });
   beforeEach(() => store.client.delete(library.allKeys));
@@ -34,22 +32,17 @@ describe("metastore import (loads keys from a file)", function () {
 
   async function plan(
     records: readonly object[] | string,
-    options: Partial<PlanOptions> = {},
+    options: Partial<ImportOptions> = {},
     using = store,
   ): Promise<Plan> {
     const text =
       typeof records === "string" ? records : records.map((each) => JSON.stringify(each)).join("\n");
     const input = new SortedInput(spool, Buffer.from("p/"));
     await readEntries(Readable.from([Buffer.from(text)]), undefined, input);
-    return makePlan(using, input, {
-      prunes: false,
-      leases: "ignore",
-      recordsBefore: false,
-      onProgress() {},
-      ...options,
-    });
+    const defaults = { prunes: false, leases: "skip", onProgress() {} } as const;
+    return (await planImport(using.client, input, { ...defaults, ...options })).plan;
   }
-  const apply = (planned: Plan) => applyPlan(store, planned, () => undefined);
+  const apply = (planned: Plan) => write(store.client, planned);
   const numbered = (count: number, value = "v") =>
     Array.from({ length: count }, (_, index) => ({ key: `p/${String(index).padStart(2, "0")}`, value }));
   const keys = async () => (await store.client.kv.range(library.allKeys)).kvs.map((kv) => kv.keyString());
@@ -68,10 +61,10 @@ describe("metastore import (loads keys from a file)", function () {
     await apply(await plan(numbered(20, "v".repeat(6_000))));
     const client = cluster.connect({ responseBytesMax: 15_000, timeoutMs: 30_000 });
     await assert.rejects(client.kv.range(library.allKeys), { etcdCode: "responseTooLarge" });
-    const write = client.txn().do(library.op.put("q", ""), library.op.range(library.allKeys));
-    await assert.rejects(write.commit(), { etcdCode: "responseTooLarge", outcome: "unknown" });
-    const { counts } = await plan(numbered(10), { prunes: true, recordsBefore: true }, { client, library });
-    assert.deepEqual([counts.update, counts.delete], [10, 10]);
+    const transaction = client.txn().do(library.op.put("q", ""), library.op.range(library.allKeys));
+    await assert.rejects(transaction.commit(), { etcdCode: "responseTooLarge", outcome: "unknown" });
+    const { counts } = await plan(numbered(10), { prunes: true }, { client });
+    assert.deepEqual([counts.overwrite, counts.delete], [10, 10]);
   });
 
   it("writes nothing if the last entry is too large for the server", async () => {
@@ -121,53 +114,98 @@ describe("metastore import (loads keys from a file)", function () {
     assert.equal((await plan(records, { acceptsPartial: true })).counts.create, 1);
   });
 
-  for (const [action, key] of [
-    ["create", "p/00"],
-    ["update", "p/01"],
-    ["prune", "p/old"],
-  ] as const) {
-    it(`does not ${action} a key that another client wrote after the import compared it with the input`, async () => {
-      for (const each of ["p/01", "p/old"]) await store.client.put(each, "before");
-      const planned = await plan(numbered(2), { prunes: true });
-      await store.client.put(key, "theirs");
-      assert.match(
-        await reportOf(apply(planned)),
-        new RegExp(`^6 Error: .* "${key}" .*; nothing was written`),
-      );
-      assert.equal((await store.client.get(key))?.string(), "theirs");
+  it("skips the keys that another client wrote after the comparison, and writes the others", async () => {
+    for (const each of ["p/01", "p/old"]) await store.client.put(each, "before");
+    const planned = await plan(numbered(3), { prunes: true });
+    for (const key of ["p/00", "p/01", "p/old"]) await store.client.put(key, "theirs");
+    assert.deepEqual(await apply(planned), [
+      "conflict p/00",
+      "conflict p/01",
+      "create p/02",
+      "conflict p/old",
+    ]);
+  });
+
+  /** Returns the records of an export. Without `hasVersions`, they record as little as a YAML export does. */
+  async function exported(hasVersions: boolean) {
+    const { header, kvs } = await store.client.kv.range(library.allKeys);
+    const sourceOf = (kv: library.KeyValue) => toSourceToken(header, hasVersions ? kv : undefined);
+    return kvs.map((kv) => ({ key: kv.keyString(), value: kv.string(), source: sourceOf(kv) }));
+  }
+
+  for (const hasVersions of [true, false]) {
+    it(`keeps what changed after an export ${hasVersions ? "with" : "without"} versions, unless it is forced`, async () => {
+      for (const key of ["changed", "deleted", "edited", "removed"]) await store.client.put(`p/${key}`, "1");
+      const [changed, deleted, edited] = await exported(hasVersions);
+      const records = [changed!, deleted!, { ...edited, value: "2" }, { ...edited, key: "p/new" }];
+      for (const key of ["p/changed", "p/created"]) await store.client.put(key, "theirs");
+      await store.client.delete("p/deleted");
+      assert.deepEqual(await apply(await plan(records, { prunes: true })), [
+        "conflict p/changed",
+        "conflict p/deleted",
+        "overwrite p/edited",
+        "create p/new",
+        "conflict p/created",
+        "delete p/removed",
+      ]);
+      const forced = await plan(records, { prunes: true, overridesExport: true });
+      assert.deepEqual(await apply(forced), ["overwrite p/changed", "create p/deleted", "delete p/created"]);
     });
   }
 
-  it("reports exactly what it wrote before a conflict", async () => {
-    const planned = await plan(numbered(32));
-    await store.client.put("p/20", "theirs");
-    assert.match(
-      await reportOf(apply(planned)),
-      /16 of 32 changes were written .* the last one was the put of "p\/15"/,
-    );
-    assert.deepEqual(await keys(), [...numbered(16).map(({ key }) => key), "p/20"]);
+  it("keeps the keys of a restored cluster, which has reused the exported revisions or not reached them", async () => {
+    const { revision: modRevision } = await store.client.put("p/a", "theirs");
+    const { header } = await store.client.kv.range("p/a");
+    const reused = toSourceToken(header, { key: Buffer.from("p/a"), value: Buffer.from("old"), modRevision });
+    for (const source of [reused, toSourceToken({ ...header, revision: modRevision + 1 })])
+      assert.deepEqual(await apply(await plan([{ key: "p/a", value: "old", source }])), ["conflict p/a"]);
   });
 
   it("reports that the transaction in flight may have been applied if the connection is closed", async () => {
     const client = cluster.connect();
-    const closeSoon = (): void => void setImmediate(() => client.destroy());
-    const report = await reportOf(applyPlan({ client, library }, await plan(numbered(32)), closeSoon));
+    const journal = new Journal(await plan(numbered(32)));
+    const onProgress = (): void => void setImmediate(() => client.destroy());
+    const written = write(client, journal, { onProgress }).catch((error) => {
+      throw stoppedError(error, journal, undefined, undefined);
+    });
     assert.match(
-      report,
-      /8 of 32 changes were written .* from the put of "p\/08" to the put of "p\/15", may have been/,
+      await reportOf(written),
+      /8 created, .* 8 unknown, 16 not written yet; .* may have been applied/,
     );
   });
 
-  it("ignores, skips or keeps the leases in the input, as --leases says", async () => {
+  it("stops after the transaction in flight when it is told to, and can continue", async () => {
+    const journal = new Journal(await plan(numbered(32)));
+    const stopped = new AbortController();
+    await assert.rejects(
+      write(store.client, journal, { stop: stopped.signal, onProgress: () => stopped.abort() }),
+    );
+    const { create, pending, unknown } = journal.counts();
+    assert.deepEqual([create, pending, unknown, (await keys()).length], [8, 24, 0, 8]);
+    await write(store.client, journal);
+    assert.deepEqual([journal.counts().create, (await keys()).length], [32, 32]);
+  });
+
+  it("neither overwrites nor prunes a key that has a lease in the store", async () => {
+    const { id } = await store.client.leases.grant(600);
+    for (const key of ["p/00", "p/lock"]) await store.client.put(key, "held", { lease: id });
+    assert.deepEqual(await apply(await plan(numbered(1), { prunes: true })), [
+      "leased p/00",
+      "leased p/lock",
+    ]);
+  });
+
+  it("skips, ignores or keeps the leases in the input, as --leases says", async () => {
     const { id } = await store.client.leases.grant(600);
     const records = [{ key: "p/a", value: "v", lease: id.toString(16) }];
-    assert.equal((await plan(records, { leases: "skip" })).counts.skipped, 1);
-    const ignoring = await plan(records);
-    await apply(ignoring);
-    assert.deepEqual([ignoring.leasesDropped, (await store.client.get("p/a"))?.lease], [1, 0n]);
+    assert.deepEqual(await apply(await plan(records)), ["leased p/a"]);
+    await apply(await plan(records, { leases: "ignore" }));
+    assert.equal((await store.client.get("p/a"))?.lease, 0n);
     await apply(await plan(records, { leases: "keep" }));
     assert.equal((await store.client.get("p/a"))?.lease, id);
+    const planned = await plan([{ ...records[0], key: "p/b" }, ...numbered(1)], { leases: "keep" });
     await store.client.leases.revoke(id);
+    assert.deepEqual(await apply(planned), ["create p/00", "leased p/b"]);
     assert.match(
       await reportOf(plan(records, { leases: "keep" })),
       /^2 Error: line 1: lease \w+ does not exist/,

@@ -48,13 +48,17 @@ for (const kind of ["metastore", "etcd"] as const) {
       return (await client!.kv.range(prefix(under))).kvs.map((kv) => `${kv.keyString()}=${kv.string()}`);
     }
 
-    it("export | sed | import changes only the matching keys, which keep their leases", async () => {
+    it("export | sed | import changes only the matching keys, and skips those with a lease", async () => {
       const { id } = await client!.leases.grant(600);
       await client!.put("/cfg/a", "old", { lease: id });
       await client!.put("/cfg/b", "same");
+      await client!.put("/cfg/c", "old");
       const output = await run("metastore export --prefix /cfg/ | sed 's/old/new/' | metastore import -");
-      assert.equal(output, "0 created, 1 updated, 0 deleted, 1 unchanged\n");
-      assert.deepEqual(await contents("/cfg/"), ["/cfg/a=new", "/cfg/b=same"]);
+      assert.equal(
+        output,
+        "LEASED\t/cfg/a\n0 created, 1 overwritten, 0 deleted, 1 unchanged, 1 skipped (lease)\n",
+      );
+      assert.deepEqual(await contents("/cfg/"), ["/cfg/a=old", "/cfg/b=same", "/cfg/c=new"]);
       assert.equal((await client!.get("/cfg/a"))?.lease, id);
     });
 
@@ -106,9 +110,9 @@ for (const kind of ["metastore", "etcd"] as const) {
         (await client!.kv.range(prefix("/ctl/"))).kvs.map((kv) => [kv.key, kv.value, kv.lease]);
       const before = await read();
       const output = await run(
-        'etcdctl get "" --prefix -w json > all && etcdctl del /ctl/ --prefix && cat all | metastore import - --leases keep',
+        'etcdctl get "" --prefix -w json > all && etcdctl del /ctl/ --prefix && cat all | metastore import - --leases keep --force',
       );
-      assert.match(output, /^2 created, 0 updated/m);
+      assert.match(output, /^2 created, 0 overwritten/m);
       assert.deepEqual(await read(), before);
     });
 
@@ -132,7 +136,7 @@ for (const kind of ["metastore", "etcd"] as const) {
         diff,
         "--- /p/a\n+++ /p/a\n@@ -1 +1 @@\n-1\n+2\n--- /p/b\n+++ /dev/null\n@@ -1 +0,0 @@\n-1\n",
       );
-      assert.match(withoutYes, /would delete 1 key.*\n.*--yes/);
+      assert.match(withoutYes, /would .* delete 1 key.*\n.*--yes/);
       assert.match(withoutPrefix, /requires a --prefix/);
       assert.deepEqual(await contents("/p"), ["/p/a=1", "/p/b=1", "/p0=1"]);
     });

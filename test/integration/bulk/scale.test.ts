@@ -27,7 +27,7 @@ const steps: readonly (readonly [name: string, script: string, output: RegExp])[
   [
     "export and import of unchanged keys as one JSON document",
     "metastore export --prefix many/ --format json | metastore import - --prefix many/ --prune",
-    new RegExp(`^0 created, 0 updated, 0 deleted, ${MANY_KEYS} unchanged`),
+    new RegExp(`^0 created, 0 overwritten, 0 deleted, ${MANY_KEYS} unchanged`),
   ],
   [
     "diff with the empty store",
@@ -113,13 +113,13 @@ describe("Bulk commands on many keys", function () {
       assert.equal(exitCode, 0, stderr);
       return stdout.toString();
     };
-    assert.equal(await copy(), `${RANDOM_KEYS} created, 0 updated, 0 deleted, 0 unchanged\n`);
+    assert.equal(await copy(), `${RANDOM_KEYS} created, 0 overwritten, 0 deleted, 0 unchanged\n`);
     const copied = new Map<string, Buffer>();
     for await (const { key, value } of to.list(prefix(""))) copied.set(key.toString("latin1"), value);
     assert.deepEqual(copied, pairs);
     const revision = async (): Promise<number> => (await to.kv.range("none")).header.revision;
     const before = await revision();
-    assert.equal(await copy(), `0 created, 0 updated, 0 deleted, ${RANDOM_KEYS} unchanged\n`);
+    assert.equal(await copy(), `0 created, 0 overwritten, 0 deleted, ${RANDOM_KEYS} unchanged\n`);
     assert.equal(await revision(), before);
   });
 

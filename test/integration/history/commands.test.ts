@@ -56,12 +56,12 @@ for (const kind of ["metastore", "etcd"] as const) {
         "+++ /cfg/b\trevision 4",
         "@@ -0,0 +1 @@",
         "+x",
-        "--- /dev/null\trevision 5",
-        "+++ /cfg/a\trevision 2",
+        "--- /dev/null",
+        "+++ /cfg/a",
         "@@ -0,0 +1 @@",
         "+1",
-        "--- /cfg/b\trevision 5",
-        "+++ /dev/null\trevision 2",
+        "--- /cfg/b",
+        "+++ /dev/null",
         "@@ -1 +0,0 @@",
         "-x",
         "",
@@ -98,13 +98,24 @@ for (const kind of ["metastore", "etcd"] as const) {
     it("rollback needs --yes in a script, and then restores the prefix in one new revision", async () => {
       const command = "metastore rollback --prefix /cfg/ --to-rev 2";
       const { stdout, stderr } = await run(`${command}; test $? = 2 && ${command} --yes -o json`);
-      assert.match(stderr, /would restore 1 key from revision 2 and delete 1 key/);
+      assert.match(stderr, /would create 1 key, overwrite 0 keys and delete 1 key/);
       const { changes, atomic, revision } = JSON.parse(stdout);
       const expected = [
-        { action: "put", key: "/cfg/a" },
+        { action: "create", key: "/cfg/a" },
         { action: "delete", key: "/cfg/b" },
       ];
       assert.deepEqual([changes, atomic, revision], [expected, true, 6]);
+    });
+
+    it("revert keeps a later change and exits with 6, and rollback of a prefix without --prefix exits with 3", async () => {
+      await client.put("/cfg/a", "hotfix");
+      const { stdout, stderr } = await run(
+        "metastore rollback /cfg/ --rev 2 --yes; test $? = 3 && metastore revert 6 /cfg/ --yes",
+        6,
+      );
+      const totals = "1 created, 0 overwritten, 0 deleted, 0 unchanged, 1 skipped (conflict)";
+      assert.equal(stdout, `CREATE\t/cfg/b\nCONFLICT\t/cfg/a\n${totals}\n`);
+      assert.match(stderr, /add --prefix\n.*skipped 1 key that changed after revision 6: "\/cfg\/a"/);
     });
 
     it("reading a compacted revision exits with 8 and names the oldest available one, and 'history' warns of missing changes", async () => {

@@ -1,36 +1,52 @@
-/** Runs a rollback inside the test process, and captures what it prints. */
+/** Writes plans inside the test process, and returns what happened to their keys. */
 
-import { Rollback, type RollbackOptions } from "../../../src/cli/history/rollback.ts";
-import { runRollback } from "../../../src/cli/history/rollback-report.ts";
-import { Output } from "../../../src/cli/output/output.ts";
-import { allKeys, type MetaStoreClient } from "../../../src/client/index.ts";
+import { Journal } from "../../../src/cli/plan/journal.ts";
+import type { Plan } from "../../../src/cli/plan/plan.ts";
+import { type WriterOptions, writePlan } from "../../../src/cli/plan/writer.ts";
+import { type MetaStoreClient, OutcomeUnknownError } from "../../../src/client/index.ts";
 
-export interface RollbackRun {
-  readonly stdout: string;
-  readonly stderr: string;
-  readonly error: unknown;
+/** Writes the open steps of a plan, and returns {@link outcomesOf} its journal. */
+export async function write(
+  client: MetaStoreClient,
+  planned: Plan | Journal | undefined,
+  options: Partial<WriterOptions> = {},
+): Promise<string[]> {
+  const journal = planned instanceof Journal ? planned : new Journal(planned!);
+  const { signal } = new AbortController();
+  await writePlan(client, journal, {
+    note: "test",
+    retryMs: 60_000,
+    stop: signal,
+    cancel: signal,
+    ...options,
+  });
+  return outcomesOf(journal);
 }
 
-/** Rolls back the client's namespace unless `target` is given. `whileAsking` runs in place of the question. */
-export async function rollBack(
+/** Returns the outcome and the key of each step, as in "create a". */
+export function outcomesOf(journal: Journal): string[] {
+  return [...journal.results()].map(([{ key }, outcome]) => `${outcome} ${key}`);
+}
+
+/**
+ * Makes the client's next transaction that has a note fail with an unknown outcome.
+ * @param meanwhile - Runs before the failure. It may call `commit` to let the server apply the transaction.
+ */
+export function loseNextResponse(
   client: MetaStoreClient,
-  options: Omit<RollbackOptions, "target"> & Partial<RollbackOptions>,
-  whileAsking: (stderr: string) => unknown = () => undefined,
-): Promise<RollbackRun> {
-  const printed = { stdout: "", stderr: "" };
-  const stream = (name: keyof typeof printed) => ({
-    write: (chunk: string | Uint8Array): boolean => {
-      printed[name] += chunk;
-      return true;
-    },
-  });
-  const out = new Output(
-    { format: "simple", isColored: false, isQuiet: false },
-    stream("stdout"),
-    stream("stderr"),
-  );
-  const rollback = await Rollback.open(client, { target: allKeys, ...options });
-  const ask = async (): Promise<void> => void (await whileAsking(printed.stderr));
-  const error = await runRollback(rollback, out, ask).catch((caught: unknown) => caught);
-  return { ...printed, error };
+  meanwhile: (commit: () => Promise<unknown>) => Promise<unknown>,
+): void {
+  const newTransaction = client.txn.bind(client);
+  client.txn = (options) => {
+    if (options?.note === undefined) return newTransaction(options);
+    // The caller's signal is left out, because it cannot stop a request that is already on its way.
+    const transaction = newTransaction({ note: options.note });
+    client.txn = newTransaction;
+    const commit = transaction.commit.bind(transaction);
+    transaction.commit = async () => {
+      await meanwhile(commit);
+      throw new OutcomeUnknownError({ grpc: 4, message: "timed out", endpoint: "" });
+    };
+    return transaction;
+  };
 }

@@ -4,10 +4,12 @@
  */
 
 import assert from "node:assert/strict";
+import { planRollback } from "../../../src/cli/plan/index.ts";
+import { Spool } from "../../../src/cli/transfer/index.ts";
 import { between, type KeyValue, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
 import { forEachServer } from "../../contract/client/servers.ts";
-import { rollBack } from "./fixture.ts";
+import { write } from "./fixture.ts";
 
 const firstSeed = Number(process.env["METASTORE_SEED"] ?? 1);
 const historyCount = process.env["METASTORE_FULL"] === "1" ? 200 : 4;
@@ -129,21 +131,18 @@ async function checkDiff(client: MetaStoreClient, model: Model, from: number, to
   assert.deepEqual(actual, model.differences(from, to));
 }
 
-async function checkRollback(
-  client: MetaStoreClient,
-  model: Model,
-  to: number,
-  stepsPerTxn: number,
-): Promise<void> {
+async function checkRollback(client: MetaStoreClient, model: Model, to: number): Promise<void> {
   const base = model.log.at(-1)!.revision;
   const differences = model.differences(base, to);
-  const writes = differences.filter(({ after }) => !after?.lease || model.liveLeases.includes(after.lease));
-  const { error, stdout } = await rollBack(client, { target: prefix("p/"), to, stepsPerTxn });
-  assert.ifError(error);
-  assert.equal(stdout.match(/^LEASE-GONE/gm)?.length ?? 0, differences.length - writes.length);
+  const writes = differences.filter(({ before, after }) => !before?.lease && !after?.lease);
+  const spool = new Spool();
+  const plan = await planRollback(client, { target: prefix("p/"), to, spool });
+  const outcomes = plan ? await write(client, plan) : [];
+  spool.close();
+  assert.equal(outcomes.filter((outcome) => !outcome.startsWith("leased")).length, writes.length);
   model.log.push({ revision: base + 1, writes: new Map(writes.map(({ key, after }) => [key, after])) });
   for (const key of keys) assert.deepEqual(toValue(await client.get(bytes(key))), model.valueAt(key), key);
-  assert.equal((await client.kv.range("a")).header.revision, base + Math.ceil(writes.length / stepsPerTxn));
+  assert.equal((await client.kv.range("a")).header.revision, base + Math.min(writes.length, 1));
 }
 
 forEachServer("Random histories", (server) => {
@@ -165,7 +164,7 @@ forEachServer("Random histories", (server) => {
       );
       for (let count = 0; count < 5; count++)
         await checkDiff(client, model, model.pick(revisions), model.pick(revisions));
-      await checkRollback(client, model, model.pick(revisions), model.pick([1, 2, 127]));
+      await checkRollback(client, model, model.pick(revisions));
     });
   }
 });

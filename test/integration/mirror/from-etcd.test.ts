@@ -109,6 +109,6 @@ describe("metastore mirror (copies keys to another cluster), from etcd to MetaSt
       "--yes",
       "--timeout=1m",
     ]);
-    assert.match(back.stdout.toString(), /0 created, 0 updated, 1 deleted/, back.stderr);
+    assert.match(back.stdout.toString(), /0 created, 0 overwritten, 1 deleted/, back.stderr);
   });
 });

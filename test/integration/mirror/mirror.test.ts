@@ -10,10 +10,11 @@ import {
   runMirror,
   verify,
 } from "../../../src/cli/mirror/index.ts";
-import { connect, type MetaStoreClient, OutcomeUnknownError, op, prefix } from "../../../src/client/index.ts";
+import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { startCluster, startServer, type TestCluster } from "../../../src/testing/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { freePort } from "../../support/harness/ports.ts";
+import { loseNextResponse } from "../history/fixture.ts";
 import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";
 import { contents } from "./support.ts";
 
@@ -52,6 +53,7 @@ describe("metastore mirror (copies keys to another cluster)", function () {
     const events: MirrorEvent[] = [];
     const ended = runMirror(clusters(changes), {
       once: false,
+      note: "mirror",
       signal: stopped.signal,
       confirm: undefined,
       onProgress: () => undefined,
@@ -128,18 +130,63 @@ describe("metastore mirror (copies keys to another cluster)", function () {
     );
   });
 
-  it("leaves out keys with a lease by default, and deletes the copy of a key that gets one", async () => {
+  it("leaves out keys with a lease by default, and does not update the copy of a key that gets one", async () => {
     const { id } = await source.leases.grant(600);
     await source.put("a", "1", { lease: id });
     await source.put("b", "1");
     await start();
     assert.deepEqual(await contents(destination, ""), ["b=1"]);
     await source.put("b", "2", { lease: id });
-    await reaches([]);
     await source.put("a", "2", { lease: id });
     await source.put("c", "1");
-    await reaches(["c=1"]);
+    await reaches(["b=1", "c=1"]);
     assert.deepEqual(await differences(0), []);
+  });
+
+  it("skips the keys that have a lease at the destination, and copies them when the lease has ended", async () => {
+    const { id } = await destination.leases.grant(600);
+    for (const key of ["early", "late", "lock"]) await destination.put(key, "held", { lease: id });
+    await source.put("early", "1");
+    const { events } = await start();
+    await source.put("late", "1");
+    await source.put("z", "1");
+    await reaches(["early=held", "late=held", "lock=held", "z=1"]);
+    const reported = events.flatMap((event) => (event.type === "leased" ? [String(event.key)] : []));
+    assert.deepEqual(reported, ["early", "late", "lock", "late"]);
+    await destination.leases.revoke(id);
+    await reaches(["early=1", "late=1", "z=1"]);
+  });
+
+  it("does not overwrite a lock that is taken at the destination just before a write", async () => {
+    const { ended } = await start();
+    const { id } = await destination.leases.grant(600);
+    loseNextResponse(destination, async (commit) => {
+      await destination.put("a", "held", { lease: id });
+      await commit().catch(() => undefined);
+    });
+    await source.put("a", "1");
+    assert.match(String(await ended), /another client changed key "a"/);
+    assert.deepEqual(await contents(destination, ""), ["a=held"]);
+  });
+
+  it("does not empty the destination if the source is empty when it compares again, or when it starts", async () => {
+    await source.put("a", "1");
+    const { ended } = await start();
+    loseNextResponse(destination, async () => undefined);
+    await source.delete("a");
+    assert.match(String(await ended), /no keys to copy .* would delete 1 key/);
+    const options = {
+      once: true,
+      note: "",
+      signal: stopped.signal,
+      confirm: undefined,
+      onProgress() {},
+      onEvent() {},
+    };
+    await assert.rejects(runMirror(clusters(), options), { exitCode: 3 });
+    assert.deepEqual(await contents(destination, ""), ["a=1"]);
+    await runMirror(clusters(), { ...options, acceptsEmpty: true });
+    assert.deepEqual(await contents(destination, ""), []);
   });
 
   it("copies a key without its lease with --leases ignore, and deletes it when the lease ends", async () => {
@@ -160,16 +207,10 @@ describe("metastore mirror (copies keys to another cluster)", function () {
 
   it("ends up with the newest value even if the destination applies a timed-out write after a later write", async () => {
     const { events } = await start();
-    const newTransaction = destination.txn.bind(destination);
     let commitLate = async (): Promise<unknown> => undefined;
-    destination.txn = () => {
-      destination.txn = newTransaction;
-      const transaction = newTransaction();
-      commitLate = transaction.commit.bind(transaction);
-      transaction.commit = () =>
-        Promise.reject(new OutcomeUnknownError({ grpc: 4, message: "timed out", endpoint: "" }));
-      return transaction;
-    };
+    loseNextResponse(destination, async (commit) => {
+      commitLate = commit;
+    });
     await source.put("a", "1");
     await until(() => events.some(({ type }) => type === "retrying"));
     await source.put("a", "2");
@@ -292,7 +333,10 @@ describe("metastore mirror (copies keys to another cluster)", function () {
     ]);
     assert.deepEqual([listed.exitCode, unconfirmed.exitCode, same.exitCode], [6, 2, 2]);
     assert.equal(listed.stdout.toString(), `missing\t${tests}/a\nchanged\t${tests}/b\nextra\t${tests}/c\n`);
-    assert.match(unconfirmed.stderr, /would overwrite 1 key and delete 1 key at the destination/);
+    assert.match(
+      unconfirmed.stderr,
+      /would create 1 key, overwrite 1 key and delete 1 key at the destination/,
+    );
     assert.match(same.stderr, /are the same cluster/);
     assert.deepEqual(await contents(destination, ""), ["b=2", "c=2"]);
   });

@@ -26,17 +26,24 @@ export interface Source {
    * `exportRevision`, in which the key may be absent.
    */
   readonly modRevision?: number | undefined;
+  /** The CRC-32 of the exported value. It tells two versions apart that a restore gave the same revision. */
+  readonly valueHash?: number | undefined;
 }
 
 /** The letters that stand for the hexadecimal digits 0 to f. */
 const LETTERS = "jkqvwxyzJKQVWXYZ";
 
-const tokenPattern = new RegExp(`^[${LETTERS}]{1,16}(?:(?:_[${LETTERS}]{1,16}){2}){1,2}$`);
+const tokenPattern = new RegExp(
+  `^[${LETTERS}]{1,16}(?:_[${LETTERS}]{1,16}){2}(?:(?:_[${LETTERS}]{1,16}){3})?$`,
+);
 
 /** Returns the token of a whole export, or of one key if `kv` is given. */
-export function toSourceToken(point: ExportPoint, kv?: { key: Buffer; modRevision: number }): string {
+export function toSourceToken(
+  point: ExportPoint,
+  kv?: { key: Buffer; value: Buffer; modRevision: number },
+): string {
   const numbers = [BigInt.asUintN(64, point.clusterId), point.revision];
-  if (kv !== undefined) numbers.push(kv.modRevision, crc32(kv.key));
+  if (kv !== undefined) numbers.push(kv.modRevision, crc32(kv.key), crc32(kv.value));
   const body = numbers.map(toLetters).join("_");
   return `${body}_${checksumOf(body)}`;
 }
@@ -46,12 +53,13 @@ export function fromSourceToken(token: unknown, key?: Buffer): Source | undefine
   if (typeof token !== "string" || !tokenPattern.test(token)) return undefined;
   const parts = token.split("_");
   if (parts.pop() !== checksumOf(parts.join("_"))) return undefined;
-  const [clusterId, revision, modRevision, keyHash] = parts.map(fromLetters);
+  const [clusterId, revision, modRevision, keyHash, valueHash] = parts.map(fromLetters);
   const isSameKey = key !== undefined && Number(keyHash) === crc32(key);
   return {
     clusterId: hexId(clusterId!),
     exportRevision: Number(revision),
     modRevision: isSameKey ? Number(modRevision) : undefined,
+    valueHash: isSameKey ? Number(valueHash) : undefined,
   };
 }
 

@@ -1,0 +1,109 @@
+/** Records what has happened to each step of a plan. Reports are made from it, and a resumed plan replays it. */
+
+import type { KeyAction } from "../../lib/rest/key-action.ts";
+import { isWrite, type NumberedStep, type Plan } from "./plan.ts";
+
+/**
+ * What happened to a key: an action, or one of the following.
+ *
+ * - `pending`: the key has certainly not been written yet.
+ * - `unknown`: the key was in a transaction that may have been applied.
+ */
+export type Outcome = KeyAction | "pending" | "unknown";
+
+const outcomes: readonly Outcome[] = [
+  "pending",
+  "create",
+  "overwrite",
+  "delete",
+  "unchanged",
+  "leased",
+  "conflict",
+  "unknown",
+];
+
+/** A transaction that was sent, and whose outcome is not known yet. */
+export interface Sent {
+  /** The positions of its steps in the plan. */
+  readonly indexes: readonly number[];
+  /** A revision that the cluster had reached before the transaction was first sent. */
+  readonly since: number;
+}
+
+/** One change of the journal. An entry without `sent` also says that no transaction is in flight. */
+export interface JournalEntry {
+  readonly sent?: Sent;
+  readonly outcomes?: readonly (readonly [index: number, outcome: Outcome])[];
+  /** The revision at which the keys in `outcomes` were written. */
+  readonly revision?: number;
+}
+
+export class Journal {
+  readonly plan: Plan;
+  /** The transaction that may have been applied, or may still be applied. */
+  sent: Sent | undefined;
+  /** The revision of the latest confirmed write. */
+  revision: number | undefined;
+  /** Number of confirmed transactions. */
+  transactions = 0;
+  /** The position and the revision of the latest confirmed put. */
+  lastPut: { readonly index: number; readonly revision: number } | undefined;
+  /** Called with each entry after it has taken effect. */
+  onEntry: (entry: JournalEntry) => void = () => undefined;
+  /** The outcome of each step that the plan would write, as a position in `outcomes`. */
+  readonly #codes: Uint8Array;
+
+  constructor(plan: Plan) {
+    this.plan = plan;
+    this.#codes = new Uint8Array(plan.length);
+  }
+
+  record(entry: JournalEntry): void {
+    const { sent, revision } = entry;
+    this.sent = sent;
+    for (const [index, outcome] of entry.outcomes ?? []) {
+      this.#codes[index] = outcomes.indexOf(outcome);
+      if (revision !== undefined && outcome !== "delete") this.lastPut = { index, revision };
+    }
+    if (revision !== undefined) {
+      this.revision = revision;
+      this.transactions++;
+    }
+    this.onEntry(entry);
+  }
+
+  /** Makes the steps with an unknown outcome open again. */
+  reopenUnknown(): void {
+    const reopened: [number, Outcome][] = [];
+    for (const [index, code] of this.#codes.entries())
+      if (outcomes[code] === "unknown") reopened.push([index, "pending"]);
+    this.record({ outcomes: reopened, ...(this.sent && { sent: this.sent }) });
+  }
+
+  /** Returns whether a step still has to be written. That includes the steps of the transaction in flight. */
+  isOpen({ action, index }: NumberedStep): boolean {
+    return isWrite(action) && this.#codes[index] === 0;
+  }
+
+  *openSteps(): Generator<NumberedStep> {
+    for (const step of this.plan) if (this.isOpen(step)) yield step;
+  }
+
+  /** Yields each step of the plan with what has happened to it. */
+  *results(): Generator<readonly [NumberedStep, Outcome]> {
+    const inFlight = new Set(this.sent?.indexes);
+    for (const step of this.plan) {
+      const outcome = isWrite(step.action) ? outcomes[this.#codes[step.index]!]! : step.action;
+      yield [step, inFlight.has(step.index) ? "unknown" : outcome];
+    }
+  }
+
+  /** Returns the number of keys with each outcome. */
+  counts(): Record<Outcome, number> {
+    const counts = { ...this.plan.counts, create: 0, overwrite: 0, delete: 0, pending: 0, unknown: 0 };
+    for (const code of this.#codes) counts[outcomes[code]!]++;
+    counts.unknown += this.sent?.indexes.length ?? 0;
+    counts.pending -= this.plan.length - this.plan.writeCount + (this.sent?.indexes.length ?? 0);
+    return counts;
+  }
+}

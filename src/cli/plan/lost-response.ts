@@ -1,0 +1,81 @@
+/**
+ * Finds out whether a transaction of a plan was applied although its response was lost. The current values do
+ * not show that, because other clients may have changed the keys since, or written the same values.
+ */
+
+import type { CallOptions, KeyValue, MetaStoreError, Namespace } from "../../client/index.ts";
+import { toBytes } from "../../lib/bytes.ts";
+import type { Step } from "./plan.ts";
+import { readKeys } from "./reads.ts";
+
+export interface LostTransaction {
+  readonly steps: readonly Step[];
+  /** A revision from before the transaction was sent. */
+  readonly since: number;
+  /** The cluster's current revision. */
+  readonly now: number;
+  readonly note: string;
+}
+
+/**
+ * Returns the revision at which the transaction was applied. Returns "absent" if it has not been applied so far,
+ * and "compacted" if the evidence is gone.
+ */
+export async function findTransaction(
+  store: Namespace,
+  transaction: LostTransaction,
+  options: CallOptions,
+): Promise<number | "absent" | "compacted"> {
+  const { steps, since, now } = transaction;
+  const current = await readKeys(store, steps, options);
+  if (current.some((kv, index) => kv?.modRevision === steps[index]!.modRevision)) return "absent";
+  const first = steps[0]!;
+  try {
+    const events = store.changes(toBytes(first.key), { ...options, from: since + 1, to: now });
+    for await (const { type, kv, revision } of events) {
+      if ((type === "put" ? kv.message.value : undefined) !== first.after) continue;
+      const before = await readKeys(store, steps, { ...options, revision: revision - 1 });
+      if (steps.some(({ modRevision }, index) => modRevision !== (before[index]?.modRevision ?? 0))) continue;
+      const after = await readKeys(store, steps, { ...options, revision });
+      if (!steps.every((step, index) => isResultOf(step, after[index], revision))) continue;
+      if ((await hasNote(store, first, revision, transaction, options)) !== false) return revision;
+    }
+    return "absent";
+  } catch (error) {
+    if ((error as MetaStoreError).etcdCode !== "compacted") throw error;
+    return findWithoutHistory(store, transaction, current, options);
+  }
+}
+
+/** Looks for a put of the transaction among the current versions, which a compaction keeps. */
+async function findWithoutHistory(
+  store: Namespace,
+  transaction: LostTransaction,
+  current: readonly (KeyValue | undefined)[],
+  options: CallOptions,
+): Promise<number | "compacted"> {
+  const { steps } = transaction;
+  // The transaction wrote every key, so only the oldest of the current versions can be from it.
+  const revision = Math.min(...current.map((kv) => kv?.modRevision ?? Number.POSITIVE_INFINITY));
+  const oldest = steps.filter((_, index) => current[index]?.modRevision === revision);
+  const matching = steps.filter((step, index) => isResultOf(step, current[index], revision));
+  if (oldest.length === 0 || !oldest.every((step) => matching.includes(step))) return "compacted";
+  const isOwn = await hasNote(store, oldest[0]!, revision, transaction, options);
+  return (isOwn ?? matching.length === steps.length) ? revision : "compacted";
+}
+
+function isResultOf({ after }: Step, kv: KeyValue | undefined, revision: number): boolean {
+  return kv === undefined ? after === undefined : kv.modRevision === revision && kv.message.value === after;
+}
+
+/** Returns whether a version has the transaction's note, or undefined if the cluster records no notes. */
+async function hasNote(
+  store: Namespace,
+  { key }: Step,
+  revision: number,
+  { note }: LostTransaction,
+  options: CallOptions,
+): Promise<boolean | undefined> {
+  const [stamp] = await store.stamps([{ key: toBytes(key), revision }], options);
+  return stamp && stamp.note === note;
+}

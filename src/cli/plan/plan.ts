@@ -1,0 +1,162 @@
+/**
+ * The planner of `import`, `rollback`, `revert` and `mirror`. A plan lists each key that differs from its wanted
+ * state, with its values, in a temporary file. Writing the plan therefore needs no history.
+ */
+
+import type { KeyValue } from "../../client/index.ts";
+import type { ByteString } from "../../lib/bytes.ts";
+import { limits } from "../../lib/limits.ts";
+import {
+  decideKeyAction,
+  type KeyAction,
+  type KeyContent,
+  type KeyStates,
+} from "../../lib/rest/key-action.ts";
+import { hexId } from "../../lib/text/format.ts";
+import { BATCH_BYTES } from "../transfer/batches.ts";
+import type { Origin } from "../transfer/formats/entry.ts";
+import { type Spool, SpooledList } from "../transfer/spool.ts";
+
+/** Upper bound of the bytes that a key adds to a transaction, besides the key and the value themselves. */
+const STEP_OVERHEAD_BYTES = 64;
+
+/** A key that may have to change. */
+export interface Candidate {
+  readonly key: ByteString;
+  readonly wanted: KeyContent | undefined;
+  readonly current: KeyValue | undefined;
+  /** The state that the user saw. The default is `current`, which the plan shows. */
+  readonly seen?: KeyStates["seen"] | undefined;
+  /**
+   * Permits a put of a key that has a lease. It is the ID of the lease to attach in hexadecimal, or "current" if
+   * the key keeps the lease that it has.
+   */
+  readonly lease?: string | undefined;
+  /** The place in the input of an import, for error messages. */
+  readonly origin?: Origin | undefined;
+}
+
+/** A key of a plan, which is either written or skipped. */
+export interface Step extends Pick<Candidate, "key" | "lease" | "origin"> {
+  readonly action: KeyAction;
+  /** The key's modification revision when the plan was made, or 0 if it did not exist. The write requires it. */
+  readonly modRevision: number;
+  /** The value when the plan was made. */
+  readonly before: ByteString | undefined;
+  /** The wanted value, or undefined for a deletion. */
+  readonly after: ByteString | undefined;
+}
+
+/** A step and its position in the plan. */
+export interface NumberedStep extends Step {
+  readonly index: number;
+}
+
+/** A version of a key. A cluster whose history lacks it is another cluster, or was restored from a backup. */
+export interface Witness {
+  readonly key: ByteString;
+  readonly value: ByteString;
+  readonly modRevision: number;
+}
+
+/** The cluster for which a plan is made, and its revision when the planning began. */
+export interface PlanBase {
+  readonly clusterId: string;
+  readonly revision: number;
+}
+
+export class Plan implements Iterable<NumberedStep> {
+  readonly spool: Spool;
+  readonly base: PlanBase;
+  readonly counts: Record<KeyAction, number> = {
+    create: 0,
+    overwrite: 0,
+    delete: 0,
+    unchanged: 0,
+    leased: 0,
+    conflict: 0,
+  };
+  /** Number of steps. Keys that already have their wanted state are only counted. */
+  length = 0;
+  witness: Witness | undefined;
+  readonly #puts: SpooledList<Step>;
+  readonly #deletions: SpooledList<Step>;
+  #writeBytes = 0;
+
+  constructor(spool: Spool, base: PlanBase) {
+    this.spool = spool;
+    this.base = base;
+    this.#puts = new SpooledList(spool);
+    this.#deletions = new SpooledList(spool);
+  }
+
+  get writeCount(): number {
+    return this.counts.create + this.counts.overwrite + this.counts.delete;
+  }
+
+  /** True if a server with the default limits accepts all writes in one transaction. */
+  get fitsOneTransaction(): boolean {
+    return this.writeCount <= 1 || (this.writeCount <= limits.txnOpsMax && this.#writeBytes <= BATCH_BYTES);
+  }
+
+  /** Decides what happens to a key, and returns the action. Keys must be added in ascending order. */
+  add(candidate: Candidate): KeyAction {
+    const { key, wanted, current, lease, origin } = candidate;
+    const action = actionFor(candidate);
+    this.noteVersion(current);
+    const [before, after] = [current?.message.value, wanted?.value as ByteString | undefined];
+    if (action === "unchanged") this.counts.unchanged++;
+    else this.addStep({ action, key, modRevision: current?.modRevision ?? 0, before, after, lease, origin });
+    return action;
+  }
+
+  addStep(step: Step): void {
+    (step.after === undefined ? this.#deletions : this.#puts).push(step);
+    this.counts[step.action]++;
+    this.length++;
+    if (isWrite(step.action)) this.#writeBytes += sizeBytesOf(step);
+  }
+
+  /** Makes the newest version that the planning has read the plan's witness. */
+  noteVersion(kv: KeyValue | undefined): void {
+    if (kv === undefined || kv.modRevision <= (this.witness?.modRevision ?? 0)) return;
+    this.witness = { key: kv.message.key, value: kv.message.value, modRevision: kv.modRevision };
+  }
+
+  /** Yields the puts and then the deletions, so that an interrupted move leaves two copies instead of none. */
+  *[Symbol.iterator](): Generator<NumberedStep> {
+    let index = 0;
+    for (const list of [this.#puts, this.#deletions]) {
+      for (const step of list) yield { ...step, index: index++ };
+    }
+  }
+}
+
+export function actionFor({ wanted, current, seen, lease }: Candidate): KeyAction {
+  const modRevision = current?.modRevision ?? 0;
+  // The lease to attach counts as a part of the value, so that a key with another lease is overwritten.
+  const isAttached = lease !== undefined && lease !== "current";
+  const stateOf = ({ value, hasLease }: KeyContent, id: string) => ({
+    value: isAttached ? `${id} ${value}` : value,
+    hasLease: hasLease && lease === undefined,
+    modRevision,
+  });
+  return decideKeyAction({
+    wanted: wanted && stateOf(wanted, lease ?? ""),
+    seen: seen ?? { modRevision },
+    current: current && stateOf(contentOf(current)!, hexId(current.lease)),
+  });
+}
+
+export function contentOf(kv: KeyValue | undefined): KeyContent | undefined {
+  return kv && { value: kv.message.value, hasLease: kv.lease !== 0n };
+}
+
+export function isWrite(action: string): boolean {
+  return action === "create" || action === "overwrite" || action === "delete";
+}
+
+/** Estimates the bytes that a step adds to a transaction. The key is in the comparison and in both branches. */
+export function sizeBytesOf({ key, after }: Pick<Step, "key" | "after">): number {
+  return STEP_OVERHEAD_BYTES + 3 * key.length + (after?.length ?? 0);
+}

@@ -1,0 +1,79 @@
+/** The reads that planning and writing share. They need permission only for the keys concerned. */
+
+import {
+  between,
+  type CallOptions,
+  type KeyTarget,
+  type KeyValue,
+  type Namespace,
+  op,
+} from "../../client/index.ts";
+import { type ByteString, keyAfter, toBytes } from "../../lib/bytes.ts";
+import { hexId } from "../../lib/text/format.ts";
+import { inBatches } from "../transfer/batches.ts";
+import { SortedList, type Spool } from "../transfer/spool.ts";
+import type { PlanBase } from "./plan.ts";
+
+interface Keyed {
+  readonly key: ByteString;
+}
+
+/** Returns the cluster's ID and its current revision. Read permission for `target` is sufficient. */
+export async function readBase(
+  store: Namespace,
+  target: KeyTarget,
+  options?: CallOptions,
+): Promise<PlanBase> {
+  const { header } = await store.kv.range(target, { ...options, countOnly: true });
+  return { clusterId: hexId(header.clusterId), revision: header.revision };
+}
+
+/** Returns the state of each key, now or at `revision`. The result is undefined for a key that does not exist. */
+export async function readKeys(
+  store: Namespace,
+  items: readonly Keyed[],
+  { revision = 0, ...options }: { readonly revision?: number } & CallOptions = {},
+): Promise<(KeyValue | undefined)[]> {
+  const states: (KeyValue | undefined)[] = [];
+  const read = async (batch: readonly Keyed[]): Promise<void> => {
+    const reads = batch.map(({ key }) => op.range(toBytes(key), { revision }));
+    const { responses } = await store
+      .txn(options)
+      .do(...reads)
+      .commit();
+    for (const response of responses) states.push(response.kind === "range" ? response.kvs[0] : undefined);
+  };
+  await inBatches(items, ({ key }) => key.length, read);
+  return states;
+}
+
+/**
+ * Finds out from the history which of some keys were deleted in a range of revisions. A key that was created and
+ * deleted again looks untouched in every other way.
+ *
+ * @param items - The keys, in ascending order.
+ * @returns A function that tells whether a key was deleted. It must be called with ascending keys.
+ */
+export async function findDeletions(
+  store: Namespace,
+  spool: Spool,
+  items: Iterable<Keyed>,
+  options: { readonly from: number; readonly to: number } & CallOptions,
+): Promise<(key: ByteString) => boolean> {
+  let first: ByteString | undefined;
+  let last: ByteString | undefined;
+  for (const { key } of items) [first, last] = [first ?? key, key];
+  const deletions = new SortedList<Keyed>(spool);
+  if (first !== undefined) {
+    const target = first === last ? toBytes(first) : between(toBytes(first), toBytes(keyAfter(last!)));
+    for await (const { type, kv } of store.changes(target, options)) {
+      if (type === "delete") deletions.push({ key: kv.message.key });
+    }
+  }
+  const iterator = deletions[Symbol.iterator]();
+  let next = iterator.next();
+  return (key) => {
+    while (!next.done && next.value.key < key) next = iterator.next();
+    return !next.done && next.value.key === key;
+  };
+}

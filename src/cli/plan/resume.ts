@@ -1,0 +1,65 @@
+/**
+ * Checks that a saved plan belongs to the connected cluster. The cluster ID is not enough: clusters that were
+ * started with the same flags share it, and so may a cluster and its restored backup.
+ */
+
+import type { MetaStoreError, Namespace } from "../../client/index.ts";
+import { toBytes } from "../../lib/bytes.ts";
+import { CommandError, exitCode } from "../errors/exit-codes.ts";
+import { quotedKey } from "../output/escape.ts";
+import { inBatches } from "../transfer/batches.ts";
+import type { Journal } from "./journal.ts";
+import type { Step, Witness } from "./plan.ts";
+import { readBase, readKeys } from "./reads.ts";
+import { filter } from "./writer.ts";
+
+/** @throws CommandError (exit code 6) if the cluster is not the one of the plan, or has another history. */
+export async function assertSameCluster(store: Namespace, journal: Journal): Promise<void> {
+  const { plan, lastPut } = journal;
+  const [first] = plan;
+  const { clusterId, revision } = await readBase(store, toBytes(first!.key));
+  if (clusterId !== plan.base.clusterId)
+    throw otherClusterError(`it is for cluster ${plan.base.clusterId}, but this is cluster ${clusterId}`);
+  const reached = Math.max(plan.base.revision, journal.revision ?? 0, journal.sent?.since ?? 0);
+  if (revision < reached)
+    throw otherClusterError(`its cluster had reached revision ${reached}, but this one is at ${revision}`);
+  if (plan.witness) await assertInHistory(store, plan.witness);
+  const [put] = lastPut ? filter(plan, ({ index }) => index === lastPut.index) : [];
+  if (put) await assertInHistory(store, { key: put.key, value: put.after!, modRevision: lastPut!.revision });
+  // In another history, a key can meet the condition of its write although it has another value.
+  const existing = filter(journal.openSteps(), ({ modRevision }) => modRevision > 0);
+  const check = async (batch: readonly Step[]): Promise<void> => {
+    for (const [index, kv] of (await readKeys(store, batch)).entries()) {
+      const step = batch[index]!;
+      if (kv?.modRevision === step.modRevision && kv.message.value !== step.before) throw missingError(step);
+    }
+  };
+  await inBatches(existing, ({ key, before = "" }) => key.length + before.length, check);
+}
+
+async function assertInHistory(store: Namespace, witness: Witness): Promise<void> {
+  const { value, modRevision } = witness;
+  let isCompacted = false;
+  const [kv] = await readKeys(store, [witness], { revision: modRevision }).catch((error: MetaStoreError) => {
+    if (error.etcdCode === "futureRevision") throw missingError(witness);
+    if (error.etcdCode !== "compacted") throw error;
+    isCompacted = true;
+    return readKeys(store, [witness]);
+  });
+  if (isCompacted && (kv === undefined || kv.modRevision > modRevision)) return;
+  if (kv?.modRevision !== modRevision || kv.message.value !== value) throw missingError(witness);
+}
+
+function missingError({ key, modRevision }: Pick<Witness, "key" | "modRevision">): CommandError {
+  const version = `the value that key ${quotedKey(toBytes(key))} had at revision ${modRevision}`;
+  return otherClusterError(`this cluster's history lacks ${version}`);
+}
+
+export function otherClusterError(reason: string): CommandError {
+  return new CommandError(
+    "CONDITION_FAILED",
+    exitCode.conditionFailed,
+    `cannot resume the plan: ${reason}`,
+    "select the original cluster with --context or --endpoints; if it was restored from a backup, run the original command again",
+  );
+}

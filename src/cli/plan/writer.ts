@@ -1,0 +1,256 @@
+/**
+ * Writes a plan, one transaction at a time. Each write requires that its key is still in the state that the plan
+ * has for it. If a condition fails, the changed keys are skipped and the others are sent again. Because of these
+ * conditions, a transaction with an unknown outcome can be sent again too.
+ */
+
+import { setTimeout as sleep } from "node:timers/promises";
+import { compare, type MetaStoreClient, MetaStoreError, op, type TxnResult } from "../../client/index.ts";
+import { toBytes } from "../../lib/bytes.ts";
+import { isTooLarge } from "../errors/error-report.ts";
+import { CommandError, exitCode } from "../errors/exit-codes.ts";
+import { ExplainedError } from "../errors/explained-error.ts";
+import { parseLeaseId } from "../input/lease-id.ts";
+import { quotedKey } from "../output/escape.ts";
+import { inBatches } from "../transfer/batches.ts";
+import { inputError } from "../transfer/formats/entry.ts";
+import type { Journal, Outcome } from "./journal.ts";
+import { findTransaction } from "./lost-response.ts";
+import { actionFor, type NumberedStep, type Step, sizeBytesOf } from "./plan.ts";
+import { findDeletions, readBase, readKeys } from "./reads.ts";
+
+/** The writer tests whether the server accepts the largest put, unless no put exceeds this many bytes. */
+const SMALL_STEP_BYTES = 1_024;
+const RETRY_DELAY_MS = 200;
+
+export interface WriterOptions {
+  /** The note of each transaction. */
+  readonly note: string;
+  /** How long the writer retries a transaction after its first temporary failure. */
+  readonly retryMs: number;
+  /** Stops the writer after the transaction in flight. */
+  readonly stop: AbortSignal;
+  /** Cancels the requests in flight. */
+  readonly cancel: AbortSignal;
+  /** True if the plan has waited for a confirmation or was resumed. Its keys are then checked again. */
+  readonly isStale?: boolean;
+  /** If true, the keys whose outcome cannot be found out are written again. */
+  readonly repeatsUnknown?: boolean;
+  /** Called with each transaction as it is sent. */
+  readonly onSend?: (steps: readonly Step[], result: Promise<TxnResult>) => void;
+  /** Called with the number of keys that were written since the last call. */
+  readonly onProgress?: (count: number) => void;
+}
+
+/**
+ * Writes the open steps of a plan. The journal is exact whether this resolves or rejects.
+ * @throws The reason of `options.stop`, or the error of a request that failed for good.
+ */
+export function writePlan(store: MetaStoreClient, journal: Journal, options: WriterOptions): Promise<void> {
+  return new Writer(store, journal, options).run();
+}
+
+class Writer {
+  readonly #store: MetaStoreClient;
+  readonly #journal: Journal;
+  readonly #options: WriterOptions;
+  readonly #callOptions: { readonly signal: AbortSignal };
+  /** The highest revision that the cluster is known to have reached. */
+  #revision: number;
+
+  constructor(store: MetaStoreClient, journal: Journal, options: WriterOptions) {
+    this.#store = store;
+    this.#journal = journal;
+    this.#options = options;
+    this.#callOptions = { signal: options.cancel };
+    this.#revision = Math.max(journal.plan.base.revision, journal.revision ?? 0, journal.sent?.since ?? 0);
+  }
+
+  async run(): Promise<void> {
+    const journal = this.#journal;
+    const write = (batch: readonly NumberedStep[]) => this.#retrying(() => this.#write(batch));
+    if (journal.sent) await this.#retrying(() => this.#settle(this.#sentSteps()));
+    if (this.#options.repeatsUnknown) journal.reopenUnknown();
+    if (this.#options.isStale) await this.#retrying(() => this.#skipStale());
+    if (journal.sent) await inBatches(this.#sentSteps(), sizeBytesOf, write);
+    await this.#retrying(() => this.#assertLargestFits());
+    await inBatches(journal.openSteps(), sizeBytesOf, write);
+  }
+
+  #sentSteps(): NumberedStep[] {
+    const indexes = new Set(this.#journal.sent?.indexes);
+    return [...filter(this.#journal.openSteps(), ({ index }) => indexes.has(index))];
+  }
+
+  async #retrying(work: () => Promise<unknown>): Promise<void> {
+    const { stop, retryMs } = this.#options;
+    let deadlineMs: number | undefined;
+    for (;;) {
+      try {
+        return void (await work());
+      } catch (error) {
+        deadlineMs ??= performance.now() + retryMs;
+        if (!isTemporary(error) || stop.aborted || performance.now() >= deadlineMs) throw error;
+        await sleep(RETRY_DELAY_MS);
+      }
+    }
+  }
+
+  /** Writes the open steps of a batch. Each round that does not end the loop skips at least one key. */
+  async #write(batch: readonly NumberedStep[]): Promise<void> {
+    const journal = this.#journal;
+    for (;;) {
+      const steps = batch.filter((step) => journal.isOpen(step));
+      const isRepeated = journal.sent !== undefined;
+      if (steps.length === 0 || (isRepeated && (await this.#settle(steps)))) return;
+      this.#options.stop.throwIfAborted();
+      const result = await this.#send(steps);
+      if (result?.succeeded) return this.#confirm(steps, result.header.revision);
+      // The earlier attempt may have been applied just before this one, and may have made its conditions fail.
+      if (isRepeated && (await this.#settle(steps))) return;
+      journal.record({});
+      if (result === undefined) await this.#skipEndedLeases(steps);
+      else await this.#skip(steps.filter((step, index) => step.modRevision !== modRevisionIn(result, index)));
+    }
+  }
+
+  /** Sends a transaction. Returns undefined if the server rejected it because a lease to attach has ended. */
+  async #send(steps: readonly NumberedStep[]): Promise<TxnResult | undefined> {
+    const journal = this.#journal;
+    const isRepeated = journal.sent !== undefined;
+    try {
+      if (!isRepeated)
+        journal.record({ sent: { indexes: steps.map(({ index }) => index), since: this.#revision } });
+      const committed = this.#commit(steps);
+      this.#options.onSend?.(steps, committed);
+      const result = await committed;
+      this.#revision = Math.max(this.#revision, result.header.revision);
+      return result;
+    } catch (caught) {
+      const error = caught as MetaStoreError;
+      if (error.etcdCode === "leaseNotFound") return undefined;
+      // A server that rejects the size of this attempt has also rejected the earlier one.
+      const isOversized = error.etcdCode === "tooManyOps" || isTooLarge(error);
+      if (error.outcome !== "unknown" && (!isRepeated || isOversized)) journal.record({});
+      throw error;
+    }
+  }
+
+  #commit(steps: readonly Step[]): Promise<TxnResult> {
+    const txn = this.#store.txn({ ...this.#callOptions, note: this.#options.note });
+    for (const { action, key: name, modRevision, after, lease = "0" } of steps) {
+      const key = toBytes(name);
+      const options =
+        lease === "current" ? { ignoreLease: action === "overwrite" } : { lease: parseLeaseId(lease) };
+      // Only a put attaches a lease, so this condition also excludes a lease that is newer than the plan.
+      txn
+        .if(compare.modRevision(key).equals(modRevision))
+        .do(after === undefined ? op.delete(key) : op.put(key, toBytes(after), options))
+        .else(op.range(key, { keysOnly: true }));
+    }
+    return txn.commit();
+  }
+
+  #confirm(steps: readonly NumberedStep[], revision: number): void {
+    this.#journal.record({ outcomes: steps.map(({ index, action }) => [index, action]), revision });
+    this.#options.onProgress?.(steps.length);
+  }
+
+  /** Looks up the outcome of the transaction in flight. Returns false if it has not been applied so far. */
+  async #settle(steps: readonly NumberedStep[]): Promise<boolean> {
+    const now = await this.#readRevision(steps[0]!);
+    const lost = { steps, since: this.#journal.sent!.since, now, note: this.#options.note };
+    const found = await findTransaction(this.#store, lost, this.#callOptions);
+    if (found === "absent") return false;
+    // Sending it again could bring back keys that it created and that another client has deleted since.
+    if (found === "compacted")
+      this.#journal.record({ outcomes: steps.map(({ index }) => [index, "unknown"]) });
+    else this.#confirm(steps, found);
+    return true;
+  }
+
+  async #readRevision({ key }: Step): Promise<number> {
+    const { clusterId, revision } = await readBase(this.#store, toBytes(key), this.#callOptions);
+    if (clusterId !== this.#journal.plan.base.clusterId || revision < this.#revision) {
+      const message = "the cluster was replaced or restored from a backup after the plan was made";
+      throw new CommandError("CONDITION_FAILED", exitCode.conditionFailed, message, "make a new plan");
+    }
+    this.#revision = revision;
+    return revision;
+  }
+
+  /** Records why each of some keys, which another client has changed, is not written. */
+  async #skip(steps: readonly NumberedStep[]): Promise<void> {
+    const states = await readKeys(this.#store, steps, this.#callOptions);
+    const outcomes = steps.map(({ index, key, after, lease, modRevision }, position): [number, Outcome] => {
+      const wanted = after === undefined ? undefined : { value: after, hasLease: false };
+      const seen = { modRevision, isSuperseded: true };
+      return [index, actionFor({ key, wanted, lease, seen, current: states[position] })];
+    });
+    const { sent } = this.#journal;
+    const isUnaffected = sent !== undefined && !steps.some(({ index }) => sent.indexes.includes(index));
+    this.#journal.record(isUnaffected ? { outcomes, sent } : { outcomes });
+  }
+
+  async #skipEndedLeases(steps: readonly NumberedStep[]): Promise<void> {
+    for (const { index, lease = "0" } of steps) {
+      if (lease === "0" || lease === "current") continue;
+      if ((await this.#store.leases.timeToLive(parseLeaseId(lease), this.#callOptions)) === undefined)
+        this.#journal.record({ outcomes: [[index, "leased"]] });
+    }
+  }
+
+  /** Skips the keys to create that another client has created and deleted again since the plan was made. */
+  async #skipStale(): Promise<void> {
+    const { plan } = this.#journal;
+    const creations = () => filter(this.#journal.openSteps(), ({ action }) => action === "create");
+    const [first] = creations();
+    if (first === undefined) return;
+    const to = await this.#readRevision(first);
+    const options = { ...this.#callOptions, from: plan.base.revision + 1, to };
+    const wasDeleted = await findDeletions(this.#store, plan.spool, creations(), options).catch(
+      (error: MetaStoreError) => {
+        // Without the history, the keys are still in the state that the user saw, which permits the write.
+        if (error.etcdCode === "compacted" || error.code === "PERMISSION_DENIED") return () => false;
+        throw error;
+      },
+    );
+    const deleted = filter(creations(), ({ key }) => wasDeleted(key));
+    await inBatches(deleted, sizeBytesOf, (batch) => this.#skip(batch));
+  }
+
+  /** Sends the largest put with a condition that is never true, so that its size cannot stop the plan midway. */
+  async #assertLargestFits(): Promise<void> {
+    let largest: Step | undefined;
+    for (const step of this.#journal.openSteps()) {
+      if (sizeBytesOf(step) > (largest === undefined ? SMALL_STEP_BYTES : sizeBytesOf(largest)))
+        largest = step;
+    }
+    if (largest === undefined) return;
+    const { key, after = "", origin } = largest;
+    await this.#commit([{ ...largest, modRevision: Number.MAX_SAFE_INTEGER }]).catch(
+      (error: MetaStoreError) => {
+        if (!isTooLarge(error))
+          throw error.outcome === "unknown" ? error.with({ outcome: "not-applied" }) : error;
+        const problem = `key ${quotedKey(toBytes(key))} with its value of ${after.length} bytes is too large for the server`;
+        const hint = "raise the server's --max-request-bytes";
+        if (origin === undefined) throw new ExplainedError(error, { message: problem, hint });
+        throw inputError(origin, problem, `shorten the value, or ${hint}`);
+      },
+    );
+  }
+}
+
+function isTemporary(error: unknown): boolean {
+  if (!(error instanceof MetaStoreError)) return false;
+  return error.retryable || error.code === "UNAVAILABLE" || error.code === "DEADLINE_EXCEEDED";
+}
+
+function modRevisionIn({ responses }: TxnResult, index: number): number {
+  const response = responses[index];
+  return (response?.kind === "range" && response.kvs[0]?.modRevision) || 0;
+}
+
+export function* filter<T>(items: Iterable<T>, isKept: (item: T) => boolean): Generator<T> {
+  for (const item of items) if (isKept(item)) yield item;
+}

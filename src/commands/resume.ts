@@ -1,0 +1,66 @@
+/** Implements `metastore resume`, which finishes the saved plan of an interrupted command. */
+
+import { Args, Flags } from "@oclif/core";
+import { CommandError, exitCode, type Output } from "../cli/index.ts";
+import { ListPrinter } from "../cli/output/list-printer.ts";
+import {
+  assertSameCluster,
+  listPlans,
+  namespaceOf,
+  otherClusterError,
+  PlanCommand,
+  PlanFile,
+} from "../cli/plan/index.ts";
+
+export default class Resume extends PlanCommand {
+  static override summary = "Finish an interrupted import, rollback or revert.";
+  static override description =
+    `These commands save their plan, with its values, before the first write. Resuming writes the remaining keys, even if the history has been compacted since, and skips those that another client has changed. The report covers the whole plan. Without FILE, the command lists the saved plans.
+
+Plans are saved in $XDG_STATE_HOME/metastore/plans, by default under ~/.local/state, where only you can read them. A plan is deleted when it is complete. To abandon one, delete its file.`;
+  static override examples = [
+    "<%= config.bin %> <%= command.id %>",
+    "<%= config.bin %> <%= command.id %> ~/.local/state/metastore/plans/metastore-revert-3fa9c2d41b07.plan",
+  ];
+  static override args = {
+    file: Args.string({ ignoreStdin: true, description: "The file of the plan." }),
+  };
+  static override flags = {
+    force: Flags.boolean({
+      description:
+        "Also write the keys whose outcome a compaction has made unknown, and resume a plan that seems to be in use.",
+    }),
+  };
+
+  protected override async execute(): Promise<void> {
+    const { args, flags } = await this.parse(Resume);
+    const out = this.outputFor(flags);
+    if (args.file === undefined) return printPlans(out);
+    const connected = await this.connect(flags);
+    const { header, journal, ownerPid, open } = await PlanFile.load(args.file, this.spool);
+    if (ownerPid !== undefined && !flags.force) {
+      throw new CommandError(
+        "CONDITION_FAILED",
+        exitCode.conditionFailed,
+        `process ${ownerPid} is still writing this plan`,
+        "wait for it or stop it; if that process is another program, add --force",
+      );
+    }
+    const { command, note, namespace } = header;
+    if (namespace !== namespaceOf(connected))
+      throw otherClusterError(`it was made in the namespace ${JSON.stringify(namespace)}`);
+    await assertSameCluster(connected.client, journal);
+    const file = open();
+    const run = { connected, out, command, note };
+    await this.write(journal, file, run, { isStale: true, repeatsUnknown: flags.force });
+  }
+}
+
+async function printPlans(out: Output): Promise<void> {
+  const plans = await listPlans();
+  const list = new ListPrinter(out, "plans");
+  for (const { path, time, command, note, clusterId } of plans)
+    await list.add({ path, time, command, note, clusterId }, `${path}\t${time}\t${note}`);
+  await list.end({ count: plans.length });
+  if (plans.length === 0 && !out.isJson) out.notice("There is no unfinished plan.");
+}
