@@ -794,9 +794,15 @@ export interface ProposedCommand {
   readonly command: Command;
   /** Not set if the client had no credentials, or if authentication was disabled on the proposing member. */
   readonly caller?: Caller | undefined;
+  /**
+   * Set from cluster version 5 on, for a command that can change keys and has a note or no authenticated user. Unlike
+   * the caller, it has no effect on authorization.
+   */
+  readonly origin?: Origin | undefined;
 }
 
 export function writeProposedCommand(writer: Writer, message: ProposedCommand): void {
+  writer.message(146, message.origin, writeOrigin);
   writer.message(130, message.caller, writeCaller);
   if (message.command.kind === "put") writer.message(34, message.command.request, writePutRequest);
   else if (message.command.kind === "deleteRange")
@@ -827,6 +833,7 @@ export function readProposedCommand(reader: Reader): ProposedCommand {
   let sequence = 0;
   let command: Command | undefined;
   let caller: Caller | undefined;
+  let origin: Origin | undefined;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 8) proposer = reader.bigUint64();
@@ -846,13 +853,18 @@ export function readProposedCommand(reader: Reader): ProposedCommand {
     else if (tag === 122) command = { kind: "auth", change: reader.message(readAuthChange) };
     else if (tag === 138) command = { kind: "commitTime", ...reader.message(readCommitTime) };
     else if (tag === 130) caller = reader.message(readCaller);
+    else if (tag === 146) origin = reader.message(readOrigin);
     else throw new UnknownFieldError("a command", tag >>> 3);
   }
   if (command === undefined)
     throw new DecodeError("the command in a Raft log entry is not of any known kind");
   return caller === undefined
-    ? { id: { proposer, incarnationId, sequence }, command }
-    : { id: { proposer, incarnationId, sequence }, command, caller };
+    ? origin === undefined
+      ? { id: { proposer, incarnationId, sequence }, command }
+      : { id: { proposer, incarnationId, sequence }, command, origin }
+    : origin === undefined
+      ? { id: { proposer, incarnationId, sequence }, command, caller }
+      : { id: { proposer, incarnationId, sequence }, command, caller, origin };
 }
 
 export const encodeProposedCommand = /* @__PURE__ */ encoder(writeProposedCommand);
@@ -876,7 +888,39 @@ export const proposedCommandTags = {
   auth: 122,
   commitTime: 138,
   caller: 130,
+  origin: 146,
 } as const;
+
+/** What the stamp of a command needs besides the caller and the commit time. The fields are those of Stamp. */
+export interface Origin {
+  /** 0 if the caller is the author. */
+  readonly authorKind: number;
+  readonly author: ByteString;
+  readonly note: ByteString;
+}
+
+export function writeOrigin(writer: Writer, message: Origin): void {
+  writer.bytes(26, message.note);
+  writer.bytes(18, message.author);
+  writer.int64(8, message.authorKind);
+}
+
+export function readOrigin(reader: Reader): Origin {
+  let authorKind = 0;
+  let author = EMPTY;
+  let note = EMPTY;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 8) authorKind = reader.uint64();
+    else if (tag === 18) author = reader.bytes();
+    else if (tag === 26) note = reader.bytes();
+    else throw new UnknownFieldError("an origin", tag >>> 3);
+  }
+  return { authorKind, author, note };
+}
+
+export const encodeOrigin = /* @__PURE__ */ encoder(writeOrigin);
+export const decodeOrigin = /* @__PURE__ */ decoder(readOrigin);
 
 /** The authenticated user who makes a request. All fields are empty for a member's own command. */
 export interface Caller {
@@ -1440,9 +1484,12 @@ export interface KeyRecord {
   readonly lease: bigint;
   /** The key was deleted: version, create_revision, value and lease are unset. */
   readonly tombstone: boolean;
+  /** Not set for a change that was made before cluster version 5, or restored from a backup. */
+  readonly stamp?: StoredStamp | undefined;
 }
 
 export function writeKeyRecord(writer: Writer, message: KeyRecord): void {
+  writer.message(74, message.stamp, writeStoredStamp);
   writer.bool(64, message.tombstone);
   writer.bigInt64(56, message.lease);
   writer.bytes(50, message.value);
@@ -1462,6 +1509,7 @@ export function readKeyRecord(reader: Reader): KeyRecord {
   let value = EMPTY;
   let lease = 0n;
   let tombstone = false;
+  let stamp: StoredStamp | undefined;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 10) key = reader.bytes();
@@ -1472,13 +1520,50 @@ export function readKeyRecord(reader: Reader): KeyRecord {
     else if (tag === 50) value = reader.bytes();
     else if (tag === 56) lease = reader.bigInt64();
     else if (tag === 64) tombstone = reader.bool();
+    else if (tag === 74) stamp = reader.message(readStoredStamp);
     else reader.skip(tag);
   }
-  return { key, modRevision, sub, createRevision, version, value, lease, tombstone };
+  return stamp === undefined
+    ? { key, modRevision, sub, createRevision, version, value, lease, tombstone }
+    : { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp };
 }
 
 export const encodeKeyRecord = /* @__PURE__ */ encoder(writeKeyRecord);
 export const decodeKeyRecord = /* @__PURE__ */ decoder(readKeyRecord);
+
+/** A Stamp whose texts stay in UTF-8, as the store keeps them. */
+export interface StoredStamp {
+  readonly authorKind: number;
+  readonly author: ByteString;
+  readonly timeMs: number;
+  readonly note: ByteString;
+}
+
+export function writeStoredStamp(writer: Writer, message: StoredStamp): void {
+  writer.bytes(34, message.note);
+  writer.int64(24, message.timeMs);
+  writer.bytes(18, message.author);
+  writer.int64(8, message.authorKind);
+}
+
+export function readStoredStamp(reader: Reader): StoredStamp {
+  let authorKind = 0;
+  let author = EMPTY;
+  let timeMs = 0;
+  let note = EMPTY;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 8) authorKind = reader.uint64();
+    else if (tag === 18) author = reader.bytes();
+    else if (tag === 24) timeMs = reader.int64();
+    else if (tag === 34) note = reader.bytes();
+    else reader.skip(tag);
+  }
+  return { authorKind, author, timeMs, note };
+}
+
+export const encodeStoredStamp = /* @__PURE__ */ encoder(writeStoredStamp);
+export const decodeStoredStamp = /* @__PURE__ */ decoder(readStoredStamp);
 
 /** All users, roles and permissions. */
 export interface AuthRecords {

@@ -331,6 +331,11 @@ export const limits = {
   commitTimeRowsMax: 250_000,
   /** Maximum size of the note of a write in UTF-8, in bytes. */
   noteBytesMax,
+  /**
+   * Maximum size of the author in a stamp in UTF-8, in bytes. A longer name is truncated. All members must use the same
+   * limit, and the disk engine stores the size in one byte.
+   */
+  authorBytesMax: 255,
   /** Maximum number of versions whose stamps one request may ask for. The client splits longer lists. */
   stampsPerRequestMax: 1_000,
 } as const;

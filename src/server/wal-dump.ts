@@ -1,4 +1,5 @@
 /** Decodes the write-ahead log of a data directory for `metastore wal dump`. */
+import { toUtf8 } from "../lib/bytes.ts";
 import { SystemClock } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
 import type { Fs } from "../lib/fs/fs.ts";
@@ -43,6 +44,9 @@ export interface DumpedEntry {
   readonly skipped?: Exclude<DedupVerdict, "first"> | undefined;
   readonly id?: { readonly member: string; readonly incarnation: number; readonly sequence: number };
   readonly user?: string | undefined;
+  /** The certificate name or the address of a client that wrote without authentication. */
+  readonly author?: string | undefined;
+  readonly note?: string | undefined;
   /**
    * The arguments of the command or membership change in this log entry. An etcd API request is shown as
    * JSON, in the format of etcd's gateway.
@@ -142,12 +146,14 @@ function describeEntry(
   if (change !== undefined) return { kind: "memberChange", request: describeMemberChange(change) };
   const proposed = type === entryType.normal ? decodeCommandEntry(data) : undefined;
   if (proposed === undefined) return { kind: "invalid" };
-  const { id, command, caller } = proposed;
+  const { id, command, caller, origin } = proposed;
   return {
     kind: command.kind,
     skipped,
     id: { member: id.proposer.toString(16), incarnation: id.incarnationId, sequence: id.sequence },
     user: caller?.user || undefined,
+    ...(origin?.author && { author: toUtf8(origin.author) }),
+    ...(origin?.note && { note: toUtf8(origin.note) }),
     request: specOf(command).describe(command),
   };
 }

@@ -8,6 +8,7 @@ const benchmarks = new Map([
   ["soak", "./soak.ts"],
   ["space", "./space.ts"],
   ["watchers", "./watcher-memory.ts"],
+  ["authors", "./authors.ts"],
   ["profile", "./profiling/profile.ts"],
 ]);
 

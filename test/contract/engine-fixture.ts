@@ -29,6 +29,14 @@ export type CreateEngine = () => MaybePromise<EngineUnderTest>;
 export const bytes = (text: string): ByteString => text as ByteString;
 export const everything: KeyInterval = { start: OPEN_END, end: OPEN_END };
 
+/** Gives some revisions no stamp, some a stamp without a note, and some a stamp with one. */
+function stampAt(revision: number): Pick<VersionedRecord, "stamp"> {
+  if (revision % 3 === 2) return {};
+  const author = bytes("\xff".repeat((revision * 85) % 256));
+  const note = bytes(revision % 7 === 6 ? `note\0${revision}` : "");
+  return { stamp: { authorKind: 1 + (revision % 4), author, timeMs: 2 ** 40 + revision, note } };
+}
+
 export function put(
   key: string,
   modRevision: number,
@@ -44,6 +52,7 @@ export function put(
     value: bytes(value),
     lease: 0n,
     tombstone: false,
+    ...stampAt(modRevision),
   };
 }
 
@@ -57,6 +66,7 @@ export function tombstone(key: string, modRevision: number, sub: number): Versio
     value: EMPTY,
     lease: 0n,
     tombstone: true,
+    ...stampAt(modRevision),
   };
 }
 

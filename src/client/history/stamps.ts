@@ -19,7 +19,7 @@ export interface Stamp {
    *
    * - `"user"`: an authenticated user.
    * - `"certificate"`: the common name of a verified client certificate, while authentication is disabled.
-   * - `"address"`: the client's IP address, or `"local"` for a Unix socket, if the client has neither.
+   * - `"address"`: the client's IP address, if it has neither. It is `"unknown"` for a Unix socket.
    * - `"server"`: the cluster made the change itself, as when a lease expires.
    */
   readonly authorKind: "user" | "certificate" | "address" | "server";

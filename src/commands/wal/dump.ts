@@ -78,9 +78,19 @@ async function printYaml(out: Output, { entries, ...header }: WalDump): Promise<
   if (heading !== "") await out.line("entries: []");
 }
 
-function entryLine({ index, term, committed, skipped, kind, user, request }: DumpedEntry): string {
+function entryLine({
+  index,
+  term,
+  committed,
+  skipped,
+  kind,
+  user,
+  author,
+  note,
+  request,
+}: DumpedEntry): string {
   const status = committed ? (skipped === undefined ? "committed" : `skipped:${skipped}`) : "unknown";
-  return [index, term, status, kind, requestText({ ...request, user })].join("\t").trimEnd();
+  return [index, term, status, kind, requestText({ ...request, user, author, note })].join("\t").trimEnd();
 }
 
 /** Maximum number of bytes of a value that `wal dump` prints in its text output. */

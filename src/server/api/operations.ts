@@ -46,11 +46,12 @@ import {
   txnCost,
 } from "../mvcc/index.ts";
 import type { ApplyResults, MemberAdded, MemberNode } from "../node/index.ts";
-import type { Command } from "../state/index.ts";
+import { type Command, specOf } from "../state/index.ts";
 import { Credentials } from "./credentials/credentials.ts";
 import type { JwtSettings } from "./credentials/jwt-tokens.ts";
 import type { ClientMemory } from "./memory/client-memory.ts";
 import type { Sized } from "./memory/response-pool.ts";
+import { noteOf, originOf } from "./origin.ts";
 import { type GuardOptions, RequestGuard } from "./request-guard.ts";
 import { completeHeader } from "./response-header.ts";
 import { KvReads } from "./services/kv/kv-reads.ts";
@@ -164,7 +165,7 @@ export class Operations {
   /** Checks a Put request and proposes it. */
   put(request: PutRequest, call: CallContext): ProposalResult<PutResponse> {
     const command = { kind: "put", request } as const;
-    const rejection = this.rejectIfOverQuota(command, putCost(request), call);
+    const rejection = this.rejectIfOverQuota(command, putCost(request, noteOf(call).length), call);
     if (rejection !== undefined) return rejection;
     assertValidPut(request);
     return this.propose<"put">(command, call);
@@ -186,7 +187,7 @@ export class Operations {
     convert: (response: TxnResponse) => MaybePromise<T>,
   ): Pending<MaybePromise<T>> | MaybePromise<T> {
     const command = { kind: "txn", request } as const;
-    const rejection = this.rejectIfOverQuota(command, txnCost(request), call);
+    const rejection = this.rejectIfOverQuota(command, txnCost(request, noteOf(call).length), call);
     if (rejection !== undefined) return rejection;
     assertValidTxn(request, this.#config.txnOpsMax);
     if (!isReadOnlyTxn(request)) {
@@ -241,7 +242,7 @@ export class Operations {
     const { authorizer } = this.node;
     if (!authorizer.users.isEnabled) {
       assertPossible();
-      const proposal = this.node.proposer.submitCommand<K>(command, undefined, call);
+      const proposal = this.#submit<K>(command, undefined, call);
       return call.audit?.track(proposal) ?? proposal;
     }
     // This permission check only keeps forbidden commands out of the Raft log. The authoritative check runs
@@ -254,10 +255,23 @@ export class Operations {
       (caller) => authorizer.assertCommand(command, proposerOf(caller)),
       (caller): MaybePromise<ApplyResults[K]> => {
         assertPossible();
-        const proposal = this.node.proposer.submitCommand<K>(command, proposerOf(caller), call);
+        const proposal = this.#submit<K>(command, proposerOf(caller), call);
         return call.audit?.track(proposal) ?? proposal.promise();
       },
     ) as ProposalResult<ApplyResults[K]>;
+  }
+
+  #submit<K extends Command["kind"]>(
+    command: Extract<Command, { kind: K }>,
+    caller: Caller | undefined,
+    call: CallContext,
+  ): Pending<ApplyResults[K]> {
+    const { authorizer, proposer } = this.node;
+    // Authentication may have been disabled while the caller was verified. The log entry then names no user.
+    const origin = specOf<Command["kind"]>(command).mayCreateRevision
+      ? originOf(call, authorizer.users.isEnabled ? caller : undefined)
+      : undefined;
+    return proposer.submitCommand<K>(command, caller, call, false, origin);
   }
 
   /**

@@ -12,9 +12,9 @@ const RECORD_COST_BYTES = 256;
 export const leaseCostBytes = 300;
 export const alarmCostBytes = 200;
 
-/** Returns the number of bytes that a put counts against the quota. */
-export function putCost(request: PutRequest): number {
-  return RECORD_COST_BYTES + request.key.length + request.value.length;
+/** Returns the number of bytes that a put with a note of `noteBytes` bytes counts against the quota. */
+export function putCost(request: PutRequest, noteBytes = 0): number {
+  return RECORD_COST_BYTES + request.key.length + request.value.length + noteBytes;
 }
 
 /**
@@ -22,27 +22,30 @@ export function putCost(request: PutRequest): number {
  * branch, including nested transactions. This runs before validation, so it ignores levels beyond
  * limits.txnDepthMax, which validation rejects.
  */
-export function txnCost(request: TxnRequest): number {
-  return costAt(request, 1);
+export function txnCost(request: TxnRequest, noteBytes = 0): number {
+  return costAt(request, 1, noteBytes);
 }
 
-function costAt(request: TxnRequest, depth: number): number {
+function costAt(request: TxnRequest, depth: number, noteBytes: number): number {
   if (depth > limits.txnDepthMax) return 0;
-  return Math.max(branchCost(request.success, depth), branchCost(request.failure, depth));
+  return Math.max(
+    branchCost(request.success, depth, noteBytes),
+    branchCost(request.failure, depth, noteBytes),
+  );
 }
 
-function branchCost(operations: readonly RequestOp[], depth: number): number {
+function branchCost(operations: readonly RequestOp[], depth: number, noteBytes: number): number {
   let cost = 0;
-  for (const operation of operations) cost += operationCost(operation, depth);
+  for (const operation of operations) cost += operationCost(operation, depth, noteBytes);
   return cost;
 }
 
-function operationCost(operation: RequestOp, depth: number): number {
+function operationCost(operation: RequestOp, depth: number, noteBytes: number): number {
   switch (operation.case) {
     case "put":
-      return putCost(operation.request);
+      return putCost(operation.request, noteBytes);
     case "txn":
-      return costAt(operation.request, depth + 1);
+      return costAt(operation.request, depth + 1, noteBytes);
     case "range":
     case "deleteRange":
     case undefined:

@@ -31,6 +31,7 @@ import {
   type IncrementalWrite,
   keysLoadedMin,
   type PrefetchRequest,
+  type RecordStamp,
   type VersionedRecord,
 } from "../storage/index.ts";
 import {
@@ -103,6 +104,8 @@ export interface StoreOptions {
 export class Store implements KvReader, KvWriter {
   readonly loader: EngineLoader | undefined;
   readonly operations: OperationCounts;
+  /** The stamp of the next write. The state machine sets it before each command. */
+  stamp: RecordStamp | undefined = undefined;
   readonly #engine: Engine;
   readonly #leases: LeaseDirectory;
   readonly #yieldControl: () => Promise<void>;
@@ -551,7 +554,13 @@ export class Store implements KvReader, KvWriter {
       !this.#isWriting,
       "the key-value store began a write transaction while another one was still in progress",
     );
-    return new WriteTransaction(this.#engine, this.#leases, this.#currentRevision, deletesPerSliceMax);
+    return new WriteTransaction(
+      this.#engine,
+      this.#leases,
+      this.#currentRevision,
+      deletesPerSliceMax,
+      this.stamp,
+    );
   }
 
   #commit(writes: WriteTransaction): void {

@@ -244,13 +244,13 @@ export class Applier {
       else this.#logMalformed(entry);
       return this.#clock.nowMs();
     }
-    const { id, command, caller } = proposed;
+    const { id, command } = proposed;
     const verdict = specOf(command).hasId ? this.#state.recordCommandId(id) : "first";
     if (verdict !== "first") {
       this.#skipCommand(id, verdict);
       return this.#clock.nowMs();
     }
-    const succeeded = this.#applyCommand(command, caller, this.#pendingSequence(id, entry.data), isLoaded);
+    const succeeded = this.#applyCommand(proposed, this.#pendingSequence(id, entry.data), isLoaded);
     return succeeded instanceof Promise
       ? succeeded.then((hasSucceeded) => this.#recordApplied(entry, command, hasSucceeded, startMs))
       : this.#recordApplied(entry, command, succeeded, startMs);
@@ -329,14 +329,13 @@ export class Applier {
    * @param sequence - Identifies the local proposal that waits for the result, or 0 if there is none.
    */
   #applyCommand(
-    command: Command,
-    caller: ProposedCommand["caller"],
+    { command, caller, origin }: ProposedCommand,
     sequence: number,
     isLoaded: boolean,
   ): MaybePromise<boolean> {
     let result: unknown;
     try {
-      result = this.#state.apply(command, sequence > 0, isLoaded, caller);
+      result = this.#state.apply(command, sequence > 0, isLoaded, caller, origin);
     } catch (error) {
       return this.#rejectProposal(sequence, error);
     }

@@ -75,6 +75,11 @@ export class CommitTimes {
     return this.#timesMs[0];
   }
 
+  /** The commit time that the next revision gets, or undefined if no commit time is recorded. */
+  get latestTimeMs(): number | undefined {
+    return this.size === 0 ? undefined : this.#timesMs[this.size - 1];
+  }
+
   /** Returns the commit time of a revision, or undefined if it is unknown or the revision is not readable. */
   timeOf(revision: number): number | undefined {
     const { compactRevision, currentRevision } = this.#store;

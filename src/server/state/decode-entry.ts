@@ -17,6 +17,7 @@ import {
 import { DecodeError } from "../../lib/errors.ts";
 import { type ConfChange, decodeConfChange } from "../raft/index.ts";
 import { specOf } from "./commands/command-table.ts";
+import { isStorable } from "./stamps.ts";
 
 /**
  * Decodes the state machine command in a Raft log entry. Returns undefined if the entry is malformed.
@@ -43,8 +44,8 @@ const CONTEXT_OFFSET = 9;
 
 function decodeValidCommand(data: Uint8Array): ProposedCommand {
   const proposed = decodeProposedCommand(data);
-  const { command } = proposed;
-  if (!specOf(command).isWellFormed(command))
+  const { command, origin } = proposed;
+  if (!specOf(command).isWellFormed(command) || (origin !== undefined && !isStorable(origin)))
     throw new DecodeError(`a ${command.kind} command in a Raft log entry has invalid arguments`);
   return proposed;
 }

@@ -14,5 +14,6 @@ export * from "./decode-entry.ts";
 export * from "./member-change.ts";
 export { hasStarted, type Membership, type MembershipState } from "./membership.ts";
 export * from "./recovered-membership.ts";
+export { authorKind, isStorable, type Origin, serverOrigin, toAuthor } from "./stamps.ts";
 export * from "./state-chunk.ts";
 export * from "./state-machine.ts";

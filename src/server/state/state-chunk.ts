@@ -8,7 +8,7 @@ export { decodeStateChunk, encodeStateChunk, type StateChunk, type StateMeta } f
 
 const CHUNK_BYTES = 262_144;
 const LEASES_PER_CHUNK = 5_000;
-/** Approximate size of a record in a snapshot chunk, in bytes, excluding its key and value. */
+/** Approximate size of a record in a snapshot chunk, in bytes, excluding its key, its value and the texts of its stamp. */
 const RECORD_BYTES = 40;
 
 /** Encodes a state machine snapshot as chunks: first metadata, then leases, then key-value records. */
@@ -30,7 +30,9 @@ export class ChunkWriter {
     yield* this.#takeHead();
     for (const record of records) {
       this.#records.push(record);
-      this.#recordsBytes += record.key.length + record.value.length + RECORD_BYTES;
+      const { key, value, stamp } = record;
+      this.#recordsBytes += key.length + value.length + RECORD_BYTES;
+      if (stamp !== undefined) this.#recordsBytes += stamp.author.length + stamp.note.length;
       if (this.#recordsBytes >= CHUNK_BYTES) yield this.#encode();
     }
   }

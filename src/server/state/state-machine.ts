@@ -21,6 +21,7 @@ import { type ConfChange, confChangeType, type SnapshotMetadata } from "../raft/
 import {
   assertClusterVersionKnown,
   clusterVersionBaseline,
+  clusterVersionStamps,
   clusterVersionText,
 } from "../storage/cluster-version.ts";
 import {
@@ -38,6 +39,7 @@ import { CommandDedup, type DedupVerdict } from "./command-dedup.ts";
 import { specOf } from "./commands/command-table.ts";
 import { CommitTimes } from "./commit-times.ts";
 import { Membership } from "./membership.ts";
+import { type Origin, Stamper } from "./stamps.ts";
 import { ChunkWriter, decodeStateChunk, type StateChunk, type StateMeta } from "./state-chunk.ts";
 
 /**
@@ -159,6 +161,7 @@ export class StateMachine {
   readonly membership = new Membership();
   readonly #dedup = new CommandDedup();
   readonly #fingerprint = new ClusterFingerprint();
+  readonly #stamper = new Stamper();
   #clusterVersion = clusterVersionBaseline;
   /** The index and term of the log entry being applied, or of the last applied entry if there is none. */
   #lastEntry = beforeLog;
@@ -378,10 +381,11 @@ export class StateMachine {
    *   incomplete.
    * @param isLoaded - Whether the keys that the command accesses are already in memory.
    * @param caller - The user whose permissions are checked.
+   * @param origin - The note of the command's changes, and their author unless that is `caller`.
    * @throws RequestError if the command is rejected, or if its response is too large. In the second case, a
    *   transaction's writes may already be applied. Any other exception must stop the member.
    */
-  apply(command: Command, isAwaited = true, isLoaded = true, caller?: Caller): unknown {
+  apply(command: Command, isAwaited = true, isLoaded = true, caller?: Caller, origin?: Origin): unknown {
     try {
       const spec = specOf(command);
       // The log entries of commands that only members may propose have no caller.
@@ -391,6 +395,10 @@ export class StateMachine {
       if (this.alarms.isActive(alarmType.noSpace) && spec.needsSpace(command))
         throw new RequestError("noSpace");
       if (!spec.isWithinKeyLimit(command, this)) throw new RequestError("txnKeysTooMany");
+      this.store.stamp =
+        spec.mayCreateRevision && this.#clusterVersion >= clusterVersionStamps
+          ? this.#stamper.stampOf(caller, origin, this.commitTimes.latestTimeMs ?? 0)
+          : undefined;
       const result = tapError(spec.apply(command, this, isAwaited, isLoaded), this.#markTornUnlessRejection);
       this.authorizer.recordAttachedKeys();
       return result;
@@ -514,6 +522,7 @@ export class StateMachine {
         for (const lease of chunk.leases) leases.push(lease);
         if (chunk.records.length === 0) return undefined;
         assert(records !== undefined, "a snapshot must begin with its metadata");
+        this.#stamper.shareAmong(chunk.records);
         return records.append(chunk.records);
       },
       prepare: () => records?.prepare(),

@@ -21,6 +21,37 @@ export interface VersionedRecord {
   readonly value: ByteString;
   readonly lease: bigint;
   readonly tombstone: boolean;
+  /** Absent if the change was made before the cluster recorded stamps, or was restored from a backup. */
+  readonly stamp?: RecordStamp | undefined;
+}
+
+/** Who made a change, when and why. Many records can share one stamp. It is not part of any hash or etcd response. */
+export interface RecordStamp {
+  /** The position of the kind in `authorKinds`, starting at 1. */
+  readonly authorKind: number;
+  /** The author in UTF-8, in at most `limits.authorBytesMax` bytes. */
+  readonly author: ByteString;
+  /** The commit time in milliseconds since the Unix epoch, or 0 if it is unknown. */
+  readonly timeMs: number;
+  /** The note in UTF-8, in at most `limits.noteBytesMax` bytes. */
+  readonly note: ByteString;
+}
+
+/**
+ * Creates a record from a single object literal, so that V8 stores all its fields inline. A record without a stamp has
+ * no field for one.
+ */
+export function recordOf(
+  fields: Omit<VersionedRecord, "tombstone" | "stamp">,
+  tombstone: boolean,
+  stamp: RecordStamp | undefined,
+): VersionedRecord {
+  const { key, modRevision, sub, createRevision, version, value } = fields;
+  // Most keys have no lease. Share one bigint zero instead of keeping one per record.
+  const lease = fields.lease === 0n ? 0n : fields.lease;
+  return stamp === undefined
+    ? { key, modRevision, sub, createRevision, version, value, lease, tombstone }
+    : { key, modRevision, sub, createRevision, version, value, lease, tombstone, stamp };
 }
 
 /**

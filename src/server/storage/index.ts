@@ -27,6 +27,7 @@ export {
 } from "./disk/index.ts";
 export { DiskActivity } from "./disk-activity.ts";
 export * from "./engine.ts";
+export { recordOf } from "./engine.ts";
 export { etcdPathsIn, usedByEtcd, wasTakenOver } from "./etcd-files.ts";
 export { type MemberPaths, pathsIn } from "./member-paths.ts";
 export * from "./memory-engine.ts";

@@ -6,7 +6,7 @@
 import type { EngineStats, VersionedRecord } from "./engine.ts";
 
 /**
- * Bytes that each record counts in addition to its key and value. This approximates the heap use of a key
+ * Bytes that each record counts in addition to its key, value and note. This approximates the heap use of a key
  * with one record in 64-bit V8 (measured by test/bench/micro/store-memory.ts). It is a constant so that equal
  * states report equal sizes on all members.
  */
@@ -14,11 +14,16 @@ export const RECORD_OVERHEAD_BYTES = 256;
 
 /** Returns the size of a record in bytes, as counted for the quota and for memory limits. */
 export function costOf(record: VersionedRecord): number {
-  return record.key.length + record.value.length + RECORD_OVERHEAD_BYTES;
+  return record.key.length + payloadBytesOf(record) + RECORD_OVERHEAD_BYTES;
+}
+
+/** Returns the size of a record's value and note, in bytes. */
+export function payloadBytesOf({ value, stamp }: VersionedRecord): number {
+  return stamp === undefined ? value.length : value.length + stamp.note.length;
 }
 
 /**
- * Returns the total size of all stored keys and values in bytes, without the per-record overhead. While no
+ * Returns the total size of all stored keys, values and notes in bytes, without the per-record overhead. While no
  * compaction is in progress, this is a lower bound on the size of a snapshot.
  */
 export function contentBytesOf({ sizeBytes, records }: EngineStats): number {

@@ -59,6 +59,11 @@ export class Probe {
     return profile === undefined ? stats : { ...stats, profiles: [profile] };
   }
 
+  /** Collects all garbage in the server, and returns the memory that it then uses. */
+  async collect(): Promise<NodeJS.MemoryUsage> {
+    return (await this.#request("collect")) as NodeJS.MemoryUsage;
+  }
+
   close(): void {
     this.#socket.destroy();
   }

@@ -4,8 +4,8 @@
 // lag covers the last 30 seconds or more instead of the measured period, and it does not report the longest
 // pause.
 //
-// The probe listens on DIR/PID.sock. It responds to each command line ("begin", "begin profile", "end") with
-// a line of JSON.
+// The probe listens on DIR/PID.sock. It responds to each command line ("begin", "begin profile", "end",
+// "collect") with a line of JSON.
 import { readFileSync, writeFileSync } from "node:fs";
 import { Session } from "node:inspector/promises";
 import { createServer } from "node:net";
@@ -74,6 +74,15 @@ async function end() {
   return { ...response, profile: file };
 }
 
+/** Collects all garbage and returns the memory that the process then uses. */
+async function collect() {
+  const inspector = new Session();
+  inspector.connect();
+  await inspector.post("HeapProfiler.collectGarbage");
+  inspector.disconnect();
+  return process.memoryUsage();
+}
+
 /**
  * Converts the interval between two timer ticks, which is what Node records, to the lag beyond the requested
  * interval.
@@ -87,7 +96,11 @@ createServer((socket) => {
   socket.unref();
   socket.on("error", () => {});
   createInterface({ input: socket }).on("line", async (line) => {
-    const response = line === "end" ? await end() : await begin(line.endsWith(" profile"));
+    const response = await (line === "collect"
+      ? collect()
+      : line === "end"
+        ? end()
+        : begin(line.endsWith(" profile")));
     socket.write(`${JSON.stringify(response)}\n`);
   });
 })

@@ -89,8 +89,17 @@ export class GoldenHistory {
   }
 }
 
-function recordText({ key, value, createRevision, version, lease, tombstone }: VersionedRecord): string {
-  return `${tombstone ? "delete" : "put"} ${key}=${value} ${createRevision} ${version} ${leaseText(lease)}`;
+function recordText({
+  key,
+  value,
+  createRevision,
+  version,
+  lease,
+  tombstone,
+  stamp,
+}: VersionedRecord): string {
+  const by = stamp ? ` by ${stamp.authorKind} ${stamp.author} at ${stamp.timeMs} for ${stamp.note}` : "";
+  return `${tombstone ? "delete" : "put"} ${key}=${value} ${createRevision} ${version} ${leaseText(lease)}${by}`;
 }
 
 function eventOf(record: VersionedRecord, revision: number): EventSeen {

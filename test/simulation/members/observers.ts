@@ -1,6 +1,7 @@
 /** Wrappers around a member's WAL and state machine that report to the invariant checks. */
 
 import { RequestError } from "../../../src/lib/errors.ts";
+import type { Caller } from "../../../src/server/auth/index.ts";
 import type { Lessor } from "../../../src/server/lease/index.ts";
 import type { Store } from "../../../src/server/mvcc/index.ts";
 import type { MemberWal } from "../../../src/server/node/index.ts";
@@ -8,6 +9,7 @@ import type { SnapshotMetadata } from "../../../src/server/raft/index.ts";
 import {
   type Command,
   type LogPosition,
+  type Origin,
   StateMachine,
   type StateRestore,
 } from "../../../src/server/state/index.ts";
@@ -101,10 +103,16 @@ export class ObservedState extends StateMachine {
     return super.prefetchRequests(command);
   }
 
-  override apply(command: Command, _isAwaited?: boolean, isLoaded?: boolean): unknown {
+  override apply(
+    command: Command,
+    _isAwaited?: boolean,
+    isLoaded?: boolean,
+    caller?: Caller,
+    origin?: Origin,
+  ): unknown {
     this.#eventLoop.commandBegins();
     try {
-      const result = super.apply(command, true, isLoaded);
+      const result = super.apply(command, true, isLoaded, caller, origin);
       if (result instanceof Promise) return result.then((value) => this.#recordResult(value));
       return this.#recordResult(result);
     } catch (error) {

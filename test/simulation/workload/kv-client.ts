@@ -1,5 +1,7 @@
 /** The key-value workload of the simulation, and helpers that record operations for the history checkers. */
 
+import { EMPTY, fromUtf8 } from "../../../src/lib/bytes.ts";
+import { authorKind, type Origin } from "../../../src/server/state/index.ts";
 import type {
   KeyValueSeen,
   ModelRequest,
@@ -12,6 +14,7 @@ import type { VirtualTime } from "../environment/virtual-time.ts";
 import type { FullMember } from "../members/full-member.ts";
 import type { ClientSide } from "../members/seams.ts";
 import type { Random } from "../random.ts";
+import { hashValue } from "../random.ts";
 import type { CallOutcome, ClientTransport } from "./client-transport.ts";
 import { keyValueSeen, leaseId, rangeRequest, txnRequest, txnResponse } from "./requests.ts";
 
@@ -33,8 +36,13 @@ export async function perform(node: ClientSide, request: ModelRequest): Promise<
       const response = result instanceof Promise ? await result : result;
       return { kind: "range", revision: response.header?.revision ?? 0, kvs: response.kvs.map(keyValueSeen) };
     }
-    case "txn":
-      return txnResponse(await node.proposer.propose<"txn">({ kind: "txn", request: txnRequest(request) }));
+    case "txn": {
+      const command = { kind: "txn", request: txnRequest(request) } as const;
+      const origin = originOf(request);
+      return txnResponse(
+        await node.proposer.submitCommand<"txn">(command, undefined, undefined, false, origin).promise(),
+      );
+    }
     case "leaseGrant": {
       const { header } = await node.leases.grant(leaseId(request.lease), request.ttlSeconds);
       return { kind: "done", revision: header?.revision ?? 0 };
@@ -54,6 +62,13 @@ export async function perform(node: ClientSide, request: ModelRequest): Promise<
       return { kind: "done", revision: header?.revision ?? 0 };
     }
   }
+}
+
+/** Returns one of a few authors, sometimes with a note, so that the invariants compare varied stamps. */
+function originOf(request: ModelRequest): Origin {
+  const hash = hashValue(request) >>> 0;
+  const note = hash % 3 === 0 ? fromUtf8(`note ${hash}`) : EMPTY;
+  return { authorKind: authorKind.address, author: fromUtf8(`10.0.0.${hash % 4}`), note };
 }
 
 interface RecordedContext {

@@ -191,6 +191,7 @@ export const extendedSteps = (seed: string): readonly Step[] => [
     name: "Rolling upgrade",
     command: suite("upgrade", `--minutes 0.3 --storage mixed --seed ${seed}`),
   },
+  { name: "Stamps across restarts and snapshots", command: suite("stamps") },
   { name: "Every request at every size", command: suite("request-sizes", `--rounds 5 --seed ${seed}`) },
   {
     name: "etcd's robustness suite",

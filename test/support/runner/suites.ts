@@ -137,6 +137,12 @@ export const suites = {
     time: "10 min",
     command: tsx("test/e2e/cluster/upgrade.ts"),
   },
+  stamps: {
+    summary: "Authors and notes across restarts, snapshots and an upgrade",
+    time: "2 min",
+    needs: "etcd",
+    command: tsx("test/e2e/cluster/stamps.ts"),
+  },
   client: {
     summary: "The client's watches and leases across failures",
     time: "1 min",

@@ -106,7 +106,10 @@ const services = {
     Observe: serverStream("user", codec.decodeLeaderRequest),
     Resign: unary("user", codec.decodeResignRequest),
   },
-  "metastorepb.History": { CommitTimes: unary("user", codec.decodeCommitTimesRequest) },
+  "metastorepb.History": {
+    CommitTimes: unary("user", codec.decodeCommitTimesRequest),
+    Stamps: unary("user", codec.decodeStampsRequest),
+  },
   "grpc.health.v1.Health": {
     Check: unary("anyone", codec.decodeHealthCheckRequest, "always"),
     List: unary("anyone", noFields, "always"),

@@ -1,19 +1,36 @@
-/** The server side of the `metastorepb.History` service, which converts between revisions and commit times. */
+/** The server side of the `metastorepb.History` service, which reports commit times and stamps. */
 
-import { type CommitTimesRequest, encodeCommitTimesResponse } from "../../../codec/index.ts";
-import { grpcCode, StatusError } from "../../../lib/errors.ts";
+import {
+  type CommitTimesRequest,
+  encodeCommitTimesResponse,
+  encodeStampsResponse,
+  type KeyVersion,
+  type Stamp,
+  type StampsRequest,
+} from "../../../codec/index.ts";
+import { EMPTY, toUtf8 } from "../../../lib/bytes.ts";
+import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
+import type { KvReader } from "../../mvcc/index.ts";
 import { FIRST_REVISION } from "../../mvcc/index.ts";
 import { clusterVersionCommitTimes } from "../../state/index.ts";
 import type { Handlers } from "../dispatch/rpc-table.ts";
 import { headerAt } from "../response-header.ts";
+import type { CallContext } from "../transport/transport.ts";
+import { withDiskReadBudget } from "./kv/disk-reads.ts";
+import { waitForResponseTurn } from "./shared/response-turn.ts";
 import type { ServiceContext } from "./shared/service-context.ts";
 
-/**
- * Creates the handler of the History service's CommitTimes RPC, which converts between revisions and the
- * times at which they were committed. Its reads are linearizable.
- */
-export function createHistoryService({ node }: ServiceContext): Handlers<"metastorepb.History"> {
+/** Memory for one requested version and the largest stamp, decoded and encoded, in bytes. */
+const VERSION_BYTES = 2_048;
+/** Number of versions up to which a Stamps response is small, and need not wait for its turn. */
+const FEW_VERSIONS = 32;
+
+const noStamp: Stamp = { authorKind: 0, author: "", timeMs: 0, note: "" };
+
+/** Creates the handlers of the History service. */
+export function createHistoryService(context: ServiceContext): Handlers<"metastorepb.History"> {
+  const { node } = context;
   const commitTimes = async ({ revisions, timeMs }: CommitTimesRequest): Promise<Buffer> => {
     if (revisions.length > limits.commitTimesPerRequestMax) {
       throw new StatusError(
@@ -39,5 +56,51 @@ export function createHistoryService({ node }: ServiceContext): Handlers<"metast
       earliestTimeMs: table.earliestTimeMs ?? 0,
     });
   };
-  return { CommitTimes: commitTimes };
+  return { CommitTimes: commitTimes, Stamps: (request, call) => respondToStamps(context, request, call) };
+}
+
+async function respondToStamps(
+  { node, credentials, memory, config }: ServiceContext,
+  { versions }: StampsRequest,
+  call: CallContext,
+): Promise<Buffer> {
+  if (versions.length > limits.stampsPerRequestMax) {
+    throw new StatusError(
+      grpcCode.invalidArgument,
+      `the request asks for the stamps of ${versions.length} versions, but the limit is ${limits.stampsPerRequestMax}`,
+    );
+  }
+  if (versions.some(({ key }) => key === EMPTY)) throw new RequestError("emptyKey");
+  if (call.tryHoldRequest?.(versions.length * VERSION_BYTES) === false)
+    throw new RequestError("tooManyRequests");
+  const { kv, authorizer } = node;
+  // A stamp never changes, so the leader is needed only for a revision that this member has not applied.
+  if (versions.some(({ revision }) => revision > kv.currentRevision)) await node.reads.waitForReadIndex();
+  if (versions.length > FEW_VERSIONS) await waitForResponseTurn({ call, memory });
+  await credentials.authorize(
+    call,
+    (caller) => {
+      for (const { key } of versions) authorizer.assertRead({ key, rangeEnd: EMPTY }, caller);
+    },
+    () => undefined,
+  );
+  const stamps: Stamp[] = [];
+  for (const version of versions) {
+    if (call.isCancelled) throw new StatusError(grpcCode.canceled, "context canceled");
+    // The disk engine loads the value with the stamp, so it looks up one version at a time.
+    const read = () => stampOf(kv, version);
+    stamps.push(
+      await (kv.isInMemory ? read() : withDiskReadBudget(memory, call, config.requestSizeBytesMax, read)),
+    );
+  }
+  return encodeStampsResponse({ header: headerAt(kv.currentRevision, node), stamps });
+}
+
+async function stampOf(kv: KvReader, { key, revision }: KeyVersion): Promise<Stamp> {
+  if (revision < FIRST_REVISION || revision > kv.currentRevision) return noStamp;
+  // A version from before the compact revision is kept if it was still the key's newest at that revision.
+  const record = await kv.changeAt(key, Math.max(revision, kv.compactRevision));
+  if (record?.modRevision !== revision || record.stamp === undefined) return noStamp;
+  const { authorKind, author, timeMs, note } = record.stamp;
+  return { authorKind, author: toUtf8(author), timeMs, note: toUtf8(note) };
 }

@@ -21,6 +21,7 @@ import type {
   KeyInterval,
   KeyPage,
   PrefetchRequest,
+  RecordStamp,
   VersionedRecord,
 } from "../../storage/index.ts";
 import { readSetOfKeys, readSetOfPage } from "../prefetch.ts";
@@ -55,6 +56,7 @@ export class WriteTransaction {
   readonly #leases: LeaseDirectory;
   readonly #beginRevision: number;
   readonly #deletesPerSliceMax: number;
+  readonly #stamp: RecordStamp | undefined;
   /**
    * The key versions that this transaction has written so far. Undefined once a long write to the disk engine
    * has stopped collecting them in memory.
@@ -67,8 +69,16 @@ export class WriteTransaction {
    *
    * @param deletesPerSliceMax - Number of keys after which a range delete pauses. With 0 it never pauses, and
    *   all keys in the range must already be in memory.
+   * @param stamp - The stamp of every record that the transaction writes.
    */
-  constructor(engine: Engine, leases: LeaseDirectory, beginRevision: number, deletesPerSliceMax: number) {
+  constructor(
+    engine: Engine,
+    leases: LeaseDirectory,
+    beginRevision: number,
+    deletesPerSliceMax: number,
+    stamp?: RecordStamp,
+  ) {
+    this.#stamp = stamp;
     this.#engine = engine;
     this.#leases = leases;
     this.#beginRevision = beginRevision;
@@ -112,16 +122,19 @@ export class WriteTransaction {
     );
     const modRevision = this.#beginRevision + 1;
     const lease = previous !== undefined && request.ignoreLease ? previous.lease : request.lease;
-    const record = putRecord({
-      // Reuse the existing key string, so that all records of a key share one copy.
-      key: previous?.key ?? request.key,
-      modRevision,
-      sub: this.#count,
-      createRevision: previous?.createRevision ?? modRevision,
-      version: (previous?.version ?? 0) + 1,
-      value: previous !== undefined && request.ignoreValue ? previous.value : request.value,
-      lease,
-    });
+    const record = putRecord(
+      {
+        // Reuse the existing key string, so that all records of a key share one copy.
+        key: previous?.key ?? request.key,
+        modRevision,
+        sub: this.#count,
+        createRevision: previous?.createRevision ?? modRevision,
+        version: (previous?.version ?? 0) + 1,
+        value: previous !== undefined && request.ignoreValue ? previous.value : request.value,
+        lease,
+      },
+      this.#stamp,
+    );
     this.#append(record);
     const previousLease = previous?.lease ?? 0n;
     if (previousLease !== lease) {
@@ -231,7 +244,7 @@ export class WriteTransaction {
   }
 
   #delete(record: VersionedRecord): void {
-    this.#append(tombstoneRecord(record.key, this.#beginRevision + 1, this.#count));
+    this.#append(tombstoneRecord(record.key, this.#beginRevision + 1, this.#count, this.#stamp));
     if (record.lease !== 0n) this.#leases.detach(record.lease, record.key);
   }
 

@@ -13,11 +13,14 @@ import {
   type ApplyResults,
   type Command,
   type CommandId,
+  clusterVersionStamps,
   encodeMemberChange,
   encodeProposed,
   type MemberChange,
+  type Origin,
   type ProposedCommand,
   sequenceReader,
+  serverOrigin,
   specOf,
 } from "../../state/index.ts";
 import type { MemberNode } from "../node.ts";
@@ -54,6 +57,7 @@ export class Proposer {
    * may be forwarded is queued until there is one.
    * @param caller - The user whose permissions are checked when the command is applied.
    * @param isForLeaderOnly - Whether the command must not be forwarded to another member.
+   * @param origin - The author and the note of a client's write. It is dropped until the cluster records stamps.
    * @throws RequestError `stopped`, `noLeader`, `requestTooLarge`, `notLeader` or `tooManyRequests`, or
    *   `timeout` if `call` is already abandoned.
    */
@@ -62,6 +66,7 @@ export class Proposer {
     caller?: Caller,
     call?: ClientCall,
     isForLeaderOnly = false,
+    origin?: Origin,
   ): Pending<ApplyResults[K]> {
     const { raft, proposals, state, settings } = this.#node;
     const incarnation = this.#incarnation;
@@ -70,9 +75,18 @@ export class Proposer {
     if (call?.isAbandoned) throw new RequestError("timeout");
     const sequence = this.#nextSequence();
     const id = { proposer: incarnation.proposer, incarnationId: incarnation.incarnationId, sequence };
-    const proposed = state.authorizer.users.isEnabled ? { id, command, caller } : { id, command };
+    const spec = specOf<Command["kind"]>(command);
+    const isStamped = spec.mayCreateRevision && state.clusterVersion >= clusterVersionStamps;
+    const proposed = {
+      id,
+      command,
+      caller: state.authorizer.users.isEnabled ? caller : undefined,
+      origin: isStamped ? (caller?.user === "" ? serverOrigin : origin) : undefined,
+    };
     const data = encodeProposed(proposed);
-    if (data.length > settings.requestSizeBytesMax + COMMAND_OVERHEAD_BYTES) {
+    const bytesMax = settings.requestSizeBytesMax + COMMAND_OVERHEAD_BYTES;
+    // The origin does not count, so that it cannot make a request too large. It has limits of its own.
+    if (data.length > bytesMax && encodeProposed({ ...proposed, origin: undefined }).length > bytesMax) {
       throw new RequestError("requestTooLarge");
     }
     proposals.assertCapacity(data.length);
@@ -80,7 +94,6 @@ export class Proposer {
     if (isForLeaderOnly && !raft.isLeader) throw new RequestError("notLeader");
     const isBehind = raft.committed - state.appliedIndex > limits.applyLagEntriesMax;
     const mustQueue = raft.leader === 0n || proposals.hasQueued;
-    const spec = specOf<Command["kind"]>(command);
     let { term } = raft;
     if (!isBehind && !mustQueue && spec.mayCreateRevision) this.#node.commitTimeProposer.beforeWrite();
     if (isBehind || mustQueue || !raft.propose(data)) {

@@ -9,6 +9,7 @@ import {
   clusterVersionKnown,
   commitTimeRowBytes,
   decodeStateChunk,
+  isStorable,
   type StateChunk,
   type StateMeta,
 } from "../../state/index.ts";
@@ -51,6 +52,9 @@ export async function* validateChunks(
       }
       if (last !== undefined && !isBefore(last, record)) {
         throw new DecodeError("snapshot records are not in revision order");
+      }
+      if (record.stamp !== undefined && (record.stamp.authorKind === 0 || !isStorable(record.stamp))) {
+        throw new DecodeError("snapshot contains a key version with an invalid author or note");
       }
       last = record;
       if (record.lease !== 0n && !leases.has(record.lease)) unleased.set(record.key, record.lease);

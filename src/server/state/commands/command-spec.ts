@@ -39,7 +39,7 @@ export interface CommandSpec<K extends CommandKind, Result> {
 
   /** Whether the command has an id, by which duplicates are skipped. */
   readonly hasId: boolean;
-  /** Whether the leader must record a commit time before the command. */
+  /** Whether the leader must record a commit time before the command, and the command needs a stamp. */
   readonly mayCreateRevision: boolean;
   /**
    * Whether the proposer applies the object that it proposed instead of decoding the log entry. This requires

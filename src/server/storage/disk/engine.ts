@@ -441,7 +441,7 @@ async function repair(database: DiskDatabase, root: DiskRoot | undefined, layout
   // Delete all copies of the data except the current one. An interrupted snapshot restore may have left one behind.
   await clearAll(database, generationStart(0), generationStart(root === undefined ? 0 : generation));
   await clearAll(database, generationStart(root === undefined ? 0 : generation + 1), rootKey);
-  if (root?.format !== rootFormat.inParts) return;
+  if (root === undefined || root.format === rootFormat.whole) return;
   await undoAfter(database, layout, root.last);
   await database.write([{ key: rootKey, value: encodeRoot({ ...root, format: rootFormat.whole }) }], {
     isSynced: true,

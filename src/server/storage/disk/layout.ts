@@ -5,7 +5,8 @@
 
 import { type ByteString, EMPTY, sliceOf, writeInto } from "../../../lib/bytes.ts";
 import { StorageFailure } from "../../../lib/errors.ts";
-import type { VersionedRecord } from "../engine.ts";
+import { type RecordStamp, recordOf, type VersionedRecord } from "../engine.ts";
+import { payloadBytesOf } from "../record-cost.ts";
 import { recoveryHint } from "../recovery-hint.ts";
 
 /**
@@ -236,18 +237,67 @@ function readUint32(bytes: Buffer, at: number): number {
 
 const NEWEST_HEADER_BYTES = 36;
 const RECORD_HEADER_BYTES = 29;
+const STAMP_HEADER_BYTES = 10;
+
+function stampBytesOf(stamp: RecordStamp | undefined): number {
+  return stamp === undefined ? 0 : STAMP_HEADER_BYTES + stamp.author.length + stamp.note.length;
+}
+
+/**
+ * Writes a record's version and its stamp, if it has one. The first byte of the version field, which no version
+ * reaches, holds the kind of author, or 0 without a stamp. The stamp's fields, with sizes in bytes, are the time (8),
+ * the author's length (1), the note's length (1), then the author and the note.
+ */
+function writeVersionAndStamp(
+  bytes: Buffer,
+  versionAt: number,
+  stampAt: number,
+  { version, stamp }: VersionedRecord,
+): void {
+  writeNumber(bytes, versionAt, version);
+  if (stamp === undefined) return;
+  const { author, note } = stamp;
+  bytes[versionAt] = stamp.authorKind;
+  writeNumber(bytes, stampAt, stamp.timeMs);
+  bytes[stampAt + 8] = author.length;
+  bytes[stampAt + 9] = note.length;
+  if (author !== EMPTY) writeInto(bytes, author, stampAt + STAMP_HEADER_BYTES);
+  if (note !== EMPTY) writeInto(bytes, note, stampAt + STAMP_HEADER_BYTES + author.length);
+}
+
+function readVersion(bytes: Buffer, at: number): number {
+  const high = readUint32(bytes, at) & 0xff_ffff;
+  const low = readUint32(bytes, at + 4);
+  return high === 0 ? low : high * TWO_32 + low;
+}
+
+function readStamp(bytes: Buffer, versionAt: number, stampAt: number): RecordStamp | undefined {
+  const authorKind = bytes[versionAt]!;
+  if (authorKind === 0) return undefined;
+  const authorAt = stampAt + STAMP_HEADER_BYTES;
+  const noteAt = authorAt + (bytes[stampAt + 8] ?? 0);
+  const end = noteAt + (bytes[stampAt + 9] ?? 0);
+  if (end > bytes.length) throw corruptDatabase("the author or the note of a key version is truncated");
+  return {
+    authorKind,
+    author: sliceOf(bytes, authorAt, noteAt),
+    timeMs: readNumber(bytes, stampAt),
+    note: noteAt === end ? EMPTY : sliceOf(bytes, noteAt, end),
+  };
+}
 
 /**
  * Encodes the current version of a key as a RocksDB value. The fields, with sizes in bytes, are modRevision
- * (8), sub-revision (4), createRevision (8), version (8), lease id (8), then the key's value.
+ * (8), sub-revision (4), createRevision (8), version (8), lease id (8), then the stamp and the key's value.
  */
 export function encodeNewest(record: VersionedRecord): Buffer {
-  const bytes = Buffer.allocUnsafe(NEWEST_HEADER_BYTES + record.value.length);
+  const valueAt = NEWEST_HEADER_BYTES + stampBytesOf(record.stamp);
+  const bytes = Buffer.allocUnsafe(valueAt + record.value.length);
   writePosition(bytes, 0, record.modRevision, record.sub);
   writeNumber(bytes, 12, record.createRevision);
-  writeNumber(bytes, 20, record.version);
+  writeVersionAndStamp(bytes, 20, NEWEST_HEADER_BYTES, record);
   bytes.writeBigInt64BE(record.lease, 28);
-  writeInto(bytes, record.value, NEWEST_HEADER_BYTES);
+  writeInto(bytes, record.value, valueAt);
   return bytes;
 }
 
@@ -257,16 +307,20 @@ export function encodeNewest(record: VersionedRecord): Buffer {
 export function decodeNewest(key: ByteString, bytes: Buffer): VersionedRecord {
   if (bytes.length < NEWEST_HEADER_BYTES)
     throw corruptDatabase("the stored current version of a key is truncated");
-  return {
-    key,
-    modRevision: readNumber(bytes, 0),
-    sub: readUint32(bytes, 8),
-    createRevision: readNumber(bytes, 12),
-    version: readNumber(bytes, 20),
-    value: sliceOf(bytes, NEWEST_HEADER_BYTES, bytes.length),
-    lease: readLease(bytes, 28),
-    tombstone: false,
-  };
+  const stamp = readStamp(bytes, 20, NEWEST_HEADER_BYTES);
+  return recordOf(
+    {
+      key,
+      modRevision: readNumber(bytes, 0),
+      sub: readUint32(bytes, 8),
+      createRevision: readNumber(bytes, 12),
+      version: readVersion(bytes, 20),
+      value: sliceOf(bytes, NEWEST_HEADER_BYTES + stampBytesOf(stamp), bytes.length),
+      lease: readLease(bytes, 28),
+    },
+    false,
+    stamp,
+  );
 }
 
 /**
@@ -280,19 +334,20 @@ export function decodeNewestPosition(bytes: Buffer): RecordPosition {
 
 /**
  * Encodes one put or delete in the MVCC history as a RocksDB value. The fields, with sizes in bytes, are
- * tombstone flag (1), createRevision (8), version (8), lease id (8), key length (4), then the key and its
- * value.
+ * tombstone flag (1), createRevision (8), version (8), lease id (8), key length (4), then the stamp, the key
+ * and its value.
  */
 export function encodeRecord(record: VersionedRecord): Buffer {
   const { key, value } = record;
-  const bytes = Buffer.allocUnsafe(RECORD_HEADER_BYTES + key.length + value.length);
+  const keyAt = RECORD_HEADER_BYTES + stampBytesOf(record.stamp);
+  const bytes = Buffer.allocUnsafe(keyAt + key.length + value.length);
   bytes[0] = record.tombstone ? 1 : 0;
   writeNumber(bytes, 1, record.createRevision);
-  writeNumber(bytes, 9, record.version);
+  writeVersionAndStamp(bytes, 9, RECORD_HEADER_BYTES, record);
   bytes.writeBigInt64BE(record.lease, 17);
   bytes.writeUInt32BE(key.length, 25);
-  writeInto(bytes, key, RECORD_HEADER_BYTES);
-  writeInto(bytes, value, RECORD_HEADER_BYTES + key.length);
+  writeInto(bytes, key, keyAt);
+  writeInto(bytes, value, keyAt + key.length);
   return bytes;
 }
 
@@ -301,20 +356,25 @@ export function encodeRecord(record: VersionedRecord): Buffer {
  * corrupt.
  */
 export function decodeRecord({ modRevision, sub }: RecordPosition, bytes: Buffer): VersionedRecord {
-  const keyBytes = bytes.length < RECORD_HEADER_BYTES ? Number.POSITIVE_INFINITY : readUint32(bytes, 25);
-  if (RECORD_HEADER_BYTES + keyBytes > bytes.length)
+  const hasHeader = bytes.length >= RECORD_HEADER_BYTES;
+  const stamp = hasHeader ? readStamp(bytes, 9, RECORD_HEADER_BYTES) : undefined;
+  const keyAt = RECORD_HEADER_BYTES + stampBytesOf(stamp);
+  const valueAt = hasHeader ? keyAt + readUint32(bytes, 25) : keyAt;
+  if (valueAt > bytes.length)
     throw corruptDatabase(`the key version at revision ${modRevision} (sub-revision ${sub}) is truncated`);
-  const valueAt = RECORD_HEADER_BYTES + keyBytes;
-  return {
-    key: sliceOf(bytes, RECORD_HEADER_BYTES, valueAt),
-    modRevision,
-    sub,
-    createRevision: readNumber(bytes, 1),
-    version: readNumber(bytes, 9),
-    value: valueAt === bytes.length ? EMPTY : sliceOf(bytes, valueAt, bytes.length),
-    lease: readLease(bytes, 17),
-    tombstone: bytes[0] === 1,
-  };
+  return recordOf(
+    {
+      key: sliceOf(bytes, keyAt, valueAt),
+      modRevision,
+      sub,
+      createRevision: readNumber(bytes, 1),
+      version: readVersion(bytes, 9),
+      value: valueAt === bytes.length ? EMPTY : sliceOf(bytes, valueAt, bytes.length),
+      lease: readLease(bytes, 17),
+    },
+    bytes[0] === 1,
+    stamp,
+  );
 }
 
 /**
@@ -334,18 +394,20 @@ export function isOldVersionTombstone(bytes: Buffer): boolean {
 
 /**
  * Encodes a value for the RocksDB index that lists the key versions which a compaction can remove. The
- * fields, with sizes in bytes, are modRevision (8), sub-revision (4), value length (4), then the key.
+ * fields, with sizes in bytes, are modRevision (8), sub-revision (4), length of the value and the note (4), then the key.
  */
-export function encodeGarbage({ key, modRevision, sub, value }: VersionedRecord): Buffer {
+export function encodeGarbage(record: VersionedRecord): Buffer {
+  const { key, modRevision, sub } = record;
   const bytes = Buffer.allocUnsafe(POSITION_BYTES + 4 + key.length);
   writePosition(bytes, 0, modRevision, sub);
-  bytes.writeUInt32BE(value.length, POSITION_BYTES);
+  bytes.writeUInt32BE(payloadBytesOf(record), POSITION_BYTES);
   bytes.write(key, POSITION_BYTES + 4, "latin1");
   return bytes;
 }
 
 export interface Garbage extends RecordPosition {
   readonly key: ByteString;
+  /** Size of the value and the note, in bytes. */
   readonly valueBytes: number;
 }
 
@@ -378,8 +440,11 @@ export function decodeCount(bytes: Buffer): number {
 /**
  * The format numbers that are stored in the database's metadata. `whole` is the normal value. `inParts` is
  * stored while a large Raft command is only partly written, and makes crash recovery roll that command back.
+ *
+ * Builds without stamps wrote `inPartsWithoutStamps` instead. They must not roll back records with stamps, and would do
+ * so before they check the cluster version.
  */
-export const rootFormat = { whole: 1, inParts: 2 } as const;
+export const rootFormat = { whole: 1, inPartsWithoutStamps: 2, inParts: 3 } as const;
 export type RootFormat = (typeof rootFormat)[keyof typeof rootFormat];
 
 /**
@@ -441,7 +506,7 @@ export function decodeRoot(bytes: Buffer): DiskRoot {
   const root = parsedRoot(bytes);
   if (root.format !== undefined && !isFormat(root.format)) {
     throw new StorageFailure(
-      `the database has format ${String(root.format)}, but this version of MetaStore reads only formats 1 and 2`,
+      `the database has format ${String(root.format)}, but this version of MetaStore reads only formats 1 to 3`,
       "Start the member with the version of MetaStore that wrote the database, or a later one.",
     );
   }
@@ -461,7 +526,7 @@ function parsedRoot(bytes: Buffer): Partial<StoredRoot> {
 }
 
 function isFormat(format: unknown): format is RootFormat {
-  return format === rootFormat.whole || format === rootFormat.inParts;
+  return Object.values<unknown>(rootFormat).includes(format);
 }
 
 function isComplete(root: Partial<StoredRoot>): root is StoredRoot {

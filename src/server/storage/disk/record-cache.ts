@@ -8,6 +8,8 @@ import type { KeyCounts, Uncounted } from "./key-counts.ts";
 
 /** Approximate memory use of a record in addition to its key and value, in bytes. */
 const OVERHEAD_BYTES = 256;
+/** Memory of a stamp apart from its texts, in bytes. A record that was read from the database has its own copy. */
+const STAMP_BYTES = 88;
 /** Maximum number of keys that a range read takes from the cache. Such a read does not yield to the event loop. */
 export const CACHED_KEYS_MAX = 4_096;
 
@@ -80,9 +82,9 @@ export class RecordCache {
     return keys;
   }
 
-  /** Returns whether `count` records with `sizeBytes` of keys and values in total fit without an eviction. */
+  /** Returns whether `count` records with `sizeBytes` of keys and values in total probably fit without an eviction. */
   canHold(count: number, sizeBytes: number): boolean {
-    return sizeBytes + count * OVERHEAD_BYTES <= this.#sizeBytesMax / 2;
+    return sizeBytes + count * (OVERHEAD_BYTES + STAMP_BYTES) <= this.#sizeBytesMax / 2;
   }
 
   /** Stores the newest record of a key. */
@@ -173,6 +175,7 @@ export function cachedCount(cache: RecordCache, counts: KeyCounts, part: Uncount
   return cache.count(start, end) === count ? cache.count(part.start, part.end) : undefined;
 }
 
-function costOf({ key, value }: VersionedRecord): number {
-  return key.length + value.length + OVERHEAD_BYTES;
+function costOf({ key, value, stamp }: VersionedRecord): number {
+  const stampBytes = stamp === undefined ? 0 : STAMP_BYTES + stamp.author.length + stamp.note.length;
+  return key.length + value.length + stampBytes + OVERHEAD_BYTES;
 }

@@ -192,6 +192,11 @@ export const casesOf: Readonly<Record<string, (cluster: ClusterState) => Case[]>
   ],
   "Maintenance/Status": () => [{ request: {} }],
   "History/CommitTimes": () => [{ request: { revisions: [1] } }],
+  "History/Stamps": ({ revision }) =>
+    [["a/key"], ["b/none"], ["a/key", "c/key"]].map((asked) => ({
+      request: { versions: asked.map((each) => ({ key: base64(each), revision })) },
+      reads: asked.map((each): Span => [each]),
+    })),
   "Maintenance/Defragment": () => rootOnly(),
   "Maintenance/Hash": () => rootOnly(),
   "Maintenance/HashKV": () => rootOnly(),

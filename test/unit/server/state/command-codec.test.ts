@@ -151,6 +151,7 @@ describe("The codec for commands in the Raft log", () => {
       fc.property(ids, samples, callers, (id, { command, wire }, caller) => {
         assert.deepEqual(reference.decode(encodeProposed({ id, command, caller })), {
           caller: callerOnWire(caller),
+          origin: null,
           proposer: String(id.proposer),
           incarnation_id: String(id.incarnationId),
           sequence: String(id.sequence),

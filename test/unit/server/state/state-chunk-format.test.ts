@@ -59,16 +59,32 @@ const chunks = record<StateChunk>({
     { maxLength: 4 },
   ),
   records: fc.array(
-    record({
-      key: bytes,
-      modRevision: number,
-      sub: number,
-      createRevision: number,
-      version: number,
-      value: bytes,
-      lease: int64,
-      tombstone: fc.boolean(),
-    }),
+    fc.record(
+      {
+        key: bytes,
+        modRevision: number,
+        sub: number,
+        createRevision: number,
+        version: number,
+        value: bytes,
+        lease: int64,
+        tombstone: fc.boolean(),
+        stamp: record({ authorKind: number, author: bytes, timeMs: number, note: bytes }),
+      },
+      {
+        requiredKeys: [
+          "key",
+          "modRevision",
+          "sub",
+          "createRevision",
+          "version",
+          "value",
+          "lease",
+          "tombstone",
+        ],
+        noNullPrototype: true,
+      },
+    ),
     { maxLength: 4 },
   ),
 });
@@ -119,6 +135,15 @@ function toWire({ meta, leases, records }: StateChunk): object {
       value: toBytes(each.value),
       lease: String(each.lease),
       tombstone: each.tombstone,
+      stamp:
+        each.stamp === undefined
+          ? null
+          : {
+              author_kind: String(each.stamp.authorKind),
+              author: toBytes(each.stamp.author),
+              time_ms: String(each.stamp.timeMs),
+              note: toBytes(each.stamp.note),
+            },
     })),
   };
 }

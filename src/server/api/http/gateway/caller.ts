@@ -5,6 +5,7 @@
 
 import type { IncomingMessage } from "node:http";
 import type { TLSSocket } from "node:tls";
+import { noteHeader } from "../../../../lib/rest/stamp.ts";
 import { verifiedCommonName } from "../../../../tls/index.ts";
 import { isWebSocketHandshake } from "../io/upgrade.ts";
 
@@ -28,7 +29,7 @@ export function commonNameOf({ socket }: IncomingMessage): string | undefined {
   return verifiedCommonName(socket) ?? (socket as { commonName?: string }).commonName;
 }
 
-/** Builds the call's metadata from the request's token and its `Grpc-Metadata-*` headers. */
+/** Builds the call's metadata from the request's token, its note and its `Grpc-Metadata-*` headers. */
 export function metadataOf(req: IncomingMessage): Map<string, string> {
   const metadata = new Map<string, string>();
   for (const [name, value] of Object.entries(req.headers)) {
@@ -37,6 +38,8 @@ export function metadataOf(req: IncomingMessage): Map<string, string> {
   }
   const token = req.headers.authorization?.replace(/^Bearer /i, "") ?? webSocketTokenOf(req);
   if (token !== undefined) metadata.set("authorization", token);
+  const note = req.headers[noteHeader];
+  if (note !== undefined) metadata.set(noteHeader, String(note));
   return metadata;
 }
 

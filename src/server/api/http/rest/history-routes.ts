@@ -3,6 +3,7 @@
 import { z } from "zod";
 import { type ByteString, EMPTY } from "../../../../lib/bytes.ts";
 import { limits } from "../../../../lib/limits.ts";
+import type { JsonStamp } from "../../../../lib/rest/stamp.ts";
 import type { History, HistoryChange } from "../../../../lib/rest/types.ts";
 import { hexId } from "../../../../lib/text/format.ts";
 import { FIRST_REVISION, type KvReader } from "../../../mvcc/index.ts";
@@ -10,17 +11,19 @@ import type { VersionedRecord } from "../../../storage/index.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
 import type { Operations } from "../../operations.ts";
 import { withDiskReadBudget } from "../../services/kv/disk-reads.ts";
+import { waitForResponseTurn } from "../../services/shared/response-turn.ts";
 import type { CallContext } from "../../transport/transport.ts";
 import { invalidRequest } from "./problem.ts";
-import { waitForResponseTurn } from "./rest-call.ts";
 import { defineRoute, type Route } from "./route.ts";
 import {
   flagOption,
   hexIdSchema,
   jsonKey,
+  jsonStampOf,
   jsonValue,
   keyFields,
   revisionSchema,
+  stampFields,
   valueFields,
 } from "./schemas.ts";
 
@@ -28,7 +31,7 @@ const changeSchema = z
   .object({
     type: z.enum(["put", "delete"]).describe("`delete` also covers the end of the key's lease."),
     revision: z.int().describe("The revision of the change."),
-    time: z.iso.datetime().optional().describe("The approximate commit time, if it is known."),
+    ...stampFields,
     ...valueFields,
     version: z
       .int()
@@ -79,11 +82,10 @@ const getHistory = defineRoute({
     };
     const page = await readHistory(operations, { key, before, limit, keysOnly }, call, options);
     const { revision, records, more, compactRevision } = page;
-    const { commitTimes } = operations.node;
     const json: History = {
       ...jsonKey(key),
       revision,
-      changes: records.map((record) => jsonChange(record, commitTimes.timeOf(record.modRevision), keysOnly)),
+      changes: records.map((record) => jsonChange(record, jsonStampOf(record, operations.node), keysOnly)),
       ...(more && { next: records.at(-1)!.modRevision }),
       ...(compactRevision !== undefined && { compactRevision }),
     };
@@ -91,14 +93,13 @@ const getHistory = defineRoute({
   },
 });
 
-function jsonChange(record: VersionedRecord, timeMs: number | undefined, keysOnly: boolean): HistoryChange {
+function jsonChange(record: VersionedRecord, stamp: JsonStamp, keysOnly: boolean): HistoryChange {
   const { modRevision: revision, value, version, lease } = record;
-  const time = timeMs ? { time: new Date(timeMs).toISOString() } : {};
-  if (record.tombstone) return { type: "delete", revision, ...time };
+  if (record.tombstone) return { type: "delete", revision, ...stamp };
   return {
     type: "put",
     revision,
-    ...time,
+    ...stamp,
     ...(!keysOnly && jsonValue(value)),
     version,
     ...(lease !== 0n && { lease: hexId(lease) }),

@@ -8,7 +8,7 @@ import type { Lease, LeaseList } from "../../../../lib/rest/types.ts";
 import { hexId } from "../../../../lib/text/format.ts";
 import { pageOfKeys, readLease, readLeases } from "../../services/lease/lease-pages.ts";
 import { defineRoute, type Route } from "./route.ts";
-import { bytesOption, hexIdSchema, jsonKey, keyFields, leaseIdSchema } from "./schemas.ts";
+import { bytesOption, hexIdSchema, jsonKey, keyFields, leaseIdSchema, noteHeaders } from "./schemas.ts";
 
 const leaseSchema = z
   .object({
@@ -125,6 +125,7 @@ const revokeLease = defineRoute({
   summary: "Revoke a lease",
   description: "Ends a lease and deletes its keys. The user must be allowed to write all of them.",
   rpc: "/etcdserverpb.Lease/LeaseRevoke",
+  headers: noteHeaders,
   params,
   responses: {
     204: {

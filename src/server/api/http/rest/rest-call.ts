@@ -4,8 +4,10 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { createDeferred } from "../../../../lib/async/deferred.ts";
 import { type GrpcCode, grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";
 import { silentLogger } from "../../../../lib/logger.ts";
+import { noteHeader } from "../../../../lib/rest/stamp.ts";
 import { finishAudit } from "../../dispatch/audit.ts";
 import { type RpcPath, rpcByPath } from "../../dispatch/rpc-table.ts";
+import { noteOf } from "../../origin.ts";
 import type { CallPolicy } from "../../request-guard.ts";
 import type { CallContext, TransportObserver } from "../../transport/transport.ts";
 import { HttpError, sendBody, toHttpError } from "../errors.ts";
@@ -55,6 +57,10 @@ export async function runCall(
       metadata.set("token", await tokenOf(authorization, services, call));
     const { requestSizeBytesMax } = services.config;
     const bytesMax = (await services.operations.guard.admit(policy, call)) ?? requestSizeBytesMax;
+    const note = req.headers[noteHeader];
+    if (note !== undefined) metadata.set(noteHeader, String(note));
+    // An invalid note is rejected before the first step of a request that takes several, such as a put with a TTL.
+    noteOf(call);
     const reply = await handle(call, Math.min(bytesMax, requestSizeBytesMax));
     call.finish(grpcCode.ok);
     if (reply !== undefined) sendReply(res, reply);
@@ -80,18 +86,6 @@ export function recordAs(path: RpcPath, { call, audit, tracer }: RestRequest): (
     if (entry !== undefined) finishAudit(entry, rpcByPath[path].kind, code);
     endSpan?.(code);
   };
-}
-
-/**
- * Waits for an event-loop iteration in which no other large response is built and memory is free. Reads that share a read barrier
- * otherwise resume together, and many large ones would block Raft for seconds. Rejects if the client has left.
- */
-export async function waitForResponseTurn({ call, memory }: RestRequest): Promise<void> {
-  do {
-    if (memory.responses.isOverdrawn) await memory.responses.waitForCapacity(call);
-    await memory.responseTurns.next(call);
-  } while (memory.responses.isOverdrawn && !call.isCancelled);
-  if (call.isCancelled) throw new StatusError(grpcCode.canceled, "the client closed the connection");
 }
 
 /** Hides the values of options such as `?password=`. No route accepts them, but a client may send them by mistake. */

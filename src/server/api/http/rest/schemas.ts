@@ -3,9 +3,18 @@
 import { isUtf8 } from "node:buffer";
 import { z } from "zod";
 import type { KeyValue as StoredKeyValue } from "../../../../codec/index.ts";
-import { type ByteString, toBytes } from "../../../../lib/bytes.ts";
+import { type ByteString, toBytes, toUtf8 } from "../../../../lib/bytes.ts";
+import {
+  authorKinds,
+  type JsonStamp,
+  noteBytesMax,
+  noteHeader,
+  toJsonStamp,
+} from "../../../../lib/rest/stamp.ts";
 import type { JsonKey, JsonValue, KeyValue } from "../../../../lib/rest/types.ts";
 import { hexId } from "../../../../lib/text/format.ts";
+import type { MemberNode } from "../../../node/index.ts";
+import type { VersionedRecord } from "../../../storage/index.ts";
 
 /** A query option that holds arbitrary bytes, such as a key. */
 export const bytesOption = z.string().transform((text) => text as ByteString);
@@ -67,4 +76,34 @@ export function jsonKeyValue(kv: StoredKeyValue, keysOnly = false): KeyValue {
     version: kv.version,
     ...(kv.lease === 0n ? {} : { lease: hexId(kv.lease) }),
   };
+}
+
+/** The request header of the routes that change keys. */
+export const noteHeaders = {
+  [noteHeader]: `The reason for the change, which the history shows. It is percent-encoded UTF-8 of at most ${noteBytesMax} bytes.`,
+};
+
+/** The fields that say who made a change, when and why. */
+export const stampFields = {
+  author: z.string().optional().describe("The user, certificate name or IP address that made the change."),
+  authorKind: z
+    .enum(authorKinds)
+    .optional()
+    .describe(
+      "What `author` names. `server` has no author, and means that the cluster made the change itself.",
+    ),
+  time: z.iso.datetime().optional().describe("The approximate commit time, if it is known."),
+  note: z.string().optional().describe(`The note that the author gave in the header \`${noteHeader}\`.`),
+};
+
+/** Returns the `stampFields` of a record. A record without a stamp may still have a commit time. */
+export function jsonStampOf(
+  { stamp, modRevision }: VersionedRecord,
+  { commitTimes }: Pick<MemberNode, "commitTimes">,
+): JsonStamp {
+  const timeMs = stamp?.timeMs || commitTimes.timeOf(modRevision);
+  const time = timeMs ? new Date(timeMs) : undefined;
+  if (stamp === undefined) return time ? { time: time.toISOString() } : {};
+  const authorKind = authorKinds[stamp.authorKind - 1]!;
+  return toJsonStamp({ author: toUtf8(stamp.author), authorKind, time, note: toUtf8(stamp.note) });
 }

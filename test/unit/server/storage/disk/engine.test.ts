@@ -45,9 +45,11 @@ async function unflushedEngine(): Promise<EngineUnderTest> {
 async function manyKeys(total: number) {
   const engine = await open(new PlainDiskDatabase());
   const keyAt = (i: number): ByteString => put(`k${String(i).padStart(5, "0")}`, 1, 0).key;
-  await engine.loader.load(
-    Array.from({ length: total }, (_, i) => ({ kind: "key", key: keyAt(i), revision: undefined })),
-  );
+  const load = () =>
+    engine.loader.load(
+      Array.from({ length: total }, (_, i) => ({ kind: "key", key: keyAt(i), revision: undefined })),
+    );
+  await load();
   let revision = 1;
   const remove = (start: number): void => {
     for (let i = start; i < total; i += 6) engine.append([tombstone(keyAt(i), ++revision, 0)]);
@@ -55,6 +57,7 @@ async function manyKeys(total: number) {
   for (let i = 0; i < total; i++) engine.append([put(keyAt(i), ++revision, 0)]);
   remove(0);
   await engine.sync();
+  await load();
   remove(3);
   const alive = Array.from({ length: total }, (_, i) => keyAt(i)).filter((_, i) => i % 3 !== 0);
   return { keyAt, alive, engine };

@@ -77,7 +77,7 @@ describe("The disk engine's cache of recent history", function () {
   it("evicts the oldest records to stay within its size, and counts superseded records", () => {
     // Each record costs 300 bytes, so the cache holds five with the records that they superseded.
     const cache = new HistoryCache(3_000, { modRevision: 1, sub: 0 });
-    const record = (revision: number) => put("a", revision, 0, "x".repeat(43));
+    const record = (revision: number) => ({ ...put("a", revision, 0, "x".repeat(43)), stamp: undefined });
     const from = (modRevision: number) =>
       cache.recordsAfter({ modRevision, sub: -1 }, 100, 100, 10_000)?.map((each) => each.modRevision);
     for (let revision = 2; revision <= 6; revision++) cache.append(record(revision), record(revision - 1));

@@ -6,8 +6,10 @@ import { put } from "../../../../contract/engine-fixture.ts";
 
 /** Size of 100 test records, each with a 1-byte key, a 43-byte value and 256 bytes of overhead. */
 const SIZE_BYTES = 30_000;
-const record = (name: string, modRevision: number, valueBytes = 43): VersionedRecord =>
-  put(name, modRevision, 0, "x".repeat(valueBytes));
+const record = (name: string, modRevision: number, valueBytes = 43): VersionedRecord => ({
+  ...put(name, modRevision, 0, "x".repeat(valueBytes)),
+  stamp: undefined,
+});
 
 describe("RecordCache", () => {
   it("returns the most recently stored record of a key, and nothing once the key is deleted", () => {

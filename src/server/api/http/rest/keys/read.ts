@@ -7,9 +7,9 @@ import type { KeyList } from "../../../../../lib/rest/types.ts";
 import type { MemberNode } from "../../../../node/index.ts";
 import { clusterVersionCommitTimes } from "../../../../state/index.ts";
 import { readChunk } from "../../../services/kv/range-stream.ts";
+import { waitForResponseTurn } from "../../../services/shared/response-turn.ts";
 import { LARGE_BYTES } from "../../io/chunked-json.ts";
 import { invalidRequest, ProblemError } from "../problem.ts";
-import { waitForResponseTurn } from "../rest-call.ts";
 import type { RestRequest } from "../route.ts";
 import { jsonKey, jsonKeyValue } from "../schemas.ts";
 

@@ -1,0 +1,58 @@
+/**
+ * Determines what a write's log entry says about its author and its note. The author comes only from verified
+ * credentials and from the connection, never from a header.
+ */
+
+import { isUtf8 } from "node:buffer";
+import { type ByteString, EMPTY, fromBytes } from "../../lib/bytes.ts";
+import { grpcCode, StatusError } from "../../lib/errors.ts";
+import { limits } from "../../lib/limits.ts";
+import { noteHeader } from "../../lib/rest/stamp.ts";
+import type { Caller } from "../auth/index.ts";
+import { authorKind, type Origin, toAuthor } from "../state/index.ts";
+import type { CallContext } from "./transport/transport.ts";
+
+/** The prefix with which a dual-stack socket reports an IPv4 address. */
+const MAPPED_IPV4_PREFIX = "::ffff:";
+
+/**
+ * Returns the origin of a client's write, or undefined if `caller` says everything.
+ *
+ * @param caller - The authenticated user that the log entry names, if any.
+ * @throws StatusError if the note is invalid.
+ */
+export function originOf(call: CallContext, caller: Caller | undefined): Origin | undefined {
+  const note = noteOf(call);
+  if (caller !== undefined) return note === EMPTY ? undefined : { authorKind: 0, author: EMPTY, note };
+  const { commonName, peer } = call;
+  if (commonName) return { authorKind: authorKind.certificate, author: toAuthor(commonName), note };
+  const start = peer.startsWith(MAPPED_IPV4_PREFIX) ? MAPPED_IPV4_PREFIX.length : 0;
+  const address = peer.slice(start, peer.lastIndexOf(":")) as ByteString;
+  return { authorKind: authorKind.address, author: address, note };
+}
+
+/**
+ * Returns the note of a call in UTF-8. It is empty if the call has none.
+ *
+ * @throws StatusError if the note is too long or is not percent-encoded UTF-8.
+ */
+export function noteOf({ metadata }: Pick<CallContext, "metadata">): ByteString {
+  const header = metadata.get(noteHeader);
+  if (header === undefined) return EMPTY;
+  if (header.length > "%00".length * limits.noteBytesMax) throw noteTooLong();
+  const decoded = header.replace(/%([0-9a-f]{2})/gi, (_, hex) =>
+    String.fromCharCode(Number.parseInt(hex, 16)),
+  );
+  const bytes = Buffer.from(decoded, "latin1");
+  if (/%(?![0-9a-f]{2})/i.test(header) || !isUtf8(bytes)) {
+    const text = `the note in ${noteHeader} is not percent-encoded UTF-8; encode it as for a URL, with %25 for a percent sign`;
+    throw new StatusError(grpcCode.invalidArgument, text);
+  }
+  if (bytes.length > limits.noteBytesMax) throw noteTooLong();
+  return fromBytes(bytes);
+}
+
+function noteTooLong(): StatusError {
+  const text = `the note in ${noteHeader} is longer than the limit of ${limits.noteBytesMax} bytes; shorten it`;
+  return new StatusError(grpcCode.invalidArgument, text);
+}
