@@ -7,6 +7,7 @@ import { Flags } from "@oclif/core";
 import type { ConnectOptions, TlsOptions } from "../client/index.ts";
 import { TIMER_MS_MAX } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
+import { noteBytesMax, noteProblemOf } from "../lib/rest/stamp.ts";
 import { type Environment, environmentSetting, parseBoolean, parseDuration } from "../lib/settings.ts";
 import { isContextName } from "./contexts/context.ts";
 import {
@@ -111,9 +112,15 @@ export const connectionFlags = {
 /** The flag `-m` of every command that writes keys. Declare it as `message: noteFlag`. */
 export const noteFlag = Flags.string({
   char: "m",
-  description:
-    'Note that "log" and "blame" show with the change, such as a reason or a ticket. etcd ignores it.',
+  description: `Reason for the change, which log and blame show. At most ${noteBytesMax} bytes. etcd ignores it.`,
   helpValue: "<note>",
+  // `batch` passes its note to its commands in this variable.
+  env: "METASTORE_NOTE",
+  parse: async (note) => {
+    const problem = noteProblemOf(note);
+    if (problem !== undefined) throw new UsageError(problem, "pass a short reason or a ticket number to -m");
+    return note;
+  },
 });
 
 export interface OutputFlagValues {
@@ -132,6 +139,8 @@ export interface ConnectionFlagValues extends SelectionFlags {
   readonly "insecure-skip-tls-verify"?: boolean | undefined;
   readonly user?: string | undefined;
   readonly "password-file"?: string | undefined;
+  /** The value of {@link noteFlag}, if the command has it. */
+  readonly message?: string | undefined;
 }
 
 type ReadInput = (path: string) => Promise<Buffer>;
@@ -174,6 +183,7 @@ export async function toConnectOptions(
     retryRoundsMax: 1,
     ...(tls === undefined ? {} : { tls }),
     ...(user === undefined ? {} : { user }),
+    ...(flags.message === undefined ? {} : { note: flags.message }),
     ...(context.namespace === undefined ? {} : { namespace: context.namespace }),
     ...(context.readOnly && !flags["force-write"] ? { readOnly: true } : {}),
   };
@@ -208,12 +218,12 @@ export async function flagsForCluster(
   flags: ConnectionFlagValues,
   environment: Environment,
 ): Promise<ConnectionFlagValues> {
-  const { config, timeout, "force-write": isForced } = flags;
+  const { config, timeout, "force-write": isForced, message } = flags;
   const isContext =
     isContextName(cluster) &&
     (!cluster.includes(".") || (await loadContexts(config, environment)).contexts.has(cluster));
   return isContext
-    ? { config, timeout, "force-write": isForced, context: cluster }
+    ? { config, timeout, "force-write": isForced, message, context: cluster }
     : { ...flags, context: null, endpoints: [cluster] };
 }
 

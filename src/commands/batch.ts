@@ -9,6 +9,7 @@ import {
   ExitWith,
   exitCode,
   linesOfStdin,
+  noteFlag,
   type PackageConfig,
   readInput,
   splitWords,
@@ -28,6 +29,7 @@ The batch stops at the first command that fails and exits with that command's ex
   static override flags = {
     ...connectionFlags,
     "keep-going": Flags.boolean({ char: "k", description: "Continue after a command fails." }),
+    message: noteFlag,
   };
 
   #line: Promise<number> | undefined;
@@ -41,6 +43,7 @@ The batch stops at the first command that fails and exits with that command's ex
     const environment = childEnvironment(flags, process.env);
     for (const name of Object.keys(process.env)) if (!(name in environment)) delete process.env[name];
     Object.assign(process.env, environment);
+    if (flags.message !== undefined) process.env[noteFlag.env!] = flags.message;
     // Every command in the batch reads its format from METASTORE_OUTPUT, unless its line has an output flag.
     process.env["METASTORE_OUTPUT"] = out.isYaml ? "yaml" : out.format;
     if (flags.timeout !== undefined) process.env["METASTORE_TIMEOUT"] = flags.timeout;

@@ -9,6 +9,7 @@ import {
   ConnectedCommand,
   exitCode,
   keyText,
+  noteFlag,
   parseDuration,
   prefixFlag,
   wholeNumberFlag,
@@ -121,6 +122,7 @@ Failed requests are counted by error, and make the exit code 1. Ctrl-C prints th
     prefix: prefixFlag({
       description: "Create the benchmark's unique prefix under this prefix. Default: /metastore-bench/.",
     }),
+    message: noteFlag,
   };
 
   readonly #stopped = new AbortController();

@@ -2,7 +2,7 @@
 
 import { Flags } from "@oclif/core";
 import { separatorFlag } from "../cli/browse/index.ts";
-import { ConnectedCommand, impliedPrefixFlag, prefixArg, wantsColor } from "../cli/index.ts";
+import { ConnectedCommand, impliedPrefixFlag, noteFlag, prefixArg, wantsColor } from "../cli/index.ts";
 import { fromBytes } from "../lib/bytes.ts";
 import { UsageError } from "../lib/errors.ts";
 import { canShowDashboard, showDashboard } from "../tui/index.ts";
@@ -25,6 +25,7 @@ The browser is read-only unless --write is given. Every write asks first, and ap
     write: Flags.boolean({
       description: "Allow editing, deleting and restoring keys, and moving the leader.",
     }),
+    message: noteFlag,
   };
 
   protected override async execute(): Promise<void> {

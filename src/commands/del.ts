@@ -11,6 +11,7 @@ import {
   keyArgument,
   keyFlag,
   keyText,
+  noteFlag,
   quotedKey,
   shellWord,
   targetFlags,
@@ -73,6 +74,7 @@ With --if-rev or --if-value, one key is deleted only if the condition holds. Oth
     }),
     "dry-run": Flags.boolean({ description: "Print what would be deleted, without deleting anything." }),
     yes: optionalYesFlag,
+    message: noteFlag,
   };
 
   protected override async execute(): Promise<void> {

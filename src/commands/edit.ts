@@ -2,7 +2,7 @@
 
 import { Flags } from "@oclif/core";
 import { editKey } from "../cli/browse/index.ts";
-import { ConnectedCommand, keyArg, toJsonField } from "../cli/index.ts";
+import { ConnectedCommand, keyArg, noteFlag, toJsonField } from "../cli/index.ts";
 import { UsageError } from "../lib/errors.ts";
 
 export default class Edit extends ConnectedCommand {
@@ -18,6 +18,7 @@ The key keeps its lease, and a missing key is created. An emptied file cancels t
   static override args = { key: keyArg };
   static override flags = {
     "keep-newline": Flags.boolean({ description: "Store the file exactly as the editor saved it." }),
+    message: noteFlag,
   };
   /** `metastore edit` handles signals itself, because it must not exit before the user's editor does. */
   static override readonly isService = true;

@@ -11,6 +11,7 @@ import {
   isTooLarge,
   keyArg,
   keyText,
+  noteFlag,
   type Output,
   parseDuration,
   parseLeaseId,
@@ -78,6 +79,7 @@ To make the write conditional, use one of --if-absent, --if-rev and --if-value. 
     "ignore-lease": Flags.boolean({
       description: "Keep the current lease and change only the value. The key must exist.",
     }),
+    message: noteFlag,
   };
 
   protected override async execute(): Promise<void> {

@@ -9,6 +9,7 @@ import {
   exitCode,
   type JsonRecord,
   keyText,
+  noteFlag,
   type Output,
   parseKey,
   parseTime,
@@ -74,6 +75,7 @@ Exits with code 6 if the conditions fail and there are no else operations. If th
       description: "Format of the transaction. Default: detected automatically.",
     })(),
     yes: optionalYesFlag,
+    message: noteFlag,
   };
 
   protected override async execute(): Promise<void> {

@@ -10,7 +10,7 @@ import { formatDuration, parseDuration } from "../../lib/settings.ts";
 import { ConnectedCommand } from "../base-command.ts";
 import { childEnvironment } from "../contexts/forwarding.ts";
 import { CommandError, ExitWith, exitCode, exitSignals } from "../errors/exit-codes.ts";
-import type { ConnectionFlagValues, OutputFlagValues } from "../flags.ts";
+import { type ConnectionFlagValues, noteFlag, type OutputFlagValues } from "../flags.ts";
 import { exitWithSignal } from "../main.ts";
 import type { Output } from "../output/output.ts";
 import { lockLostError, runLocked, ttlLeftAt } from "./run-locked.ts";
@@ -27,6 +27,7 @@ export const holderFlags = {
     description: "Exit with code 6 after waiting this long. With 0, try once. Default: no limit.",
     helpValue: "<duration>",
   }),
+  message: noteFlag,
 };
 
 export const holderHelp = `COMMAND is run directly, not by a shell. It receives the fencing token in METASTORE_FENCE and ETCD_LOCK_REV, and the holder's key in ETCD_LOCK_KEY. Signals are passed on to it, and its exit code becomes the exit code of this command.

@@ -1,7 +1,7 @@
 /** Implements `metastore lease revoke`, which ends a lease and deletes the keys attached to it. */
 
 import { Args, Flags } from "@oclif/core";
-import { type Connected, ConnectedCommand, hexId, parseLeaseId } from "../../cli/index.ts";
+import { type Connected, ConnectedCommand, hexId, noteFlag, parseLeaseId } from "../../cli/index.ts";
 import { confirm, optionalYesFlag, shouldAsk } from "../../cli/terminal/confirm.ts";
 import { confirmDeletion } from "../../cli/terminal/confirm-deletion.ts";
 import type { MetaStoreError } from "../../client/index.ts";
@@ -18,6 +18,7 @@ export default class LeaseRevoke extends ConnectedCommand {
   static override flags = {
     "must-exist": Flags.boolean({ description: "Exit with code 3 if the lease does not exist." }),
     yes: optionalYesFlag,
+    message: noteFlag,
   };
 
   protected override async execute(): Promise<void> {
