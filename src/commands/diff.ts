@@ -10,6 +10,7 @@ import {
   revisionSince,
 } from "../cli/history/index.ts";
 import {
+  type Connected,
   ConnectedCommand,
   impliedPrefixFlag,
   keyText,
@@ -18,16 +19,18 @@ import {
   timeFlag,
   timeHelp,
 } from "../cli/index.ts";
+import { withLastChanges } from "../cli/log/diff-stamps.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
+import { byText, revisionText } from "../cli/output/stamp-text.ts";
 import { withProgress } from "../cli/terminal/progress.ts";
-import type { KeyTarget, MetaStoreError, Namespace } from "../client/index.ts";
+import type { KeyTarget, MetaStoreError } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
 
 export default class Diff extends ConnectedCommand {
   static override summary = "Show how the keys under a prefix have changed.";
   static override description =
-    `Compares two states and prints a unified diff of each key whose value or lease differs. Changes between the two states that cancel out are not shown. Exits with code 0 whether or not there are differences, and with code 8 if a state has been compacted.`;
+    `Compares two states and prints a unified diff of each key whose value or lease differs, after a line with the author of its last change. Changes between the two states that cancel out are not shown. Exits with code 0 whether or not there are differences, and with code 8 if a state has been compacted.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> /config/ --since 1h",
     "<%= config.bin %> <%= command.id %> /config/ --rev 100..200",
@@ -57,12 +60,13 @@ export default class Diff extends ConnectedCommand {
         "diff needs an earlier revision or time to compare with",
         "add --rev 100..200 or --since 1h",
       );
-    const { client, library } = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
+    const connected = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
+    const { client, library } = connected;
     const target = library.prefix(args.prefix ?? "");
     try {
       const from = typeof start === "number" ? start : await revisionSince(client, target, start);
       const to = range?.to ?? (await currentRevision(client, target));
-      await printDiff(client, target, out, { from, to, isKeysOnly: flags.keys });
+      await printDiff(connected, target, out, { from, to, isKeysOnly: flags.keys });
     } catch (error) {
       await explainCompacted(client, error as MetaStoreError);
     }
@@ -70,7 +74,7 @@ export default class Diff extends ConnectedCommand {
 }
 
 async function printDiff(
-  store: Namespace,
+  connected: Connected,
   target: KeyTarget,
   out: Output,
   { from, to, isKeysOnly }: { from: number; to: number; isKeysOnly: boolean },
@@ -78,15 +82,23 @@ async function printDiff(
   const printer = new ListPrinter(out, "changes");
   const counts = { added: 0, changed: 0, removed: 0 };
   await withProgress(out, "comparing", async (progress) => {
-    for await (const each of store.diff(target, { from, to, onProgress: (keys) => progress.advance(keys) })) {
+    const onProgress = (keys: number): void => progress.advance(keys);
+    const differences = connected.client.diff(target, { from, to, onProgress });
+    // Scripts split the lines of --keys, so those have no author.
+    const isWanted = !isKeysOnly || out.format !== "simple";
+    for await (const [each, last] of withLastChanges(connected, differences, { from, to, isWanted })) {
       counts[each.type] += 1;
       if (out.isTerminal) progress.clear();
-      if (out.isJson || isKeysOnly)
+      if (out.isJson || isKeysOnly) {
+        const cells = [each.type.toUpperCase(), keyText(each.key), byText(last ?? {})];
         await printer.add(
-          differenceRecord(each, isKeysOnly),
-          `${each.type.toUpperCase()}\t${keyText(each.key)}`,
+          { ...differenceRecord(each, isKeysOnly), ...last },
+          cells.filter(Boolean).join("\t"),
         );
-      else await out.bytes(diffText(each, { from, to, isColored: out.isColored }));
+        continue;
+      }
+      const heading = last?.authorKind ? `Last change: ${revisionText(last.revision, last)}\n` : "";
+      await out.bytes(heading + diffText(each, { from, to, isColored: out.isColored }));
     }
   });
   await printer.end({ fromRevision: from, toRevision: to, counts });

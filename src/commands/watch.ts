@@ -18,12 +18,15 @@ import {
   toTarget,
   wholeNumberFlag,
 } from "../cli/index.ts";
+import { StampReader } from "../cli/log/stamp-reader.ts";
 import { toLine } from "../cli/output/escape.ts";
-import { type JsonRecord, toEventRecord, toPutRecord } from "../cli/output/json-records.ts";
+import { type JsonRecord, toEventRecord } from "../cli/output/json-records.ts";
 import type { Output } from "../cli/output/output.ts";
+import { byText } from "../cli/output/stamp-text.ts";
 import { ChangeRunner, parseDebounce, splitCommand } from "../cli/scripting/index.ts";
-import type { KeyTarget, KeyValue, WatchEvent, Watcher, WatchOptions } from "../client/index.ts";
+import type { KeyTarget, WatchEvent, Watcher, WatchOptions } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
+import type { JsonStamp } from "../lib/rest/stamp.ts";
 
 /** How often a watch with --until-rev requests a progress notification. */
 const progressIntervalMs = 200;
@@ -35,7 +38,7 @@ export default class Watch extends ConnectedCommand {
   static override summary = "Print changes to a key or range as they happen, or run a command for them.";
   static override usage = "watch KEY [RANGE_END] [FLAGS] [-- COMMAND [ARG...]]";
   static override description =
-    `Prints each change as a TYPE<TAB>KEY<TAB>VALUE line, or as a JSON record with -o json or -o jsonl. After a lost connection, the watch resumes without missing or repeating a change. Exits with code 0 when the reader of a pipe exits, and with code 8 if the history that it needs has been compacted.
+    `Prints each change as a TYPE<TAB>KEY<TAB>VALUE line, or as a JSON record with -o json or -o jsonl. The output on a terminal and the JSON records also have the author and the note, unless the cluster is unavailable when they are looked up. After a lost connection, the watch resumes without missing or repeating a change. Exits with code 0 when the reader of a pipe exits, and with code 8 if the history that it needs has been compacted.
 
 COMMAND is run directly, not by a shell, after each change has been printed. Runs never overlap. The command receives the value on stdin, and the change in METASTORE_WATCH_EVENT_TYPE (PUT or DELETE), METASTORE_WATCH_KEY, METASTORE_WATCH_VALUE and METASTORE_WATCH_REVISION. The same variables exist with the prefix ETCD_WATCH_, with strings in quotes as in etcdctl. A variable is unset if it would exceed 128 KiB or, without quotes, would contain a NUL byte or invalid UTF-8.
 
@@ -108,7 +111,9 @@ A failed run is reported, and the watch continues. With --once or --until-rev, t
     const connected = await this.connect(flags);
     await this.exitWhenPipeCloses();
     const target = toTarget(connected.library, args.key, args.rangeEnd, flags);
-    const printer = new WatchPrinter(out, flags.control, async (change) => this.#runner?.add(change));
+    const printer = new WatchPrinter(out, connected, flags.control, async (change) =>
+      this.#runner?.add(change),
+    );
     const startRevision = flags.initial
       ? await printInitial(connected, target, printer, only)
       : await firstRevisionOf(connected, target, flags);
@@ -166,7 +171,10 @@ async function printInitial(
   only: WatchOptions["only"],
 ): Promise<number> {
   const { kvs, header } = await client.kv.range(target, { sort: { by: "mod", order: "ascend" } });
-  if (only !== "delete") for (const kv of kvs) await printer.initial(kv);
+  if (only !== "delete")
+    await printer.events(
+      kvs.map((kv) => ({ type: "put", kv, previous: undefined, revision: kv.modRevision })),
+    );
   await printer.control({ type: "sync", revision: header.revision });
   return header.revision + 1;
 }
@@ -212,8 +220,8 @@ function reportConnection(out: Output, printer: WatchPrinter, watcher: Watcher):
 }
 
 async function printEvents(printer: WatchPrinter, watcher: Watcher, isOnce: boolean): Promise<void> {
-  for await (const event of watcher) {
-    await printer.event(event);
+  for await (const events of watcher.batches()) {
+    await printer.events(isOnce ? events.slice(0, 1) : events);
     if (isOnce) return;
   }
 }
@@ -234,10 +242,10 @@ async function printUntil(
   const timer = setInterval(() => watcher.requestProgress(), progressIntervalMs);
   watcher.requestProgress();
   try {
-    for await (const event of watcher) {
-      if (event.revision > revision) return;
-      await printer.event(event);
-      if (isOnce) return;
+    for await (const events of watcher.batches()) {
+      const due = events.filter((event) => event.revision <= revision);
+      await printer.events(isOnce ? due.slice(0, 1) : due);
+      if (isOnce || due.length < events.length) return;
     }
   } finally {
     clearInterval(timer);
@@ -249,6 +257,8 @@ type ChangeListener = (change: Pick<WatchEvent, "type" | "kv">) => Promise<void>
 /** Prints the events of a watch as JSON lines or as tab-separated lines, such as PUT<TAB>KEY<TAB>VALUE. */
 class WatchPrinter {
   readonly #out: Output;
+  readonly #connected: Connected;
+  readonly #stamps: StampReader;
   readonly #hasControl: boolean;
   readonly #onPrinted: ChangeListener | undefined;
 
@@ -257,29 +267,39 @@ class WatchPrinter {
    * @param onPrinted - Called after each change is printed. Printing resumes when the returned promise
    *   resolves.
    */
-  constructor(out: Output, hasControl: boolean, onPrinted?: ChangeListener) {
+  constructor(out: Output, connected: Connected, hasControl: boolean, onPrinted?: ChangeListener) {
     this.#onPrinted = onPrinted;
     this.#out = out;
+    this.#connected = connected;
+    this.#stamps = new StampReader(connected.client);
     this.#hasControl = hasControl;
   }
 
-  /** Prints a key-value pair that existed when the watch started. */
-  async initial(kv: KeyValue): Promise<void> {
-    if (this.#out.isJson) await this.#out.record(toPutRecord(kv));
-    else await this.#out.line(`PUT\t${keyText(kv.key)}\t${toLine(kv.value)}`);
-    await this.#onPrinted?.({ type: "put", kv });
+  /** Prints events. Their authors are looked up together, so the lookups per second do not grow with the load. */
+  async events(events: readonly WatchEvent[]): Promise<void> {
+    const stamps = await this.#stampsOf(events);
+    for (const [index, event] of events.entries()) {
+      const stamp = stamps[index] ?? {};
+      if (this.#out.isJson) await this.#out.record({ ...toEventRecord(event), ...stamp });
+      else await this.#eventLine(event, byText(stamp));
+      await this.#onPrinted?.(event);
+    }
   }
 
-  async event(event: WatchEvent): Promise<void> {
-    if (this.#out.isJson) await this.#out.record(toEventRecord(event));
-    else await this.#eventLine(event);
-    await this.#onPrinted?.(event);
+  /** Returns no stamps for the simple format, and none if the lookup fails, because a watch outlasts outages. */
+  async #stampsOf(events: readonly WatchEvent[]): Promise<JsonStamp[]> {
+    if (this.#out.format === "simple") return [];
+    return this.#stamps.read(events.map(({ kv, revision }) => ({ key: kv.key, revision }))).catch((error) => {
+      if (!(error instanceof this.#connected.library.MetaStoreError)) throw error;
+      return [];
+    });
   }
 
-  async #eventLine(event: WatchEvent): Promise<void> {
+  async #eventLine(event: WatchEvent, by: string): Promise<void> {
     const value = event.type === "put" ? `\t${toLine(event.kv.value)}` : "";
     const previous = event.previous === undefined ? "" : `\tprev ${toLine(event.previous.value)}`;
-    await this.#out.line(`${event.type.toUpperCase()}\t${keyText(event.kv.key)}${value}${previous}`);
+    const author = by && `\t${by}`;
+    await this.#out.line(`${event.type.toUpperCase()}\t${keyText(event.kv.key)}${value}${previous}${author}`);
   }
 
   /**

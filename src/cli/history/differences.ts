@@ -21,7 +21,7 @@ export function differenceRecord({ type, key, before, after }: Difference, isKey
 
 /** Returns the unified diff of the values from revision `from` to `to`, and a line about a changed lease. */
 export function diffText(
-  { key, before, after }: Difference,
+  { key, before, after }: Omit<Difference, "type">,
   { from, to, isColored }: { readonly from: number; readonly to: number; readonly isColored: boolean },
 ): string {
   const labels = { beforeLabel: `revision ${from}`, afterLabel: `revision ${to}` };

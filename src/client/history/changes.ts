@@ -10,7 +10,7 @@ import { checkTarget, type KeyTarget } from "../kv/key.ts";
 import { type CallOptions, callOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { abortWith } from "../transport/abort.ts";
-import { checkArgument, checkOptions, kinds, type OptionKinds } from "../validate.ts";
+import { checkArgument, checkOptions, kinds, type OptionKinds, oneOf } from "../validate.ts";
 import type { WatchEvent } from "../watch/watch-event.ts";
 import { pairKeys } from "./diff.ts";
 
@@ -42,10 +42,12 @@ export interface ChangesOptions extends CallOptions {
    * @defaultValue `false`
    */
   readonly previous?: boolean;
-}
-
-interface ReplayOptions extends ChangesOptions {
-  readonly only?: "delete";
+  /**
+   * Selects only events of this type. The server does the filtering.
+   *
+   * @defaultValue Both types
+   */
+  readonly only?: "put" | "delete";
 }
 
 const changesOptionKinds: OptionKinds<ChangesOptions> = {
@@ -53,6 +55,7 @@ const changesOptionKinds: OptionKinds<ChangesOptions> = {
   from: kinds.count,
   to: kinds.whole,
   previous: kinds.flag,
+  only: oneOf("put", "delete"),
 };
 
 /** Implements `changes()`: validates the arguments. Nothing is read until the result is iterated. */
@@ -77,7 +80,7 @@ export async function* replay(
   scope: Scope,
   operation: string,
   target: KeyTarget,
-  { from, to, previous = false, only, ...callOptions }: ReplayOptions,
+  { from, to, previous = false, only, ...callOptions }: ChangesOptions,
 ): AsyncGenerator<WatchEvent, void, undefined> {
   const watchOptions = { previous, ...(only === undefined ? {} : { only }) };
   try {
@@ -108,7 +111,7 @@ export async function* replay(
 async function* watchRevisions(
   scope: Scope,
   target: KeyTarget,
-  { from, to, timeoutMs = scope.parts.timeoutMs, signal, ...watchOptions }: ReplayOptions,
+  { from, to, timeoutMs = scope.parts.timeoutMs, signal, ...watchOptions }: ChangesOptions,
 ): AsyncGenerator<readonly WatchEvent[], void, undefined> {
   const stop = new AbortController();
   abortWith(stop, signal, scope.closing);

@@ -165,7 +165,12 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
   /** @internal Iterates over the events, grouped by revision. */
   async *revisions(): AsyncGenerator<WatchEvent[], void, undefined> {
     // A revision is queued as a whole, so the events that follow its first one are already in the queue.
-    for await (const first of this) yield [first, ...this.#queue.shiftRevision(first.revision)];
+    for await (const first of this) yield [first, ...this.#queue.shiftThrough(first.revision)];
+  }
+
+  /** @internal Iterates over the events, grouped into all whole revisions that have arrived so far. */
+  async *batches(): AsyncGenerator<WatchEvent[], void, undefined> {
+    for await (const first of this) yield [first, ...this.#queue.shiftThrough(Number.POSITIVE_INFINITY)];
   }
 
   /** @internal True while the watch is paused because too many events are buffered. */
@@ -300,12 +305,12 @@ class EventQueue {
     this.#entries.push({ type: "progress", revision });
   }
 
-  /** Removes and returns the events of `revision` that are at the front of the queue. */
-  shiftRevision(revision: number): WatchEvent[] {
+  /** Removes and returns the events up to `revision` that are at the front of the queue. */
+  shiftThrough(revision: number): WatchEvent[] {
     const events: WatchEvent[] = [];
     for (;;) {
       const entry = this.#entries[this.#start];
-      if (entry === undefined || entry.type === "progress" || entry.revision !== revision) return events;
+      if (entry === undefined || entry.type === "progress" || entry.revision > revision) return events;
       events.push(entry);
       this.shift();
     }

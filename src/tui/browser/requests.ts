@@ -31,7 +31,9 @@ export async function readContent(
     const { kvs } = await client.kv.range(toBytes(path), { keysOnly: true });
     if (kvs[0]?.modRevision === known.kv?.modRevision) return known;
   }
-  return { type: "key", path, kv: await client.get(toBytes(path)) };
+  const kv = await client.get(toBytes(path));
+  const [stamp] = kv ? await client.stamps([{ key: kv.key, revision: kv.modRevision }]) : [];
+  return { type: "key", path, kv, stamp };
 }
 
 /**

@@ -1,6 +1,6 @@
 /** The state of the key browser. It is immutable, so each change creates a new object. */
 
-import type { HistoryChange, KeyValue, MetaStoreError } from "../../client/index.ts";
+import type { HistoryChange, KeyValue, MetaStoreError, Stamp } from "../../client/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import type { Segment } from "../styled-line.ts";
 
@@ -51,7 +51,12 @@ export interface Search extends RowList {
  * undefined if the key does not exist.
  */
 export type Content =
-  | { readonly type: "key"; readonly path: ByteString; readonly kv: KeyValue | undefined }
+  | {
+      readonly type: "key";
+      readonly path: ByteString;
+      readonly kv: KeyValue | undefined;
+      readonly stamp?: Stamp | undefined;
+    }
   | { readonly type: "prefix"; readonly path: ByteString; readonly keys: number };
 
 /** One change of a key, with the value that the change replaced. */

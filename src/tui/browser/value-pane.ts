@@ -1,7 +1,9 @@
 /** Decides what the right pane of the key browser shows: a value, one change from its history, or a pending write. */
 
 import { hexId } from "../../cli/index.ts";
-import type { KeyValue } from "../../client/index.ts";
+import { byText } from "../../cli/output/stamp-text.ts";
+import type { KeyValue, Stamp } from "../../client/index.ts";
+import { toJsonStamp } from "../../lib/rest/stamp.ts";
 import { failureText, formatClock, formatCount, formatSize } from "../../monitor/index.ts";
 import { type StyledLine, type Tone, toned, wrapLine } from "../styled-line.ts";
 import {
@@ -87,7 +89,7 @@ function valuePane(state: BrowserState, width: number): ValuePane {
   const { value } = content.kv;
   return {
     title,
-    summary: summaryOf(content.kv),
+    summary: summaryOf(content.kv) + authorPart(content.stamp),
     ...formatted(value, formatsOf(value), state.format, width),
   };
 }
@@ -96,7 +98,10 @@ function versionPane({ change, before }: Version, chosen: Format | undefined, wi
   const value = change.type === "put" ? change.kv.value : undefined;
   const verb = value === undefined ? "deleted" : before === undefined ? "created" : "changed";
   const time = change.time === undefined ? "" : ` · ${timeText(change.time)}`;
-  const head = { title: "History", summary: `${verb} at rev ${formatCount(change.revision)}${time}` };
+  const head = {
+    title: "History",
+    summary: `${verb} at rev ${formatCount(change.revision)}${time}${authorPart(change.stamp)}`,
+  };
   const formats = value === undefined ? [] : formatsOf(value);
   if (before === "compacted") {
     const summary = `${head.summary} · the previous value was compacted`;
@@ -128,6 +133,11 @@ function summaryOf({ message, modRevision, version, lease }: KeyValue): string {
   const parts = [formatSize(message.value.length), `rev ${formatCount(modRevision)}`];
   parts.push(`version ${formatCount(version)}`, ...(lease === 0n ? [] : [`lease ${hexId(lease)}`]));
   return parts.join(" · ");
+}
+
+/** Returns the end of a summary that names the author and the note, or "" if they are unknown. */
+function authorPart(stamp: Stamp | undefined): string {
+  return stamp === undefined ? "" : ` · ${byText(toJsonStamp(stamp))}`;
 }
 
 /** Formats a date and time in the local time zone. */

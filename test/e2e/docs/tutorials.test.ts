@@ -32,7 +32,7 @@ const expectedOutput: Record<string, readonly RegExp[]> = {
     /\thost-1$/m,
   ],
   "docs/guides/contexts.md": [/^shop\/color\tblue$/m, /^rejected with exit code 5$/m, /^green$/m],
-  "docs/guides/history.md": [/^5\t\S+Z\tDELETE$/m, /^REMOVED\tconfig\/size$/m, /^config\/size\tlarge$/m],
+  "docs/guides/history.md": [/^5\t\S+Z\tDELETE\t/m, /^REMOVED\tconfig\/size$/m, /^config\/size\tlarge$/m],
   "docs/operations/doctor.md": [/^NOTICE too-few-voters$/m, /"id":"auth-disabled"/],
   "docs/guides/mirroring.md": [
     /^Equal: 1 key/m,

@@ -53,6 +53,7 @@ const rows: Record<string, Row> = {
   "auth enable": { args: "" },
   "auth status": { args: "", noCredentials: succeeds, noPermission: succeeds },
   bench: { args: "put --total 1" },
+  blame: { args: "k" },
   "cluster health": {
     args: "",
     noServer: [exitCode.unavailable, /is unhealthy/],
@@ -85,6 +86,7 @@ const rows: Record<string, Row> = {
   "lease revoke": { args: "LEASE --yes" },
   "lease show": { args: "LEASE --keys" },
   lock: { args: "k" },
+  log: { args: "k" },
   ls: { args: "k" },
   "member add": { args: "new --peer-urls http://127.0.0.1:1" },
   "member list": { args: "", noPermission: succeeds },

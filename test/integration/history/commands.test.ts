@@ -46,7 +46,7 @@ for (const kind of ["metastore", "etcd"] as const) {
       const { stdout } = await run(
         "metastore diff --rev 2..4 /cfg/ ; metastore rollback --prefix /cfg/ --to-rev 2 --dry-run",
       );
-      assert.deepEqual(stdout.split("\n"), [
+      assert.deepEqual(stdout.replace(/^Last change: .*\n/gm, "").split("\n"), [
         "--- /cfg/a\trevision 2",
         "+++ /cfg/a\trevision 4",
         "@@ -1 +1 @@",
@@ -72,7 +72,7 @@ for (const kind of ["metastore", "etcd"] as const) {
     it("history --limit prints the newest changes of a deleted key, with times if the server records them", async () => {
       const { stdout } = await run("metastore history /cfg/a --limit 2");
       const time = hasTimes ? "\\d{4}-\\S+Z" : "-";
-      assert.match(stdout, new RegExp(`^5\t${time}\tDELETE\n3\t${time}\tPUT\t2\n$`));
+      assert.match(stdout, new RegExp(`^5\t${time}\tDELETE\t\t.*\n3\t${time}\tPUT\t2\t.*\n$`));
     });
 
     it(`get --at ${hasTimes ? "reads as of a time, and exits with 8 if it is too early" : "says that etcd has no commit times"}`, async () => {

@@ -97,7 +97,8 @@ describe("The interactive key browser (metastore browse)", function () {
       keysReadMax = Math.max(keysReadMax, result.kvs.length);
       return result;
     };
-    open("many/", { client: { kv: { range }, get: client.get.bind(client) } as typeof client });
+    const [get, stamps] = [client.get.bind(client), client.stamps.bind(client)];
+    open("many/", { client: { kv: { range }, get, stamps } as typeof client });
     await shows(/1 of 69\+/);
     type("G");
     await shows(/▸ +10068[\s\S]*69 of 114\+/);

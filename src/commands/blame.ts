@@ -1,0 +1,83 @@
+/** Implements `metastore blame`, which shows the last change of each key under a prefix. */
+
+import {
+  ConnectedCommand,
+  countText,
+  impliedPrefixFlag,
+  keyText,
+  pointFlags,
+  prefixArg,
+  resolveRevision,
+  shellWord,
+  toJsonField,
+  withProgramName,
+} from "../cli/index.ts";
+import { StampReader } from "../cli/log/stamp-reader.ts";
+import { ListPrinter } from "../cli/output/list-printer.ts";
+import { authorText, noteText, timeText } from "../cli/output/stamp-text.ts";
+import { limits } from "../lib/limits.ts";
+
+const headers = ["KEY", "REV", "TIME", "AUTHOR", "NOTE"];
+/** Maximum width of a column. A longer cell shifts only the rest of its own row. */
+const columnWidthMax = 60;
+
+export default class Blame extends ConnectedCommand {
+  static override summary = "Show who last changed each key under a prefix, when and why.";
+  static override description =
+    `Lists the keys in order, at one revision. The author, time and note of a key's current value survive compactions. For deleted keys and earlier changes, use log.
+
+In a pipe, prints one KEY<TAB>REVISION<TAB>TIME<TAB>AUTHOR<TAB>NOTE line per key. A missing field is "-". etcd records no times, authors or notes.`;
+  static override examples = [
+    "<%= config.bin %> <%= command.id %> config/",
+    "<%= config.bin %> <%= command.id %> config/ --at 1h -o jsonl",
+  ];
+  static override args = { prefix: prefixArg };
+  static override flags = { prefix: impliedPrefixFlag, ...pointFlags("Show the keys as they were") };
+
+  protected override exitsOnBrokenPipe = true;
+  protected override readsPastRevisions = true;
+
+  protected override async execute(): Promise<void> {
+    const { args, flags } = await this.parse(Blame);
+    const out = this.outputFor(flags);
+    const { client, library } = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
+    let revision = (await resolveRevision(client, flags)) ?? 0;
+    const reader = new StampReader(client);
+    const printer = new ListPrinter(out, "keys");
+    const isTable = out.format === "table";
+    // The rows are printed page by page, so a column can only become wider.
+    let widths = headers.map((header) => header.length);
+    const toRow = (cells: readonly string[]): string =>
+      isTable
+        ? cells
+            .map((cell, column) => cell.padEnd(widths[column]!))
+            .join("  ")
+            .trimEnd()
+        : cells.map((cell) => cell || "-").join("\t");
+    let count = 0;
+    const listing = client.list(library.prefix(args.prefix ?? ""), { keysOnly: true, revision });
+    for await (const page of listing.pages()) {
+      const versions = page.kvs.map(({ key, modRevision }) => ({ key, revision: modRevision }));
+      const stamps = await reader.read(versions);
+      const rows = versions.map(({ key, revision }, index) => {
+        const stamp = stamps[index]!;
+        const time = isTable ? timeText(stamp) : (stamp.time ?? "");
+        return [keyText(key), String(revision), time, authorText(stamp), noteText(stamp)];
+      });
+      widths = widths.map((width, column) =>
+        Math.min(columnWidthMax, Math.max(width, ...rows.map((row) => row[column]!.length))),
+      );
+      if (isTable && count === 0 && rows.length > 0) await out.line(toRow(headers));
+      for (const [index, { key, revision }] of versions.entries())
+        await printer.add({ ...toJsonField("key", key), revision, ...stamps[index] }, toRow(rows[index]!));
+      count += rows.length;
+      revision = page.revision;
+    }
+    await printer.end({ revision });
+    out.remark(`${countText(count, "key")} · rev ${revision}`);
+    if (count === 0 && args.prefix?.length) {
+      const command = this.hintFor(`metastore log ${shellWord(keyText(args.prefix))}`);
+      out.remark(`to look for deleted keys: ${withProgramName(command)}`);
+    }
+  }
+}
