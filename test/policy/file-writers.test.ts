@@ -32,7 +32,7 @@ const writers: Record<string, readonly [count: number, reason: string]> = {
     "an export for other programs, which a marker file shows to be unfinished",
   ],
   "cli/plan/plan-file.ts": [6, "a saved plan, whose header has its length, so that a truncation is noticed"],
-  "cli/transfer/spool.ts": [2, "a temporary file"],
+  "cli/plan/spool.ts": [2, "a temporary file"],
   "lib/log-file.ts": [2, "the audit log, which no start reads"],
   "playground/local-cluster.ts": [1, "a temporary directory"],
   "server/api/services/shared/spill-files.ts": [2, "temporary files"],

@@ -6,8 +6,8 @@ import type { HeldSignals } from "../plan/held-signals.ts";
 import type { Journal } from "../plan/journal.ts";
 import { Plan } from "../plan/plan.ts";
 import { readBase } from "../plan/reads.ts";
+import type { Spool } from "../plan/spool.ts";
 import { writePlan } from "../plan/writer.ts";
-import type { Spool } from "../transfer/spool.ts";
 import { Comparison, wantedOf } from "./clusters.ts";
 import type { Mirror } from "./live.ts";
 
@@ -31,6 +31,7 @@ export interface CopyOptions {
 export async function planCopy({ clusters, continuity, guard }: Mirror, spool: Spool, options: CopyOptions) {
   const plan = new Plan(spool, await readBase(clusters.destination, clusters.range));
   const comparison = new Comparison(clusters, options.onProgress, continuity);
+  guard.leased.clear();
   let copyableCount = 0;
   for await (const { key, original, found } of comparison.pairs()) {
     const wanted = wantedOf(clusters, original);

@@ -7,6 +7,7 @@ import {
   type Compare,
   compare,
   type KeyValue,
+  type MetaStoreClient,
   type MetaStoreError,
   type TxnResult,
   type WatchEvent,
@@ -16,6 +17,7 @@ import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { quotedKey } from "../output/escape.ts";
 import type { Step } from "../plan/plan.ts";
+import { readKeys } from "../plan/reads.ts";
 import type { Continuity } from "./continuity.ts";
 
 /** A change that a mirror makes at its destination: a put of `after`, or a deletion if that is undefined. */
@@ -40,6 +42,7 @@ export class Guard {
    * state to copy once the lease has ended.
    */
   readonly leased = new Map<ByteString, boolean>();
+  readonly #destination: MetaStoreClient;
   readonly #continuity: Continuity;
   /** The revisions that the mirror has written, and that the watch on the destination has not reported yet. */
   readonly #ownRevisions = new Set<number>();
@@ -54,7 +57,8 @@ export class Guard {
   #checkedRevision: number;
 
   /** @param revision - The destination's current revision. */
-  constructor(continuity: Continuity, revision: number) {
+  constructor(destination: MetaStoreClient, continuity: Continuity, revision: number) {
+    this.#destination = destination;
     this.#continuity = continuity;
     this.#knownRevision = revision;
     this.#checkedRevision = revision;
@@ -109,7 +113,7 @@ export class Guard {
       const { revision } = events[0]!;
       // The event can arrive before the response to the transaction that caused it.
       if (!this.#ownRevisions.has(revision)) await this.#inFlight;
-      if (!this.#ownRevisions.delete(revision)) this.#explain(events, onStale);
+      if (!this.#ownRevisions.delete(revision)) await this.#explain(events, onStale);
       for (const { kv } of events) {
         if (this.#ownChanges.get(kv.message.key)?.revision === revision)
           this.#ownChanges.delete(kv.message.key);
@@ -118,22 +122,30 @@ export class Guard {
     }
   }
 
-  /** Accepts a revision that ends leases, or that is a late write of the mirror. Throws for any other. */
-  #explain(events: readonly WatchEvent[], onStale: (reason: string) => void): void {
+  /** Accepts a revision that is a late write of the mirror, or that deletes keys with a lease. Throws for any other. */
+  async #explain(events: readonly WatchEvent[], onStale: (reason: string) => void): Promise<void> {
     const { revision, kv: first } = events[0]!;
-    const keys = events.map(({ kv }) => kv.message.key);
-    if (events.every(({ type }, index) => type === "delete" && this.leased.has(keys[index]!))) {
-      if (keys.some((key) => this.leased.get(key)))
+    const index = this.#uncertain.findIndex(({ writes }) => events.every(({ kv }) => includes(writes, kv)));
+    if (index < 0) {
+      if (!(await this.#endsLeases(events))) throw foreignWriteError(`key ${quotedKey(first.key)}`, revision);
+      const keys = events.map(({ kv }) => kv.message.key);
+      // A comparison that is still running may not have reached these keys.
+      if (keys.some((key) => this.leased.get(key) !== false))
         onStale("a key with a lease was deleted at the destination");
       for (const key of keys) this.leased.delete(key);
       return;
     }
-    const index = this.#uncertain.findIndex(({ writes }) => events.every(({ kv }) => includes(writes, kv)));
-    if (index < 0) throw foreignWriteError(`key ${quotedKey(first.key)}`, revision);
     const [late] = this.#uncertain.splice(index, 1);
     this.#knownRevision = Math.max(this.#knownRevision, revision);
     if (late!.isOrdered)
       onStale("a write that had timed out or lost its connection was applied late at the destination");
+  }
+
+  async #endsLeases(events: readonly WatchEvent[]): Promise<boolean> {
+    if (events.some(({ type }) => type === "put")) return false;
+    const unlisted = events.map(({ kv }) => kv.message).filter(({ key }) => !this.leased.has(key));
+    const states = await readKeys(this.#destination, unlisted, { revision: events[0]!.revision - 1 });
+    return states.every((kv) => kv?.lease);
   }
 }
 

@@ -6,8 +6,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Watcher } from "../../client/index.ts";
 import { limits } from "../../lib/limits.ts";
+import { BATCH_BYTES } from "../plan/batches.ts";
 import { sizeBytesOf } from "../plan/plan.ts";
-import { BATCH_BYTES } from "../transfer/batches.ts";
 import { type Clusters, wantedOf } from "./clusters.ts";
 import type { Continuity } from "./continuity.ts";
 import type { Guard, Write } from "./guard.ts";

@@ -6,8 +6,8 @@ import { isTooLarge } from "../errors/error-report.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { ExplainedError } from "../errors/explained-error.ts";
 import { quotedKey } from "../output/escape.ts";
+import { inBatches } from "../plan/batches.ts";
 import { sizeBytesOf } from "../plan/plan.ts";
-import { inBatches } from "../transfer/batches.ts";
 import type { Clusters } from "./clusters.ts";
 import type { Guard, Write } from "./guard.ts";
 

@@ -14,7 +14,7 @@ import { ExitWith } from "../errors/exit-codes.ts";
 import { Journal } from "../plan/journal.ts";
 import type { Plan } from "../plan/plan.ts";
 import { keysWith, stoppedError } from "../plan/report.ts";
-import { Spool } from "../transfer/spool.ts";
+import { Spool } from "../plan/spool.ts";
 import type { Clusters } from "./clusters.ts";
 import { Continuity, discontinuityError } from "./continuity.ts";
 import { type CopyOptions, planCopy, writeCopy } from "./copy.ts";
@@ -74,7 +74,7 @@ export async function runMirror(clusters: Clusters, options: MirrorOptions): Pro
   const continuity = new Continuity(clusters);
   await continuity.readRevision("source");
   const revision = await continuity.readRevision("destination");
-  const guard = new Guard(continuity, revision);
+  const guard = new Guard(destination, continuity, revision);
   const mirror: Running = {
     clusters,
     continuity,

@@ -10,7 +10,7 @@ import { createHash } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type KeyValue, op } from "../../client/index.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
-import { inBatches } from "../transfer/batches.ts";
+import { inBatches } from "../plan/batches.ts";
 import { type Clusters, Comparison, wantedOf } from "./clusters.ts";
 
 const POLL_INTERVAL_MS = 100;

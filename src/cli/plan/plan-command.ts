@@ -12,12 +12,12 @@ import type { Output } from "../output/output.ts";
 import { withProgramName } from "../program-name.ts";
 import { confirm, yesFlag } from "../terminal/confirm.ts";
 import { withProgress } from "../terminal/progress.ts";
-import { Spool } from "../transfer/spool.ts";
 import { HeldSignals } from "./held-signals.ts";
 import { Journal } from "./journal.ts";
 import type { Plan } from "./plan.ts";
 import { PlanFile } from "./plan-file.ts";
 import { countsText, keysWith, printPlan, printReport, questionFor, stoppedError } from "./report.ts";
+import { Spool } from "./spool.ts";
 import { type WriterOptions, writePlan } from "./writer.ts";
 
 /** The flags of every command that makes a plan. */
@@ -45,7 +45,7 @@ export interface PlanRun {
 }
 
 const concurrentConflicts = {
-  cause: "another client changed after the plan was made",
+  cause: "another client has changed",
   hint: 'see who changed them with "metastore history KEY"',
 };
 

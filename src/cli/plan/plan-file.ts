@@ -21,9 +21,9 @@ import { createInterface } from "node:readline";
 import { UsageError } from "../../lib/errors.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
-import type { Spool } from "../transfer/spool.ts";
 import { Journal, type JournalEntry } from "./journal.ts";
 import { Plan, type PlanBase, type Witness } from "./plan.ts";
+import type { Spool } from "./spool.ts";
 
 const FORMAT = "metastore plan 1";
 const fileName = /^metastore-\w+-[0-9a-f]+\.plan$/;

@@ -13,9 +13,9 @@ import {
   type KeyStates,
 } from "../../lib/rest/key-action.ts";
 import { hexId } from "../../lib/text/format.ts";
-import { BATCH_BYTES } from "../transfer/batches.ts";
 import type { Origin } from "../transfer/formats/entry.ts";
-import { type Spool, SpooledList } from "../transfer/spool.ts";
+import { BATCH_BYTES } from "./batches.ts";
+import { type Spool, SpooledList } from "./spool.ts";
 
 /** Upper bound of the bytes that a key adds to a transaction, besides the key and the value themselves. */
 const STEP_OVERHEAD_BYTES = 64;

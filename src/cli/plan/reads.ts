@@ -10,9 +10,9 @@ import {
 } from "../../client/index.ts";
 import { type ByteString, keyAfter, toBytes } from "../../lib/bytes.ts";
 import { hexId } from "../../lib/text/format.ts";
-import { inBatches } from "../transfer/batches.ts";
-import { SortedList, type Spool } from "../transfer/spool.ts";
+import { inBatches } from "./batches.ts";
 import type { PlanBase } from "./plan.ts";
+import { SortedList, type Spool } from "./spool.ts";
 
 interface Keyed {
   readonly key: ByteString;

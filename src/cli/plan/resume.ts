@@ -7,11 +7,11 @@ import type { MetaStoreError, Namespace } from "../../client/index.ts";
 import { toBytes } from "../../lib/bytes.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { quotedKey } from "../output/escape.ts";
-import { inBatches } from "../transfer/batches.ts";
+import { inBatches } from "./batches.ts";
 import type { Journal } from "./journal.ts";
 import type { Step, Witness } from "./plan.ts";
 import { readBase, readKeys } from "./reads.ts";
-import { filter } from "./writer.ts";
+import { filter } from "./spool.ts";
 
 /** @throws CommandError (exit code 6) if the cluster is not the one of the plan, or has another history. */
 export async function assertSameCluster(store: Namespace, journal: Journal): Promise<void> {

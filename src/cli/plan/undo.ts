@@ -2,11 +2,10 @@
 
 import type { KeyTarget, Namespace } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { inBatches } from "../transfer/batches.ts";
-import { SortedList, type Spool, SpooledList } from "../transfer/spool.ts";
+import { inBatches } from "./batches.ts";
 import { type Candidate, contentOf, Plan } from "./plan.ts";
 import { findDeletions, readBase, readKeys } from "./reads.ts";
-import { filter } from "./writer.ts";
+import { filter, SortedList, type Spool, SpooledList } from "./spool.ts";
 
 interface UndoOptions {
   readonly target: KeyTarget;

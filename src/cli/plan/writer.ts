@@ -12,12 +12,13 @@ import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { ExplainedError } from "../errors/explained-error.ts";
 import { parseLeaseId } from "../input/lease-id.ts";
 import { quotedKey } from "../output/escape.ts";
-import { inBatches } from "../transfer/batches.ts";
 import { inputError } from "../transfer/formats/entry.ts";
+import { inBatches } from "./batches.ts";
 import type { Journal, Outcome } from "./journal.ts";
 import { findTransaction } from "./lost-response.ts";
 import { actionFor, type NumberedStep, type Step, sizeBytesOf } from "./plan.ts";
 import { findDeletions, readBase, readKeys } from "./reads.ts";
+import { filter } from "./spool.ts";
 
 /** The writer tests whether the server accepts the largest put, unless no put exceeds this many bytes. */
 const SMALL_STEP_BYTES = 1_024;
@@ -249,8 +250,4 @@ function isTemporary(error: unknown): boolean {
 function modRevisionIn({ responses }: TxnResult, index: number): number {
   const response = responses[index];
   return (response?.kind === "range" && response.kvs[0]?.modRevision) || 0;
-}
-
-export function* filter<T>(items: Iterable<T>, isKept: (item: T) => boolean): Generator<T> {
-  for (const item of items) if (isKept(item)) yield item;
 }

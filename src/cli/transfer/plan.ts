@@ -1,14 +1,14 @@
 /** Compares the input of an import with the store, and plans the changes that make them equal. */
 
 import { type KeyValue, type MetaStoreClient, type MetaStoreError, prefix } from "../../client/index.ts";
-import { fromBytes, toBytes } from "../../lib/bytes.ts";
+import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { crc32 } from "../../lib/hash/crc32.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { parseLeaseId } from "../input/lease-id.ts";
+import { inBatches } from "../plan/batches.ts";
 import { type Candidate, Plan, type PlanBase } from "../plan/plan.ts";
-import { readBase, readKeys } from "../plan/reads.ts";
-import { inBatches } from "./batches.ts";
+import { findDeletions, readBase, readKeys } from "../plan/reads.ts";
 import { inputError } from "./formats/entry.ts";
 import type { InputKey, SortedInput } from "./sorted-input.ts";
 
@@ -52,8 +52,8 @@ export async function planImport(
     input.spool,
     await readBase(client, first ? toBytes(first.key) : prefix(input.prefix)),
   );
-  // A new cluster may have the ID of the exported one, and has no changes to protect.
-  const isGuarded = !options.overridesExport && plan.base.revision > 1;
+  const isGuarded = !options.overridesExport;
+  const findNew = newKeyFinder(client, input, plan.base);
   const isExported = ({ clusterId }: InputKey): boolean => isGuarded && clusterId === plan.base.clusterId;
   const knownLeases = new Set(["0"]);
   let leasesDropped = 0;
@@ -61,7 +61,7 @@ export async function planImport(
     if (options.leases === "keep") await assertLeasesExist(client, batch, knownLeases);
     const states = await readKeys(client, batch);
     const absent = batch.filter((entry, index) => isExported(entry) && states[index] === undefined);
-    const added = await addedByUser(client, absent);
+    const added = await findNew(absent);
     for (const [index, entry] of batch.entries()) {
       const { key, origin } = entry;
       const current = states[index];
@@ -117,21 +117,47 @@ function stateAt(exportRevision: number, { modRevision }: KeyValue, base: PlanBa
 }
 
 /**
- * Returns those of some absent keys that did not exist at the exported revision either. The others were deleted
- * after the export, or may have been if that revision cannot be read.
+ * Returns a function that selects, among absent keys of an export, those that no client has deleted since. Such a
+ * key was added to the export by the user. It may also be from another cluster with the same ID, which clusters
+ * share if they were started with the same flags. The function must be called with ascending keys.
  */
-async function addedByUser(client: MetaStoreClient, absent: readonly InputKey[]): Promise<Set<InputKey>> {
-  const unrecorded = absent.filter(({ modRevision }) => modRevision === undefined);
-  const added = new Set<InputKey>();
-  for (const revision of new Set(unrecorded.map(({ exportRevision }) => exportRevision!))) {
-    const entries = unrecorded.filter(({ exportRevision }) => exportRevision === revision);
-    const states = await readKeys(client, entries, { revision }).catch((error: MetaStoreError) => {
-      if (error.etcdCode === "compacted" || error.etcdCode === "futureRevision") return [];
-      throw error;
-    });
-    for (const [index, kv] of states.entries()) if (kv === undefined) added.add(entries[index]!);
+function newKeyFinder(client: MetaStoreClient, input: SortedInput, base: PlanBase) {
+  let deletions: Promise<(key: ByteString) => boolean> | undefined;
+  return async (absent: readonly InputKey[]): Promise<Set<InputKey>> => {
+    const added = new Set<InputKey>();
+    const unrecorded = absent.filter(({ modRevision }) => modRevision === undefined);
+    for (const revision of new Set(unrecorded.map(({ exportRevision }) => exportRevision!))) {
+      const entries = unrecorded.filter(({ exportRevision }) => exportRevision === revision);
+      for (const entry of await absentAt(client, entries, revision)) added.add(entry);
+    }
+    const others = absent.filter((entry) => !added.has(entry));
+    for (const entry of await absentAt(client, others, base.revision)) {
+      deletions ??= findDeletions(client, input.spool, input, { from: 2, to: base.revision }).catch(
+        (error: MetaStoreError) => {
+          if (error.etcdCode === "compacted" || error.code === "PERMISSION_DENIED") return () => true;
+          throw error;
+        },
+      );
+      if (!(await deletions)(entry.key)) added.add(entry);
+    }
+    return added;
+  };
+}
+
+/** Returns the keys that did not exist at a revision, or none if that revision cannot be read. */
+async function absentAt(
+  client: MetaStoreClient,
+  entries: readonly InputKey[],
+  revision: number,
+): Promise<InputKey[]> {
+  try {
+    const states = await readKeys(client, entries, { revision });
+    return entries.filter((_, index) => states[index] === undefined);
+  } catch (error) {
+    const { etcdCode } = error as MetaStoreError;
+    if (etcdCode === "compacted" || etcdCode === "futureRevision") return [];
+    throw error;
   }
-  return added;
 }
 
 async function planDeletions(

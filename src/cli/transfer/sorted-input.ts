@@ -1,9 +1,9 @@
 /** Collects the input of an import on disk and returns it in key order. */
 
 import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
+import { type Extent, SortedList, type Spool } from "../plan/spool.ts";
 import { type Entry, type EntrySink, inputError, type Origin, originText, quoted } from "./formats/entry.ts";
 import type { Source } from "./formats/source.ts";
-import { type Extent, SortedList, type Spool } from "./spool.ts";
 
 /**
  * A key that `import` has read. Its value is kept in a temporary file, and `value` is the position in that

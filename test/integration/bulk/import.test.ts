@@ -161,6 +161,17 @@ describe("metastore import (loads keys from a file)", function () {
       assert.deepEqual(await apply(await plan([{ key: "p/a", value: "old", source }])), ["conflict p/a"]);
   });
 
+  it("creates the keys of another cluster with the same ID, unless they were deleted here", async () => {
+    await store.client.put("p/deleted", "v");
+    await store.client.delete("p/deleted");
+    const { header } = await store.client.kv.range("p/a");
+    const records = ["p/deleted", "p/unheard-of"].map((key) => {
+      const kv = { key: Buffer.from(key), value: Buffer.from("v"), modRevision: 2 };
+      return { key, value: "v", source: toSourceToken(header, kv) };
+    });
+    assert.deepEqual(await apply(await plan(records)), ["conflict p/deleted", "create p/unheard-of"]);
+  });
+
   it("reports that the transaction in flight may have been applied if the connection is closed", async () => {
     const client = cluster.connect();
     const journal = new Journal(await plan(numbered(32)));

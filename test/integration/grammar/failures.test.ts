@@ -103,6 +103,8 @@ const rows: Record<string, Row> = {
     noQuorum: [exitCode.unavailable, /doctor|check --from and --to/],
   },
   put: { args: "k v" },
+  resume: { args: "DIR/keys.plan" },
+  revert: { args: "2 k --yes" },
   "role add": { args: "r" },
   "role grant": { args: "r read k" },
   "role list": { args: "" },
@@ -141,6 +143,11 @@ describe("Every command", function () {
     await Promise.all(Object.values(commands).map((load) => load()));
     const folder = temporaryFolder();
     writeFileSync(join(folder, "keys.yaml"), "k: v\n");
+    const plan = [
+      { format: "metastore plan 1", namespace: "", length: 1 },
+      { action: "create", key: "k" },
+    ];
+    writeFileSync(join(folder, "keys.plan"), plan.map((line) => JSON.stringify(line)).join("\n"));
     writeFileSync(join(folder, "txn.yaml"), 'then: ["put k v"]\n');
     writeFileSync(join(folder, "password"), "a long enough password\n");
     const [secured, broken, other] = await Promise.all([

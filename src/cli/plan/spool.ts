@@ -160,3 +160,8 @@ function* merged<T extends Keyed>(runs: readonly Iterable<T>[]): Generator<T> {
   }
   for (; !head.done; head = left.next()) yield head.value;
 }
+
+/** Yields the items of a list that pass a test, without loading the list into memory. */
+export function* filter<T>(items: Iterable<T>, isKept: (item: T) => boolean): Generator<T> {
+  for (const item of items) if (isKept(item)) yield item;
+}
