@@ -1,6 +1,6 @@
 /**
  * Derives the stamp (author, time and note) of a command's changes from its log entry. See
- * `docs/internals/adr/0012-commit-times.md`.
+ * `docs/internals/adr/0014-stamps.md`.
  */
 
 import type { Origin } from "../../codec/index.ts";

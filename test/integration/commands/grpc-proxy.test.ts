@@ -56,6 +56,12 @@ describe("metastore grpc-proxy", function () {
     cleanUp();
   });
 
+  it("forwards the note of a write and the request for its stamp", async () => {
+    const client = through(address);
+    const { revision } = await client.put("noted", "", { note: "café 100 %" });
+    assert.equal((await client.stamps([{ key: "noted", revision }]))[0]?.note, "café 100 %");
+  });
+
   it("forwards reads, large writes, watches, leases and errors", async () => {
     const client = through(address);
     const { id } = await client.leases.grant(60);
