@@ -100,6 +100,12 @@ export const extendedSteps = (seed: string): readonly Step[] => [
     command: atFullSize(mocha("test/integration/history/model.test.ts")),
   },
   {
+    name: "import, rollback and revert against other clients and faults",
+    command: suite("undo", `--seeds 500 --seed ${seed}`),
+    requires: ["etcd"],
+    isOneTest: true,
+  },
+  {
     name: "mirror from etcd with 100,000 keys",
     command: atFullSize(mocha("test/integration/mirror/from-etcd.test.ts")),
     requires: ["etcd"],

@@ -127,6 +127,12 @@ export const suites = {
     needs: "Go",
     command: tsx("test/e2e/locks/run.ts"),
   },
+  undo: {
+    summary: "Imports, rollbacks and reverts against other clients and faults, on MetaStore and etcd",
+    time: "6 min with --seeds 500",
+    needs: "etcd, unless --server is metastore",
+    command: tsx("test/e2e/undo/run.ts"),
+  },
   operator: {
     summary: "The incidents of the troubleshooting guide, under load",
     time: "5 min",
