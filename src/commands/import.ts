@@ -135,7 +135,7 @@ ${planHelp}`;
         `Warning: the lease of ${countText(leasesDropped, "new key")} is ignored, and keys without a lease never expire. See --leases.`,
       );
     }
-    const isExport = !flags.force && input.exportRevisions.has(plan.base.clusterId);
+    const isExport = !flags.force && input.exportRevisionOf(plan.base.clusterId) !== undefined;
     await this.carryOut(
       plan,
       { "dry-run": flags["dry-run"], yes: flags.yes || plan.counts.delete === 0 },

@@ -10,6 +10,7 @@ import { inBatches } from "../plan/batches.ts";
 import { type Candidate, Plan, type PlanBase } from "../plan/plan.ts";
 import { findDeletions, readBase, readKeys } from "../plan/reads.ts";
 import { inputError } from "./formats/entry.ts";
+import { isSameCluster } from "./formats/source.ts";
 import type { InputKey, SortedInput } from "./sorted-input.ts";
 
 /**
@@ -54,7 +55,8 @@ export async function planImport(
   );
   const isGuarded = !options.overridesExport;
   const findNew = newKeyFinder(client, input, plan.base);
-  const isExported = ({ clusterId }: InputKey): boolean => isGuarded && clusterId === plan.base.clusterId;
+  const isExported = ({ clusterId }: InputKey): boolean =>
+    isGuarded && isSameCluster(clusterId, plan.base.clusterId);
   const knownLeases = new Set(["0"]);
   let leasesDropped = 0;
   const add = async (batch: readonly InputKey[]): Promise<void> => {
@@ -78,7 +80,7 @@ export async function planImport(
     options.onProgress(batch.length);
   };
   await inBatches(input, ({ key, value }) => key.length + value[1], add);
-  const exportRevision = isGuarded ? input.exportRevisions.get(plan.base.clusterId) : undefined;
+  const exportRevision = isGuarded ? input.exportRevisionOf(plan.base.clusterId) : undefined;
   if (options.prunes) await planDeletions(client, plan, input, exportRevision);
   return { plan, leasesDropped };
 }

@@ -3,7 +3,7 @@
 import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
 import { type Extent, SortedList, type Spool } from "../plan/spool.ts";
 import { type Entry, type EntrySink, inputError, type Origin, originText, quoted } from "./formats/entry.ts";
-import type { Source } from "./formats/source.ts";
+import { isSameCluster, type Source } from "./formats/source.ts";
 
 /**
  * A key that `import` has read. Its value is kept in a temporary file, and `value` is the position in that
@@ -27,7 +27,7 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
    * The oldest revision at which a part of the input was exported, for each cluster ID. A key that is missing
    * from the input may have been created after that revision.
    */
-  readonly exportRevisions = new Map<string, number>();
+  readonly #exportRevisions = new Map<string, number>();
   readonly #onEntry: () => void;
   readonly #keys: SortedList<InputKey>;
 
@@ -50,11 +50,16 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
     }
     this.#keys.push({ ...entry, key: fromBytes(key), value: this.spool.append(entry.value) });
     if (clusterId !== undefined && exportRevision !== undefined) {
-      const oldest = this.exportRevisions.get(clusterId) ?? exportRevision;
-      this.exportRevisions.set(clusterId, Math.min(oldest, exportRevision));
+      const oldest = this.#exportRevisions.get(clusterId) ?? exportRevision;
+      this.#exportRevisions.set(clusterId, Math.min(oldest, exportRevision));
     }
     this.count++;
     this.#onEntry();
+  }
+
+  /** Returns the oldest revision at which a part of the input was exported from a cluster, if any part was. */
+  exportRevisionOf(clusterId: string): number | undefined {
+    return [...this.#exportRevisions].find(([inputId]) => isSameCluster(inputId, clusterId))?.[1];
   }
 
   /**

@@ -102,6 +102,16 @@ describe("metastore import (loads keys from a file)", function () {
     assert.match(await reportOf(plan([{ key: "q", value: "" }])), /^2 Error: line 1: .* --prefix/);
   });
 
+  it("protects later changes from etcdctl's JSON in which jq has rounded the cluster ID", async () => {
+    await store.client.put("p/a", "exported");
+    const { header } = await store.client.kv.range("p/a");
+    for (const key of ["p/a", "p/b"]) await store.client.put(key, "later");
+    const { revision } = header;
+    const kvs = [{ key: btoa("p/a"), value: btoa("edited"), mod_revision: revision }];
+    const response = { header: { cluster_id: Number(header.clusterId), revision }, kvs };
+    assert.equal((await plan([response], { prunes: true })).counts.conflict, 2);
+  });
+
   it("refuses to delete keys with --prune if the input is empty or was truncated by --limit", async () => {
     assert.match(await reportOf(plan("", { prunes: true })), /has no keys/);
     const response = { revision: 5, count: 9, more: true, kvs: numbered(1) };

@@ -30,6 +30,14 @@ export interface Source {
   readonly valueHash?: number | undefined;
 }
 
+/**
+ * Returns true if the cluster ID in an input is the given one. They are compared as floating-point numbers,
+ * because jq 1.6 rounds the ID in etcdctl's JSON.
+ */
+export function isSameCluster(inputId: string | undefined, clusterId: string): boolean {
+  return inputId !== undefined && Number(`0x${inputId}`) === Number(`0x${clusterId}`);
+}
+
 /** The letters that stand for the hexadecimal digits 0 to f. */
 const LETTERS = "jkqvwxyzJKQVWXYZ";
 
