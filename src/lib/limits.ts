@@ -292,6 +292,16 @@ export const limits = {
    * size, in bytes.
    */
   httpPageBytesMax: 1_048_576,
+  /** Maximum number of revisions in one page of `GET /v1/changes`. */
+  httpChangesPageMax: 100,
+  /** Maximum number of revisions that one request to `GET /v1/changes` searches. */
+  httpChangesSearchRevisionsMax: 100_000,
+  /** Time after which `GET /v1/changes` returns what it has found, in milliseconds. It completes one revision. */
+  httpChangesSearchMsMax: 1_000,
+  /** Maximum number of keys that a list in the REST API shows of one revision or one lease. */
+  httpSampleKeysMax: 5,
+  /** Maximum total size of the keys that a list in the REST API shows of one revision or one lease, in bytes. */
+  httpSampleBytesMax: 2_048,
   /** Maximum number of pipelined requests on one HTTP connection. */
   httpPipelinedRequestsMax: 64,
   /**

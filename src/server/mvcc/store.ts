@@ -171,6 +171,10 @@ export class Store implements KvReader, KvWriter {
     return this.#currentRevision;
   }
 
+  get epoch(): number {
+    return this.#epoch;
+  }
+
   get isInMemory(): boolean {
     return this.loader === undefined;
   }

@@ -314,6 +314,14 @@ export const restCasesOf: Readonly<Record<string, (cluster: ClusterState) => Res
     // An unauthorized caller must not learn whether a key has ever existed.
     restCase("history/b", { reads: [["b"]] }),
   ],
+  "GET /v1/changes": () => [
+    restCase("changes?prefix=a/", { reads: [under("a")], returnsData: true }),
+    restCase("changes", { reads: [["\0", "\0"]], returnsData: true }),
+  ],
+  "GET /v1/changes/{revision}": ({ revision }) => [
+    restCase(`changes/${revision}?prefix=a/`, { reads: [under("a")], returnsData: true }),
+    restCase(`changes/${revision}`, { reads: [["\0", "\0"]], returnsData: true }),
+  ],
   "POST /v1/txn": () => [
     restCase("txn"),
     restCase("txn", { request: { if: [{ key: "a/key", version: 0, op: ">" }] }, reads: [["a/key"]] }),
@@ -327,7 +335,10 @@ export const restCasesOf: Readonly<Record<string, (cluster: ClusterState) => Res
       { reads: [under("a")], writes: [under("a")], returnsData: true },
     ),
   ],
-  "GET /v1/leases": () => [restCase("leases?limit=1", { reads: [1, 2, 3].flatMap(keysOf) })],
+  "GET /v1/leases": () => [
+    restCase("leases?limit=1", { reads: [1, 2, 3].flatMap(keysOf) }),
+    restCase("leases?limit=1&keys", { reads: [1, 2, 3].flatMap(keysOf), returnsData: true }),
+  ],
   "POST /v1/leases": () => [restCase("leases", { request: { ttlSeconds: 600 } })],
   "GET /v1/leases/{id}": () => [
     restCase("leases/2?keys=false"),

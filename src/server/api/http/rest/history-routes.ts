@@ -27,7 +27,7 @@ import {
   valueFields,
 } from "./schemas.ts";
 
-const changeSchema = z
+export const changeSchema = z
   .object({
     type: z.enum(["put", "delete"]).describe("`delete` also covers the end of the key's lease."),
     revision: z.int().describe("The revision of the change."),
@@ -93,7 +93,7 @@ const getHistory = defineRoute({
   },
 });
 
-function jsonChange(record: VersionedRecord, stamp: JsonStamp, keysOnly: boolean): HistoryChange {
+export function jsonChange(record: VersionedRecord, stamp: JsonStamp, keysOnly: boolean): HistoryChange {
   const { modRevision: revision, value, version, lease } = record;
   if (record.tombstone) return { type: "delete", revision, ...stamp };
   return {

@@ -6,9 +6,17 @@ import { RequestError } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { Lease, LeaseList } from "../../../../lib/rest/types.ts";
 import { hexId } from "../../../../lib/text/format.ts";
-import { pageOfKeys, readLease, readLeases } from "../../services/lease/lease-pages.ts";
+import { pageOfKeys, readLease, readLeases, sampleKeys } from "../../services/lease/lease-pages.ts";
 import { defineRoute, type Route } from "./route.ts";
-import { bytesOption, hexIdSchema, jsonKey, keyFields, leaseIdSchema, noteHeaders } from "./schemas.ts";
+import {
+  bytesOption,
+  flagOption,
+  hexIdSchema,
+  jsonKey,
+  keyFields,
+  leaseIdSchema,
+  noteHeaders,
+} from "./schemas.ts";
 
 const leaseSchema = z
   .object({
@@ -18,9 +26,7 @@ const leaseSchema = z
     keys: z
       .array(z.object(keyFields))
       .optional()
-      .describe(
-        "One page of the attached keys, in key order. Only the route that reads a lease returns keys.",
-      ),
+      .describe("One page of the attached keys, in key order. In a list of leases, a sample of them."),
     keyCount: z.int().optional().describe("The number of attached keys in all pages."),
     more: z.boolean().optional().describe("Whether further keys follow those in `keys`."),
   })
@@ -50,12 +56,17 @@ const listLeases = defineRoute({
   query: z.object({
     limit: pageLimit.default(100).describe("Maximum number of leases."),
     after: leaseIdSchema.optional().describe("List only the leases with a higher id."),
+    keys: flagOption(`Add the number of keys of each lease, and up to ${limits.httpSampleKeysMax} of them.`),
   }),
   responses: { 200: { description: "One page of leases.", schema: leaseListSchema } },
-  async handle({ operations, call, query: { limit, after }, clock }) {
+  async handle({ operations, call, query: { limit, after, keys }, clock }) {
     const { leases, count, next } = await readLeases(operations, { limit, after }, call, clock);
+    const samples = keys ? await sampleKeys(operations, leases, call) : [];
     const json: LeaseList = {
-      leases: leases.map(jsonLease),
+      leases: leases.map((lease, at) => {
+        const sample = samples[at];
+        return { ...jsonLease(lease), ...(sample && { ...sample, keys: sample.keys.map(jsonKey) }) };
+      }),
       count,
       ...(next !== undefined && { next: hexId(next) }),
     };

@@ -1,5 +1,6 @@
 /** The route table of the REST API. */
 
+import { changeRoutes } from "./changes/change-routes.ts";
 import { authRoutes } from "./cluster/auth-routes.ts";
 import { clusterRoutes } from "./cluster/cluster-routes.ts";
 import { memberRoutes } from "./cluster/member-routes.ts";
@@ -16,6 +17,7 @@ export const routes: readonly Route[] = [
   ...keyRoutes,
   ...watchRoutes,
   ...historyRoutes,
+  ...changeRoutes,
   ...txnRoutes,
   ...leaseRoutes,
   ...authRoutes,

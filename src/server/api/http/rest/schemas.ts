@@ -98,7 +98,7 @@ export const stampFields = {
 
 /** Returns the `stampFields` of a record. A record without a stamp may still have a commit time. */
 export function jsonStampOf(
-  { stamp, modRevision }: VersionedRecord,
+  { stamp, modRevision }: Pick<VersionedRecord, "stamp" | "modRevision">,
   { commitTimes }: Pick<MemberNode, "commitTimes">,
 ): JsonStamp {
   const timeMs = stamp?.timeMs || commitTimes.timeOf(modRevision);

@@ -5,7 +5,7 @@
 
 import type { LeaseTimeToLiveResponse } from "../../../../codec/index.ts";
 import { runSliced, type Steps } from "../../../../lib/async/time-slicing.ts";
-import type { ByteString } from "../../../../lib/bytes.ts";
+import { type ByteString, EMPTY } from "../../../../lib/bytes.ts";
 import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
 import { RequestError } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
@@ -56,6 +56,35 @@ export async function readLeases(
     leases.push(...(await Promise.all(lookups)).filter(exists));
   }
   return { leases, count: all.length, next: page.more ? ids.at(-1) : undefined };
+}
+
+/** Returns the number of keys of each lease and a few of the keys, as this member has applied them. */
+export async function sampleKeys(
+  operations: Operations,
+  leases: readonly { readonly id: bigint }[],
+  call: CallContext,
+): Promise<{ readonly keys: readonly ByteString[]; readonly keyCount: number }[]> {
+  const { node, credentials } = operations;
+  const samples = leases.map(({ id }) => {
+    const all = node.state.lessor.keysOf(id) ?? new Set();
+    const keys: ByteString[] = [];
+    let bytes = 0;
+    for (const key of all) {
+      bytes += key.length;
+      if (keys.length === limits.httpSampleKeysMax || bytes > limits.httpSampleBytesMax) break;
+      keys.push(key);
+    }
+    return { keys: keys.sort(), keyCount: all.size };
+  });
+  // A key may have been attached since the list was authorized.
+  return await credentials.authorize(
+    call,
+    (caller) => {
+      for (const key of samples.flatMap(({ keys }) => keys))
+        node.authorizer.assertRead({ key, rangeEnd: EMPTY }, caller);
+    },
+    () => samples,
+  );
 }
 
 /**

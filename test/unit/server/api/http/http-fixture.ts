@@ -14,6 +14,7 @@ import {
   type TransportObserver,
 } from "../../../../../src/server/api/index.ts";
 import { MetricsRegistry } from "../../../../../src/server/metrics/registry.ts";
+import type { Engine } from "../../../../../src/server/storage/index.ts";
 import { createMemory } from "../../../../support/client-memory.ts";
 import { startTestNode, type TestNode } from "../../../../support/test-node.ts";
 import { tableOptions } from "../fake-call.ts";
@@ -32,6 +33,7 @@ export interface LogLine {
 }
 
 export interface FixtureOptions {
+  readonly engine?: Engine;
   readonly surface?: HttpAppOptions["surface"];
   readonly hasConsole?: boolean;
   readonly corsOrigins?: readonly string[];
@@ -114,7 +116,10 @@ export class HttpFixture {
   }
 
   static async start(options?: FixtureOptions): Promise<HttpFixture> {
-    const fixture = new HttpFixture(await startTestNode(), options);
+    const fixture = new HttpFixture(
+      await startTestNode(options?.engine && { engine: options.engine }),
+      options,
+    );
     fixture.port = await fixture.server.listen();
     return fixture;
   }

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { limits } from "../../../../../../src/lib/limits.ts";
 import { putRequest } from "../../requests.ts";
 import { HttpFixture } from "../http-fixture.ts";
 
@@ -41,6 +42,15 @@ describe("The routes under /v1/leases", () => {
     assert.deepEqual(Object.keys(leases[0]), ["id", "ttlSeconds", "remainingSeconds"]);
     const last = await json("GET", "?after=AB");
     assert.deepEqual([last.leases[0].id, last.next], ["ffffffffffffffff", undefined]);
+  });
+
+  it("add the number of keys and a limited sample of them to the list, on request", async () => {
+    for (const id of [1n, 2n]) await fixture.node.leases.grant(id, 60);
+    for (const key of "abcdefg") fixture.node.kv.put({ ...putRequest(key, ""), lease: 1n });
+    fixture.node.kv.put({ ...putRequest("k".repeat(limits.httpSampleBytesMax + 1), ""), lease: 2n });
+    const [many, long] = (await json("GET", "?keys")).leases;
+    assert.deepEqual([many.keys, many.keyCount], [[..."abcde"].map((key) => ({ key })), 7]);
+    assert.deepEqual([long.keys, long.keyCount], [[], 1]);
   });
 
   it("return a lease's keys in sorted pages, or no keys with keys=false", async () => {
