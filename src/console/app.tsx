@@ -3,6 +3,8 @@
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import type { Identity } from "../lib/rest/types.ts";
 import { ApiError, credentials, isConnected, requestJson } from "./api.ts";
+import { ChangesView } from "./changes/changes-view.tsx";
+import { PendingRevert } from "./changes/revert-dialog.tsx";
 import { ClusterView } from "./cluster/cluster-view.tsx";
 import {
   Button,
@@ -24,6 +26,7 @@ import { useResource } from "./use-resource.ts";
 const views = [
   { path: "/ui/cluster", title: "Cluster", icon: "cluster", View: ClusterView },
   { path: "/ui/keys", title: "Keys", icon: "key", View: KeysView },
+  { path: "/ui/changes", title: "Changes", icon: "history", View: ChangesView },
   { path: "/ui/leases", title: "Leases", icon: "clock", View: LeasesView },
 ] as const satisfies readonly (Tab & { View: unknown })[];
 
@@ -66,6 +69,7 @@ function Views({ identity }: { readonly identity: Identity }) {
     <SessionContext.Provider value={session}>
       <Layout tabs={views} session={session}>
         {view && <view.View />}
+        <PendingRevert />
         {!view && !isStart && (
           <EmptyState title="Page not found" icon="search">
             The console has no page at this address. <Link href="/ui">Go to the start page</Link>.

@@ -40,10 +40,14 @@ export function EmptyState({ title, icon = "info", action, children }: EmptyStat
   );
 }
 
+const DOCTOR_HINT = 'If this continues, see the cluster view or run "metastore doctor".';
+
 function describe(error: unknown): string {
   // The server's hint for a timeout is about the outcome of a write, even if the request was a read.
   if (hasCode(error, "timeout") && error.problem.outcome === undefined)
-    return `${sentence(error.problem.detail)} The cluster may have no leader or be overloaded; see the cluster view.`;
+    return `${sentence(error.message)} The cluster may have no leader or be overloaded. ${DOCTOR_HINT}`;
+  if (hasCode(error, "timeout") || hasCode(error, "no-leader"))
+    return `${sentence(error.message)} ${sentence(error.problem.hint)} ${DOCTOR_HINT}`;
   if (error instanceof ApiError) return `${sentence(error.problem.detail)} ${sentence(error.problem.hint)}`;
   return sentence(error instanceof Error ? error.message : String(error));
 }

@@ -40,6 +40,11 @@ export function KeyText({ bytes, bytesMax = 400 }: { readonly bytes: Bytes; read
   );
 }
 
+/** Shows an author or a note. The element keeps right-to-left text from reordering its neighbours. */
+export function PlainText({ text }: { readonly text: string }) {
+  return <bdi>{marked(valueSegments(text))}</bdi>;
+}
+
 function highlighted(line: string): ComponentChildren {
   const parts: ComponentChildren[] = [];
   let end = 0;

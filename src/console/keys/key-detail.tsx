@@ -3,6 +3,7 @@
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { formatSize } from "../../lib/text/format.ts";
 import { DisconnectedError } from "../api.ts";
+import { changesUrl } from "../changes/requests.ts";
 import { Button, EmptyState, ErrorState, Icon, LoadingState } from "../components/index.ts";
 import { Link, navigate } from "../router.tsx";
 import { useSession } from "../session.ts";
@@ -23,6 +24,7 @@ export function KeyDetail({ path: key, place }: { readonly path: Bytes; readonly
   // The last value stays visible while the member is unreachable, because the layout already reports that.
   const stored = error === undefined || error instanceof DisconnectedError ? data : undefined;
   const canWrite = isEditing && isAllowed(identity, "write", { path: key, isFolder: false });
+  const folder = key.slice(0, key.lastIndexOf("/") + 1);
   const heading = useRef<HTMLHeadingElement>(null);
   useEffect(() => {
     if (isNarrow.value) heading.current!.focus();
@@ -98,6 +100,13 @@ export function KeyDetail({ path: key, place }: { readonly path: Bytes; readonly
         >
           If it was deleted, its <Link href={urlOf({ ...place, tab: "history" })}>history</Link> has the
           earlier values until they are compacted.
+          {isAllowed(identity, "read", { path: folder, isFolder: true }) && (
+            <>
+              {" "}
+              To restore it together with other keys, see the{" "}
+              <Link href={changesUrl(folder, "deletions")}>recent deletions</Link>.
+            </>
+          )}
         </EmptyState>
       ) : (
         <Value value={stored.value} place={place} />

@@ -13,6 +13,7 @@ import type { Bytes } from "./model/bytes.ts";
 import { detectFormat } from "./model/lines.ts";
 import { type Place, urlOf } from "./place.ts";
 import { readHistory, readKey, type Stored, URL_KEY_BYTES_MAX } from "./requests.ts";
+import { Author, Note, Time } from "./stamp.tsx";
 import { startWrite } from "./write-dialog.tsx";
 
 interface KeyHistoryProps {
@@ -29,8 +30,6 @@ interface Change {
   readonly before: Stored | null | undefined;
   readonly after: Stored | null;
 }
-
-const timeFormat = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium" });
 
 async function readChange(key: Bytes, revision: number): Promise<Change> {
   const after = await readKey(key, revision);
@@ -124,18 +123,15 @@ function Timeline(props: KeyHistoryProps) {
   );
 }
 
-function TimelineEntry({ change: { type, version, revision, time } }: { readonly change: HistoryChange }) {
+function TimelineEntry({ change }: { readonly change: HistoryChange }) {
+  const { type, version, revision } = change;
   const [tone, title] =
     type === "delete" ? ["bad", "Deleted"] : version === 1 ? ["good", "Created"] : ["accent", "Updated"];
   return (
     <>
       <span class={`dot tone-${tone}`} />
-      <strong>{title}</strong> <span class="small muted">revision {revision}</span>{" "}
-      {time !== undefined && (
-        <time class="small muted" dateTime={time} title="Approximate time">
-          {timeFormat.format(new Date(time))}
-        </time>
-      )}
+      <strong>{title}</strong> <span class="small muted">revision {revision}</span> <Time stamp={change} />{" "}
+      <Author stamp={change} /> <Note stamp={change} />
     </>
   );
 }

@@ -2,7 +2,9 @@
 
 import { useEffect, useId, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { ApiError } from "../api.ts";
+import { changesUrl } from "../changes/requests.ts";
 import { Badge, EmptyState, ErrorState, Icon, LoadingState, sentence } from "../components/index.ts";
+import { Link } from "../router.tsx";
 import { useStore } from "../store.ts";
 import { isNarrow, KeyText } from "./display.tsx";
 import { changes, coalesce } from "./live.ts";
@@ -167,12 +169,17 @@ export function KeyTree({ root, selected, onSelect }: KeyTreeProps) {
   }
   if (entries.length === 0 && hasMore) return <LoadingState label="Loading keys…" />;
   if (entries.length === 0) {
+    const action = (
+      <Link class="button" href={changesUrl(root as Bytes, "deletions")}>
+        Look for deleted keys
+      </Link>
+    );
     return root === "" ? (
-      <EmptyState title="No keys yet" icon="key">
+      <EmptyState title="No keys yet" icon="key" action={action}>
         Keys appear here as soon as they are written.
       </EmptyState>
     ) : (
-      <EmptyState title="No matching keys" icon="search">
+      <EmptyState title="No matching keys" icon="search" action={action}>
         No key starts with <KeyText bytes={root as Bytes} />
       </EmptyState>
     );

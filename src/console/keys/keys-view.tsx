@@ -1,21 +1,19 @@
 /** The keys view: the search field and the key tree on one side, and the selected key on the other. */
 
-import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { useMemo } from "preact/hooks";
+import { changesUrl } from "../changes/requests.ts";
 import { Badge, Button, EmptyState, Icon, Notice, PageHeader, type Tone } from "../components/index.ts";
-import { navigate } from "../router.tsx";
+import { Link, navigate } from "../router.tsx";
 import { useSession } from "../session.ts";
 import { KeyText } from "./display.tsx";
 import { KeyDetail } from "./key-detail.tsx";
 import { KeyTree } from "./key-tree.tsx";
 import { type LiveStatus, useLiveChanges } from "./live.ts";
 import { isAllowed, rootOf } from "./model/access.ts";
-import { type Bytes, keyOf } from "./model/bytes.ts";
-import { escapeKey, parseEscaped } from "./model/escapes.ts";
+import { keyOf } from "./model/bytes.ts";
 import { urlOf, usePlace } from "./place.ts";
+import { Search } from "./search.tsx";
 import { PendingWrite, startWrite } from "./write-dialog.tsx";
-
-/** Time after the last keystroke in the search field at which the search starts. */
-const SEARCH_DELAY_MS = 150;
 
 const statuses: Record<LiveStatus, readonly [Tone, string, string]> = {
   connecting: ["neutral", "Connecting", "Waiting for the member to start a watch"],
@@ -44,12 +42,17 @@ export function KeysView() {
       <PageHeader
         title="Keys"
         actions={
-          isEditing &&
-          canCreate && (
-            <Button variant="primary" icon="plus" onClick={create}>
-              New key
-            </Button>
-          )
+          <>
+            <Link class="button" href={changesUrl(prefix)}>
+              <Icon name="history" />
+              Recent changes
+            </Link>
+            {isEditing && canCreate && (
+              <Button variant="primary" icon="plus" onClick={create}>
+                New key
+              </Button>
+            )}
+          </>
         }
       >
         <span role="status" title={explanation}>
@@ -96,48 +99,5 @@ export function KeysView() {
       </div>
       <PendingWrite onCreated={(created) => navigate(urlOf({ prefix, key: created }))} />
     </>
-  );
-}
-
-function Search({
-  prefix,
-  onSearch,
-}: {
-  readonly prefix: Bytes;
-  readonly onSearch: (prefix: Bytes) => void;
-}) {
-  const [text, setText] = useState(escapeKey(prefix));
-  const typed = parseEscaped(text);
-  const search = useRef(onSearch);
-  search.current = onSearch;
-  useEffect(() => {
-    if (typed !== prefix) setText(escapeKey(prefix));
-  }, [prefix]);
-  useEffect(() => {
-    if (typed === undefined || typed === prefix) return;
-    const timer = setTimeout(() => search.current(typed), SEARCH_DELAY_MS);
-    return () => clearTimeout(timer);
-  }, [typed]);
-  return (
-    <search class="key-search">
-      <Icon name="search" />
-      <input
-        class="input"
-        type="search"
-        aria-label="Search by prefix"
-        placeholder="Search by prefix"
-        aria-invalid={typed === undefined}
-        autocomplete="off"
-        autocapitalize="off"
-        spellcheck={false}
-        value={text}
-        onInput={({ currentTarget }) => setText(currentTarget.value)}
-      />
-      {typed === undefined && (
-        <p class="small muted" role="status">
-          Write a backslash as <code>\\</code> and a byte as <code>\xff</code>.
-        </p>
-      )}
-    </search>
   );
 }

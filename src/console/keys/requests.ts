@@ -1,5 +1,6 @@
 /** The requests of the keys view. They convert between byte strings and the formats of the REST API. */
 
+import { noteHeader } from "../../lib/rest/stamp.ts";
 import type { History, JsonValue, KeyList, KeyValue } from "../../lib/rest/types.ts";
 import { DisconnectedError, hasCode, request, requestJson } from "../api.ts";
 import { type Bytes, fromArray, keyOf, percentEncode, toArray } from "./model/bytes.ts";
@@ -41,15 +42,20 @@ export async function listFolder(prefix: Bytes, after: Bytes | undefined): Promi
 }
 
 interface TxnResult {
+  readonly revision: number;
   readonly results: readonly { readonly get?: { readonly kvs: readonly KeyValue[] } }[];
 }
 
-function transact(body: object): Promise<TxnResult> {
-  const headers = { "Content-Type": "application/json" };
+function headersOfNote(note: string): Record<string, string> {
+  return note === "" ? {} : { [noteHeader]: encodeURIComponent(note) };
+}
+
+export function transact(body: object, note = ""): Promise<TxnResult> {
+  const headers = { "Content-Type": "application/json", ...headersOfNote(note) };
   return requestJson("/v1/txn", { method: "POST", headers, body: JSON.stringify(body) });
 }
 
-function valueIn({ value, valueB64 }: JsonValue): Bytes {
+export function valueIn({ value, valueB64 }: JsonValue): Bytes {
   return keyOf(valueB64 === undefined ? { key: value ?? "" } : { keyB64: valueB64 });
 }
 
@@ -96,6 +102,7 @@ export async function compareAndSwap(
   key: Bytes,
   expected: Stored | null,
   value: Bytes | null,
+  note: string,
 ): Promise<boolean> {
   const keepLease = expected !== null && value !== null;
   try {
@@ -106,12 +113,15 @@ export async function compareAndSwap(
           ? { delete: { keyB64 } }
           : { put: { keyB64, valueB64: btoa(value), ignoreLease: keepLease } };
       // biome-ignore lint/suspicious/noThenProperty: the name is part of the REST API.
-      await transact({ if: [{ keyB64, mod: expected?.modRevision ?? 0 }], then: [operation] });
+      await transact({ if: [{ keyB64, mod: expected?.modRevision ?? 0 }], then: [operation] }, note);
       return true;
     }
     await request(`/v1/keys/?key=${percentEncode(key)}${keepLease ? "&keepLease" : ""}`, {
       method: value === null ? "DELETE" : "PUT",
-      headers: expected === null ? { "If-None-Match": "*" } : { "If-Match": `"${expected.modRevision}"` },
+      headers: {
+        ...(expected === null ? { "If-None-Match": "*" } : { "If-Match": `"${expected.modRevision}"` }),
+        ...headersOfNote(note),
+      },
       body: value === null ? null : toArray(value),
     });
     return true;

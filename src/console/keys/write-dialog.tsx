@@ -4,6 +4,7 @@
  */
 
 import { useEffect, useMemo, useState } from "preact/hooks";
+import { noteProblemOf } from "../../lib/rest/stamp.ts";
 import type { Identity } from "../../lib/rest/types.ts";
 import { ApiError } from "../api.ts";
 import { Button, Dialog, ErrorNotice, Notice } from "../components/index.ts";
@@ -17,6 +18,7 @@ import { type Draft, fromDraft, initialDraft } from "./model/draft.ts";
 import { escapeKey, parseEscaped } from "./model/escapes.ts";
 import { detectFormat, isJson } from "./model/lines.ts";
 import { compareAndSwap, readKey, type Stored } from "./requests.ts";
+import { NoteField } from "./stamp.tsx";
 
 /** A write that the user has started. */
 interface Intent {
@@ -44,6 +46,7 @@ type Step =
 interface Write extends Intent {
   readonly user: string | undefined;
   readonly keyText: string;
+  readonly note: string;
   /** The editor's contents. Absent for a deletion or a restore. */
   readonly draft: Draft | undefined;
   readonly step: Step;
@@ -65,6 +68,7 @@ export function startWrite({ user }: Identity, intent: Intent): void {
     ...intent,
     user,
     keyText: escapeKey(intent.key),
+    note: "",
     draft: hasEditor ? initialDraft(intent.value ?? "") : undefined,
     step: { name: hasEditor ? "editing" : "confirming" },
   });
@@ -109,7 +113,7 @@ async function send(write: Write, value: Bytes | null): Promise<Partial<Write> |
   }
   let rejection: ApiError | undefined;
   try {
-    if (await compareAndSwap(write.key, write.expected, value)) return undefined;
+    if (await compareAndSwap(write.key, write.expected, value, write.note)) return undefined;
   } catch (error) {
     if (!(error instanceof ApiError) || error.problem.outcome === "unknown")
       return { step: { name: "unknown", error }, wasUnknown: true };
@@ -143,7 +147,7 @@ function WriteDialog({
   readonly write: Write;
   readonly onCreated: (key: Bytes) => void;
 }) {
-  const { action, key, keyText, expected, draft, step, isBusy = false } = write;
+  const { action, key, keyText, expected, draft, note, step, isBusy = false } = write;
   const [isDiscarding, setDiscarding] = useState(false);
   const update = (fields: Partial<Write>) => pending.set(pending.value && { ...pending.value, ...fields });
   const value = useMemo(() => (draft === undefined ? write.value : fromDraft(draft)), [draft]);
@@ -218,7 +222,13 @@ function WriteDialog({
           Check the key
         </Button>
       ) : (
-        <Button key={step.name} variant={variant} isBusy={isBusy} onClick={submit}>
+        <Button
+          key={step.name}
+          variant={variant}
+          isBusy={isBusy}
+          disabled={noteProblemOf(note) !== undefined}
+          onClick={submit}
+        >
           {step.name === "conflict"
             ? `${verbs[action]} anyway`
             : step.name === "unknown"
@@ -250,6 +260,9 @@ function WriteDialog({
         />
       ) : (
         <Review write={write} value={value ?? null} />
+      )}
+      {step.name !== "editing" && step.name !== "matches" && (
+        <NoteField note={note} disabled={isBusy} onChange={(text) => update({ note: text })} />
       )}
     </Dialog>
   );

@@ -2,6 +2,7 @@
 
 import { useLayoutEffect, useRef } from "preact/hooks";
 import type { Lease, LeaseList } from "../../lib/rest/types.ts";
+import { countText } from "../../lib/text/format.ts";
 import { formatCount } from "../../monitor/model/index.ts";
 import { ApiError, hasCode, requestJson } from "../api.ts";
 import {
@@ -41,7 +42,7 @@ export function LeasesView() {
   const query = new URLSearchParams(useRoute().query);
   const id = query.get("id") || undefined;
   const after = query.get("after") || undefined;
-  const path = `/v1/leases${queryOf({ limit: String(PAGE_LEASES_MAX), after })}`;
+  const path = `/v1/leases${queryOf({ limit: String(PAGE_LEASES_MAX), keys: "true", after })}`;
   const list = useResource(
     (signal) => requestJson<LeaseList>(path, { signal }),
     [path],
@@ -114,6 +115,7 @@ function LeaseTable({ list: { data, error, reload }, selection: { id, after } }:
         <thead>
           <tr>
             <th>ID</th>
+            <th class="lease-optional">Keys</th>
             <th class="number lease-optional">Time to live</th>
             <th class="lease-remaining">Remaining</th>
           </tr>
@@ -128,7 +130,13 @@ function LeaseTable({ list: { data, error, reload }, selection: { id, after } }:
                 >
                   {lease.id}
                 </Link>
+                <div class="lease-narrow">
+                  <KeySample lease={lease} />
+                </div>
               </th>
+              <td class="lease-optional lease-sample">
+                <KeySample lease={lease} />
+              </td>
               <td class="number lease-optional">{formatDuration(lease.ttlSeconds)}</td>
               <td class="lease-remaining">
                 <Countdown lease={lease} />
@@ -148,6 +156,18 @@ function LeaseTable({ list: { data, error, reload }, selection: { id, after } }:
         </nav>
       )}
     </div>
+  );
+}
+
+function KeySample({ lease: { keys = [], keyCount = 0 } }: { readonly lease: Lease }) {
+  const [first] = keys;
+  if (first === undefined)
+    return <span class="muted">{keyCount === 0 ? "No keys" : countText(keyCount, "key")}</span>;
+  return (
+    <>
+      <KeyText bytes={keyOf(first)} bytesMax={160} />
+      {keyCount > 1 && <span class="small muted"> and {formatCount(keyCount - 1)} more</span>}
+    </>
   );
 }
 

@@ -11,7 +11,7 @@ import { checkBuild } from "../../support/harness/build.ts";
 checkBuild();
 const load = createRequire(import.meta.url);
 
-export const { prefix } = load("metastore-kv") as typeof import("../../../src/index.ts");
+export const { op, prefix } = load("metastore-kv") as typeof import("../../../src/index.ts");
 export const { startCluster } = load(
   "metastore-kv/testing",
 ) as typeof import("../../../src/testing/index.ts");

@@ -44,6 +44,14 @@ describe("The web console", function () {
     await page.reload();
     await page.getByText("0 of 3").waitFor();
     await row("m1").getByText("No leader").waitFor();
+    const advice = page.getByRole("alert").filter({ hasText: "This member sees no quorum" });
+    assert.match(await advice.innerText(), /needs 2 of its 3 voters/);
+    assert.match(await advice.getByRole("listitem").first().innerText(), /^Run metastore doctor/);
+    assert.doesNotMatch(await advice.innerText(), /force-new-cluster/);
+    await assertAccessibleInBothThemes(page);
+
+    await cluster.members[1]!.restart();
+    await advice.waitFor({ state: "detached" });
   });
 
   it("shows an alarm and the member that raised it", async () => {
@@ -84,6 +92,7 @@ describe("The web console", function () {
     assert.equal(await page.getByRole("timer").count(), 50);
 
     await page.getByRole("link", { name: "Next page" }).click();
+    await page.getByRole("cell", { name: `${hostileName} and 1 more` }).waitFor();
     await page.getByRole("link", { name: id.toString(16) }).press("Enter");
     await page.reload();
     const detail = page.locator(".lease-detail");
@@ -165,8 +174,8 @@ describe("The web console", function () {
     const press = async (...keys: string[]) => {
       for (const key of keys) await page.keyboard.press(key);
     };
-    // The order is: skip link, logo, Cluster, Keys, Leases, edit mode, theme.
-    await press("Tab", "Tab", "Tab", "Tab", "Tab", "Enter", "Tab", "Space", "Tab", "Enter");
+    // The order is: skip link, logo, Cluster, Keys, Changes, Leases, edit mode, theme.
+    await press("Tab", "Tab", "Tab", "Tab", "Tab", "Tab", "Enter", "Tab", "Space", "Tab", "Enter");
     await page.getByRole("heading", { name: "Leases" }).waitFor();
     await page.getByRole("switch", { name: "Edit mode", checked: true }).waitFor();
     await page.locator("html[data-theme=light]").waitFor();

@@ -1,0 +1,179 @@
+/** The changes view: the revisions that changed keys under a prefix, newest first. */
+
+import { useEffect, useMemo, useState } from "preact/hooks";
+import type { ChangeFilter, ChangeList } from "../../lib/rest/types.ts";
+import {
+  Button,
+  EmptyState,
+  ErrorNotice,
+  ErrorState,
+  LoadingState,
+  PageHeader,
+} from "../components/index.ts";
+import { Choice, KeyText } from "../keys/display.tsx";
+import { changes } from "../keys/live.ts";
+import { rootOf } from "../keys/model/access.ts";
+import type { Bytes } from "../keys/model/bytes.ts";
+import { usePlace } from "../keys/place.ts";
+import { Search } from "../keys/search.tsx";
+import { Link, navigate, useRoute } from "../router.tsx";
+import { useSession } from "../session.ts";
+import { useStore } from "../store.ts";
+import { changesUrl, listChanges } from "./requests.ts";
+import { startRevert } from "./revert-dialog.tsx";
+import { Revision } from "./revision.tsx";
+
+const PAGE_REVISIONS = 30;
+/** Maximum number of requests for one page. Each searches a limited part of the history. */
+const PAGE_REQUESTS_MAX = 20;
+
+const filters = [
+  { value: "unleased", title: "Without leases" },
+  { value: "deletions", title: "Deletions" },
+  { value: "all", title: "All" },
+] as const;
+
+const filterHints: Record<ChangeFilter, string> = {
+  unleased: "Changes to keys with a lease, such as locks and heartbeats, are hidden.",
+  deletions: "Only revisions that deleted a key without a lease are listed.",
+  all: "Changes to keys with a lease are included.",
+};
+
+export function ChangesView() {
+  const { identity, isEditing } = useSession();
+  const { prefix = "" } = usePlace();
+  const wanted = new URLSearchParams(useRoute().query).get("filter");
+  const filter = filters.find(({ value }) => value === wanted)?.value ?? "unleased";
+  const root = rootOf(identity, prefix);
+  const readable = typeof root === "string" ? [] : root.filter(({ isFolder }) => isFolder);
+  // A user that may read one prefix sees its changes without having to choose it.
+  const shown = readable.length === 1 ? readable[0]!.path : prefix;
+  const refresh = (
+    <Button icon="refresh" onClick={() => changes.set({})}>
+      Refresh
+    </Button>
+  );
+  return (
+    <>
+      <PageHeader title="Changes" actions={refresh} />
+      <div class="card changes">
+        <div class="changes-filters">
+          <Search
+            prefix={prefix}
+            onSearch={(next) => navigate(changesUrl(next, filter), { replace: true })}
+          />
+          <Choice
+            label="Changes to list"
+            options={filters}
+            value={filter}
+            onChange={(next) => navigate(changesUrl(prefix, next), { replace: true })}
+          />
+          <p class="small muted">
+            {shown !== prefix && (
+              <>
+                Your roles limit this list to <KeyText bytes={shown} />.{" "}
+              </>
+            )}
+            {filterHints[filter]} {!isEditing && "To revert a change, switch on edit mode."}
+          </p>
+        </div>
+        {readable.length > 1 ? (
+          <EmptyState title="Choose a prefix" icon="lock">
+            Your roles allow you to see the changes under:
+            {readable.map(({ path }) => (
+              <Link key={path} class="changes-prefix" href={changesUrl(path, filter)}>
+                <KeyText bytes={path} />
+              </Link>
+            ))}
+          </EmptyState>
+        ) : (
+          <Revisions prefix={shown} filter={filter} />
+        )}
+      </div>
+    </>
+  );
+}
+
+interface Listing {
+  /** All pages so far, with the `next` and `compactRevision` of the last. */
+  list?: ChangeList;
+  error?: unknown;
+  isLoading: boolean;
+}
+
+/** Loads the first page, and a further page at each call of `loadMore`. The list starts again after a write. */
+function useListing(prefix: Bytes, filter: ChangeFilter): Listing & { loadMore(): void } {
+  const state = useMemo<Listing>(() => ({ isLoading: true }), [prefix, filter, useStore(changes)]);
+  const [, setRenders] = useState(0);
+  const [pageCount, setPageCount] = useState(0);
+  useEffect(() => {
+    let isCurrent = true;
+    const set = (fields: Partial<Listing>) => {
+      if (!isCurrent) return;
+      Object.assign(state, fields);
+      setRenders((count) => count + 1);
+    };
+    const load = async () => {
+      set({ isLoading: true, error: undefined });
+      for (
+        let [requests, left] = [0, PAGE_REVISIONS];
+        isCurrent && left > 0 && requests < PAGE_REQUESTS_MAX;
+      ) {
+        const page = await listChanges(prefix, filter, state.list?.next, left);
+        set({ list: { ...page, revisions: [...(state.list?.revisions ?? []), ...page.revisions] } });
+        if (page.next === undefined) return;
+        left -= page.revisions.length;
+        requests++;
+      }
+    };
+    void load().then(
+      () => set({ isLoading: false }),
+      (error) => set({ isLoading: false, error }),
+    );
+    return () => {
+      isCurrent = false;
+    };
+  }, [state, pageCount]);
+  return { ...state, loadMore: () => setPageCount(pageCount + 1) };
+}
+
+function Revisions({ prefix, filter }: { readonly prefix: Bytes; readonly filter: ChangeFilter }) {
+  const { identity, isEditing } = useSession();
+  const { list, error, isLoading, loadMore } = useListing(prefix, filter);
+  if (list === undefined) {
+    const forbidden =
+      "Your roles do not allow you to read all keys under this prefix. Enter a longer prefix.";
+    return error ? <ErrorState error={error} forbidden={forbidden} onRetry={loadMore} /> : <LoadingState />;
+  }
+  const { revisions, next, compactRevision } = list;
+  return (
+    <>
+      {revisions.map((summary) => (
+        <Revision
+          key={summary.revision}
+          summary={summary}
+          prefix={prefix}
+          onRevert={isEditing ? () => startRevert(identity, summary, prefix) : undefined}
+        />
+      ))}
+      {revisions.length === 0 && next === undefined && (
+        <EmptyState title="No matching changes" icon="search" />
+      )}
+      <div class="changes-end">
+        {error !== undefined && <ErrorNotice error={error} />}
+        {next !== undefined && (
+          <Button isBusy={isLoading} onClick={loadMore}>
+            Older changes
+          </Button>
+        )}
+        <p class="small muted" role="status">
+          {next !== undefined
+            ? `Searched back to revision ${next}.`
+            : compactRevision === undefined
+              ? "This is the start of the history."
+              : `The history ends here. Changes before revision ${compactRevision} were compacted, and only a backup can have their values.`}
+        </p>
+      </div>
+    </>
+  );
+}
