@@ -12,7 +12,7 @@ describe("metastore wal dump", function () {
   it("prints the same entries as text, JSON and JSON lines", async () => {
     const server = await startTestServer();
     const client = connect({ endpoints: server.endpoint });
-    await client.kv.put("/greeting", "hello world");
+    await client.kv.put("/greeting", "hello world", { note: "a\x1bb" });
     await client.destroy();
     await server.stop();
     const dump = async (...flags: string[]): Promise<string> => {
@@ -27,7 +27,10 @@ describe("metastore wal dump", function () {
       return stdout.toString("utf8").trimEnd();
     };
     const [text, json, lines] = await Promise.all([dump(), dump("-o", "json"), dump("-o", "jsonl")]);
-    assert.match(text, /^\d+\t\d+\t(committed|unknown)\tput\tkey=\/greeting value="hello world"$/m);
+    assert.match(
+      text,
+      /^\d+\t\d+\t(committed|unknown)\tput\tkey=\/greeting value="hello world" author=127\.0\.0\.1 note=a\\x1bb$/m,
+    );
     const entries = lines.split("\n").map((line) => JSON.parse(line));
     assert.deepEqual(JSON.parse(json).entries, entries);
     assert.equal(entries.length, text.split("\n").length);

@@ -38,11 +38,12 @@ async function clientHistory(client: MetaStoreClient, key: string) {
   const changes: Json[] = [];
   for await (const change of client.history(Buffer.from(key, "latin1"))) {
     if (change.type === "compacted") return { changes, compactRevision: change.revision };
-    const { type, revision, time, kv } = change;
+    const { type, revision, time, stamp, kv } = change;
     changes.push({
       type,
       revision,
       ...(time && { time: time.toISOString() }),
+      ...(stamp && { author: stamp.author, authorKind: stamp.authorKind }),
       ...(type === "put" && { ...field("value", kv.value.toString("latin1")), version: kv.version }),
       ...(kv.lease !== 0n && { lease: BigInt.asUintN(64, kv.lease).toString(16) }),
     });
