@@ -39,11 +39,8 @@ const expectedOutput: Record<string, readonly RegExp[]> = {
     /^config\/db\/host\t.*\tOPS-112: from nightly.snap\nconfig\/db\/pool\t.*\ta later change\nconfig\/timeout\t.*\thotfix$/m,
   ],
   "docs/operations/doctor.md": [/^NOTICE too-few-voters$/m, /"id":"auth-disabled"/],
-  "docs/guides/mirroring.md": [
-    /^Equal: 1 key/m,
-    /^200 requests succeeded and 0 failed/m,
-    /"workload":"watch"/,
-  ],
+  "docs/guides/mirroring.md": [/^Equal: 1 key/m],
+  "docs/guides/benchmarking.md": [/^200 requests succeeded and 0 failed/m, /"workload":"watch"/],
   "docs/guides/http-api.md": [/^ETag: "2"/m, /\{"type":"put","key":"config\/color"/, /"value":"YmFy"/],
   "docs/guides/rest-api.md": [
     /^ETag: "2"/m,
