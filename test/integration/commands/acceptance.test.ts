@@ -197,7 +197,7 @@ describe("CLI commands against a single server", function () {
     assert.equal(stdout.length, 0);
     assert.match(
       stderr,
-      new RegExp(`^Error: cannot reach ${endpoint}\nWhy: .*refused.*\nTry: .*metastore serve`),
+      new RegExp(`^Error: cannot reach ${endpoint}\nWhy: .*refused.*\nTry: .*metastore doctor`),
     );
     const json = await metastore(["watch", "a", "-o", "json"], { env: { ETCDCTL_ENDPOINTS: endpoint } });
     assert.equal(json.exitCode, 4);

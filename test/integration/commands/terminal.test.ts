@@ -58,6 +58,7 @@ describe("output on a terminal", function () {
     writeFileSync(
       config,
       `{current: prod, contexts: {prod: {endpoints: ["${server.endpoint}"], color: red}}}`,
+      { mode: 0o600 },
     );
     writeFileSync(txn, 'then: ["del many/ --prefix"]');
     const { id } = await client.leases.grant(600);
