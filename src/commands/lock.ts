@@ -1,3 +1,5 @@
+/** Implements `metastore lock`, which holds a lock while a command runs or until it is interrupted. */
+
 import { ExitWith, exitCode, keyArgument, keyText } from "../cli/index.ts";
 import {
   HolderCommand,

@@ -146,7 +146,7 @@ The TLS and user flags apply to clusters that are given as endpoints. A context 
     const own = await flagsForCluster(cluster, flags, process.env);
     for (const endpoint of client.endpoints) this.#flagsByEndpoint.set(endpoint, own);
     await readHeader(probe, range).catch(async (error: library.MetaStoreError) => {
-      if (error.code !== "UNAVAILABLE") throw error;
+      if (error.code !== "UNAVAILABLE" || error.reason === undefined) throw error;
       // The default hint names --endpoints, which this command does not have.
       const hint = "check --from and --to, and that both clusters are running";
       throw new ExplainedError(error, (await diagnoseConnection(error, { options, library })) ?? { hint });

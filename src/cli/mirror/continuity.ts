@@ -6,7 +6,7 @@
 
 import type { KeyValue, MetaStoreError } from "../../client/index.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
-import { quoted } from "../transfer/formats/entry.ts";
+import { quotedKey } from "../output/escape.ts";
 import { type Clusters, readHeader } from "./clusters.ts";
 
 /**
@@ -101,7 +101,7 @@ export class Continuity {
     const isSame = kv ? kv.modRevision === modRevision && kv.value.equals(change.value) : version === 0;
     if (isSame) return true;
     throw discontinuityError(
-      `a change that was mirrored earlier (key ${quoted(key)}, revision ${modRevision}) is now missing from the source's history`,
+      `a change that was mirrored earlier (key ${quotedKey(key)}, revision ${modRevision}) is now missing from the source's history`,
     );
   }
 }

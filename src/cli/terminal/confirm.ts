@@ -2,8 +2,8 @@
 
 import { ReadStream } from "node:tty";
 import { Flags } from "@oclif/core";
+import type { ConnectOptions } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
-import type { Connected } from "../base-command.ts";
 import { CommandError, ExitWith, exitCode } from "../errors/exit-codes.ts";
 import { isStdinCommands } from "../input/stdin.ts";
 import { escapeControls } from "../output/escape.ts";
@@ -40,7 +40,7 @@ export function canPrompt(): boolean {
  * Returns whether to confirm a change that a script may make without `--yes`. A read-only client rejects the
  * change anyway.
  */
-export function shouldAsk({ options }: Connected, yes: boolean): boolean {
+export function shouldAsk({ options }: { readonly options: ConnectOptions }, yes: boolean): boolean {
   return !yes && options.readOnly !== true && canPrompt();
 }
 

@@ -1,8 +1,9 @@
 /** Collects the input of an import on disk and returns it in key order. */
 
 import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
+import { quotedKey } from "../output/escape.ts";
 import { type Extent, SortedList, type Spool } from "../plan/spool.ts";
-import { type Entry, type EntrySink, inputError, type Origin, originText, quoted } from "./formats/entry.ts";
+import { type Entry, type EntrySink, inputError, type Origin, originText } from "./formats/entry.ts";
 import { isSameCluster, type Source } from "./formats/source.ts";
 
 /**
@@ -46,7 +47,7 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
     const { key, origin, clusterId, exportRevision } = entry;
     if (key.length === 0) throw inputError(origin, "the key is empty");
     if (!key.subarray(0, this.prefix.length).equals(this.prefix)) {
-      throw inputError(origin, `key ${quoted(key)} does not start with --prefix ${quoted(this.prefix)}`);
+      throw inputError(origin, `key ${quotedKey(key)} does not start with --prefix ${quotedKey(this.prefix)}`);
     }
     this.#keys.push({ ...entry, key: fromBytes(key), value: this.spool.append(entry.value) });
     if (clusterId !== undefined && exportRevision !== undefined) {
@@ -77,7 +78,7 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
         const other = originText(previous.origin);
         throw inputError(
           each.origin,
-          `key ${quoted(toBytes(each.key))} appears twice in the input with different values or leases; the other occurrence is in ${other}`,
+          `key ${quotedKey(toBytes(each.key))} appears twice in the input with different values or leases; the other occurrence is in ${other}`,
         );
       }
       previous = each;

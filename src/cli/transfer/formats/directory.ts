@@ -10,8 +10,8 @@ import { setImmediate as nextLoopIteration } from "node:timers/promises";
 import type { KeyValue } from "../../../client/index.ts";
 import { type ByteString, toBytes, toUtf8 } from "../../../lib/bytes.ts";
 import { UsageError } from "../../../lib/errors.ts";
-import { shellWord } from "../../output/escape.ts";
-import { assertEntrySize, type EntrySink, inputError, quoted, unrepresentable } from "./entry.ts";
+import { quotedKey, shellWord } from "../../output/escape.ts";
+import { assertEntrySize, type EntrySink, inputError, unrepresentable } from "./entry.ts";
 
 /**
  * File names with a special meaning in a directory written by `export --dir`. They cannot clash with a name
@@ -79,7 +79,7 @@ export async function writeDirectory(
 function assertWholeLevels(prefix: Buffer): void {
   if (prefix.length === 0 || prefix.toString().endsWith("/")) return;
   throw new UsageError(
-    `with --dir, --prefix must end with a slash, but it is ${quoted(prefix)}`,
+    `with --dir, --prefix must end with a slash, but it is ${quotedKey(prefix)}`,
     `use --prefix ${shellWord(`${prefix}/`)}`,
   );
 }

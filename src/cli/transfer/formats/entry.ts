@@ -4,7 +4,7 @@ import { isUtf8 } from "node:buffer";
 import type { KeyValue } from "../../../client/index.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import { CommandError, exitCode } from "../../errors/exit-codes.ts";
-import { toLine } from "../../output/escape.ts";
+import { quotedKey } from "../../output/escape.ts";
 import { type ExportPoint, fromSourceToken, type Source, toSourceToken } from "./source.ts";
 
 /**
@@ -109,17 +109,13 @@ export function originText(origin: Origin): string {
   return typeof origin === "number" ? `line ${origin}` : `file ${origin}`;
 }
 
-export function quoted(key: Buffer): string {
-  return `"${toLine(key)}"`;
-}
-
 export function inputError(origin: Origin, problem: string, hint = "correct the input"): UsageError {
   return new UsageError(`${originText(origin)}: ${problem}`, `${hint}; nothing was written`);
 }
 
 export function unrepresentable(key: Buffer, reason: string): CommandError {
   const hint = "use --format jsonl, which can represent every key and value";
-  return new CommandError("FORMAT", exitCode.runtime, `cannot export key ${quoted(key)}: ${reason}`, hint);
+  return new CommandError("FORMAT", exitCode.runtime, `cannot export key ${quotedKey(key)}: ${reason}`, hint);
 }
 
 /**

@@ -2,8 +2,9 @@
 
 import { UsageError } from "../../../lib/errors.ts";
 import { hexId } from "../../../lib/text/format.ts";
+import { quotedKey } from "../../output/escape.ts";
 import type { JsonRecord } from "../../output/json-records.ts";
-import { base64Bytes, type EntrySink, inputError, quoted, textBytes } from "./entry.ts";
+import { base64Bytes, type EntrySink, inputError, textBytes } from "./entry.ts";
 import type { Source } from "./source.ts";
 
 const etcdFields = ["key", "value", "create_revision", "mod_revision", "version", "lease"];
@@ -78,7 +79,7 @@ export function consulReader(sink: EntrySink): ElementReader {
       const key = textBytes(record["key"], '"key"', line);
       if (record["flags"] !== 0 && !hasWarned) {
         hasWarned = true;
-        sink.warnings.push(`Consul's flags are not imported. The first key with flags is ${quoted(key)}.`);
+        sink.warnings.push(`Consul's flags are not imported. The first key with flags is ${quotedKey(key)}.`);
       }
       const value = record["value"] === null ? "" : record["value"];
       sink.add({ key, value: base64Bytes(value, '"value"', line), origin: line });

@@ -1,6 +1,7 @@
 /** Implements `import --replace-prefix`, which imports keys under another prefix than the one they had. */
 
-import { type EntrySink, inputError, quoted } from "./entry.ts";
+import { quotedKey } from "../../output/escape.ts";
+import { type EntrySink, inputError } from "./entry.ts";
 
 /**
  * Returns a sink that replaces `oldPrefix` with the prefix of `sink` in every key, and rejects a key that does
@@ -19,7 +20,7 @@ export function replacingPrefix(oldPrefix: Buffer, sink: EntrySink): EntrySink {
     },
     add({ key, value, lease, origin }) {
       if (!key.subarray(0, oldPrefix.length).equals(oldPrefix)) {
-        const problem = `key ${quoted(key)} does not start with --replace-prefix ${quoted(oldPrefix)}`;
+        const problem = `key ${quotedKey(key)} does not start with --replace-prefix ${quotedKey(oldPrefix)}`;
         throw inputError(origin, problem, "export only the keys under that prefix");
       }
       sink.add({ key: Buffer.concat([sink.prefix, key.subarray(oldPrefix.length)]), value, lease, origin });
