@@ -127,6 +127,8 @@ function valuePanel(state: BrowserState, pane: ValuePane, width: number, height:
   const heading = [
     ...wrapLine([toned(key, "title")], inside),
     ...(pane.summary === "" ? [] : wrapLine([toned(pane.summary, "dim")], inside)),
+    // A long note must leave room for the value.
+    ...(pane.author ? wrapLine([toned(pane.author, "dim")], inside).slice(0, 1 + (height >> 4)) : []),
     [],
   ];
   const { rowCount } = pane.body;

@@ -2,7 +2,7 @@
 
 import { hexId } from "../../cli/index.ts";
 import { byText } from "../../cli/output/stamp-text.ts";
-import type { KeyValue, Stamp } from "../../client/index.ts";
+import type { KeyValue } from "../../client/index.ts";
 import { toJsonStamp } from "../../lib/rest/stamp.ts";
 import { failureText, formatClock, formatCount, formatSize } from "../../monitor/index.ts";
 import { type StyledLine, type Tone, toned, wrapLine } from "../styled-line.ts";
@@ -23,6 +23,8 @@ export interface ValuePane {
    * The line above the value in the key browser, with details such as the key's revision and the value's size.
    */
   readonly summary: string;
+  /** The line below the summary, with the author and the note of the change. It is empty if they are unknown. */
+  readonly author?: string;
   readonly body: Document;
   /**
    * The formats, such as JSON or hex, in which the key browser can show this value. The default comes first.
@@ -89,7 +91,8 @@ function valuePane(state: BrowserState, width: number): ValuePane {
   const { value } = content.kv;
   return {
     title,
-    summary: summaryOf(content.kv) + authorPart(content.stamp),
+    summary: summaryOf(content.kv),
+    author: byText(toJsonStamp(content.stamp)),
     ...formatted(value, formatsOf(value), state.format, width),
   };
 }
@@ -100,7 +103,8 @@ function versionPane({ change, before }: Version, chosen: Format | undefined, wi
   const time = change.time === undefined ? "" : ` · ${timeText(change.time)}`;
   const head = {
     title: "History",
-    summary: `${verb} at rev ${formatCount(change.revision)}${time}${authorPart(change.stamp)}`,
+    summary: `${verb} at rev ${formatCount(change.revision)}${time}`,
+    author: byText(toJsonStamp(change.stamp)),
   };
   const formats = value === undefined ? [] : formatsOf(value);
   if (before === "compacted") {
@@ -133,11 +137,6 @@ function summaryOf({ message, modRevision, version, lease }: KeyValue): string {
   const parts = [formatSize(message.value.length), `rev ${formatCount(modRevision)}`];
   parts.push(`version ${formatCount(version)}`, ...(lease === 0n ? [] : [`lease ${hexId(lease)}`]));
   return parts.join(" · ");
-}
-
-/** Returns the end of a summary that names the author and the note, or "" if they are unknown. */
-function authorPart(stamp: Stamp | undefined): string {
-  return stamp === undefined ? "" : ` · ${byText(toJsonStamp(stamp))}`;
 }
 
 /** Formats a date and time in the local time zone. */

@@ -64,8 +64,8 @@ describe("The interactive key browser (metastore browse)", function () {
     await shows(/No key starts with live\//);
     await client.put("live/a", "first");
     await shows(/▸ +a +●[\s\S]*first/);
-    await client.put("live/a", "second");
-    await shows(/second/);
+    await client.put("live/a", "second", { note: "\u001b[2J" });
+    await shows(/by 127\.0\.0\.1: \\x1b\[2J[\s\S]*second/);
     await client.txn().do(library.op.delete("live/a"), library.op.put("live/b", "")).commit();
     await shows(/▸ +a +✖[\s\S]*The key was deleted/);
   });
