@@ -72,7 +72,7 @@ export async function writeCopy(
       retryMs: RETRY_MS,
       stop: signals ? AbortSignal.any([attempt, signals.stop]) : attempt,
       cancel: signals ? AbortSignal.any([attempt, signals.cancel]) : attempt,
-      onSend: (steps, result) => guard.track(steps, result, { isOrdered: false }),
+      onSend: (steps, result) => guard.track(steps, result),
       onProgress: (count) => {
         done += count;
         onProgress(done, journal.plan.writeCount);

@@ -29,12 +29,6 @@ export type Write = Pick<Step, "key" | "after">;
  */
 const UNCERTAIN_MAX = 16;
 
-interface Transaction {
-  readonly writes: readonly Write[];
-  /** False for a transaction of a plan, whose writer finds out its outcome and keeps later writes safe from it. */
-  readonly isOrdered: boolean;
-}
-
 /** Tells the mirror's writes at the destination from those of others. The mirror sends one write at a time. */
 export class Guard {
   /**
@@ -49,7 +43,7 @@ export class Guard {
   /** The latest of those revisions for each key, and whether it deleted the key. */
   readonly #ownChanges = new Map<ByteString, { readonly revision: number; readonly isDeletion: boolean }>();
   /** The mirror's transactions that failed with an unknown outcome. The destination may still apply them. */
-  #uncertain: Transaction[] = [];
+  #uncertain: (readonly Write[])[] = [];
   #inFlight: Promise<unknown> = Promise.resolve();
   /** The destination's revision after the mirror's latest write, or before its first one. */
   #knownRevision: number;
@@ -73,7 +67,7 @@ export class Guard {
   }
 
   /** Records a transaction of the mirror as it is sent. */
-  track(writes: readonly Write[], result: Promise<TxnResult>, { isOrdered }: { isOrdered: boolean }): void {
+  track(writes: readonly Write[], result: Promise<TxnResult>): void {
     this.#inFlight = result.then(
       ({ succeeded, header: { revision }, responses }) => {
         this.#continuity.noteRevision("destination", revision);
@@ -86,8 +80,7 @@ export class Guard {
         }
       },
       (error: MetaStoreError) => {
-        if (error.outcome === "unknown")
-          this.#uncertain = [...this.#uncertain, { writes, isOrdered }].slice(-UNCERTAIN_MAX);
+        if (error.outcome === "unknown") this.#uncertain = [...this.#uncertain, writes].slice(-UNCERTAIN_MAX);
       },
     );
   }
@@ -98,7 +91,7 @@ export class Guard {
    * @throws CommandError if another client has written the key since the mirror's last write.
    */
   assertOwn(kv: KeyValue): void {
-    if (kv.modRevision > this.#knownRevision && !this.#uncertain.some(({ writes }) => includes(writes, kv)))
+    if (kv.modRevision > this.#knownRevision && !this.#uncertain.some((writes) => includes(writes, kv)))
       throw foreignWriteError(`key ${quotedKey(kv.key)}`, kv.modRevision);
   }
 
@@ -125,7 +118,7 @@ export class Guard {
   /** Accepts a revision that is a late write of the mirror, or that deletes keys with a lease. Throws for any other. */
   async #explain(events: readonly WatchEvent[], onStale: (reason: string) => void): Promise<void> {
     const { revision, kv: first } = events[0]!;
-    const index = this.#uncertain.findIndex(({ writes }) => events.every(({ kv }) => includes(writes, kv)));
+    const index = this.#uncertain.findIndex((writes) => events.every(({ kv }) => includes(writes, kv)));
     if (index < 0) {
       if (!(await this.#endsLeases(events))) throw foreignWriteError(`key ${quotedKey(first.key)}`, revision);
       const keys = events.map(({ kv }) => kv.message.key);
@@ -135,10 +128,9 @@ export class Guard {
       for (const key of keys) this.leased.delete(key);
       return;
     }
-    const [late] = this.#uncertain.splice(index, 1);
+    this.#uncertain.splice(index, 1);
     this.#knownRevision = Math.max(this.#knownRevision, revision);
-    if (late!.isOrdered)
-      onStale("a write that had timed out or lost its connection was applied late at the destination");
+    onStale("a write that had timed out or lost its connection was applied late at the destination");
   }
 
   async #endsLeases(events: readonly WatchEvent[]): Promise<boolean> {

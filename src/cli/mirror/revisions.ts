@@ -77,7 +77,7 @@ async function commit(
     transaction.if(guard.isUntouched(key)).do(operation);
   }
   const committed = transaction.commit();
-  guard.track(writes, committed, { isOrdered: true });
+  guard.track(writes, committed);
   // The guard stops the mirror if the cause is another client, and not a late write of the mirror.
   if (!(await committed).succeeded) throw new Interruption("a key was changed at the destination");
 }

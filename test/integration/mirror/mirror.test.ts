@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
 import { join } from "node:path";
+import { ExitWith } from "../../../src/cli/errors/exit-codes.ts";
 import {
   assertDistinct,
   type Clusters,
@@ -10,6 +11,7 @@ import {
   runMirror,
   verify,
 } from "../../../src/cli/mirror/index.ts";
+import type { HeldSignals } from "../../../src/cli/plan/index.ts";
 import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { startCluster, startServer, type TestCluster } from "../../../src/testing/index.ts";
 import { until } from "../../support/harness/polling.ts";
@@ -187,6 +189,30 @@ describe("metastore mirror (copies keys to another cluster)", function () {
     assert.deepEqual(await contents(destination, ""), ["a=1"]);
     await runMirror(clusters(), { ...options, acceptsEmpty: true });
     assert.deepEqual(await contents(destination, ""), []);
+  });
+
+  it("says exactly what it has copied if a signal interrupts the copy", async () => {
+    await Promise.all(Array.from({ length: 40 }, (_, n) => source.put(String(n), "")));
+    const signalled = new AbortController();
+    const signals = { stop: signalled.signal, cancel: stopped.signal, close() {} } as HeldSignals;
+    let isWriting = false;
+    const copied = runMirror(clusters(), {
+      once: true,
+      note: "",
+      signal: stopped.signal,
+      confirm: undefined,
+      holdSignals() {
+        isWriting = true;
+        return signals;
+      },
+      onProgress: () => isWriting && signalled.abort(new ExitWith(130)),
+      onEvent() {},
+    });
+    await assert.rejects(copied, {
+      exitCode: 130,
+      message: /^interrupted; 10 created, .* 30 not written yet$/,
+    });
+    assert.equal((await contents(destination, "")).length, 10);
   });
 
   it("copies a key without its lease with --leases ignore, and deletes it when the lease ends", async () => {
