@@ -67,14 +67,18 @@ const RESPONSE_TIMEOUT_MS = 15_000;
  * @throws ApiError for any other status, DisconnectedError if there is no response, and the reason of
  *   `init.signal` if the caller aborts the request.
  */
-export async function request(path: string, init: RequestInit = {}): Promise<Response> {
+export async function request(
+  path: string,
+  init: RequestInit = {},
+  timeoutMs = RESPONSE_TIMEOUT_MS,
+): Promise<Response> {
   const { token } = credentials.value;
   const headers = new Headers(init.headers);
   // Without this header, a 401 response makes the browser show its own password prompt.
   headers.set("X-Requested-With", "metastore-console");
   if (token !== undefined) headers.set("Authorization", `Bearer ${token}`);
   const timeout = new AbortController();
-  const timer = setTimeout(() => timeout.abort(), RESPONSE_TIMEOUT_MS);
+  const timer = setTimeout(() => timeout.abort(), timeoutMs);
   const signal = AbortSignal.any(init.signal ? [init.signal, timeout.signal] : [timeout.signal]);
   let response: Response;
   try {
@@ -94,8 +98,8 @@ export async function request(path: string, init: RequestInit = {}): Promise<Res
 }
 
 /** Sends a request like {@link request}, and returns the response's JSON body. */
-export async function requestJson<T>(path: string, init: RequestInit = {}): Promise<T> {
-  const response = await request(path, init);
+export async function requestJson<T>(path: string, init: RequestInit = {}, timeoutMs?: number): Promise<T> {
+  const response = await request(path, init, timeoutMs);
   try {
     return (await response.json()) as T;
   } catch (error) {

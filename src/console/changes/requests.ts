@@ -4,6 +4,11 @@ import type { ChangeFilter, ChangeList, RevisionChanges } from "../../lib/rest/t
 import { requestJson } from "../api.ts";
 import { type Bytes, percentEncode } from "../keys/model/bytes.ts";
 
+/** Maximum wait for a scan of the history. A scan reads a whole revision, which can have millions of keys. */
+const SCAN_TIMEOUT_MS = 120_000;
+
+const requestScan = <T>(path: string) => requestJson<T>(path, {}, SCAN_TIMEOUT_MS);
+
 /** Returns the URL of the changes view. */
 export function changesUrl(prefix: Bytes, filter: ChangeFilter = "unleased"): string {
   const options = [prefix && `prefix=${percentEncode(prefix)}`, filter !== "unleased" && `filter=${filter}`];
@@ -18,7 +23,7 @@ export function listChanges(
   limit: number,
 ): Promise<ChangeList> {
   const end = before === undefined ? "" : `&before=${before}`;
-  return requestJson(`/v1/changes?prefix=${percentEncode(prefix)}&filter=${filter}&limit=${limit}${end}`);
+  return requestScan(`/v1/changes?prefix=${percentEncode(prefix)}&filter=${filter}&limit=${limit}${end}`);
 }
 
 /** Reads one page of the changes that a revision made under `prefix`, with their values. */
@@ -28,7 +33,7 @@ export function readRevision(
   offset: number,
   limit: number,
 ): Promise<RevisionChanges> {
-  return requestJson(
+  return requestScan(
     `/v1/changes/${revision}?prefix=${percentEncode(prefix)}&offset=${offset}&limit=${limit}`,
   );
 }

@@ -8,7 +8,7 @@ import { op, prefix, startCluster } from "./built-package.ts";
 import { assertAccessibleInBothThemes, useChromium } from "./chromium.ts";
 
 describe("The web console's changes view", function () {
-  this.timeout(60_000);
+  this.timeout(180_000);
   const chromium = useChromium();
   let cluster: TestCluster;
   let root: MetaStoreClient;
@@ -209,6 +209,8 @@ describe("The web console's changes view", function () {
     for (let i = 0; i < 23; i++) await root.kv.put(`shop/it's largé/${i}`, value);
     const { revision } = (await alice.kv.delete(prefix("shop/it's largé/"))).header;
     await open("changes?prefix=shop/it's largé/");
+    // The page downloads 32 MB before it gives up, which takes long on a busy machine.
+    page.setDefaultTimeout(120_000);
     await page.getByRole("switch").click();
     await entry(revision).getByRole("button", { name: "Revert…" }).click();
     await says(`metastore revert ${revision} 'shop/it'\\''s larg\\xc3\\xa9/'`);
