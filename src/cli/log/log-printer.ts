@@ -94,7 +94,7 @@ export class LogPrinter {
       return detail === "keys" ? changes.map((change) => row(entry, changeText(change))).join("") : "";
     const lines = changes.map(({ type, key }) => `${this.#chalk[changeColors[type]](type)} ${keyText(key)}`);
     if (detail === "summary" && summary.omitted > 0) {
-      lines.push(`and ${summary.omitted} more: ${countsText(summary)}`);
+      lines.push(`and ${summary.omitted} more (in total: ${countsText(summary)})`);
       lines.push(this.#chalk.dim(`list all: ${keysCommand(summary.revision)}`));
     }
     return lines.map((line) => `    ${line}\n`).join("");
