@@ -2,7 +2,7 @@
  * Measures what it costs to record authors: the server's CPU time per put, and its memory for a million small keys,
  * while 100 authenticated users write in turn. The working tree is compared with another build.
  *
- * Usage: `npm run bench -- authors (--compare REV | --program PATH) [--keys 1000000] [--repeat 3] [--storage memory]`
+ * Usage: `npm run bench -- authors (--compare REV | --program PATH) [--keys 1000000] [--repeat 1] [--storage memory]`
  *
  * Each repetition starts both builds, and writes the same keys to them in short alternating rounds, so that a change in
  * the machine's speed affects both. PATH is a bin/run.js. Requires Linux and `npm run build`.
@@ -26,7 +26,7 @@ const { values: flags } = parseArgs({
     compare: { type: "string" },
     program: { type: "string" },
     keys: { type: "string", default: "1000000" },
-    repeat: { type: "string", default: "3" },
+    repeat: { type: "string", default: "1" },
     storage: { type: "string", default: "memory" },
   },
 });
