@@ -191,6 +191,7 @@ export const extendedSteps = (seed: string): readonly Step[] => [
     name: "Event streams across dropped connections and restarts",
     command: atFullSize(mocha(...eventSourceFiles, ...matching(/\/rest\/watch\/watch-session\.test/))),
   },
+  { name: "The web console's Changes view", command: suite("changes-view"), requires: ["chromium"] },
   { name: "Operator scenarios", command: mocha(...operatorFiles) },
   { name: "Operator scenarios on one cluster under load", command: suite("operator") },
   {

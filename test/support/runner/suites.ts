@@ -34,13 +34,14 @@ export const operatorFiles = matching(/^test\/e2e\/cluster\/operator\//);
 export const prometheusFiles = matching(/^test\/e2e\/cluster\/prometheus\.test/);
 export const matrixFiles = matching(/^test\/e2e\/matrix\//);
 export const eventSourceFiles = matching(/^test\/e2e\/browser\/event-source\.test/);
+const changesViewFiles = matching(/^test\/e2e\/browser\/changes\.test/);
 export const clusterFiles = matching(/^test\/e2e\/cluster\//).filter(
   (file) => ![...operatorFiles, ...prometheusFiles].includes(file),
 );
 
 /** Every test file that is in no other group, so that a new file cannot be left out by accident. */
 const unitFiles = matching(/^test\/(?!e2e\/(cluster|deploy|docs|matrix)|compatibility)/).filter(
-  (file) => ![...commandFiles, ...toolFiles, ...eventSourceFiles].includes(file),
+  (file) => ![...commandFiles, ...toolFiles, ...eventSourceFiles, ...changesViewFiles].includes(file),
 );
 
 /** The files that take more than about 20 seconds. */
@@ -132,6 +133,12 @@ export const suites = {
     time: "6 min with --seeds 500",
     needs: "etcd, unless --server is metastore",
     command: tsx("test/e2e/undo/run.ts"),
+  },
+  "changes-view": {
+    summary: "The web console's Changes view and Revert",
+    time: "1 min",
+    needs: "Chromium",
+    command: mocha(...changesViewFiles),
   },
   operator: {
     summary: "The incidents of the troubleshooting guide, under load",
