@@ -19,7 +19,7 @@ import {
 export default class Batch extends BaseCommand {
   static override summary = "Run commands from stdin, one per line, in a single process.";
   static override description =
-    `Each line is a command without the leading \`metastore\`, and prints its usual output. Words are separated by spaces and can be quoted. Single quotes keep a key as ls prints it. Double quotes support the escapes \\n, \\t, \\" and \\\\. Empty lines and lines that start with # are ignored.
+    `Each line is a command without the leading \`metastore\`, and prints its usual output. Words are separated by spaces and can be quoted. Single quotes keep a key as ls prints it, and 'it'\\''s' has an apostrophe. Double quotes support the escapes \\n, \\t, \\" and \\\\. Empty lines and lines that start with # are ignored.
 
 The batch stops at the first command that fails and exits with that command's exit code. A line with a usage error, or one that tries to read stdin, stops the batch even with --keep-going. The global flags, such as --endpoints, --user and --output, apply to every line that does not set them itself. A line with its own --context or --endpoints does not get --user and --force-write.`;
   static override examples = [

@@ -4,13 +4,22 @@ import { rmSync } from "node:fs";
 import { open, realpath, rename, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { Flags } from "@oclif/core";
-import { ConnectedCommand, countText, pointFlags, prefixFlag, resolveRevision } from "../cli/index.ts";
-import { escapeControls } from "../cli/output/escape.ts";
+import type { OutputFlagValues } from "../cli/flags.ts";
+import {
+  CommandError,
+  ConnectedCommand,
+  countText,
+  exitCode,
+  pointFlags,
+  prefixFlag,
+  resolveRevision,
+} from "../cli/index.ts";
+import { escapeControls, quotedKey } from "../cli/output/escape.ts";
 import type { Output } from "../cli/output/output.ts";
 import { withProgress } from "../cli/terminal/progress.ts";
 import { loadFormat, type TextFormat } from "../cli/transfer/formats/index.ts";
-import type { ExportPoint } from "../cli/transfer/formats/source.ts";
-import { formatOfFile, textFormats, writeDirectory } from "../cli/transfer/index.ts";
+import { type ExportPoint, namespacedId } from "../cli/transfer/formats/source.ts";
+import { directoryTraits, formatOfFile, textFormats, writeDirectory } from "../cli/transfer/index.ts";
 import type { KeyValue } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { NodeFs } from "../lib/fs/fs.ts";
@@ -22,9 +31,9 @@ export default class Export extends ConnectedCommand {
   static override description =
     `The default format, jsonl, has one record per key and can represent any bytes. json and yaml map each key to its value. env and --dir name each key by its part after the prefix. The export fails if its format cannot represent a key or value.
 
-jsonl, yaml and env record the cluster and the revision, so that an import into the same cluster skips the keys that have changed since. json and --dir hold only keys and values.
+All formats but json record the cluster and the revision, so that an import into the same cluster skips the keys that have changed since. Only jsonl records leases, so the other formats leave out the keys that have one.
 
-If the export fails, stdout ends with a syntax error, --file is left unchanged, and --dir contains a file named %incomplete. Import also detects an export that was cut off. An export has no history, leases or users; for a backup, use snapshot save.`;
+If there is no key to export, nothing is written and the exit code is 3. If the export fails, stdout is empty or ends with a syntax error, --file is left unchanged, and --dir is unchanged or contains a file named %incomplete. Import also detects an export that was cut off. An export has no history, leases or users; for a backup, use snapshot save.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> /config/ --prefix > config.jsonl",
     "<%= config.bin %> <%= command.id %> /config/ --prefix --file config.yaml",
@@ -37,7 +46,7 @@ If the export fails, stdout ends with a syntax error, --file is left unchanged, 
     format: Flags.option({
       options: textFormats,
       description:
-        "Format of the export. Default: chosen by the extension of --file, or by --output when writing to stdout; otherwise jsonl.",
+        "Format of the export. Default: chosen by the extension of --file, or by the flag --output (not its variables) when writing to stdout; otherwise jsonl.",
     })(),
     file: Flags.string({
       char: "f",
@@ -62,35 +71,64 @@ If the export fails, stdout ends with a syntax error, --file is left unchanged, 
     const isStdout = file === undefined && flags.dir === undefined;
     this.exitsOnBrokenPipe = isStdout;
     const prefix = flags.prefix ?? Buffer.alloc(0);
-    const { client, library } = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
+    const format = formatFor(flags, file);
+    const traits = flags.dir === undefined ? await loadFormat(format) : directoryTraits;
+    const { client, library, options } = await this.connect(flags, {
+      responseBytesMax: limits.bulkResponseBytesMax,
+    });
     const revision = (await resolveRevision(client, flags)) ?? 0;
-    const summary = { revision: 0, count: 0 };
     const point = { clusterId: 0n, revision: 0 };
+    let count = 0;
+    let leased = 0;
     await withProgress(out, "exporting", async (progress) => {
       async function* kvs() {
         for await (const page of client.list(library.prefix(prefix), { revision }).pages()) {
-          point.clusterId = page.clusterId;
-          summary.revision = point.revision = page.revision;
-          summary.count = progress.total = page.count;
-          yield* page.kvs;
+          point.clusterId = namespacedId(page.clusterId, Buffer.from(options.namespace ?? "").toString());
+          point.revision = page.revision;
+          progress.total = page.count;
+          const kept = page.kvs.filter((kv) => traits.recordsLeases || kv.lease === 0n);
+          count += kept.length;
+          leased += page.kvs.length - kept.length;
+          yield* kept;
           if (!(isStdout && out.isTerminal)) progress.advance(page.kvs.length);
         }
       }
-      if (flags.dir !== undefined) return writeDirectory(flags.dir, prefix, kvs());
-      if (file !== undefined) {
-        return exportToFile(file, {
-          kvs: kvs(),
-          prefix,
-          point,
-          format: flags.format ?? formatOfFile(file) ?? "jsonl",
-        });
-      }
-      const ofOutput = out.isYaml ? "yaml" : out.format === "json" ? "json" : "jsonl";
-      return exportToStdout(out, { kvs: kvs(), prefix, point, format: flags.format ?? ofOutput });
+      if (flags.dir !== undefined) return writeDirectory(flags.dir, prefix, kvs(), point);
+      const source = { kvs: kvs(), prefix, point, format };
+      return file === undefined ? exportToStdout(out, source) : exportToFile(file, source);
     });
-    if (out.isJson && !isStdout) await out.json(summary);
-    out.remark(`exported ${countText(summary.count, "key")} · rev ${summary.revision}`);
+    if (count === 0) throw nothingToExport(prefix, leased);
+    if (leased > 0) out.notice(`Left out ${countText(leased, "key")} with a lease; ${LEASE_HINT}.`);
+    if (!traits.recordsSource) {
+      out.notice(
+        `Warning: ${format} cannot record the exported revision, so an import overwrites later changes; jsonl, yaml, env and --dir can.`,
+      );
+    }
+    if (out.isJson && !isStdout)
+      await out.json({ revision: point.revision, count, ...(leased > 0 && { leased }) });
+    out.remark(`exported ${countText(count, "key")} · rev ${point.revision}`);
   }
+}
+
+const LEASE_HINT = "only --format jsonl records leases";
+
+/** Chooses the format. It ignores the environment, which must not take the source token out of a pipeline. */
+function formatFor(
+  flags: OutputFlagValues & { readonly format?: TextFormat | undefined },
+  file: string | undefined,
+): TextFormat {
+  const output = flags.json ? "json" : flags.output;
+  const implied = file === undefined ? textFormats.find((name) => name === output) : formatOfFile(file);
+  return flags.format ?? implied ?? "jsonl";
+}
+
+function nothingToExport(prefix: Buffer, leased: number): CommandError {
+  const scope = prefix.length > 0 ? ` with the prefix ${quotedKey(prefix)}` : "";
+  const [problem, hint] =
+    leased > 0
+      ? [`every key${scope} has a lease`, LEASE_HINT]
+      : [`there is no key${scope}`, 'list the keys with "metastore ls"'];
+  return new CommandError("NOT_FOUND", exitCode.notFound, `nothing was exported: ${problem}`, hint);
 }
 
 /** The output is written in chunks of about this many characters. */
@@ -122,7 +160,7 @@ export async function exportToStdout(out: Output, source: ExportSource): Promise
   }
 }
 
-/** Writes the export to a private temporary file, which replaces `path` once it is complete and on disk. */
+/** Writes the export to a private temporary file, which replaces `path` once it is complete and on disk, unless it is empty. */
 export async function exportToFile(path: string, source: ExportSource): Promise<void> {
   const target = await realpath(path).catch(() => path);
   if ((await stat(target).catch(() => undefined))?.isFile() === false) {
@@ -135,6 +173,7 @@ export async function exportToFile(path: string, source: ExportSource): Promise<
   process.prependOnceListener("exit", remove);
   try {
     for await (const chunk of chunksOf(source)) await file.writeFile(chunk);
+    if ((await file.stat()).size === 0) return;
     await file.sync();
     await file.close();
     await rename(partial, target);
@@ -148,7 +187,7 @@ export async function exportToFile(path: string, source: ExportSource): Promise<
 
 /**
  * Yields the text of an export in chunks. Each key is formatted only after the next one has been read,
- * because a format may write the last key differently.
+ * because a format may write the last key differently. Without keys, there is no text.
  */
 async function* chunksOf({ kvs, prefix, point, format: name }: ExportSource): AsyncGenerator<string> {
   const format = await loadFormat(name);
@@ -162,7 +201,5 @@ async function* chunksOf({ kvs, prefix, point, format: name }: ExportSource): As
     yield chunk;
     chunk = "";
   }
-  yield held === undefined
-    ? format.empty
-    : chunk + format.write(held, { prefix, point, isLast: true }) + format.closing;
+  if (held !== undefined) yield chunk + format.write(held, { prefix, point, isLast: true }) + format.closing;
 }

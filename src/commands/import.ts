@@ -12,12 +12,13 @@ import {
   prefixFlag,
   takeStdin,
 } from "../cli/index.ts";
-import { countsText, type Plan, PlanCommand, planFlags, planHelp, printPlan } from "../cli/plan/index.ts";
+import { countsText, namespaceOf, PlanCommand, planFlags, planHelp, printPlan } from "../cli/plan/index.ts";
 import { withProgress } from "../cli/terminal/progress.ts";
 import {
   type EntrySink,
   formatOfFile,
   leaseModes,
+  type PlannedImport,
   planImport,
   readDirectory,
   readEntries,
@@ -87,7 +88,8 @@ ${planHelp}`;
         "For keys that have a lease in the input or in the store: skip the key, ignore the input's lease (existing keys keep theirs, new keys get none), or keep that lease, which must exist. --prune never deletes a key with a lease.",
     })(),
     force: Flags.boolean({
-      description: "Overwrite the changes that were made after the export, and accept an input without keys.",
+      description:
+        "Overwrite the changes that were made after the export, and accept an empty mapping such as {}.",
     }),
     check: Flags.boolean({
       description: "Print the differences without writing anything, and exit with code 6 if there are any.",
@@ -118,9 +120,10 @@ ${planHelp}`;
       return sink;
     });
     for (const warning of input.warnings) out.notice(`Warning: ${warning}`);
-    const { plan, leasesDropped } = await withProgress(out, "comparing", (progress) => {
+    const planned = await withProgress(out, "comparing", (progress) => {
       progress.total = input.count;
       return planImport(connected.client, input, {
+        namespace: namespaceOf(connected),
         prunes: flags.prune,
         acceptsPartial: flags.partial,
         acceptsEmpty: flags.force,
@@ -129,13 +132,13 @@ ${planHelp}`;
         onProgress: (count) => progress.advance(count),
       });
     });
-    if (flags.check) return check(out, plan);
+    if (flags.check) return check(out, planned);
+    const { plan, isExport, leasesDropped } = planned;
     if (leasesDropped > 0 && !out.isJson) {
       out.notice(
         `Warning: the lease of ${countText(leasesDropped, "new key")} is ignored, and keys without a lease never expire. See --leases.`,
       );
     }
-    const isExport = !flags.force && input.exportRevisionOf(plan.base.clusterId) !== undefined;
     await this.carryOut(
       plan,
       { "dry-run": flags["dry-run"], yes: flags.yes || plan.counts.delete === 0 },
@@ -174,16 +177,20 @@ function defaultNote(path: string): string {
   return path === "-" || Buffer.byteLength(note) > limits.noteBytesMax ? "import" : note;
 }
 
-/** Implements `--check`. Keys with a lease are listed, but are no drift, because an import would skip them. */
-async function check(out: Output, plan: Plan): Promise<void> {
-  await printPlan(out, plan, { equal: plan.writeCount === 0 });
-  if (plan.writeCount > 0) {
+/** Implements `--check`. A key with a lease is drift only if it takes the place of a permanent key of the input. */
+async function check(out: Output, { plan, blocked }: PlannedImport): Promise<void> {
+  const differences = plan.writeCount + blocked;
+  await printPlan(out, plan, { equal: differences === 0 });
+  if (differences > 0) {
     throw new CommandError(
       "CONDITION_FAILED",
       exitCode.conditionFailed,
-      `the store differs from the input in ${countText(plan.writeCount, "key")}`,
-      "update the input, or import it without --check",
+      `the store differs from the input in ${countText(differences, "key")}`,
+      blocked === 0
+        ? "update the input, or import it without --check"
+        : `an import would skip ${countText(blocked, "key")} with a lease in the store; update the input, wait for the lease to end, or see --leases`,
     );
   }
-  if (!out.isJson) out.notice(`The store matches the input: ${countsText(plan.counts)}.`);
+  const exception = plan.counts.leased > 0 ? ", except for keys with a lease" : "";
+  if (!out.isJson) out.notice(`The store matches the input${exception}: ${countsText(plan.counts)}.`);
 }

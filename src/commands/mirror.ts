@@ -219,7 +219,7 @@ function warnOfLeases(out: Output, { leases }: Clusters, leased: number): void {
 
 async function printDifferences(out: Output, clusters: Clusters, waitMs: number): Promise<void> {
   const list = new ListPrinter(out, "differences");
-  const { differences, ...totals } = await verify(clusters, {
+  const { differences, blocked, isEmpty, ...totals } = await verify(clusters, {
     waitMs,
     onProgress: progressPrinter(out, "comparing"),
     onDifference: (type, key) => {
@@ -228,14 +228,23 @@ async function printDifferences(out: Output, clusters: Clusters, waitMs: number)
     },
   });
   out.progress(undefined);
+  if (isEmpty) {
+    const message = "neither the source nor the destination has a key with this prefix";
+    throw new CommandError("NOT_FOUND", exitCode.notFound, message, "check --prefix, --from and --to");
+  }
   await list.end({ equal: differences === 0, ...totals });
   if (!out.isJson) warnOfLeases(out, clusters, totals.leased);
   if (differences > 0) {
+    const hints = [
+      differences > blocked && "run the mirror; if it is running and lags behind, raise --wait",
+      blocked > 0 &&
+        `the mirror skips ${countText(blocked, "key")} with a lease at the destination, so stop the lease's owner there before you run the mirror`,
+    ];
     throw new CommandError(
       "CONDITION_FAILED",
       exitCode.conditionFailed,
       `the destination differs from the source in ${countText(differences, "key")}`,
-      "run the mirror; if it is running and lags behind, raise --wait",
+      hints.filter(Boolean).join("; "),
     );
   }
   const compared = totals.keys - (clusters.leases === "skip" ? totals.leased : 0);

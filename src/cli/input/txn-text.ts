@@ -263,7 +263,7 @@ const unquotedWord = /[^ \t\n"'][^ \t\n]*/y;
 
 /**
  * Splits a line into words at unquoted spaces, tabs and newlines. Double quotes support the escapes \n, \t, \r, \0,
- * \\, \", \x1b, \033 and \u00e9. Text in single quotes is literal.
+ * \\, \", \x1b, \033 and \u00e9. Text in single quotes is literal, and `'it'\''s'` has an apostrophe, as in a shell.
  * @throws UsageError for an unterminated quote or an unknown escape, and for a backslash in double quotes that a
  *   key argument would decode a second time.
  */
@@ -328,6 +328,8 @@ function splitMarked(line: string, literalWord?: RegExp): string[] {
         word += found.text === "\\" ? mark(0x5c) : found.text;
         index += found.length;
       } else word += character;
+    } else if (literalWord === undefined && index > 0 && line.startsWith("'\\'", index - 1)) {
+      word += line[++index]!;
     } else if (character === '"' || character === "'") {
       quote = character;
       word ??= "";

@@ -44,35 +44,45 @@ export interface VerifyOptions {
 interface Suspect {
   readonly type: DifferenceType;
   readonly digests: Set<string>;
+  readonly isBlocked: boolean;
 }
 
 /**
  * Compares a mirror's source and destination, calls `onDifference` for each key that still differs after
  * waiting up to `waitMs`, and returns the totals. `keys` counts the source's keys, and `leased` those with a
- * lease.
+ * lease. `blocked` counts the differing keys that have a lease at the destination. `isEmpty` is true if neither
+ * cluster has a key.
  */
 export async function verify(clusters: Clusters, { waitMs, onProgress, onDifference }: VerifyOptions) {
   const comparison = new Comparison(clusters, onProgress);
   const suspects = new Map<ByteString, Suspect>();
   let bytes = 0;
   let differences = 0;
+  let blocked = 0;
+  let isEmpty = true;
   for await (const { key, original, found } of comparison.pairs()) {
+    isEmpty = false;
     // A key with a lease is a difference only if it takes the place of a key that the mirror would copy.
     if (original ? wantedOf(clusters, original)!.hasLease : found?.lease) continue;
     if (original?.message.value === found?.message.value && !found?.lease) continue;
     const type = original ? (found ? "changed" : "missing") : "extra";
+    const isBlocked = Boolean(found?.lease);
     bytes += key.length + SUSPECT_BYTES;
     if (waitMs > 0 && bytes <= SUSPECTS_BYTES_MAX) {
-      suspects.set(key, { type, digests: new Set([digestOf(original)]) });
+      suspects.set(key, { type, digests: new Set([digestOf(original)]), isBlocked });
     } else {
       differences++;
+      if (isBlocked) blocked++;
       await onDifference(type, toBytes(key));
     }
   }
   const { revision, keys, leased } = comparison;
   if (suspects.size > 0) await removeCaughtUp(clusters, suspects, revision, waitMs);
-  for (const [key, { type }] of suspects) await onDifference(type, toBytes(key));
-  return { revision, keys, leased, differences: differences + suspects.size };
+  for (const [key, { type, isBlocked }] of suspects) {
+    if (isBlocked) blocked++;
+    await onDifference(type, toBytes(key));
+  }
+  return { revision, keys, leased, differences: differences + suspects.size, blocked, isEmpty };
 }
 
 /**

@@ -4,13 +4,14 @@ import { type KeyValue, type MetaStoreClient, type MetaStoreError, prefix } from
 import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { crc32 } from "../../lib/hash/crc32.ts";
+import { hexId } from "../../lib/text/format.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { parseLeaseId } from "../input/lease-id.ts";
 import { inBatches } from "../plan/batches.ts";
 import { type Candidate, Plan, type PlanBase } from "../plan/plan.ts";
 import { findDeletions, readBase, readKeys } from "../plan/reads.ts";
 import { inputError } from "./formats/entry.ts";
-import { isSameCluster } from "./formats/source.ts";
+import { isSameCluster, namespacedId } from "./formats/source.ts";
 import type { InputKey, SortedInput } from "./sorted-input.ts";
 
 /**
@@ -20,11 +21,13 @@ import type { InputKey, SortedInput } from "./sorted-input.ts";
 export const leaseModes = ["skip", "ignore", "keep"] as const;
 
 export interface ImportOptions {
+  /** The namespace of the client, or "". */
+  readonly namespace: string;
   /** If true, the keys under `--prefix` that the input lacks are deleted. */
   readonly prunes: boolean;
   /** If true, an input that is marked as incomplete is accepted, unless `prunes` is set. */
   readonly acceptsPartial?: boolean;
-  /** If true, an input without keys is accepted. */
+  /** If true, an input that is empty on purpose, such as `{}`, is accepted. */
   readonly acceptsEmpty?: boolean;
   /** If true, changes that were made after the export are overwritten like any other difference. */
   readonly overridesExport?: boolean;
@@ -36,8 +39,18 @@ export interface ImportOptions {
 /** The state that the user saw of a key that has certainly changed since. */
 const superseded = { modRevision: 0, isSuperseded: true };
 
+export interface PlannedImport {
+  readonly plan: Plan;
+  /** True if the plan keeps the changes that were made after an export. */
+  readonly isExport: boolean;
+  /** Number of keys that have a lease in the input and get none. */
+  readonly leasesDropped: number;
+  /** Number of keys that have no lease in the input, but are skipped because they have one in the store. */
+  readonly blocked: number;
+}
+
 /**
- * Plans an import. `leasesDropped` is the number of keys that have a lease in the input and get none.
+ * Plans an import.
  * @throws UsageError if the input has conflicting duplicates, names a missing lease that is to be kept, or is
  *   incomplete.
  * @throws CommandError (exit code 3) if the input is empty.
@@ -46,7 +59,7 @@ export async function planImport(
   client: MetaStoreClient,
   input: SortedInput,
   options: ImportOptions,
-): Promise<{ plan: Plan; leasesDropped: number }> {
+): Promise<PlannedImport> {
   assertUsable(input, options);
   const [first] = input;
   const plan = new Plan(
@@ -54,11 +67,12 @@ export async function planImport(
     await readBase(client, first ? toBytes(first.key) : prefix(input.prefix)),
   );
   const isGuarded = !options.overridesExport;
+  const ownId = hexId(namespacedId(BigInt(`0x${plan.base.clusterId}`), options.namespace));
   const findNew = newKeyFinder(client, input, plan.base);
-  const isExported = ({ clusterId }: InputKey): boolean =>
-    isGuarded && isSameCluster(clusterId, plan.base.clusterId);
+  const isExported = ({ clusterId }: InputKey): boolean => isGuarded && isSameCluster(clusterId, ownId);
   const knownLeases = new Set(["0"]);
   let leasesDropped = 0;
+  let blocked = 0;
   const add = async (batch: readonly InputKey[]): Promise<void> => {
     if (options.leases === "keep") await assertLeasesExist(client, batch, knownLeases);
     const states = await readKeys(client, batch);
@@ -76,13 +90,14 @@ export async function planImport(
         isExported(entry) && !added.has(entry) ? exportedState(entry, current, plan.base) : undefined;
       const action = plan.add({ key, wanted, current, seen, lease, origin });
       if (action === "create" && wanted.hasLease && lease === "current") leasesDropped++;
+      if (action === "leased" && !wanted.hasLease) blocked++;
     }
     options.onProgress(batch.length);
   };
   await inBatches(input, ({ key, value }) => key.length + value[1], add);
-  const exportRevision = isGuarded ? input.exportRevisionOf(plan.base.clusterId) : undefined;
+  const exportRevision = isGuarded ? input.exportRevisionOf(ownId) : undefined;
   if (options.prunes) await planDeletions(client, plan, input, exportRevision);
-  return { plan, leasesDropped };
+  return { plan, isExport: exportRevision !== undefined, leasesDropped, blocked };
 }
 
 function assertUsable(input: SortedInput, { prunes, acceptsPartial, acceptsEmpty }: ImportOptions): void {
@@ -92,12 +107,14 @@ function assertUsable(input: SortedInput, { prunes, acceptsPartial, acceptsEmpty
       "check that the command that produced the input succeeded; if you filtered or limited it on purpose, use --partial without --prune; nothing was written",
     );
   }
-  if (input.count > 0 || acceptsEmpty) return;
+  if (input.count > 0 || (acceptsEmpty && input.hasContainer)) return;
   throw new CommandError(
     "NOT_FOUND",
     exitCode.notFound,
     `the input has no keys${prunes ? ", so --prune would delete every key under the prefix" : ""}`,
-    "check the command that produced the input; if the input is empty on purpose, add --force",
+    input.hasContainer
+      ? "check the command that produced the input; if the input is empty on purpose, add --force"
+      : 'check that the command that produced the input succeeded; to delete all keys under a prefix, use "metastore del --prefix PREFIX"',
   );
 }
 

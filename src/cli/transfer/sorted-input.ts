@@ -21,6 +21,7 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
   readonly prefix: Buffer;
   readonly spool: Spool;
   isPartial = false;
+  hasContainer: boolean | undefined;
   readonly warnings: string[] = [];
   /** Number of keys that `import` has read from its input, including duplicates. */
   count = 0;
@@ -47,7 +48,10 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
     const { key, origin, clusterId, exportRevision } = entry;
     if (key.length === 0) throw inputError(origin, "the key is empty");
     if (!key.subarray(0, this.prefix.length).equals(this.prefix)) {
-      throw inputError(origin, `key ${quotedKey(key)} does not start with --prefix ${quotedKey(this.prefix)}`);
+      throw inputError(
+        origin,
+        `key ${quotedKey(key)} does not start with --prefix ${quotedKey(this.prefix)}`,
+      );
     }
     this.#keys.push({ ...entry, key: fromBytes(key), value: this.spool.append(entry.value) });
     if (clusterId !== undefined && exportRevision !== undefined) {

@@ -39,7 +39,7 @@ describe("metastore import (loads keys from a file)", function () {
       typeof records === "string" ? records : records.map((each) => JSON.stringify(each)).join("\n");
     const input = new SortedInput(spool, Buffer.from("p/"));
     await readEntries(Readable.from([Buffer.from(text)]), undefined, input);
-    const defaults = { prunes: false, leases: "skip", onProgress() {} } as const;
+    const defaults = { namespace: "", prunes: false, leases: "skip", onProgress() {} } as const;
     return (await planImport(using.client, input, { ...defaults, ...options })).plan;
   }
   const apply = (planned: Plan) => write(store.client, planned);
@@ -116,6 +116,14 @@ describe("metastore import (loads keys from a file)", function () {
     assert.match(await reportOf(plan("", { prunes: true })), /has no keys/);
     const response = { revision: 5, count: 9, more: true, kvs: numbered(1) };
     assert.match(await reportOf(plan([response], { prunes: true })), /only a part/);
+  });
+
+  it("accepts an empty mapping or array with --force, but never an input without content", async () => {
+    await store.client.put("p/a", "v");
+    const forced = { prunes: true, acceptsEmpty: true };
+    for (const text of ["", " \n", "# note\n", "---\n"])
+      assert.match(await reportOf(plan(text, forced)), /^3 .*has no keys.*del --prefix/s);
+    for (const text of ["{}", "[]", "---\n{}\n"]) assert.equal((await plan(text, forced)).counts.delete, 1);
   });
 
   it("accepts an input that is marked as truncated (more: true) only with --partial", async () => {

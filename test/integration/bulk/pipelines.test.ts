@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "yaml";
 import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
@@ -122,6 +122,68 @@ for (const kind of ["metastore", "etcd"] as const) {
       await client!.put("/old/a", "1");
       await run("metastore export /old/ --prefix | metastore import - --replace-prefix /old/ --prefix /new/");
       assert.deepEqual([await contents("/old/"), await contents("/new/")], [["/old/a=1"], ["/new/a=1"]]);
+    });
+
+    it("export keeps its source token if the environment selects JSON, and warns if a flag does", async () => {
+      await client!.put("/env/a", "1");
+      const output = await run(
+        "ETCDCTL_WRITE_OUT=json metastore export /env/ --prefix 2>&1; metastore export /env/ --prefix -o json 2>&1",
+      );
+      assert.match(
+        output,
+        /^\{.*"source":.*\n\{\n.*\n\}\nWarning: json cannot record the exported revision.*\n$/,
+      );
+    });
+
+    it("export --dir and import --prune keep later changes, and do not bring back a released lock", async () => {
+      const folder = temporaryFolder();
+      const [released, held] = [await client!.leases.grant(600), await client!.leases.grant(600)];
+      for (const key of ["/dir/changed", "/dir/removed"]) await client!.put(key, "1");
+      await client!.put("/dir/released", "1", { lease: released.id });
+      await client!.put("/dir/held", "1", { lease: held.id });
+      const notice = await run("metastore export /dir/ --prefix --dir d 2>&1 && rm d/removed", 0, folder);
+      assert.match(notice, /Left out 2 keys with a lease/);
+      await client!.leases.revoke(released.id);
+      for (const key of ["/dir/changed", "/dir/created"]) await client!.put(key, "2");
+      await run("metastore import --dir d --prefix /dir/ --prune --yes", 6, folder);
+      assert.deepEqual(await contents("/dir/"), ["/dir/changed=2", "/dir/created=2", "/dir/held=1"]);
+    });
+
+    it("export exits with code 3 and changes no file if there is no key to export", async () => {
+      const folder = temporaryFolder();
+      writeFileSync(join(folder, "last"), "before");
+      await Promise.all(
+        ["--file last", "--dir d"].map((to) => run(`metastore export /typo/ --prefix ${to}`, 3, folder)),
+      );
+      assert.deepEqual(
+        [readdirSync(folder), readFileSync(join(folder, "last"), "utf8")],
+        [["last"], "before"],
+      );
+    });
+
+    it("export | import copies keys between two namespaces of a cluster", async () => {
+      await client!.put("/from/a", "new");
+      await client!.put("/to/a", "old");
+      const folder = temporaryFolder();
+      const contextOf = (name: string) => ({ endpoints: [endpoint], namespace: `/${name}/` });
+      writeFileSync(
+        join(folder, "c"),
+        JSON.stringify({ contexts: { from: contextOf("from"), to: contextOf("to") } }),
+        { mode: 0o600 },
+      );
+      const copyTo = (name: string) => `metastore import e --config c -C ${name}`;
+      await run(`metastore export --config c -C from >e && ${copyTo("to")}`, 0, folder);
+      assert.deepEqual(await contents("/to/"), ["/to/a=new"]);
+      await client!.put("/from/a", "later");
+      assert.match(await run(copyTo("from"), 6, folder), /changed after the export/);
+    });
+
+    it("import --check reports a key of the input that has a lease in the store", async () => {
+      await client!.put("/check/a", "1", { lease: (await client!.leases.grant(600)).id });
+      assert.match(
+        await run("echo '/check/a: 1' | metastore import - --check", 6),
+        /skip 1 key with a lease/,
+      );
     });
 
     it("import --prune shows a diff with --dry-run, and requires --yes and a prefix", async () => {

@@ -334,6 +334,15 @@ describe("metastore mirror (copies keys to another cluster)", function () {
     assert.deepEqual(await differences(60_000, () => void catchUp()), []);
   });
 
+  it("--verify fails if both sides are empty, and explains a key that has a lease at the destination", async () => {
+    const clusterFlags = ["--from", from.endpoints[0]!, "--to", to.endpoints[0]!, "--timeout=1m"];
+    const run = () => metastore(["mirror", ...clusterFlags, `--prefix=${tests}/`, "--verify", "--wait=0s"]);
+    assert.equal((await run()).exitCode, 3);
+    await source.put("a", "1");
+    await destination.put("a", "held", { lease: (await destination.leases.grant(600)).id });
+    assert.match((await run()).stderr, /Try: +the mirror skips 1 key with a lease at the destination/);
+  });
+
   it("lists differences, requires --yes to overwrite, and rejects a cluster as its own destination", async () => {
     await Promise.all([
       source.put("a", "1"),

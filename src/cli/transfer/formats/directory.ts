@@ -5,13 +5,23 @@
 
 import { isUtf8 } from "node:buffer";
 import * as fs from "node:fs";
-import { basename, join, sep } from "node:path";
+import { basename, dirname, join, sep } from "node:path";
 import { setImmediate as nextLoopIteration } from "node:timers/promises";
 import type { KeyValue } from "../../../client/index.ts";
 import { type ByteString, toBytes, toUtf8 } from "../../../lib/bytes.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import { quotedKey, shellWord } from "../../output/escape.ts";
-import { assertEntrySize, type EntrySink, inputError, unrepresentable } from "./entry.ts";
+import {
+  assertEntrySize,
+  type EntrySink,
+  type FormatTraits,
+  inputError,
+  readSource,
+  unrepresentable,
+} from "./entry.ts";
+import { type ExportPoint, type Source, toSourceToken } from "./source.ts";
+
+export const directoryTraits: FormatTraits = { recordsLeases: false, recordsSource: true };
 
 /**
  * File names with a special meaning in a directory written by `export --dir`. They cannot clash with a name
@@ -20,6 +30,7 @@ import { assertEntrySize, type EntrySink, inputError, unrepresentable } from "./
 const EMPTY_LEVEL = "%empty";
 const OWN_VALUE = "%value";
 const INCOMPLETE = "%incomplete";
+const SOURCE = "%source";
 
 /** Git's own directory, which an import skips. Some file systems ignore the case of the name. */
 const gitName = /^\.git$/i;
@@ -29,30 +40,26 @@ const FILES_PER_BATCH = 256;
 
 /**
  * Writes the keys, which must be in order, into a new or empty directory. A marker file exists until the last
- * key is written, so that an import rejects the result of a failed export.
+ * key is written, so that an import rejects the result of a failed export. Nothing is created before the first
+ * key has been read, which also makes `point` valid.
  */
 export async function writeDirectory(
   root: string,
   prefix: Buffer,
   kvs: AsyncIterable<KeyValue>,
+  point: ExportPoint,
 ): Promise<void> {
   assertWholeLevels(prefix);
-  fs.mkdirSync(root, { recursive: true, mode: 0o700 });
-  // In an empty directory, no symbolic link can redirect a write, and no stale file can pass for a key.
-  if (fs.readdirSync(root).length > 0) {
-    throw new UsageError(`the directory ${root} is not empty`, "specify a new or empty directory");
-  }
-  const marker = join(root, INCOMPLETE);
-  fs.writeFileSync(marker, "The export into this directory has not finished.\n", { flag: "wx" });
-  let created: readonly string[] = [];
+  let created: readonly string[] | undefined;
   for await (const { key, value } of kvs) {
+    if (created === undefined) startDirectory(root, point);
     const names = key.toString("latin1", prefix.length).split("/").map(toFileName);
     try {
       let path = root;
       let isNew = false;
       for (const [level, name] of names.slice(0, -1).entries()) {
         path = join(path, name);
-        isNew ||= name !== created[level];
+        isNew ||= name !== created?.[level];
         if (isNew) makeDirectory(path, root);
       }
       fs.writeFileSync(join(path, names.at(-1)!), value, { flag: "wx", mode: 0o600 });
@@ -69,7 +76,19 @@ export async function writeDirectory(
     }
     created = names.slice(0, -1);
   }
-  fs.unlinkSync(marker);
+  if (created !== undefined) fs.unlinkSync(join(root, INCOMPLETE));
+}
+
+function startDirectory(root: string, point: ExportPoint): void {
+  fs.mkdirSync(root, { recursive: true, mode: 0o700 });
+  // In an empty directory, no symbolic link can redirect a write, and no stale file can pass for a key.
+  if (fs.readdirSync(root).length > 0) {
+    throw new UsageError(`the directory ${root} is not empty`, "specify a new or empty directory");
+  }
+  const write = (name: string, text: string) =>
+    fs.writeFileSync(join(root, name), `${text}\n`, { flag: "wx" });
+  write(INCOMPLETE, "The export into this directory has not finished.");
+  write(SOURCE, toSourceToken(point));
 }
 
 /**
@@ -116,7 +135,8 @@ function fromFileName(name: string): string {
 }
 
 /**
- * Reads the directory of `import --dir`, and adds each file to `sink` as one key. `.git` is skipped.
+ * Reads the directory of `import --dir`, and adds each file to `sink` as one key. `.git` is skipped. A file's
+ * source is the token in the nearest directory above it, so exports can be imported in parts or side by side.
  * @throws UsageError for a symbolic link, a special or oversized file, or the marker file that an unfinished
  *   `export --dir` leaves behind. It is also thrown if `--prefix` is not empty and does not end with a slash.
  */
@@ -124,25 +144,44 @@ export async function readDirectory(root: string, sink: EntrySink): Promise<void
   assertWholeLevels(sink.prefix);
   let count = 0;
   // Names are read as Latin-1 and paths are passed as bytes, because a file name need not be UTF-8.
-  const visit = async (folder: Buffer, levels: readonly string[]): Promise<void> => {
+  const visit = async (
+    folder: Buffer,
+    levels: readonly string[],
+    outer: Source | undefined,
+  ): Promise<void> => {
+    const source = sourceIn(folder) ?? outer;
+    if (source !== outer) sink.hasContainer = true;
     for (const name of fs.readdirSync(folder, "latin1")) {
-      if (gitName.test(name)) continue;
+      if (gitName.test(name) || name === SOURCE) continue;
       const path = Buffer.concat([folder, Buffer.from(sep + name, "latin1")]);
       const origin = path.toString();
       if (name === INCOMPLETE)
         throw inputError(origin, "this file marks an export that did not finish", "export the keys again");
       const own = name === OWN_VALUE ? levels : [...levels, fromFileName(name)];
       const stats = fs.lstatSync(path);
-      if (stats.isDirectory()) await visit(path, own);
+      if (stats.isDirectory()) await visit(path, own, source);
       else if (stats.isFile()) {
         assertEntrySize(stats.size, origin);
         const key = Buffer.concat([sink.prefix, Buffer.from(own.join("/"), "latin1")]);
-        sink.add({ key, value: readWithoutFollowing(path), origin });
+        sink.add({ key, value: readWithoutFollowing(path), origin, ...source });
       } else throw inputError(origin, "symbolic links and special files are not imported", "remove the file");
       if (++count % FILES_PER_BATCH === 0) await nextLoopIteration();
     }
   };
-  await visit(Buffer.from(root), []);
+  await visit(Buffer.from(root), [], sourceAbove(fs.realpathSync(root)));
+}
+
+function sourceIn(folder: Buffer): Source | undefined {
+  const path = Buffer.concat([folder, Buffer.from(sep + SOURCE)]);
+  const stats = fs.lstatSync(path, { throwIfNoEntry: false });
+  if (stats === undefined) return undefined;
+  assertEntrySize(stats.size, path.toString());
+  return readSource(stats.isFile() && readWithoutFollowing(path).toString().trim(), path.toString());
+}
+
+function sourceAbove(folder: string): Source | undefined {
+  const parent = dirname(folder);
+  return parent === folder ? undefined : (sourceIn(Buffer.from(parent)) ?? sourceAbove(parent));
 }
 
 function readWithoutFollowing(path: Buffer): Buffer {

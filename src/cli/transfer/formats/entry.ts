@@ -5,7 +5,7 @@ import type { KeyValue } from "../../../client/index.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import { CommandError, exitCode } from "../../errors/exit-codes.ts";
 import { quotedKey } from "../../output/escape.ts";
-import { type ExportPoint, fromSourceToken, type Source, toSourceToken } from "./source.ts";
+import { type ExportPoint, fromSourceToken, isTokenLike, type Source, toSourceToken } from "./source.ts";
 
 /**
  * Maximum size of one key and its value in the input of `import`, in bytes. It bounds the memory that
@@ -43,15 +43,26 @@ export interface EntrySink {
    * it has the opening comment of an export without the closing "End of export" comment.
    */
   isPartial: boolean;
+  /**
+   * True if the input has something that could hold keys: a mapping, an array, or the directory of an export. An
+   * input with neither that nor a key is what a failed command leaves behind.
+   */
+  hasContainer?: boolean | undefined;
+}
+
+/** What an export in some format records besides keys and values. */
+export interface FormatTraits {
+  /** If false, `export` leaves out the keys that have a lease, because an import would make them permanent. */
+  readonly recordsLeases: boolean;
+  /** If false, `export` warns that an import cannot detect later changes. */
+  readonly recordsSource: boolean;
 }
 
 /** A text format. An export is `opening`, the entries joined by `separator`, and `closing`. */
-export interface Format {
+export interface Format extends FormatTraits {
   opening(point: ExportPoint): string;
   readonly separator: string;
   readonly closing: string;
-  /** The complete text that `export` writes in this format if there are no keys to export. */
-  readonly empty: string;
   /**
    * Returns the text that `export` writes for one key and its value.
    * @throws CommandError if the format cannot represent the key or its value.
@@ -88,18 +99,23 @@ export function readComment(lineText: string, line: number, sink: EntrySink): So
   const text = lineText.trimEnd();
   if (text === OPENING_COMMENT) sink.isPartial = true;
   else if (text === CLOSING_COMMENT) sink.isPartial = false;
-  return text.startsWith(SOURCE_COMMENT) ? readSource(text.slice(SOURCE_COMMENT.length), line) : undefined;
+  if (!text.startsWith("#")) return undefined;
+  // The user's filter may have changed the label or the token, so either one identifies the comment.
+  const token = text.startsWith(SOURCE_COMMENT)
+    ? text.slice(SOURCE_COMMENT.length)
+    : text.split(/\W+/).find(isTokenLike);
+  return token === undefined ? undefined : readSource(token, line);
 }
 
 /**
  * Decodes a source token.
  * @throws UsageError if the token was edited. Ignoring it would let the import overwrite later changes.
  */
-export function readSource(token: unknown, line: number, key?: Buffer): Source {
+export function readSource(token: unknown, origin: Origin, key?: Buffer): Source {
   const source = fromSourceToken(token, key);
   if (source !== undefined) return source;
   throw inputError(
-    line,
+    origin,
     "the source token, which identifies the exported cluster and revision, is invalid",
     "export the keys again, and make sure that your edit changes only keys and values",
   );

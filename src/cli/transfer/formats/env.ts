@@ -22,7 +22,8 @@ export const envFile: Format = {
   opening: openingComments,
   separator: "\n",
   closing: `\n${CLOSING_COMMENT}\n`,
-  empty: "",
+  recordsLeases: false,
+  recordsSource: true,
   write({ key, value }, { prefix }) {
     const name = key.toString("latin1", prefix.length);
     if (!/^[A-Za-z_]\w*$/.test(name)) {

@@ -26,7 +26,7 @@ import {
   isStrippedEtcdRecord,
 } from "./foreign.ts";
 import { splitJson } from "./json-splitter.ts";
-import { toSourceToken } from "./source.ts";
+import { isTokenLike, toSourceToken } from "./source.ts";
 
 /**
  * The JSON Lines format of `export` and `import`: one key per line, as `get -o jsonl` prints it, and its
@@ -36,7 +36,8 @@ export const jsonLines: Format = {
   opening: () => "",
   separator: "\n",
   closing: "\n",
-  empty: "",
+  recordsLeases: true,
+  recordsSource: true,
   write: (kv, { point, isLast }) =>
     toJson({ ...toPutRecord(kv, { hasMore: !isLast }), source: toSourceToken(point, kv) }),
   read: readRecords,
@@ -50,7 +51,8 @@ export const jsonObject: Format = {
   opening: () => "{\n",
   separator: ",\n",
   closing: "\n}\n",
-  empty: "{}\n",
+  recordsLeases: false,
+  recordsSource: false,
   write: ({ key, value }) => `  ${toJson(keyText(key))}: ${toJson(toMappedValue(value))}`,
   read: readDocument,
 };
@@ -130,6 +132,7 @@ async function readDocument(chunks: AsyncIterable<Buffer>, sink: EntrySink): Pro
     },
   });
   elements?.end?.();
+  sink.hasContainer = true;
 }
 
 /** Returns a reader for the records that `export` and `get` print. */
@@ -138,7 +141,7 @@ function recordReader(sink: EntrySink): ElementReader {
   return {
     add(record, line) {
       if (isFromEtcdctl !== false) isFromEtcdctl = isStrippedEtcdRecord(record);
-      sink.add(fromRecord(record, line));
+      sink.add(fromRecord(withSourceField(record), line));
     },
     end() {
       if (!isFromEtcdctl) return;
@@ -166,6 +169,15 @@ const recordFields = new Map(
     source: "string",
   }),
 );
+
+/** Restores the name of the field with the source token, which a filter such as `sed s/source/replica/` changes. */
+function withSourceField(record: JsonRecord): JsonRecord {
+  if ("source" in record) return record;
+  const name = Object.keys(record).find((each) => !recordFields.has(each) && isTokenLike(record[each]));
+  if (name === undefined) return record;
+  const { [name]: source, ...others } = record;
+  return { ...others, source };
+}
 
 function fromRecord(record: JsonRecord, line: number): Entry {
   // The records of other tools, such as Consul and etcdctl, have base64 in fields that are text here.

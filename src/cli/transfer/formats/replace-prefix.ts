@@ -18,6 +18,9 @@ export function replacingPrefix(oldPrefix: Buffer, sink: EntrySink): EntrySink {
     set isPartial(isPartial) {
       sink.isPartial = isPartial;
     },
+    set hasContainer(hasContainer: boolean | undefined) {
+      sink.hasContainer = hasContainer;
+    },
     add({ key, value, lease, origin }) {
       if (!key.subarray(0, oldPrefix.length).equals(oldPrefix)) {
         const problem = `key ${quotedKey(key)} does not start with --replace-prefix ${quotedKey(oldPrefix)}`;

@@ -10,13 +10,14 @@ import { hexId } from "../../../lib/text/format.ts";
 
 /** The cluster and the revision that an export reads. */
 export interface ExportPoint {
+  /** The result of {@link namespacedId}. */
   readonly clusterId: bigint;
   readonly revision: number;
 }
 
 /** What an export saw. Each field is undefined if the input does not record it. */
 export interface Source {
-  /** The ID of the exported cluster, as `hexId` formats it. */
+  /** The {@link namespacedId} of the exported cluster, as `hexId` formats it. */
   readonly clusterId?: string | undefined;
   /** The revision at which the keys were read. */
   readonly exportRevision?: number | undefined;
@@ -38,12 +39,26 @@ export function isSameCluster(inputId: string | undefined, clusterId: string): b
   return inputId !== undefined && Number(`0x${inputId}`) === Number(`0x${clusterId}`);
 }
 
+/**
+ * Returns the ID under which an export records a namespace of a cluster. Each namespace counts as a cluster of its
+ * own, because the same name is another key there. For the namespace "", it is the cluster's ID.
+ */
+export function namespacedId(clusterId: bigint, namespace: string): bigint {
+  // The hash goes into the high bits, because `isSameCluster` rounds the low ones.
+  return BigInt.asUintN(64, clusterId) ^ (BigInt(crc32(Buffer.from(namespace))) << 32n);
+}
+
 /** The letters that stand for the hexadecimal digits 0 to f. */
 const LETTERS = "jkqvwxyzJKQVWXYZ";
 
 const tokenPattern = new RegExp(
   `^[${LETTERS}]{1,16}(?:_[${LETTERS}]{1,16}){2}(?:(?:_[${LETTERS}]{1,16}){3})?$`,
 );
+
+/** Returns true if a value has the form of a token, whatever its checksum. A name such as `x_y_z` is too short. */
+export function isTokenLike(value: unknown): boolean {
+  return typeof value === "string" && value.length >= 12 && tokenPattern.test(value);
+}
 
 /** Returns the token of a whole export, or of one key if `kv` is given. */
 export function toSourceToken(

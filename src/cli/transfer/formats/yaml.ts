@@ -29,16 +29,20 @@ export const yamlMapping: Format = {
   opening: (point) => `---\n${openingComments(point)}`,
   separator: "",
   closing: `${CLOSING_COMMENT}\n`,
-  empty: "---\n{}\n",
+  recordsLeases: false,
+  recordsSource: true,
   write: ({ key, value }) => toYaml(new Map([[keyText(key), toMappedValue(value)]])),
   async read(chunks, sink) {
     let section = "";
     let firstLine = 1;
     let source: Source | undefined;
     const add = (entry: Entry): void => sink.add({ ...entry, ...source });
+    const readPending = (): void => {
+      if (readSection(section, firstLine, add)) sink.hasContainer = true;
+    };
     await forEachLine(chunks, (text, line) => {
       if (section.length > SECTION_LENGTH && startsKey.test(text)) {
-        readSection(section, firstLine, add);
+        readPending();
         section = "";
         firstLine = line;
       }
@@ -46,11 +50,12 @@ export const yamlMapping: Format = {
       section += `${text}\n`;
       assertEntrySize(section.length, firstLine);
     });
-    readSection(section, firstLine, add);
+    readPending();
   },
 };
 
-function readSection(text: string, firstLine: number, add: (entry: Entry) => void): void {
+/** Passes the entries of a YAML mapping to `add`. Returns false if the text has only comments and white space. */
+function readSection(text: string, firstLine: number, add: (entry: Entry) => void): boolean {
   const lineCounter = new LineCounter();
   const lineAt = (offset = 0): number => firstLine - 1 + lineCounter.linePos(offset).line;
   // The failsafe schema reads every scalar as the text that was written, so that 010 and 1.10 are preserved.
@@ -59,7 +64,7 @@ function readSection(text: string, firstLine: number, add: (entry: Entry) => voi
   const [problem] = [...document.errors, ...document.warnings];
   if (problem !== undefined) throw inputError(lineAt(problem.pos[0]), `invalid YAML: ${problem.message}`);
   const { contents } = document;
-  if (contents === null || (isScalar(contents) && contents.source === "")) return;
+  if (contents === null || (isScalar(contents) && contents.source === "")) return false;
   if (!isMap(contents)) {
     const hint = "correct the input, or select its format with --format";
     throw inputError(lineAt(contents.range[0]), "the input is not a YAML mapping of keys to values", hint);
@@ -69,4 +74,5 @@ function readSection(text: string, firstLine: number, add: (entry: Entry) => voi
   for (const { key, value } of contents.items) {
     add(fromMapping(plain(key), plain(value), lineAt(isNode(key) ? key.range[0] : undefined)));
   }
+  return true;
 }

@@ -123,6 +123,7 @@ describe("transaction text parser", () => {
     assert.throws(() => parseOperation('put k {"a": 1}'), /wrong number of arguments/);
     assert.throws(() => parseOperation('del a/"b c"'), /unterminated quote/);
     assert.deepEqual(splitWords('put "a b"c d"e f"'), ["put", "a bc", "de f"]);
+    assert.deepEqual(splitWords(String.raw`'it'\''s a' 'b\' 'c'`), ["it's a", "b\\", "c"]);
   });
 
   it("decodes escapes in double quotes and rejects unknown ones", () => {

@@ -85,7 +85,7 @@ const textPieces = [
 const textOf = (pieces: readonly string[]) => fc.string({ unit: fc.constantFrom(...pieces), maxLength: 5 });
 const anyBytes = textOf([...textPieces, "\0", "\xff"]);
 const pairsOf = (key: fc.Arbitrary<string>, value: fc.Arbitrary<string>) =>
-  fc.uniqueArray(fc.tuple(key, value), { selector: ([name]) => name, maxLength: 8 });
+  fc.uniqueArray(fc.tuple(key, value), { selector: ([name]) => name, minLength: 1, maxLength: 8 });
 const prefixed = (names: fc.Arbitrary<string>) => names.map((name) => `p/${name}`);
 const textKeys = fc.oneof(
   textOf([...textPieces, "\0"]),
@@ -141,9 +141,10 @@ describe("The file formats of the CLI's export and import commands", function ()
   for (const format of ["jsonl", "yaml", "env"] as const) {
     it(`${format} preserves the exported cluster and revisions if a filter replaces text that they contain`, async () => {
       const text = (await exported(format, [["p/A", "db1:30"]])).join("");
-      assert.deepEqual(await sourcesOf(text.replaceAll("db1", "db2").replaceAll("30", "60")), [
-        ["db1db1303030db11", 3_030, format === "jsonl" ? 130 : undefined],
-      ]);
+      assert.deepEqual(
+        await sourcesOf(text.replaceAll("db1", "db2").replaceAll("30", "60").replaceAll("source", "replica")),
+        [["db1db1303030db11", 3_030, format === "jsonl" ? 130 : undefined]],
+      );
     });
 
     it(`import rejects ${format} input whose source token was edited`, async () => {
@@ -151,6 +152,24 @@ describe("The file formats of the CLI's export and import commands", function ()
       await assert.rejects(imported(text.replace("XVk", "XVq")), /line \d: the source token.* is invalid/);
     });
   }
+
+  it("import takes neither a comment nor a value for a source token by mistake", async () => {
+    const inner = (await exported("yaml", [["p/A", ""]])).join("").replaceAll("\n", "\n  ");
+    assert.deepEqual(await sourcesOf(`# x_y_z\na: |\n  ${inner}`), [[undefined, undefined, undefined]]);
+  });
+
+  it("the directory format has a source token, which also applies if a subdirectory or the parent is imported", async () => {
+    await writeDirectory(join(folder, "out"), prefix, kvsOf([["p/a/%source", ""]]), point);
+    for (const dir of ["", "out", "out/a"]) {
+      const entries = await entriesOf({ dir: join(folder, dir) });
+      assert.deepEqual(
+        entries.map((entry) => entry.exportRevision),
+        [3_030],
+      );
+    }
+    writeFileSync(join(folder, "out/%source"), "edited");
+    await assert.rejects(imported({ dir: folder }), /%source: the source token/);
+  });
 
   it("import does not apply a record's modification revision to another key", async () => {
     const text = (await exported("jsonl", [["p/A", ""]])).join("");
@@ -162,7 +181,10 @@ describe("The file formats of the CLI's export and import commands", function ()
     await assert.rejects(exported("yaml", [["\xff", ""]]), /not valid UTF-8/);
     await assert.rejects(exported("env", [["p/a/b", ""]]), /not a valid environment variable name/);
     await assert.rejects(exported("env", [["p/A", "\0"]]), /binary/);
-    await assert.rejects(writeDirectory(folder, prefix, kvsOf([[`p/${"a".repeat(300)}`, ""]])), /too long/);
+    await assert.rejects(
+      writeDirectory(folder, prefix, kvsOf([[`p/${"a".repeat(300)}`, ""]]), point),
+      /too long/,
+    );
   });
 
   it("the env format quotes values so that a shell reads them without expanding them", async () => {
@@ -224,7 +246,7 @@ describe("The file formats of the CLI's export and import commands", function ()
     const dir = join(folder, "out");
     const roundTrip = async (pairs: Pairs): Promise<void> => {
       rmSync(dir, { recursive: true, force: true });
-      await writeDirectory(dir, prefix, kvsOf(pairs));
+      await writeDirectory(dir, prefix, kvsOf(pairs), point);
       assert.deepEqual([await imported({ dir }), readdirSync(folder)], [sorted(pairs), ["out"]]);
     };
     const names = ["", "../x", `${folder}/x`, "a", "a!", "a/", "a/b", "a/b/c", "a//b", "%incomplete", "\0"];
@@ -235,24 +257,24 @@ describe("The file formats of the CLI's export and import commands", function ()
   it("the directory format neither reads nor writes through a symbolic link", async () => {
     symlinkSync(tmpdir(), join(folder, "link"));
     await assert.rejects(imported({ dir: folder }), /link: symbolic links/);
-    await assert.rejects(writeDirectory(folder, prefix, kvsOf([["p/link/x", ""]])), /not empty/);
+    await assert.rejects(writeDirectory(folder, prefix, kvsOf([["p/link/x", ""]]), point), /not empty/);
   });
 
   it("the directory format rejects a key prefix that does not end with a slash", async () => {
     const sink = { prefix: Buffer.from("p"), isPartial: false, warnings: [], add: () => undefined };
     await assert.rejects(readDirectory(folder, sink), { hint: "use --prefix p/" });
-    await assert.rejects(writeDirectory(folder, sink.prefix, kvsOf([])), { hint: "use --prefix p/" });
+    await assert.rejects(writeDirectory(folder, sink.prefix, kvsOf([]), point), { hint: "use --prefix p/" });
   });
 
   it("the directory format ignores a .git directory on import, but preserves a key with that name", async () => {
-    await writeDirectory(folder, prefix, kvsOf([["p/.git/config", "key"]]));
+    await writeDirectory(folder, prefix, kvsOf([["p/.git/config", "key"]]), point);
     mkdirSync(join(folder, ".git"));
     writeFileSync(join(folder, ".git/HEAD"), "ref");
     assert.deepEqual(await imported({ dir: folder }), [["p/.git/config", "key"]]);
   });
 
   it("the directory written by a failed export cannot be imported", async () => {
-    await assert.rejects(writeDirectory(folder, prefix, kvsOf([["p/a", ""]], new Error("lost"))));
+    await assert.rejects(writeDirectory(folder, prefix, kvsOf([["p/a", ""]], new Error("lost")), point));
     await assert.rejects(imported({ dir: folder }), /did not finish/);
   });
 });
