@@ -77,6 +77,10 @@ ${planHelp}`;
       exclusive: ["dir"],
     }),
     prune: Flags.boolean({ description: "Delete the keys under --prefix that are not in the input." }),
+    "ignore-existing": Flags.boolean({
+      description: "Only create the keys that are missing, and leave existing keys as they are.",
+      exclusive: ["prune"],
+    }),
     partial: Flags.boolean({
       description: "Accept an incomplete export, such as one that was cut off or filtered with grep.",
       exclusive: ["prune", "dir"],
@@ -125,6 +129,7 @@ ${planHelp}`;
       return planImport(connected.client, input, {
         namespace: namespaceOf(connected),
         prunes: flags.prune,
+        ignoresExisting: flags["ignore-existing"],
         acceptsPartial: flags.partial,
         acceptsEmpty: flags.force,
         overridesExport: flags.force || flags.check,

@@ -112,11 +112,15 @@ export class Job {
    * deadline or after five seconds. Returns false if a process is still running five seconds after SIGKILL.
    * @param deadlineMs - Returns the latest `monotonicMs()` time for SIGKILL, which may change during the
    *   wait.
+   * @param sendsSigterm - False if another process sends the SIGTERM.
    */
-  async terminate(deadlineMs: () => number = () => Number.POSITIVE_INFINITY): Promise<boolean> {
+  async terminate(
+    deadlineMs: () => number = () => Number.POSITIVE_INFINITY,
+    sendsSigterm = true,
+  ): Promise<boolean> {
     const graceEndMs = monotonicMs() + graceMsMax;
     const leftMs = (): number => Math.min(graceEndMs, deadlineMs()) - monotonicMs();
-    this.#signal("SIGTERM");
+    if (sendsSigterm) this.#signal("SIGTERM");
     // A stopped process handles SIGTERM only after it has been continued.
     if (hasProcessGroups) this.#signal("SIGCONT");
     while (leftMs() > 0 && this.#signal(0)) await sleep(Math.max(Math.min(pollIntervalMs, leftMs()), 0));

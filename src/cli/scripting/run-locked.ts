@@ -57,13 +57,12 @@ export async function runLocked({
   out,
 }: LockedRun): Promise<CommandExit> {
   const job = new Job();
-  let isTerminating = false;
+  let sendsSigterm = false;
   let isOver = false;
   const timeWhenLeft = (fraction: number): number => monotonicMs() + lock.remainingMs - ttlMs * fraction;
   const report = (): WatchdogReport => ({
     job: job.address,
-    // A second SIGTERM would make many programs skip their cleanup.
-    terminateAtMs: timeWhenLeft(isTerminating ? ttlLeftAt.sigkill : ttlLeftAt.watchdogSigterm),
+    terminateAtMs: timeWhenLeft(sendsSigterm ? ttlLeftAt.sigkill : ttlLeftAt.watchdogSigterm),
     killAtMs: timeWhenLeft(ttlLeftAt.sigkill),
   });
   void watchdog.exited.then((hasTerminatedJob) => {
@@ -85,9 +84,11 @@ export async function runLocked({
     watchdog.report(report());
     await Promise.race([exit, lost]);
     const wasLost = lock.signal.aborted;
-    isTerminating = true;
+    // A second SIGTERM would make many programs skip their cleanup, so a CLI that is late leaves it to the watchdog.
+    sendsSigterm = !watchdog.isDue;
     watchdog.report(report());
-    if (!(await job.terminate(() => timeWhenLeft(ttlLeftAt.sigkill)))) throw stillRunningError();
+    if (!(await job.terminate(() => timeWhenLeft(ttlLeftAt.sigkill), sendsSigterm)))
+      throw stillRunningError();
     isOver = true;
     const wasTerminatedByWatchdog = await watchdog.dismiss();
     if (wasLost || wasTerminatedByWatchdog)

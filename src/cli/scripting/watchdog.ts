@@ -43,6 +43,7 @@ export class Watchdog {
   readonly exited: Promise<boolean>;
   readonly #child: ChildProcess;
   #isSending = false;
+  #terminateAtMs = Number.POSITIVE_INFINITY;
 
   constructor() {
     const args = [...process.execArgv, process.argv[1]!, "lock", watchdogArgument];
@@ -75,6 +76,11 @@ export class Watchdog {
     this.ready.catch(() => undefined);
   }
 
+  /** True if the last deadline has passed, so that the watchdog process has sent SIGTERM or is about to. */
+  get isDue(): boolean {
+    return this.#child.signalCode === null && monotonicMs() >= this.#terminateAtMs;
+  }
+
   /**
    * Sends the watchdog process the deadline for terminating the user's command. A periodic message is dropped if the
    * previous message is still being sent.
@@ -82,6 +88,7 @@ export class Watchdog {
   report(report: WatchdogReport, { isPeriodic = false } = {}): void {
     if (isPeriodic && this.#isSending) return;
     this.#isSending = true;
+    this.#terminateAtMs = report.terminateAtMs;
     this.#child.send(report, () => {
       this.#isSending = false;
     });

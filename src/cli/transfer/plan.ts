@@ -8,7 +8,7 @@ import { hexId } from "../../lib/text/format.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { parseLeaseId } from "../input/lease-id.ts";
 import { inBatches } from "../plan/batches.ts";
-import { type Candidate, Plan, type PlanBase } from "../plan/plan.ts";
+import { type Candidate, contentOf, Plan, type PlanBase } from "../plan/plan.ts";
 import { findDeletions, readBase, readKeys } from "../plan/reads.ts";
 import { inputError } from "./formats/entry.ts";
 import { isSameCluster, namespacedId } from "./formats/source.ts";
@@ -25,6 +25,8 @@ export interface ImportOptions {
   readonly namespace: string;
   /** If true, the keys under `--prefix` that the input lacks are deleted. */
   readonly prunes: boolean;
+  /** If true, only the keys that do not exist are written. */
+  readonly ignoresExisting?: boolean;
   /** If true, an input that is marked as incomplete is accepted, unless `prunes` is set. */
   readonly acceptsPartial?: boolean;
   /** If true, an input that is empty on purpose, such as `{}`, is accepted. */
@@ -81,6 +83,10 @@ export async function planImport(
     for (const [index, entry] of batch.entries()) {
       const { key, origin } = entry;
       const current = states[index];
+      if (options.ignoresExisting && current !== undefined) {
+        plan.add({ key, wanted: contentOf(current), current });
+        continue;
+      }
       const wanted = {
         value: fromBytes(input.spool.read(entry.value)),
         hasLease: (entry.lease ?? "0") !== "0",

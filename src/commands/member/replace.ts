@@ -290,7 +290,7 @@ function assertQuorum(voters: readonly Member[], isRunning: (member: Member) => 
   const names = missing.map(memberLabel).join(", ");
   throw new CommandError(
     "FAILED_PRECONDITION",
-    exitCode.runtime,
+    exitCode.unavailable,
     `no quorum ${when}: ${needed} of ${voters.length} voting members are needed, but ${running} ${running === 1 ? "is" : "are"} reachable`,
     `start ${names} first, or add their client URLs to --endpoints. If a majority is permanently lost, run "metastore serve --force-new-cluster" on a surviving member`,
   );

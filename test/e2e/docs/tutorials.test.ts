@@ -32,7 +32,11 @@ const expectedOutput: Record<string, readonly RegExp[]> = {
     /\thost-1$/m,
   ],
   "docs/guides/contexts.md": [/^shop\/color\tblue$/m, /^rejected with exit code 5$/m, /^green$/m],
-  "docs/guides/history.md": [/^5\t\S+Z\tDELETE\t\t127.0.0.1\tno longer used$/m, /^REMOVED\tconfig\/size$/m, /^config\/size\tlarge$/m],
+  "docs/guides/history.md": [
+    /^5\t\S+Z\tDELETE\t\t127.0.0.1\tno longer used$/m,
+    /^REMOVED\tconfig\/size$/m,
+    /^config\/size\tlarge$/m,
+  ],
   "docs/operations/undo-changes.md": [
     /^4\t\S+Z\t127.0.0.1\tremove old keys\tdeleted config\/db\/host, deleted config\/db\/pool$/m,
     /^config\/db\/host\tdb1\nconfig\/db\/pool\t20\nconfig\/timeout\t30s$/m,

@@ -57,6 +57,18 @@ describe("metastore import (loads keys from a file)", function () {
     assert.equal((await keys()).length, 50);
   });
 
+  it("keeps existing keys with --ignore-existing, including one that is created after the plan was made", async () => {
+    await store.client.put("p/00", "newer");
+    const planned = await plan(numbered(3, "old"), { ignoresExisting: true });
+    await store.client.put("p/01", "hotfix");
+    await apply(planned);
+    const { kvs } = await store.client.kv.range(library.allKeys);
+    assert.deepEqual(
+      kvs.map((kv) => kv.string()),
+      ["newer", "hotfix", "old"],
+    );
+  });
+
   it("reads fewer keys at a time if a response exceeds responseBytesMax", async () => {
     await apply(await plan(numbered(20, "v".repeat(6_000))));
     const client = cluster.connect({ responseBytesMax: 15_000, timeoutMs: 30_000 });

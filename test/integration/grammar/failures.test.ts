@@ -17,7 +17,7 @@ type Situation = "noServer" | "noQuorum" | "noCredentials" | "noPermission";
 type Expected = readonly [exitCode: number | readonly number[], printed?: RegExp];
 
 /** A command's arguments, and the situations in which it does not fail in the usual way. */
-type Row = { readonly args: string } & Partial<Record<Situation, Expected>>;
+type Row = { readonly args: string; readonly failsAtOnce?: boolean } & Partial<Record<Situation, Expected>>;
 
 const usual: Record<Situation, readonly [exitCode: number, hint: RegExp]> = {
   noServer: [exitCode.unavailable, /"metastore doctor"/],
@@ -60,7 +60,7 @@ const rows: Record<string, Row> = {
     noQuorum: [exitCode.unavailable, /is unhealthy/],
     noPermission: succeeds,
   },
-  "cluster status": { args: "--once", noPermission: succeeds },
+  "cluster status": { args: "--once", noQuorum: [exitCode.partial, /no leader/], noPermission: succeeds },
   compact: { args: "1 --yes" },
   defrag: { args: "", noQuorum: [exitCode.partial, /^defragmented/] },
   del: { args: "k --prefix --yes" },
@@ -82,18 +82,24 @@ const rows: Record<string, Row> = {
   "leader show": { args: "", noPermission: succeeds },
   "lease grant": { args: "60", noPermission: succeeds },
   "lease keep-alive": { args: "LEASE --once" },
-  "lease list": { args: "" },
+  "lease list": { args: "", noQuorum: succeeds },
   "lease revoke": { args: "LEASE --yes" },
   "lease show": { args: "LEASE --keys" },
   lock: { args: "k" },
   log: { args: "k" },
   ls: { args: "k" },
-  "member add": { args: "new --peer-urls http://127.0.0.1:1" },
+  "member add": {
+    args: "new --peer-urls http://127.0.0.1:1",
+    failsAtOnce: true,
+    noQuorum: [exitCode.unavailable, /find the unreachable member/],
+  },
   "member list": { args: "", noPermission: succeeds },
   "member promote": { args: "MEMBER" },
   "member remove": { args: "MEMBER" },
   "member replace": {
     args: "MEMBER --name new --peer-urls http://127.0.0.1:1",
+    failsAtOnce: true,
+    noQuorum: [exitCode.unavailable, /start m2 .* first/],
     noPermission: [exitCode.runtime, /it is the only voting member/],
   },
   "member update": { args: "MEMBER --peer-urls http://127.0.0.1:1" },
@@ -131,6 +137,16 @@ const rows: Record<string, Row> = {
   wait: { args: "k" },
   watch: { args: "k" },
 };
+
+/**
+ * Returns whether a command fails only when its timeout has passed. A short timeout is safe for those, because a slow
+ * host causes the same exit code and hint.
+ */
+function waits(row: Row, situation: Situation): boolean {
+  return (
+    !(row.failsAtOnce && row[situation]) && (row[situation] ?? usual[situation])[0] === exitCode.unavailable
+  );
+}
 
 describe("Every command", function () {
   this.timeout(120_000);
@@ -194,9 +210,7 @@ describe("Every command", function () {
     const values: Record<string, string> = { ...words, ENDPOINTS: endpoints[situation] };
     const args = row.args.replace(/[A-Z]{3,}/g, (word) => values[word]!);
     const [code, text] = row[situation] ?? usual[situation];
-    // A slow host causes the same exit code and hint as the failure that the short timeout waits for.
-    const timeout = code === exitCode.unavailable ? "1s" : "60s";
-    const flags = ["--timeout", timeout];
+    const flags = ["--timeout", waits(row, situation) ? "1s" : "60s"];
     if (!row.args.includes("ENDPOINTS")) flags.push("--endpoints", endpoints[situation]);
     if (situation === "noPermission") flags.push("--user", "nobody:secret-password");
     const ran = await run([...`${name} ${args}`.trim().split(" "), ...flags]);
@@ -204,7 +218,7 @@ describe("Every command", function () {
     const isRight =
       [code].flat().includes(ran.exitCode) &&
       (text?.test(said) ?? true) &&
-      !/metastore serve/.test(ran.hint ?? "");
+      !/metastore serve(?! --force-new-cluster)/.test(ran.hint ?? "");
     return isRight ? undefined : `${name}: ${JSON.stringify(ran)}`;
   }
 
@@ -220,12 +234,12 @@ describe("Every command", function () {
   ] as const) {
     it(`has the expected exit code and hint ${title}`, async () => {
       // Only the commands that wait for their timeout run concurrently, so that they cannot delay the others.
-      const waits = (row: Row) => (row[situation] ?? usual[situation])[0] === exitCode.unavailable;
       const all = Object.entries(rows);
       const problems = await Promise.all(
-        all.map(([name, row]) => waits(row) && problemOf(name, row, situation)),
+        all.map(([name, row]) => waits(row, situation) && problemOf(name, row, situation)),
       );
-      for (const [name, row] of all) if (!waits(row)) problems.push(await problemOf(name, row, situation));
+      for (const [name, row] of all)
+        if (!waits(row, situation)) problems.push(await problemOf(name, row, situation));
       assert.equal(problems.filter(Boolean).join("\n"), "");
     });
   }

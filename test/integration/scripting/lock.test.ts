@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { type MetaStoreClient, prefix } from "../../../src/client/index.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
@@ -88,6 +89,17 @@ describe("metastore lock -- COMMAND (runs a command while holding a lock)", func
     const [stopped] = await Promise.all([scenario("SIGSTOP"), scenario("SIGKILL")]);
     stopped.process.kill("SIGCONT");
     assert.equal(await stopped.exited, 11);
+  });
+
+  it("sends no second SIGTERM if the CLI resumes after the watchdog has sent one", async () => {
+    const folder = temporaryFolder();
+    const holder = lock(folder, ["late", "--ttl=4"], stubborn);
+    await holder.prints("running", "stdout");
+    holder.process.kill("SIGSTOP");
+    await until(() => existsSync(join(folder, "signals")));
+    holder.process.kill("SIGCONT");
+    assert.equal(await holder.exited, 11);
+    assert.deepEqual(linesOf(join(folder, "signals")), ["TERM"]);
   });
 
   it("exits with code 11 and terminates the command if another client deletes the key", async () => {

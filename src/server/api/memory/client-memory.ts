@@ -22,8 +22,9 @@ const shares = {
   decompression: 1 / 16,
   /** Each of the two caches. */
   cache: 1 / 64,
-  /** Each of the two kinds of disk read. They reserve for values of the maximum size, and so use far less. */
+  /** Reads of single keys and of lists from disk, each. They reserve for values of the maximum size, and so use far less. */
   diskReads: 1 / 4,
+  historyScans: 1 / 8,
 } as const;
 /** Number of requests of the maximum size that always fit, however large `--max-request-bytes` is. */
 const LARGEST_REQUESTS_MIN = 4;
@@ -62,8 +63,8 @@ export class ClientMemory implements Pools {
   /** Suspects decompress separately, so that other clients never wait behind them. */
   readonly suspectDecompression: ByteSemaphore;
   readonly isAuthEnabled: () => boolean;
-  /** Reads from disk. Single keys have their own semaphore, so that they do not wait behind lists. */
-  readonly diskReads: { readonly keys: ByteSemaphore; readonly lists: ByteSemaphore };
+  /** Reads from disk. Single keys do not wait behind lists, nor lists behind scans of the whole history. */
+  readonly diskReads: Readonly<Record<"keys" | "lists" | "scans", ByteSemaphore>>;
   /** Queues for converting JSON. Responses have their own, so that a flood of requests does not delay them. */
   readonly requestTurns: YieldQueue;
   readonly responseTurns: YieldQueue;
@@ -101,7 +102,11 @@ export class ClientMemory implements Pools {
     this.decompression = new ByteSemaphore(Math.max(2 * messageBytesMax, bytesMax * shares.decompression));
     this.suspectDecompression = new ByteSemaphore(messageBytesMax);
     const diskBytes = bytesMax * shares.diskReads;
-    this.diskReads = { keys: new ByteSemaphore(diskBytes), lists: new ByteSemaphore(diskBytes) };
+    this.diskReads = {
+      keys: new ByteSemaphore(diskBytes),
+      lists: new ByteSemaphore(diskBytes),
+      scans: new ByteSemaphore(bytesMax * shares.historyScans),
+    };
     this.requestTurns = new YieldQueue(clock);
     this.responseTurns = new YieldQueue(clock);
     const byUse = (measure: "bytes" | "bytesMax" | "dropCount") => () =>

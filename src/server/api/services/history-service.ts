@@ -90,7 +90,9 @@ async function respondToStamps(
     // The disk engine loads the value with the stamp, so it looks up one version at a time.
     const read = () => stampOf(kv, version);
     stamps.push(
-      await (kv.isInMemory ? read() : withDiskReadBudget(memory, call, config.requestSizeBytesMax, read)),
+      await (kv.isInMemory
+        ? read()
+        : withDiskReadBudget(memory.diskReads.lists, call, config.requestSizeBytesMax, read)),
     );
   }
   return encodeStampsResponse({ header: headerAt(kv.currentRevision, node), stamps });

@@ -441,8 +441,8 @@ export function decodeCount(bytes: Buffer): number {
  * The format numbers that are stored in the database's metadata. `whole` is the normal value. `inParts` is
  * stored while a large Raft command is only partly written, and makes crash recovery roll that command back.
  *
- * Builds without stamps wrote `inPartsWithoutStamps` instead. They must not roll back records with stamps, and would do
- * so before they check the cluster version.
+ * Builds without stamps know only `inPartsWithoutStamps`. They must not roll back records with stamps, and would do so
+ * before they check the cluster version.
  */
 export const rootFormat = { whole: 1, inPartsWithoutStamps: 2, inParts: 3 } as const;
 export type RootFormat = (typeof rootFormat)[keyof typeof rootFormat];

@@ -32,7 +32,13 @@ import {
 import { HistoryCache, HistoryCursor } from "./history-cursor.ts";
 import { KeyCounts } from "./key-counts.ts";
 import { DiskLayer } from "./layer.ts";
-import { type DiskLayout, type RecordPosition, rootFormat, type StoreTotals } from "./layout.ts";
+import {
+  type DiskLayout,
+  type RecordPosition,
+  type RootFormat,
+  rootFormat,
+  type StoreTotals,
+} from "./layout.ts";
 import { alive, LoadedReads } from "./loaded-reads.ts";
 import { RecordCache } from "./record-cache.ts";
 import { isBefore, type ReadPoint } from "./scan.ts";
@@ -118,6 +124,8 @@ export class RecordStore {
    * the last buffer.
    */
   #layers: DiskLayer[];
+  /** Until the first stamp, a crash must leave a format that the previous release can recover, for a rollback. */
+  #partFormat: RootFormat = rootFormat.inPartsWithoutStamps;
   #loaded: LoadedReads | undefined;
   readonly #reader: ViewReader;
   /** Number and total size of all key-value records, including those not yet written to the database. */
@@ -253,6 +261,7 @@ export class RecordStore {
       "key versions must be appended to the disk storage engine in ascending revision order",
     );
     const previous = this.#newestNow(key);
+    if (record.stamp !== undefined) this.#partFormat = rootFormat.inParts;
     this.#active.append(record, previous);
     this.historyCache.append(record, previous);
     this.#loaded?.append(record, previous);
@@ -479,7 +488,7 @@ export class RecordStore {
     const { last } = this.#totals;
     const operations: DiskOperation[] = [];
     await this.#closeLayer(operations);
-    const root = this.#storedCheckpoint.root(this.#stored, rootFormat.inParts);
+    const root = this.#storedCheckpoint.root(this.#stored, this.#partFormat);
     await this.#options.database.write(root === undefined ? operations : [...operations, root], {
       isSynced: false,
     });
@@ -533,7 +542,7 @@ export class RecordStore {
     });
     const stored = without(this.#stored);
     const isInParts = isBefore(stored.last, this.#written);
-    const root = this.#storedCheckpoint.root(stored, isInParts ? rootFormat.inParts : rootFormat.whole);
+    const root = this.#storedCheckpoint.root(stored, isInParts ? this.#partFormat : rootFormat.whole);
     await database.write(root === undefined ? operations : [...operations, root], { isSynced: false });
     this.#stored = stored;
     this.#totals = without(this.#totals);

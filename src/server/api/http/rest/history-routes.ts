@@ -160,7 +160,9 @@ export async function readHistory(
     const revision = node.kv.currentRevision;
     await waitForTurn?.();
     const read = () => readPage(node.kv, request, revision);
-    return await (node.kv.isInMemory ? read() : withDiskReadBudget(memory, call, reservedBytes, read));
+    return await (node.kv.isInMemory
+      ? read()
+      : withDiskReadBudget(memory.diskReads.lists, call, reservedBytes, read));
   });
 }
 

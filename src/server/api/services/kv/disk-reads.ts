@@ -1,6 +1,7 @@
 /** Limits the memory that concurrent reads from disk use. Each read reserves memory before it starts. */
 
 import type { RangeRequest, TxnRequest } from "../../../../codec/index.ts";
+import type { ByteSemaphore } from "../../../../lib/async/byte-semaphore.ts";
 import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
 import type { Cancellable } from "../../../../lib/async/wait-list.ts";
 import { EMPTY } from "../../../../lib/bytes.ts";
@@ -74,17 +75,13 @@ export async function readFromDisk<T>(
   }
 }
 
-/**
- * Runs `read` after reserving `reservedBytes` in the memory budget of range reads from disk. `read` must not hold
- * more than that.
- */
+/** Runs `read` after reserving `reservedBytes` in `budget`. `read` must not hold more than that. */
 export async function withDiskReadBudget<T>(
-  memory: ClientMemory,
+  budget: ByteSemaphore,
   call: Cancellable,
   reservedBytes: number,
   read: () => Promise<T>,
 ): Promise<T> {
-  const budget = memory.diskReads.lists;
   if (!(await budget.acquire(reservedBytes, call))) throw cancelled();
   try {
     return await read();

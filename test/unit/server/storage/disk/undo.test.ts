@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { setImmediate as nextIteration } from "node:timers/promises";
+import { EMPTY } from "../../../../../src/lib/bytes.ts";
 import { DiskEngine } from "../../../../../src/server/storage/disk/engine.ts";
 import {
   DiskLayout,
@@ -80,8 +81,7 @@ async function pairsOf(database: SimDiskDatabase): Promise<string[]> {
  * Appends the large revision as an incremental write, but does not end it. Each load writes the previous part
  * to the database.
  */
-async function changeInParts(engine: DiskEngine): Promise<void> {
-  const records = changeOf();
+async function changeInParts(engine: DiskEngine, records = changeOf()): Promise<void> {
   const change = engine.loader.beginIncrementalWrite();
   for (let at = 0; at < records.length; at += 100) {
     const piece = records.slice(at, at + 100);
@@ -91,6 +91,19 @@ async function changeInParts(engine: DiskEngine): Promise<void> {
 }
 
 describe("Rolling back a revision that was only partly written to disk", () => {
+  it("is left to a build with stamps only if the revision has them", async () => {
+    const stamp = { authorKind: 1, author: EMPTY, timeMs: 1, note: EMPTY };
+    for (const [records, format] of [
+      [changeOf(), rootFormat.inPartsWithoutStamps],
+      [changeOf().map((record) => ({ ...record, stamp })), rootFormat.inParts],
+    ] as const) {
+      const { database, engine } = await openFilled(1);
+      await changeInParts(engine, records);
+      const [root] = await database.getMany([rootKey]);
+      assert.equal(decodeRoot(root!).format, format);
+    }
+  });
+
   it("restores the previous database contents exactly if a crash interrupted the writing of a large revision", async () => {
     let inParts = 0;
     for (let seed = 1; seed <= 6; seed++) {
@@ -99,7 +112,7 @@ describe("Rolling back a revision that was only partly written to disk", () => {
       await changeInParts(engine);
       const crashed = database.reboot("torn", { seed });
       const [root] = await crashed.getMany([rootKey]);
-      if (root !== undefined && decodeRoot(root).format === rootFormat.inParts) {
+      if (root !== undefined && decodeRoot(root).format === rootFormat.inPartsWithoutStamps) {
         inParts++;
         assert.notDeepEqual(await pairsOf(crashed), before);
       }

@@ -46,7 +46,7 @@ export async function scanHistory<T>(
     await waitForResponseTurn(request);
     // A scan holds a batch of records, the versions that they replaced, and its result.
     const reservedBytes = 3 * (limits.httpPageBytesMax + config.requestSizeBytesMax);
-    const result = await withDiskReadBudget(memory, call, reservedBytes, readPinned);
+    const result = await withDiskReadBudget(memory.diskReads.scans, call, reservedBytes, readPinned);
     // The user may have lost the permission during the scan.
     return await operations.authorizeRead(range, call, () => result);
   });

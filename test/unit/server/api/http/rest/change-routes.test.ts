@@ -41,6 +41,18 @@ describe("The routes under /v1/changes", () => {
     responseTurns.next = (call) => next(call).then(() => action(count++));
   }
 
+  it("take no memory from the lists of other clients, which would wait for them", async () => {
+    await start(new LoadingEngine());
+    await put("a");
+    const { lists, scans } = fixture.memory.diskReads;
+    let reserved: number[] = [];
+    onSlice(() => {
+      reserved = [lists.acquiredBytes, Math.sign(scans.acquiredBytes)];
+    });
+    await list("prefix=a");
+    assert.deepEqual(reserved, [0, 1]);
+  });
+
   for (const [where, Engine] of [
     ["in memory", MemoryEngine],
     ["on disk", LoadingEngine],
