@@ -1,5 +1,6 @@
 /** Tunes V8's garbage collector for a server process. Flags given on Node's command line take precedence. */
 
+import { setMaxIdleHTTPParsers } from "node:http";
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 
@@ -33,6 +34,7 @@ export function limitHeapGrowth(execArgv: readonly string[]): void {
 /** Memory limit up to which V8's own thresholds for garbage are too high. Such a heap is collected in milliseconds. */
 const SMALL_PROCESS_BYTES_MAX = 512 * 1_048_576;
 const PRESSURE_CHECK_MS = 50;
+const IDLE_PARSERS_MAX = 32;
 
 /**
  * In a process with little memory, collects garbage whenever the process is near its limit and has allocated a tenth of
@@ -41,6 +43,8 @@ const PRESSURE_CHECK_MS = 50;
  */
 export function collectNearLimit(totalBytes: number): void {
   if (totalBytes > SMALL_PROCESS_BYTES_MAX) return;
+  // Node keeps 1,000 idle parsers, each with up to 64 KiB of the headers that it parsed last.
+  setMaxIdleHTTPParsers(IDLE_PARSERS_MAX);
   const usedBytes = (): number => {
     const { used_heap_size: heapBytes, external_memory: externalBytes } = getHeapStatistics();
     return heapBytes + externalBytes;

@@ -32,6 +32,8 @@ export interface Pools {
   readonly requests: MemoryPool;
   readonly responses: ResponsePool;
   readonly isAuthEnabled: () => boolean;
+  /** Called when a connection has been closed to free its memory. */
+  onEvicted(): void;
 }
 
 /** What the protocol on a connection tells the account about its buffers. */
@@ -48,6 +50,10 @@ export interface ConnectionProtocol {
 interface Handle {
   readonly bytesWritten: number;
   readonly writeQueueSize: number;
+  /** True if the socket's stream wants input. `readStop` and `readStart` do not change it. */
+  readonly reading?: boolean;
+  readStop(): void;
+  readStart(): void;
 }
 
 export class ClientAccount implements Reader {
@@ -156,8 +162,21 @@ export class ClientAccount implements Reader {
   }
 
   get sentBytes(): number {
-    const handle = (this.#accepted as { readonly _handle?: Handle | null })._handle;
+    const handle = this.#handle;
     return handle ? handle.bytesWritten - handle.writeQueueSize : 0;
+  }
+
+  /** Leaves input in the kernel until `resumeReading`. A paused stream would still read 64 KiB. */
+  suspendReading(): void {
+    if (!this.isClosed && this.#handle?.reading) this.#handle.readStop();
+  }
+
+  resumeReading(): void {
+    if (!this.isClosed && this.#handle?.reading) this.#handle.readStart();
+  }
+
+  get #handle(): Handle | null | undefined {
+    return (this.#accepted as { readonly _handle?: Handle | null })._handle;
   }
 
   get isBlocking(): boolean {
@@ -170,6 +189,7 @@ export class ClientAccount implements Reader {
     this.close();
     this.#protocol?.closeForMemory?.();
     this.#socket.destroy();
+    this.pools.onEvicted();
   }
 
   /** Releases everything except the streams and requests, which their handlers release. */

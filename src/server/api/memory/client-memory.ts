@@ -75,6 +75,8 @@ export class ClientMemory implements Pools {
   /** Number of connections that have been opened so far. */
   openedTotal = 0;
   #checkTimer: Timer | undefined;
+  #isReadingSuspended = false;
+  #resumesNewestFirst = false;
 
   constructor({
     bytesMax,
@@ -143,6 +145,26 @@ export class ClientMemory implements Pools {
   /** Makes an in-memory stream, which carries one request of a connection, use that connection's account. */
   share(stream: Duplex, account: ClientAccount): void {
     this.#accountsBySocket.set(stream, account);
+  }
+
+  /**
+   * Stops reading from suspects and unproven clients for the rest of this event-loop iteration. Node frees the memory of
+   * a closed connection only after that, and one iteration can deliver input from thousands of connections.
+   */
+  onEvicted(): void {
+    if (this.#isReadingSuspended) return;
+    this.#isReadingSuspended = true;
+    const suspended = [...this.#accounts.values()].filter(
+      ({ isTrusted, isSuspect, isProven }) => isSuspect || !(isTrusted || isProven),
+    );
+    for (const account of suspended) account.suspendReading();
+    this.clock.defer(() => {
+      this.#isReadingSuspended = false;
+      // Connections are read in the order in which they resume. It alternates, so that no end of the list starves.
+      this.#resumesNewestFirst = !this.#resumesNewestFirst;
+      for (const account of this.#resumesNewestFirst ? suspended.reverse() : suspended)
+        account.resumeReading();
+    });
   }
 
   /** Creates a cache whose keys are chosen by clients. */

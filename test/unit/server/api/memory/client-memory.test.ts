@@ -2,9 +2,11 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { connect } from "node:http2";
+import { connect as connectTcp, createServer as createTcpServer } from "node:net";
 import { PassThrough } from "node:stream";
 import { setImmediate } from "node:timers/promises";
 import { connect as connectTls, createServer, type TLSSocket } from "node:tls";
+import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { costBytes } from "../../../../../src/server/api/memory/client-account.ts";
@@ -273,5 +275,39 @@ describe("The memory for requests, with authentication enabled", () => {
   it("includes the memory that connections leave unused, but only for users with a role", () => {
     assert.equal(run(false, 2 * memory.requests.bytesMax), undefined);
     assert.ok(run(true, 2 * memory.requests.bytesMax));
+  });
+});
+
+describe("Client memory when many connections send input at once", () => {
+  it("reads little more than its limit in one event-loop iteration, and the rest in later ones", async () => {
+    const [count, chunk] = [200, Buffer.alloc(30_000)];
+    const memory = createMemory(undefined, { bytesMax: 8 << 20 });
+    const [accepted, finished] = [createDeferred<void>(), createDeferred<void>()];
+    let [acceptedCount, finishedCount, iterationBytes, peakBytes] = [0, 0, 0, 0];
+    const server = createTcpServer((socket) => {
+      const account = memory.accountOf(socket);
+      const protocol = { inputBytes: 0 };
+      account.serve(socket, protocol);
+      socket.on("data", ({ length }: Buffer) => {
+        if (iterationBytes === 0) void setImmediate().then(() => (iterationBytes = 0));
+        iterationBytes += length;
+        peakBytes = Math.max(peakBytes, iterationBytes);
+        protocol.inputBytes += length;
+        account.measureInput();
+        if (protocol.inputBytes === chunk.length && ++finishedCount === count) finished.resolve();
+      });
+      if (++acceptedCount === count) accepted.resolve();
+    });
+    const port = await listenOnLoopback(server);
+    const sockets = Array.from({ length: count }, () => connectTcp(port, "127.0.0.1").on("error", () => {}));
+    try {
+      await Promise.all([accepted.promise, ...sockets.map((socket) => once(socket, "connect"))]);
+      for (const socket of sockets) socket.write(chunk);
+      await finished.promise;
+      assert.ok(peakBytes <= memory.connections.bytesMax, `${peakBytes} bytes were read in one iteration`);
+    } finally {
+      for (const socket of sockets) socket.destroy();
+      server.close();
+    }
   });
 });

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { setImmediate as nextIteration } from "node:timers/promises";
-import { EMPTY } from "../../../../../src/lib/bytes.ts";
 import { DiskEngine } from "../../../../../src/server/storage/disk/engine.ts";
 import {
   DiskLayout,
@@ -92,13 +91,12 @@ async function changeInParts(engine: DiskEngine, records = changeOf()): Promise<
 
 describe("Rolling back a revision that was only partly written to disk", () => {
   it("is left to a build with stamps only if the revision has them", async () => {
-    const stamp = { authorKind: 1, author: EMPTY, timeMs: 1, note: EMPTY };
     for (const [records, format] of [
-      [changeOf(), rootFormat.inPartsWithoutStamps],
-      [changeOf().map((record) => ({ ...record, stamp })), rootFormat.inParts],
+      [changeOf().map((record) => ({ ...record, stamp: undefined })), rootFormat.inPartsWithoutStamps],
+      [changeOf(), rootFormat.inParts],
     ] as const) {
-      const { database, engine } = await openFilled(1);
-      await changeInParts(engine, records);
+      const database = (await openFilled(1)).database.reboot("dropped", { seed: 1 });
+      await changeInParts(await open(database), records);
       const [root] = await database.getMany([rootKey]);
       assert.equal(decodeRoot(root!).format, format);
     }
@@ -112,7 +110,7 @@ describe("Rolling back a revision that was only partly written to disk", () => {
       await changeInParts(engine);
       const crashed = database.reboot("torn", { seed });
       const [root] = await crashed.getMany([rootKey]);
-      if (root !== undefined && decodeRoot(root).format === rootFormat.inPartsWithoutStamps) {
+      if (root !== undefined && decodeRoot(root).format === rootFormat.inParts) {
         inParts++;
         assert.notDeepEqual(await pairsOf(crashed), before);
       }
