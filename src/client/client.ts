@@ -1,6 +1,7 @@
 /** The entry point of the client library. It wires the service clients to one shared pool of connections. */
 
 import { readFileSync } from "node:fs";
+import type { Socket } from "node:net";
 import { createDeferred } from "../lib/async/deferred.ts";
 import { UsageError } from "../lib/errors.ts";
 import { type Environment, environmentSetting, parseBoolean, parseDuration } from "../lib/settings.ts";
@@ -118,6 +119,11 @@ export class MetaStoreClient extends Namespace {
    */
   get endpoints(): readonly string[] {
     return this.#pool.endpoints.map(({ name }) => name);
+  }
+
+  /** @internal The client's sockets, by which the test cluster recognizes the client's connections. */
+  get sockets(): Socket[] {
+    return this.#pool.sockets;
   }
 
   /** @internal Resolves when the client has been closed or destroyed. */

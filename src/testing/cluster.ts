@@ -4,12 +4,13 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { ConnectOptions, MetaStoreClient } from "../index.ts";
+import { type ConnectOptions, MetaStoreClient } from "../index.ts";
 import { memberItself, type RunningServer } from "../server/index.ts";
 import { Clients } from "./clients.ts";
+import { CutOffClients } from "./cut-off-clients.ts";
 import { Member, type MemberHost } from "./member.ts";
 import { checkArgument, checkOptions, checkReservedFlags, integerRule } from "./options.ts";
-import type { ClusterOptions, TestCluster } from "./types.ts";
+import type { ClusterOptions, LeaseTarget, TestCluster } from "./types.ts";
 
 type Node = RunningServer["node"];
 
@@ -88,6 +89,7 @@ class Cluster implements TestCluster {
   readonly #options: ClusterOptions;
   readonly #directory: string;
   readonly #clients = new Clients(this.endpoints);
+  readonly #cutOffClients = new CutOffClients();
   readonly #failures: Error[] = [];
   #closing: Promise<void> | undefined;
 
@@ -98,6 +100,7 @@ class Cluster implements TestCluster {
     const host: MemberHost = {
       members,
       log: options.log,
+      cutOffClients: this.#cutOffClients,
       flagsFor: (member) => this.#flagsFor(member),
       assertOpen: (call) => this.#assertOpen(call),
       waitUntilServing: (call) => this.#waitUntilServing(call),
@@ -143,11 +146,8 @@ class Cluster implements TestCluster {
     return request.revision;
   }
 
-  async expireLease(id: bigint): Promise<void> {
-    checkArgument("expireLease", "the lease id", id, [
-      "a signed 64-bit bigint",
-      (value) => typeof value === "bigint" && BigInt.asIntN(64, value) === value,
-    ]);
+  async expireLease(target: LeaseTarget): Promise<void> {
+    const id = leaseIdOf(target);
     const node = await this.#leaderNode("expireLease");
     await explain(
       `expireLease(${id}n)`,
@@ -165,6 +165,27 @@ class Cluster implements TestCluster {
 
   async dropConnections(): Promise<void> {
     for (const member of this.members) member.dropClientConnections();
+  }
+
+  async cutOff(client: MetaStoreClient): Promise<() => Promise<void>> {
+    checkArgument("cutOff", "the client", client, [
+      "a client from connect()",
+      (value) => value instanceof MetaStoreClient,
+    ]);
+    this.#assertOpen("cutOff");
+    // A host has several names, such as localhost, so only the ports are compared.
+    const portOf = (endpoint: string) => endpoint.split(":").at(-1);
+    const foreign = client.endpoints.find((each) => !this.endpoints.map(portOf).includes(portOf(each)));
+    if (foreign !== undefined)
+      throw new Error(
+        `cutOff: the client's endpoint ${foreign} is not a member of this cluster; create the client with cluster.connect() or cluster.endpoints`,
+      );
+    const setCutOff = async (isCutOff: boolean): Promise<void> => {
+      this.#cutOffClients.set(client, isCutOff);
+      for (const member of this.members) member.updateClientRoutes();
+    };
+    await setCutOff(true);
+    return () => setCutOff(false);
   }
 
   close(): Promise<void> {
@@ -267,6 +288,19 @@ class Cluster implements TestCluster {
       await sleep(POLL_INTERVAL_MS);
     }
   }
+}
+
+/** Returns the id of the lease that the argument of `expireLease` stands for. */
+function leaseIdOf(target: LeaseTarget): bigint {
+  const isHolder = typeof target === "object" && target !== null && "leaseId" in target;
+  if (isHolder && target.leaseId === undefined)
+    throw new Error("expireLease: the session has no lease at the moment; register a key first");
+  const id = isHolder ? target.leaseId : ((target as { id?: unknown } | undefined)?.id ?? target);
+  checkArgument("expireLease", "the lease", id, [
+    "a lease, a lock, a leadership, a session or a signed 64-bit bigint",
+    (value) => typeof value === "bigint" && BigInt.asIntN(64, value) === value,
+  ]);
+  return id as bigint;
 }
 
 /**

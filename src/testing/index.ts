@@ -12,6 +12,7 @@ export { startServer } from "./embedded-server.ts";
 export type {
   ClusterOptions,
   EmbeddedServer,
+  LeaseTarget,
   MemberOptions,
   ServerOptions,
   TestCluster,

@@ -3,9 +3,11 @@
  * has injected.
  */
 
+import type { Socket } from "node:net";
 import { createDeferred } from "../lib/async/deferred.ts";
 import type { FsFile, OpenOptions } from "../lib/fs/fs.ts";
 import { FROM_HEADER, NodeFs, type RunningServer } from "../server/index.ts";
+import type { CutOffClients } from "./cut-off-clients.ts";
 import { Incarnation, type IncarnationOptions } from "./incarnation.ts";
 import { type Route, TcpProxy } from "./proxy.ts";
 import type { TestMember } from "./types.ts";
@@ -18,6 +20,7 @@ const SENDER_PATTERN = new RegExp(`^${FROM_HEADER}: ([0-9a-f]+)\r$`, "im");
 export interface MemberHost {
   readonly members: readonly Member[];
   readonly log: IncarnationOptions["log"];
+  readonly cutOffClients: CutOffClients;
   flagsFor(member: Member): IncarnationOptions["flags"];
   /** Throws if the cluster is closed. */
   assertOpen(call: string): void;
@@ -34,8 +37,8 @@ export class Member implements TestMember {
   /** The running server. Undefined while the member is starting or stopped. */
   server: RunningServer | undefined;
   readonly #host: MemberHost;
-  readonly #clientProxy = new TcpProxy(() => () => (this.#isPaused ? "hold" : "forward"));
-  readonly #peerProxy = new TcpProxy((head) => this.#routeFrom(head));
+  readonly #clientProxy = new TcpProxy((_, socket) => this.#routeFromClient(socket));
+  readonly #peerProxy = new TcpProxy((head) => this.#routeFromPeer(head));
   #incarnation: Incarnation | undefined;
   /** Settles when this member's previous server has stopped, so that a new one can use the data directory. */
   #stopped: Promise<void> = Promise.resolve();
@@ -157,8 +160,18 @@ export class Member implements TestMember {
     this.#clientProxy.resetConnections();
   }
 
+  /** Stalls or relays each client connection, after a client has been cut off or reconnected. */
+  updateClientRoutes(): void {
+    this.#clientProxy.update();
+  }
+
   async close(): Promise<void> {
     await this.kill().finally(() => Promise.all([this.#clientProxy.close(), this.#peerProxy.close()]));
+  }
+
+  #routeFromClient(socket: Socket): Route {
+    const isCutOff = this.#host.cutOffClients.checkFor(socket);
+    return () => (isCutOff() || this.#isPaused ? "hold" : "forward");
   }
 
   /**
@@ -166,7 +179,7 @@ export class Member implements TestMember {
    * or closed. `head` holds the first bytes of the HTTP request, whose headers identify the sending member in
    * Raft traffic. Other peer requests are relayed even while this member is isolated.
    */
-  #routeFrom(head: Buffer): Route {
+  #routeFromPeer(head: Buffer): Route {
     const senderId = SENDER_PATTERN.exec(head.toString("latin1"))?.[1];
     const sender = this.#host.members.find(({ id }) => id.toString(16) === senderId);
     if (sender === undefined) {

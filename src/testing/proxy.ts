@@ -30,14 +30,14 @@ export class TcpProxy {
   /** The port to which connections are relayed. While it is undefined, they are reset. */
   targetPort: number | undefined;
   readonly #links = new Set<Link>();
-  readonly #routeFor: (firstChunk: Buffer) => Route;
+  readonly #routeFor: (firstChunk: Buffer, socket: Socket) => Route;
   readonly #server = createServer({ noDelay: true, allowHalfOpen: true }, (socket) => this.#accept(socket));
 
   /**
-   * Creates the proxy. `routeFor` receives the first bytes of each connection, and returns the callback that
-   * decides whether the connection is relayed, stalled or closed.
+   * Creates the proxy. `routeFor` receives the first bytes and the accepted socket of each connection, and returns
+   * the callback that decides whether the connection is relayed, stalled or closed.
    */
-  constructor(routeFor: (firstChunk: Buffer) => Route) {
+  constructor(routeFor: (firstChunk: Buffer, socket: Socket) => Route) {
     this.#routeFor = routeFor;
   }
 
@@ -73,7 +73,7 @@ export class TcpProxy {
     const onEmpty = (): void => this.#reset(link);
     front.once("end", onEmpty).once("data", (chunk: Buffer) => {
       front.off("end", onEmpty).pause().unshift(chunk);
-      link.route = this.#routeFor(chunk);
+      link.route = this.#routeFor(chunk, front);
       this.#apply(link);
     });
     this.#apply(link);

@@ -46,6 +46,18 @@ export interface ServerOptions extends MemberOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** A lease id, a lease, or an object that holds a lease: a lock, a leadership or a session. */
+export type LeaseTarget =
+  | bigint
+  | {
+      /** The id of the lease. */
+      readonly id: bigint;
+    }
+  | {
+      /** The id of the holder's current lease, if it has one. */
+      readonly leaseId: bigint | undefined;
+    };
+
 /** A cluster that runs in the calling process. Create it with {@link startCluster}. */
 export interface TestCluster extends AsyncDisposable {
   /** The client address of each member as `127.0.0.1:PORT`. Any etcd client can connect to them. */
@@ -74,11 +86,12 @@ export interface TestCluster extends AsyncDisposable {
   compact(revision?: number): Promise<number>;
   /**
    * Ends a lease now and deletes its keys, even if a client keeps it alive. Resolves once every member that
-   * can reach the leader has deleted the keys.
+   * can reach the leader has deleted the keys. The holder learns of the loss later, so wait for its signal or event.
    *
+   * @param target - A lock, a leadership, a session, a lease or a lease id.
    * @throws Error if the lease does not exist or there is no leader.
    */
-  expireLease(id: bigint): Promise<void>;
+  expireLease(target: LeaseTarget): Promise<void>;
   /**
    * Lets time pass for all leases without waiting. Resolves once the leader has finished its attempts to
    * revoke the leases that have expired.
@@ -93,6 +106,15 @@ export interface TestCluster extends AsyncDisposable {
   advanceLeaseTime(durationMs: number): Promise<void>;
   /** Resets every client connection. The members keep running, and clients can reconnect immediately. */
   dropConnections(): Promise<void>;
+  /**
+   * Partitions one client from all members. Its connections stay open, but nothing passes through them or through
+   * new ones. Other clients are not affected. What was sent meanwhile may still arrive after the reconnection.
+   *
+   * @param client - A client of this cluster, from {@link TestCluster.connect} or from the library's `connect()`.
+   * @returns A function that ends the partition.
+   * @throws Error if the client has an endpoint that is not one of {@link TestCluster.endpoints}.
+   */
+  cutOff(client: MetaStoreClient): Promise<() => Promise<void>>;
   /**
    * Destroys the clients from {@link TestCluster.connect}, stops the members and removes their files. Calling
    * it again returns the same promise.

@@ -133,6 +133,11 @@ export class Connection {
     return [...this.#sockets].reduce((sum, socket) => sum + socket.bytesRead, 0);
   }
 
+  /** The current sockets, including those that are still connecting. */
+  get sockets(): Socket[] {
+    return [...this.#sockets];
+  }
+
   get isReady(): boolean {
     return this.#client?.getChannel().getConnectivityState(false) === connectivityState.READY;
   }

@@ -1,6 +1,7 @@
 /** Chooses which endpoint the client uses, and fails over to the next. */
 
 import { setMaxListeners } from "node:events";
+import type { Socket } from "node:net";
 import { type ChannelCredentials, credentials } from "@grpc/grpc-js";
 import { grpcCode } from "../../lib/errors.ts";
 import type { Timer } from "../clock.ts";
@@ -53,6 +54,10 @@ export class EndpointPool {
 
   get endpoints(): readonly Endpoint[] {
     return this.#connections.map(({ endpoint }) => endpoint);
+  }
+
+  get sockets(): Socket[] {
+    return [...this.#connections, ...this.#retired].flatMap(({ sockets }) => sockets);
   }
 
   get isClosed(): boolean {

@@ -2,14 +2,14 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect as connectTcp } from "node:net";
 import { Etcd3 } from "etcd3";
-import { MetaStoreClient, UsageError } from "../../../src/index.ts";
+import { connect, MetaStoreClient, UsageError } from "../../../src/index.ts";
 import {
   type ClusterOptions,
   startCluster,
   type TestCluster,
   type TestMember,
 } from "../../../src/testing/index.ts";
-import { until } from "../../support/harness/polling.ts";
+import { isBlocked, until } from "../../support/harness/polling.ts";
 
 describe("The in-process test cluster (startCluster)", function () {
   this.timeout(60_000);
@@ -177,6 +177,41 @@ describe("The in-process test cluster (startCluster)", function () {
     await until(() => socket.closed, "the connection closes, before its idle timeout", 30_000);
     await cluster.connect().kv.put("a", "1");
     assert.equal((await watcher[Symbol.asyncIterator]().next()).value?.type, "put");
+  });
+
+  it("cuts off one client on its open and new connections, until it is reconnected", async () => {
+    const cluster = await start();
+    const other = cluster.connect();
+    const connected = cluster.connect({ timeoutMs: 30_000 });
+    const unconnected = connect({ endpoints: cluster.endpoints, timeoutMs: 30_000 });
+    await connected.ready();
+    const watcher = connected.watch("a");
+    await watcher.created;
+    const reconnects = [await cluster.cutOff(connected), await cluster.cutOff(unconnected)];
+    const pending = [watcher[Symbol.asyncIterator]().next(), connected.get("a"), unconnected.get("a")];
+    await other.put("a", "1");
+    for (const each of pending) assert.ok(await isBlocked(each));
+    for (const reconnect of reconnects) await reconnect();
+    await Promise.all(pending).finally(() => unconnected.destroy());
+  });
+
+  it("does not deliver the write of a client that is closed while it is cut off", async () => {
+    const cluster = await start();
+    const client = cluster.connect();
+    await client.ready();
+    await cluster.cutOff(client);
+    const write = client.put("a", "1");
+    assert.ok(await isBlocked(write));
+    client.destroy();
+    await assert.rejects(write, { outcome: "unknown" });
+    await cluster.members[0].resume();
+    assert.equal(await read(cluster.connect(), "a"), undefined);
+  });
+
+  it("rejects cutting off what is not a client of the cluster", async () => {
+    const cluster = await start();
+    await assert.rejects(cluster.cutOff(connect("127.0.0.1:1")), /127.0.0.1:1 is not a member/);
+    await assert.rejects(cluster.cutOff(cluster.connect().namespace("a/") as never), /must be a client/);
   });
 
   it("closes while members are paused, isolated and restarting, and ends its clients", async () => {
