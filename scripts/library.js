@@ -1,7 +1,7 @@
 // Builds the client library and metastore-kv/testing for `import` and `require`. All dependencies are bundled
 // in, so users of the library need no other package.
 import { execFileSync } from "node:child_process";
-import { cpSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { builtinModules } from "node:module";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -76,18 +76,30 @@ async function buildTesting(dist) {
   }
 }
 
-/** Writes the ES module and its type declarations to `dist`, and the CommonJS equivalents to `dist`/cjs. */
-export async function buildLibrary(dist) {
+/**
+ * Writes the type declarations to `dist`/cjs, from where the ES modules export them again. With two sets, TypeScript would
+ * treat an imported class and a required one as different types.
+ */
+function buildDeclarations(dist) {
   // TypeScript 7 compiles ten times as fast as TypeScript 6. Version 6 remains a dependency for the tools
   // that need its API.
   const compiler = join(repository, "node_modules/typescript-native/bin/tsc");
-  const flags = ["-p", "tsconfig.build.json", "--outDir", dist];
+  const flags = ["-p", "tsconfig.build.json", "--outDir", join(dist, "cjs")];
   execFileSync(process.execPath, [compiler, ...flags], { cwd: repository, stdio: "inherit" });
   // No public type refers to the server.
-  rmSync(join(dist, "server"), { recursive: true });
+  rmSync(join(dist, "cjs/server"), { recursive: true });
+  // The public types use those of Node, which a project loads only if its `types` option or a reference names them.
+  const entry = join(dist, "cjs/index.d.ts");
+  writeFileSync(entry, `/// <reference types="node" />\n${readFileSync(entry, "utf8")}`);
+  mkdirSync(join(dist, "testing"));
+  writeFileSync(join(dist, "index.d.ts"), 'export * from "./cjs/index.js";\n');
+  writeFileSync(join(dist, "testing/index.d.ts"), 'export * from "../cjs/testing/index.js";\n');
+}
+
+/** Writes the ES module to `dist`, and the CommonJS equivalent to `dist`/cjs. */
+export async function buildLibrary(dist) {
+  buildDeclarations(dist);
   const forRequire = join(dist, "cjs");
-  for (const types of readdirSync(dist))
-    cpSync(join(dist, types), join(forRequire, types), { recursive: true });
   const options = { ...commonOptions, entryPoints: [join(repository, "src/index.ts")] };
   await build({ ...options, outdir: dist, format: "esm", plugins: [excludeUnusedModules, importedBuiltins] });
   await build({ ...options, outdir: forRequire, format: "cjs", plugins: [excludeUnusedModules] });

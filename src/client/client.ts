@@ -1,5 +1,6 @@
 /** The entry point of the client library. It wires the service clients to one shared pool of connections. */
 
+import { brand } from "../lib/identity/brand.ts";
 import { readFileSync } from "node:fs";
 import type { Socket } from "node:net";
 import { createDeferred } from "../lib/async/deferred.ts";
@@ -39,6 +40,10 @@ import { WatchStream } from "./watch/watch-stream.ts";
  * needed.
  */
 export class MetaStoreClient extends Namespace {
+  static {
+    brand(MetaStoreClient, "MetaStoreClient");
+  }
+
   /** The low-level API for leases. It mirrors etcd's Lease service. */
   readonly leases: LeaseClient;
   /** Authentication, users, roles and permissions. */

@@ -3,6 +3,7 @@
  * whether it can be retried.
  */
 
+import { brand } from "../lib/identity/brand.ts";
 import { type ErrorName, errorTable, type GrpcCode, grpcCode } from "../lib/errors.ts";
 
 /** The canonical names of the gRPC status codes. */
@@ -100,6 +101,10 @@ export interface MetaStoreErrorFields {
  * ```
  */
 export class MetaStoreError extends Error {
+  static {
+    brand(MetaStoreError, "MetaStoreError");
+  }
+
   /** The name of the error class. */
   override readonly name: string = "MetaStoreError";
   /** The gRPC status of the failure. */
@@ -167,6 +172,10 @@ export class MetaStoreError extends Error {
  * as for the revocation of a {@link Lease}. Read the current state before writing again.
  */
 export class OutcomeUnknownError extends MetaStoreError {
+  static {
+    brand(OutcomeUnknownError, "OutcomeUnknownError");
+  }
+
   /** Always `"OutcomeUnknownError"`. */
   override readonly name = "OutcomeUnknownError";
 
@@ -214,6 +223,10 @@ export function closedError(): MetaStoreError {
  * {@link MetaStoreError} with `etcdCode` `"compacted"`.
  */
 export class CompactedError extends MetaStoreError {
+  static {
+    brand(CompactedError, "CompactedError");
+  }
+
   /** Always `"CompactedError"`. */
   override readonly name = "CompactedError";
   /** The oldest revision that can still be watched. */

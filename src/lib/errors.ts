@@ -1,5 +1,7 @@
 /** The error classes that all modules share, and the table of errors that the server returns to clients. */
 
+import { brand } from "./identity/brand.ts";
+
 /** gRPC status codes (grpc.io, "Status codes and their use in gRPC"). */
 export const grpcCode = {
   ok: 0,
@@ -233,6 +235,10 @@ export class StatusError extends Error {
 
 /** Thrown if external input cannot be decoded. The request or record that contained it is rejected. */
 export class DecodeError extends Error {
+  static {
+    brand(DecodeError, "DecodeError");
+  }
+
   /** Always `"DecodeError"`. */
   override readonly name = "DecodeError";
 }
@@ -257,6 +263,10 @@ export class StorageFailure extends Error {
  * endpoint. The command-line tool reports it with exit code 2.
  */
 export class UsageError extends Error {
+  static {
+    brand(UsageError, "UsageError");
+  }
+
   /** Always `"UsageError"`. */
   override readonly name = "UsageError";
   /** Advice for the user on how to correct the invalid flag, setting or argument. */

@@ -1,7 +1,6 @@
 /** Runs the production server once, from its start to its stop, inside the calling process. */
 
 import { readFileSync } from "node:fs";
-import { UsageError } from "../index.ts";
 import { createDeferred } from "../lib/async/deferred.ts";
 import { type Clock, SystemClock, type Timer } from "../lib/clock.ts";
 import { isError } from "../lib/errors.ts";
@@ -33,9 +32,13 @@ export class Incarnation {
 
   /** Starts the member. Throws UsageError if a flag is invalid. */
   constructor({ flags, log, fs, segmentBytes, onPeerPorts = () => {} }: IncarnationOptions) {
-    const config = configOf({ "log-level": log === undefined ? "error" : "info", ...flags });
+    const config = loadConfig({
+      flags: { "log-level": log === undefined ? "error" : "info", ...flags },
+      env: {},
+      readFile: (path) => readFileSync(path, "utf8"),
+    });
     const fatal = createDeferred<Error>();
-    const fail = (error: unknown): void => fatal.resolve(publicError(error));
+    const fail = (error: unknown): void => fatal.resolve(toError(error));
     const write = (line: string): void => {
       try {
         log?.(line.trimEnd(), config.name);
@@ -52,7 +55,7 @@ export class Incarnation {
         void server.fatal.then(fail);
         return server;
       },
-      (error: unknown) => Promise.reject(publicError(error)),
+      (error: unknown) => Promise.reject(toError(error)),
     );
   }
 
@@ -77,22 +80,8 @@ export class Incarnation {
   }
 }
 
-function configOf(flags: IncarnationOptions["flags"]): ReturnType<typeof loadConfig> {
-  try {
-    return loadConfig({ flags, env: {}, readFile: (path) => readFileSync(path, "utf8") });
-  } catch (error) {
-    throw publicError(error);
-  }
-}
-
-/**
- * Prepares an error from the in-process server for the application. The server is bundled separately and has
- * its own `UsageError` class, so such errors are recreated with the exported class to make `instanceof` work.
- */
-function publicError(error: unknown): Error {
-  if (!isError(error)) return new Error(String(error));
-  const isUsageError = error.name === "UsageError" && "hint" in error;
-  return isUsageError ? new UsageError(error.message, String(error.hint)) : error;
+function toError(error: unknown): Error {
+  return isError(error) ? error : new Error(String(error));
 }
 
 /**

@@ -65,7 +65,7 @@ describe("installed npm package", function () {
     assert.equal((await run(process.execPath, args, { cwd: folder, timeout: 20_000 })).stdout, "b\n0\n");
   });
 
-  it("type-checks both entry points in ESM, CommonJS and bundler projects without skipLibCheck", async () => {
+  it("type-checks both entry points in ESM, CommonJS and bundler projects without skipLibCheck or a types option", async () => {
     const text = `import { connect, json, type KeyValue, type MetaStoreClient } from "metastore-kv";
       import { startCluster } from "metastore-kv/testing";
       export const found: Promise<KeyValue | undefined> = connect("a:1").get("a");
@@ -74,17 +74,24 @@ describe("installed npm package", function () {
         const client: MetaStoreClient = cluster.connect();
         await using lock = await client.lock("a");
         await using limits = await client.mirror("limits/", json<number>());
+        limits.on("error", () => {});
         // @ts-expect-error A number is not a valid value. This fails if the types have degraded to any.
         await cluster.connect().put("a", lock.revision);
         return limits.get("a");
       }`;
     for (const file of ["c.mts", "d.cts"]) writeFileSync(join(folder, file), text);
+    writeFileSync(
+      join(folder, "mixed.cts"),
+      `import type { MetaStoreClient as Imported } from "metastore-kv" with { "resolution-mode": "import" };
+      import { connect } from "metastore-kv";
+      export const client: Imported = connect();`,
+    );
     const examples = readdirSync(join(repositoryRoot, "examples"))
       .filter((name) => name.endsWith(".ts"))
       .map((name) => join("examples", name));
     for (const path of examples) cpSync(join(repositoryRoot, path), join(folder, path));
     writeFileSync(join(folder, "examples/package.json"), '{ "type": "module" }');
-    const common = ["--noEmit", "--strict", "--target", "es2022", "--types", "node"];
+    const common = ["--noEmit", "--strict", "--target", "es2022"];
     const check = (...flags: string[]) =>
       run(
         process.execPath,
@@ -92,7 +99,7 @@ describe("installed npm package", function () {
         { cwd: folder },
       ).catch((error) => assert.fail(error.stdout || error));
     const stricter = ["--exactOptionalPropertyTypes", "--noUncheckedIndexedAccess"];
-    await check("--module", "node16", ...stricter, "c.mts", "d.cts", ...examples);
+    await check("--module", "node16", ...stricter, "c.mts", "d.cts", "mixed.cts", ...examples);
     await check("--module", "esnext", "--moduleResolution", "bundler", "c.mts");
   });
 

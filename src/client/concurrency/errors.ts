@@ -1,5 +1,6 @@
 /** The errors of leases, locks and elections. */
 
+import { brand } from "../../lib/identity/brand.ts";
 import { grpcCode } from "../../lib/errors.ts";
 import { MetaStoreError } from "../errors.ts";
 
@@ -15,6 +16,10 @@ export interface Loss {
  * the lease's signal, and calls that need the lease reject with it.
  */
 export class LeaseLostError extends MetaStoreError {
+  static {
+    brand(LeaseLostError, "LeaseLostError");
+  }
+
   /** Always `"LeaseLostError"`. */
   override readonly name = "LeaseLostError";
 
@@ -29,6 +34,10 @@ export class LeaseLostError extends MetaStoreError {
  * the holder's signal. A fenced write that rejects with this error was not applied.
  */
 export class LockLostError extends MetaStoreError {
+  static {
+    brand(LockLostError, "LockLostError");
+  }
+
   /** Always `"LockLostError"`. */
   override readonly name = "LockLostError";
 
@@ -40,6 +49,10 @@ export class LockLostError extends MetaStoreError {
 
 /** The error that reports that a lock or leadership was not acquired within {@link LockOptions.waitMs}. */
 export class LockTimeoutError extends MetaStoreError {
+  static {
+    brand(LockTimeoutError, "LockTimeoutError");
+  }
+
   /** Always `"LockTimeoutError"`. */
   override readonly name = "LockTimeoutError";
 

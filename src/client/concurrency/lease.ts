@@ -1,5 +1,6 @@
 /** The object that `client.lease()` returns: a lease that is kept alive. Locks and sessions build on it. */
 
+import { brand } from "../../lib/identity/brand.ts";
 import { EMPTY } from "../../lib/bytes.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
 import { closedError, closedText, inContext, type MetaStoreError } from "../errors.ts";
@@ -80,6 +81,10 @@ export async function grantLease(scope: Scope, options: LeaseOptions, cancel?: A
  * A lost lease stays lost. To have keys written again with a new lease, use a {@link Session}.
  */
 export class Lease implements AsyncDisposable {
+  static {
+    brand(Lease, "Lease");
+  }
+
   /** The id of the lease. */
   readonly id: bigint;
   /** The granted TTL in seconds, which can be longer than the requested one. */

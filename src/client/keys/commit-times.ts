@@ -1,5 +1,6 @@
 /** Converts between revisions and the times at which they were committed. Only MetaStore records these times. */
 
+import { brand } from "../../lib/identity/brand.ts";
 import type { CommitTimesRequest, CommitTimesResponse } from "../../codec/index.ts";
 import { errorTable } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
@@ -23,6 +24,10 @@ export interface OldestRevision {
  * cluster did not record commit times yet. Its `etcdCode` is `"compacted"`.
  */
 export class TimeCompactedError extends MetaStoreError {
+  static {
+    brand(TimeCompactedError, "TimeCompactedError");
+  }
+
   /** Always `"TimeCompactedError"`. */
   override readonly name = "TimeCompactedError";
   /** Always `"compacted"`. */

@@ -1,10 +1,15 @@
 /** The errors of conditional writes and typed views. A call that fails with one has not changed any key. */
 
+import { brand } from "../../lib/identity/brand.ts";
 import { grpcCode } from "../../lib/errors.ts";
 import { MetaStoreError } from "../errors.ts";
 
 /** The error for a conditional write whose key is not at the expected revision. Nothing was written. */
 export class ConflictError extends MetaStoreError {
+  static {
+    brand(ConflictError, "ConflictError");
+  }
+
   /** The name of the error class. */
   override readonly name: string = "ConflictError";
   /** The revision of the key's latest change, or 0 if the key does not exist. */
@@ -19,6 +24,10 @@ export class ConflictError extends MetaStoreError {
 
 /** The error with which `create` fails if the key already exists. Nothing was written. */
 export class ExistsError extends ConflictError {
+  static {
+    brand(ExistsError, "ExistsError");
+  }
+
   /** Always `"ExistsError"`. */
   override readonly name = "ExistsError";
 
@@ -30,6 +39,10 @@ export class ExistsError extends ConflictError {
 
 /** The error with which {@link View.update} fails if the key does not exist. */
 export class NotFoundError extends MetaStoreError {
+  static {
+    brand(NotFoundError, "NotFoundError");
+  }
+
   /** Always `"NotFoundError"`. */
   override readonly name = "NotFoundError";
 
@@ -44,6 +57,10 @@ export class NotFoundError extends MetaStoreError {
  * its schema. `key` names the key, and `cause` is the codec's error.
  */
 export class InvalidValueError extends MetaStoreError {
+  static {
+    brand(InvalidValueError, "InvalidValueError");
+  }
+
   /** Always `"InvalidValueError"`. */
   override readonly name = "InvalidValueError";
   /**

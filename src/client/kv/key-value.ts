@@ -1,5 +1,6 @@
 /** The types in which the client library returns key-value pairs and response headers. */
 
+import { brand } from "../../lib/identity/brand.ts";
 import { isUtf8 } from "node:buffer";
 import { type InspectOptions, inspect } from "node:util";
 import type { KeyValue as KeyValueMessage, ResponseHeader } from "../../codec/index.ts";
@@ -17,6 +18,10 @@ import { parseJson } from "../../lib/json.ts";
  * ```
  */
 export class KeyValue {
+  static {
+    brand(KeyValue, "KeyValue");
+  }
+
   /** @internal The protobuf message, whose key and value are byte strings. */
   readonly message: KeyValueMessage;
 

@@ -2,6 +2,7 @@
  * Keys and key ranges as the public API accepts them, and their conversion to etcd's (key, range_end) form.
  */
 
+import { brand } from "../../lib/identity/brand.ts";
 import { types } from "node:util";
 import { type ByteString, EMPTY, fromBytes, fromUtf8, OPEN_END, prefixEnd } from "../../lib/bytes.ts";
 import { checkArgument, checkText, describeValue, kinds } from "../validate.ts";
@@ -20,6 +21,10 @@ export type KeyTarget = Bytes | KeyRange;
  * {@link allKeys}.
  */
 export class KeyRange {
+  static {
+    brand(KeyRange, "KeyRange");
+  }
+
   /** The first key of the range. */
   readonly start: ByteString;
   /** The exclusive end of the range. As in etcd's API, `"\0"` means that the range has no end. */

@@ -1,5 +1,6 @@
 /** Builders for transactions: conditions (`compare`), operations (`op`) and the transaction itself. */
 
+import { brand } from "../../lib/identity/brand.ts";
 import { type CompareUnion, compareResult, compareTarget } from "../../codec/index.ts";
 import { checkArgument, type Kind, kinds } from "../validate.ts";
 import { type Bytes, type KeyTarget, toByteString, toInterval } from "./key.ts";
@@ -152,6 +153,10 @@ const operation = {
  * transactions have lower limits.
  */
 export class TxnBuilder {
+  static {
+    brand(TxnBuilder, "TxnBuilder");
+  }
+
   readonly #compare: Compare[] = [];
   readonly #success: RequestOp[] = [];
   readonly #failure: RequestOp[] = [];

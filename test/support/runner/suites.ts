@@ -162,6 +162,12 @@ export const suites = {
     needs: "etcd, for the comparison",
     command: mocha("test/e2e/cluster/client-library.test.ts"),
   },
+  runtimes: {
+    summary: "The packed package in a Next.js production build, on Bun and on Deno",
+    time: "2 min",
+    needs: "the npm registry",
+    command: mocha("test/compatibility/runtimes/runtimes.test.ts"),
+  },
   kill: {
     summary: "kill -9 of one member under load",
     time: "15 min with --kills 200",
