@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { setImmediate as nextIteration } from "node:timers/promises";
+import { EMPTY } from "../../../../../src/lib/bytes.ts";
 import { DiskEngine } from "../../../../../src/server/storage/disk/engine.ts";
 import {
   DiskLayout,
@@ -91,9 +92,10 @@ async function changeInParts(engine: DiskEngine, records = changeOf()): Promise<
 
 describe("Rolling back a revision that was only partly written to disk", () => {
   it("is left to a build with stamps only if the revision has them", async () => {
+    const stamp = { authorKind: 1, author: EMPTY, timeMs: 1, note: EMPTY };
     for (const [records, format] of [
       [changeOf().map((record) => ({ ...record, stamp: undefined })), rootFormat.inPartsWithoutStamps],
-      [changeOf(), rootFormat.inParts],
+      [changeOf().map((record) => ({ ...record, stamp })), rootFormat.inParts],
     ] as const) {
       const database = (await openFilled(1)).database.reboot("dropped", { seed: 1 });
       await changeInParts(await open(database), records);
