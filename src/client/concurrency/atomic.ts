@@ -32,6 +32,14 @@ export interface AtomicOptions extends Pick<WriteCallOptions, "note"> {
   readonly signal?: AbortSignal;
 }
 
+/** Conditions that fence a transaction, such as that a lock is still held. */
+export interface Guard {
+  /** At least one comparison, with keys relative to the transaction's scope. They are added to every commit. */
+  readonly conditions: readonly Compare[];
+  /** Returns the error with which the transaction fails if a condition does not hold. Nothing was written. */
+  readonly error: () => Error;
+}
+
 /** Options of {@link Transaction.put} and {@link Transaction.putJson}. */
 export interface TransactionPutOptions {
   /**
@@ -154,6 +162,7 @@ export class Transaction {
   async attempt<T>(
     body: (tx: Transaction) => T | Promise<T>,
     note: string | undefined,
+    guard: Guard | undefined,
   ): Promise<{ readonly result: T } | undefined> {
     let result: T;
     try {
@@ -166,8 +175,17 @@ export class Transaction {
     }
     // The function may have caught the error of a read, and then it has not seen the whole snapshot.
     if (this.#isSnapshotLost) return undefined;
+    if (this.#writes.size > 0 && (await this.#commit(note, guard))) return { result };
+    if (guard !== undefined) await this.#assertHolds(guard);
     // Without writes, the transaction takes effect at its snapshot and needs no commit.
-    return this.#writes.size === 0 || (await this.#commit(note)) ? { result } : undefined;
+    return this.#writes.size === 0 ? { result } : undefined;
+  }
+
+  async #assertHolds({ conditions, error }: Guard): Promise<void> {
+    // etcd lets a lagging member serve a transaction that has only comparisons. The read makes it linearizable.
+    const read = op.range(new KeyRange(conditions[0]!.key, EMPTY), { countOnly: true });
+    const request = { compare: [...conditions], success: [read], failure: [] };
+    if (!(await this.#scope.kv.commit(request, { signal: this.#signal })).succeeded) throw error();
   }
 
   async #read(key: KeyRange): Promise<KeyValue | undefined> {
@@ -186,15 +204,16 @@ export class Transaction {
     }
   }
 
-  async #commit(note: string | undefined): Promise<boolean> {
-    const request = { compare: [...this.#conditions], success: [...this.#writes.values()], failure: [] };
+  async #commit(note: string | undefined, guard: Guard | undefined): Promise<boolean> {
+    const conditions = [...(guard?.conditions ?? []), ...this.#conditions];
+    const request = { compare: conditions, success: [...this.#writes.values()], failure: [] };
     try {
       return (await this.#scope.kv.commit(request, { signal: this.#signal, note })).succeeded;
     } catch (error) {
       if (!(error instanceof MetaStoreError) || error.etcdCode !== "tooManyOps") throw error;
       // The advice is appended afterwards, because `etcdCode` is derived from the server's exact text.
       const explained = error.with({ operation: "atomic", key: this.#scope.fullKey(allKeys) });
-      explained.message += `: the function read ${request.compare.length} keys and wrote ${request.success.length}, and each count must be within the server's --max-txn-ops (default 128); split the transaction or raise the limit`;
+      explained.message += `: the function read ${this.#conditions.length} keys and wrote ${request.success.length}, and each count must be within the server's --max-txn-ops (default 128); split the transaction or raise the limit`;
       throw explained;
     }
   }
@@ -218,6 +237,7 @@ export async function runAtomic<T>(
   scope: Scope,
   body: (tx: Transaction) => T | Promise<T>,
   options: AtomicOptions,
+  guard?: Guard,
 ): Promise<T> {
   checkArgument("atomic", "the first argument", body, kinds.callback);
   checkOptions("atomic", options, writeCallOptionKinds);
@@ -232,7 +252,7 @@ export async function runAtomic<T>(
     while (!signal.aborted) {
       attempts += 1;
       const startedAtMs = scope.clock.nowMs();
-      const outcome = await new Transaction(scope, signal).attempt(body, options.note);
+      const outcome = await new Transaction(scope, signal).attempt(body, options.note, guard);
       if (outcome !== undefined) return outcome.result;
       await backOff(scope, conflictBackoffMs(attempts, scope.clock.nowMs() - startedAtMs), signal);
     }
