@@ -5,6 +5,7 @@ import {
   clusterFiles,
   commandFiles,
   eventSourceFiles,
+  extendedCommandFiles,
   fastFiles,
   guideFiles,
   inParallel,
@@ -71,7 +72,10 @@ export const defaultSteps: readonly Step[] = [
   },
   {
     name: "Commands, the installed package, the guides and one row of the configuration matrix",
-    command: inParallel(3, [...matrixFiles, ...guideFiles, ...commandFiles]),
+    command: inParallel(
+      3,
+      [...matrixFiles, ...guideFiles, ...commandFiles].filter((file) => !extendedCommandFiles.includes(file)),
+    ),
   },
   { name: "Unit and property tests", command: suite("unit") },
 ];
@@ -79,6 +83,7 @@ export const defaultSteps: readonly Step[] = [
 /** Returns the steps that `npm test` leaves out. Those that draw random inputs start from `seed`, which is also in METASTORE_SEED. */
 export const extendedSteps = (seed: string): readonly Step[] => [
   { name: "Unit and property tests with a new seed", command: suite("unit") },
+  { name: "The slower commands and guides", command: inParallel(3, extendedCommandFiles) },
   {
     name: "follow, mirror and atomic at full size",
     command: atFullSize(mocha(...matching(/^test\/contract\/client\/(follow-restore|atomic)\.test/))),
