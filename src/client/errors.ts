@@ -3,8 +3,8 @@
  * whether it can be retried.
  */
 
-import { brand } from "../lib/identity/brand.ts";
 import { type ErrorName, errorTable, type GrpcCode, grpcCode } from "../lib/errors.ts";
+import { brand } from "../lib/identity/brand.ts";
 
 /** The canonical names of the gRPC status codes. */
 const statusNames = {

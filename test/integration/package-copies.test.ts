@@ -15,7 +15,11 @@ import { isBlocked } from "../support/harness/polling.ts";
 type Class = abstract new (...args: never) => object;
 
 const classesOf = (copy: object): Map<string, Class> =>
-  new Map(Object.entries(copy).filter(([, value]) => /^class\b/.test(typeof value === "function" ? `${value}` : "")));
+  new Map(
+    Object.entries(copy).filter(([, value]) =>
+      /^class\b/.test(typeof value === "function" ? `${value}` : ""),
+    ),
+  );
 
 describe("two copies of the package in one process", function () {
   this.timeout(60_000);

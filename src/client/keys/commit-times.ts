@@ -1,8 +1,8 @@
 /** Converts between revisions and the times at which they were committed. Only MetaStore records these times. */
 
-import { brand } from "../../lib/identity/brand.ts";
 import type { CommitTimesRequest, CommitTimesResponse } from "../../codec/index.ts";
 import { errorTable } from "../../lib/errors.ts";
+import { brand } from "../../lib/identity/brand.ts";
 import { limits } from "../../lib/limits.ts";
 import { MetaStoreError } from "../errors.ts";
 import { allKeys } from "../kv/key.ts";

@@ -1,10 +1,10 @@
 /** The types in which the client library returns key-value pairs and response headers. */
 
-import { brand } from "../../lib/identity/brand.ts";
 import { isUtf8 } from "node:buffer";
 import { type InspectOptions, inspect } from "node:util";
 import type { KeyValue as KeyValueMessage, ResponseHeader } from "../../codec/index.ts";
 import { toBytes, toUtf8 } from "../../lib/bytes.ts";
+import { brand } from "../../lib/identity/brand.ts";
 import { parseJson } from "../../lib/json.ts";
 
 /**

@@ -2,9 +2,9 @@
  * Keys and key ranges as the public API accepts them, and their conversion to etcd's (key, range_end) form.
  */
 
-import { brand } from "../../lib/identity/brand.ts";
 import { types } from "node:util";
 import { type ByteString, EMPTY, fromBytes, fromUtf8, OPEN_END, prefixEnd } from "../../lib/bytes.ts";
+import { brand } from "../../lib/identity/brand.ts";
 import { checkArgument, checkText, describeValue, kinds } from "../validate.ts";
 
 /**

@@ -75,7 +75,10 @@ describe("the packed package in other runtimes and frameworks", function () {
     await outputOf(process.execPath, next, "build");
     const port = await freePort();
     const args = [next, "start", "--hostname=127.0.0.1", `--port=${port}`];
-    const child = spawn(process.execPath, args, { ...processOptions(), stdio: ["ignore", "ignore", "inherit"] });
+    const child = spawn(process.execPath, args, {
+      ...processOptions(),
+      stdio: ["ignore", "ignore", "inherit"],
+    });
     const exited = once(child, "exit");
     try {
       const response = await untilSucceeds(() => fetch(`http://127.0.0.1:${port}/smoke`), 120_000);
