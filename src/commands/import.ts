@@ -78,7 +78,8 @@ ${planHelp}`;
     }),
     prune: Flags.boolean({ description: "Delete the keys under --prefix that are not in the input." }),
     "ignore-existing": Flags.boolean({
-      description: "Only create the keys that are missing, and leave existing keys as they are.",
+      description:
+        "Only create the keys that are missing, and leave existing keys as they are. Keys that were deleted after an export of the same cluster also need --force.",
       exclusive: ["prune"],
     }),
     partial: Flags.boolean({

@@ -74,7 +74,7 @@ ${planHelp}`;
       fields: { fromRevision: from, toRevision: to },
       conflicts: {
         cause: `changed after ${name}`,
-        hint: `the later changes were kept; see them with "metastore history KEY", and undo them too by reverting a range, "metastore revert ${from}..REV", or with "metastore rollback KEY --rev ${from - 1}"`,
+        hint: `the later changes were kept; see them with "metastore history KEY", and undo them too by reverting a range, "metastore revert ${from}..REV${prefix ? " PREFIX" : ""}", or with "metastore rollback KEY --rev ${from - 1}"`,
       },
     });
   }

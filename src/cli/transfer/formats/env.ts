@@ -38,12 +38,19 @@ export const envFile: Format = {
   async read(chunks, sink) {
     let open: { name: string; line: number; value: QuotedValue } | undefined;
     let source: Source | undefined;
+    let hasEntryWithoutSource = false;
     await forEachLine(chunks, (text, line) => {
       let rest = text;
       if (open === undefined) {
         if (/^\s*(#|$)/.test(text)) {
           source = readComment(text, line, sink) ?? source;
-          return;
+          if (source === undefined || !hasEntryWithoutSource) return;
+          // An import would overwrite the later changes to the keys that a sort has moved before the token.
+          throw inputError(
+            line,
+            "the source token follows other keys",
+            "move the comments to the start of the input",
+          );
         }
         const match = assignment.exec(text);
         if (match === null) throw inputError(line, "expected NAME=VALUE");
@@ -59,6 +66,7 @@ export const envFile: Format = {
       if (!isComplete) return;
       const key = Buffer.concat([sink.prefix, Buffer.from(open.name)]);
       sink.add({ key, value: Buffer.from(open.value.text), origin: open.line, ...source });
+      hasEntryWithoutSource ||= source === undefined;
       open = undefined;
     });
     if (open !== undefined) throw inputError(open.line, `the value of ${open.name} has no closing quote`);

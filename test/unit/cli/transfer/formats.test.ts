@@ -153,6 +153,11 @@ describe("The file formats of the CLI's export and import commands", function ()
     });
   }
 
+  it("import rejects env input whose keys were moved before the source token", async () => {
+    const lines = (await exported("env", [["p/A", ""]])).join("").split("\n");
+    await assert.rejects(imported(lines.sort().reverse().join("\n")), /the source token follows other keys/);
+  });
+
   it("import takes neither a comment nor a value for a source token by mistake", async () => {
     const inner = (await exported("yaml", [["p/A", ""]])).join("").replaceAll("\n", "\n  ");
     assert.deepEqual(await sourcesOf(`# x_y_z\na: |\n  ${inner}`), [[undefined, undefined, undefined]]);
