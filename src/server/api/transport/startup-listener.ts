@@ -3,8 +3,9 @@
  * serve clients.
  */
 
-import { createServer, type Server, type Socket } from "node:net";
+import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
 import type { Clock, Timer } from "../../../lib/clock.ts";
+import { errorCode } from "../../../lib/errors.ts";
 import { guardServer } from "../../../lib/exceptions/guard-server.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Logger } from "../../../lib/logger.ts";
@@ -59,7 +60,13 @@ export class StartupListener {
    */
   async transferTo(server: Server, onError: (error: Error) => void): Promise<void> {
     this.#isTransferred = true;
-    const bound = bind(server, this.#server, onError);
+    const bound = bind(server, this.#server, onError).catch((error: unknown) => {
+      if (errorCode(error) !== "ERR_INVALID_ARG_VALUE") throw error;
+      // Bun cannot pass a listening socket to another server, so the port is released and bound again.
+      const { address, port } = this.#server.address() as AddressInfo;
+      this.#server.close();
+      return bind(server, { host: address, port }, onError);
+    });
     for (const socket of [...this.#waiting.keys()]) {
       this.#stopTracking(socket);
       if (!socket.destroyed) server.emit("connection", socket);
