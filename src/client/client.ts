@@ -56,7 +56,8 @@ export class MetaStoreClient extends Namespace {
   readonly #pool: EndpointPool;
   readonly #keepAliveStream: KeepAliveStream;
   readonly #closed = createDeferred<void>();
-  #closeTimer: Timer | undefined;
+  /** The timers that limit a graceful close. Undefined once the client has been destroyed. */
+  #closeTimers: Timer[] | undefined = [];
 
   /** @internal Creates a client without connecting yet. Applications call `connect()` instead. */
   constructor(options: ConnectOptions, clock: ClientClock = systemClock) {
@@ -151,23 +152,34 @@ export class MetaStoreClient extends Namespace {
   }
 
   /**
-   * Closes the client gracefully. Watches end and new calls are rejected, but calls in flight may finish. Locks,
-   * sessions and lease objects abort their signals and are then released. Leases from
-   * {@link MetaStoreClient.leases | leases} are not revoked; they expire after their TTL.
+   * Closes the client gracefully, in this order:
    *
-   * @param options - `timeoutMs` is the maximum time to wait, in milliseconds. Calls that are still in flight
-   *   after it reject with the code `"CANCELLED"`. The default is the client's `timeoutMs`.
-   * @returns A promise that resolves when the connections have been closed.
+   * 1. Watches end, sessions are closed, and the signals of locks, leaderships and lease objects are aborted. New
+   *    calls are rejected, except fenced writes and the calls of the callbacks in step 2.
+   * 2. The client keeps renewing its leases while it waits for the callbacks of {@link Namespace.withLock} and
+   *    {@link Election.run}, however long they take. A lock without a callback has
+   *    {@link LeaseOptions.marginMs | marginMs} to be released by the application.
+   * 3. The remaining locks and lease objects are released, and calls in flight may finish. Leases from
+   *    {@link MetaStoreClient.leases | leases} are not revoked; they expire after their TTL.
+   *
+   * @param options - `timeoutMs` limits all steps together, in milliseconds. After it, the client is
+   *   {@link MetaStoreClient.destroy | destroyed}, so a lock that is still in use passes on only when its lease
+   *   expires. By default, only step 3 is limited, by the client's `timeoutMs`.
+   * @returns A promise that resolves when the connections have been closed. Inside one of the callbacks it
+   *   resolves after step 1, because the callback would otherwise wait for itself.
    */
   async close(options: Pick<CallOptions, "timeoutMs"> = {}): Promise<void> {
     checkOptions("close", options, { timeoutMs: kinds.above0 });
     const { clock, inFlight, watchStream, timeoutMs } = this.#scope.parts;
+    const destroyAfter = (delayMs: number) =>
+      this.#closeTimers?.push(clock.after(delayMs, () => this.destroy()));
+    if (options.timeoutMs !== undefined) destroyAfter(options.timeoutMs);
     if (!inFlight.closing.aborted) {
-      this.#closeTimer = clock.after(options.timeoutMs ?? timeoutMs, () => this.destroy());
+      if (options.timeoutMs === undefined) inFlight.holders.whenNone(() => destroyAfter(timeoutMs));
       inFlight.drain(() => this.destroy());
       watchStream.close();
     }
-    return this.#closed.promise;
+    if (!inFlight.holders.isInCallback) await this.#closed.promise;
   }
 
   /**
@@ -177,8 +189,10 @@ export class MetaStoreClient extends Namespace {
    */
   destroy(): void {
     const { inFlight, watchStream } = this.#scope.parts;
-    this.#closeTimer?.cancel();
+    for (const timer of this.#closeTimers ?? []) timer.cancel();
+    this.#closeTimers = undefined;
     inFlight.drain();
+    inFlight.holders.clear();
     watchStream.close();
     this.#keepAliveStream.close();
     this.#pool.close();

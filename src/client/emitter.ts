@@ -17,13 +17,16 @@ export class Emitter<Events extends Record<keyof Events, unknown[]>> extends Eve
   protected emitSafely<Name extends string & keyof Events>(name: Name, ...args: Events[Name]): void {
     const listeners = (this as unknown as EventEmitter).rawListeners(name);
     if (listeners.length === 0 && name === "error") throwLater(args[0]);
-    for (const listener of listeners) {
-      try {
-        Reflect.apply(listener, this, args);
-      } catch (error) {
-        throwLater(error);
-      }
-    }
+    for (const listener of listeners) callSafely(() => Reflect.apply(listener, this, args));
+  }
+}
+
+/** Calls a listener of the application. If it throws, the error becomes an uncaught exception on the next tick. */
+export function callSafely(listener: () => void): void {
+  try {
+    listener();
+  } catch (error) {
+    throwLater(error);
   }
 }
 

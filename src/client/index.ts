@@ -12,9 +12,16 @@ export type {
   MemberList,
   MemberListOptions,
 } from "./cluster.ts";
-export type { LockOptions } from "./concurrency/acquire.ts";
+export type { CampaignOptions, LockOptions } from "./concurrency/acquire.ts";
 export type { AtomicOptions, Transaction, TransactionPutOptions } from "./concurrency/atomic.ts";
-export type { Election, Leader, Leadership, ObserveOptions } from "./concurrency/election.ts";
+export type {
+  Election,
+  ElectionEvents,
+  ElectionRunOptions,
+  Leader,
+  Leadership,
+  ObserveOptions,
+} from "./concurrency/election.ts";
 export { LeaseLostError, LockLostError, LockTimeoutError } from "./concurrency/errors.ts";
 export type { Lease, LeaseOptions } from "./concurrency/lease.ts";
 export type { Lock } from "./concurrency/lock.ts";

@@ -5,7 +5,7 @@ import type { LockOptions } from "./concurrency/acquire.ts";
 import { type AtomicOptions, runAtomic, type Transaction } from "./concurrency/atomic.ts";
 import { Election } from "./concurrency/election.ts";
 import { type Lease, type LeaseOptions, openLease } from "./concurrency/lease.ts";
-import { acquireLock, type Lock } from "./concurrency/lock.ts";
+import { acquireLock, type Lock, runWithLock } from "./concurrency/lock.ts";
 import { Session } from "./concurrency/session.ts";
 import { type FollowOptions, followKeys, type KeyChange, type Synced } from "./follow/follow.ts";
 import { Mirror, type MirrorOptions } from "./follow/mirror.ts";
@@ -491,9 +491,35 @@ export class Namespace {
   }
 
   /**
-   * Waits for a lock. Waiters acquire it in the order of their arrival, and calls of the same client exclude
-   * each other too. Once the caller has joined the queue, it waits through leader changes and outages. If it
-   * loses its key while waiting, it joins again at the end of the queue.
+   * Waits for a lock as {@link Namespace.lock | lock} does, runs a function, and then releases the lock.
+   *
+   * Closing the client and aborting `options.signal` both abort the signal of the lock. The lock stays held until
+   * the function has returned, and its fenced writes keep working until then.
+   *
+   * @typeParam T - The type of the function's result.
+   * @param name - The name of the lock.
+   * @param callback - The protected work. It runs at most once, and should stop when `lock.signal` is aborted.
+   * @param options - The lease, the maximum time to wait, and cancellation.
+   * @returns The function's result, even if the release fails. The lock then passes on when its lease expires.
+   * @throws {@link LockLostError} if the lock was lost before the function returned, or if the function threw the
+   *   `AbortError` that the lock's signal caused. The function's earlier writes stay in effect.
+   * @throws Any other error of the function, or an error of {@link Namespace.lock | lock}.
+   *
+   * @example
+   * ```ts
+   * await client.withLock("nightly", (lock) => lock.put("report", "done"), { waitMs: 5_000 });
+   * ```
+   */
+  withLock<T>(name: string, callback: (lock: Lock) => T | Promise<T>, options: LockOptions = {}): Promise<T> {
+    return runWithLock(this.#scope, name, callback, options);
+  }
+
+  /**
+   * Waits for a lock that the caller must release. Prefer {@link Namespace.withLock | withLock}.
+   *
+   * Waiters acquire the lock in the order of their arrival, and calls of the same client exclude each other too.
+   * Once the caller has joined the queue, it waits through leader changes and outages. If it loses its key while
+   * waiting, it joins again at the end of the queue.
    *
    * @param name - The name of the lock. The queue consists of all keys under `name + "/"`.
    * @param options - The lease, the maximum time to wait, and cancellation.
@@ -502,16 +528,6 @@ export class Namespace {
    * @throws {@link LeaseLostError} if the lease given in `lease` is lost.
    * @throws {@link MetaStoreError} if the caller cannot join the queue, or if the key before its own has no
    *   lease. The `code` is `"CANCELLED"` if the signal is aborted or the client is closed.
-   *
-   * @example
-   * ```ts
-   * const lock = await client.lock("nightly", { ttl: 10, waitMs: 5_000 });
-   * try {
-   *   await lock.put("report", "done"); // Applied only while the lock is held.
-   * } finally {
-   *   await lock.release();
-   * }
-   * ```
    */
   lock(name: string, options: LockOptions = {}): Promise<Lock> {
     return acquireLock(this.#scope, name, options);
@@ -521,15 +537,7 @@ export class Namespace {
    * Returns an election, in which this client can campaign or observe the leader.
    *
    * @param name - The name of the election. The candidates are all keys under `name + "/"`.
-   * @returns The election.
-   *
-   * @example
-   * ```ts
-   * const election = client.election("scheduler");
-   * const seat = await election.campaign("host-1");
-   * console.log((await election.leader())?.value); // => host-1
-   * await seat.resign();
-   * ```
+   * @returns The election. {@link Election.run} has an example.
    */
   election(name: string): Election {
     return new Election(this.#scope, name);

@@ -82,6 +82,11 @@ export class Scope {
     return new Scope({ ...this.parts, watchStream: this.parts.createWatchStream() }, this.prefix.bytes);
   }
 
+  /** Returns a copy of this object that makes its KV calls through `kv`. */
+  withKv(kv: KvClient): Scope {
+    return Object.assign(new Scope(this.parts, this.prefix.bytes), { kv });
+  }
+
   /** Returns a key, or the start of a range, with the namespace's prefix. Error messages use this form. */
   fullKey(target: KeyTarget): string {
     const key = target instanceof KeyRange ? target.start.replace(/^\0$/, "") : toByteString(target);
@@ -94,11 +99,18 @@ export class Scope {
    *
    * @throws MetaStoreError without running `work` if the client has begun to close.
    */
-  async run<T>(operation: string, target: KeyTarget, work: () => Promise<T>): Promise<T> {
+  run<T>(operation: string, target: KeyTarget, work: () => Promise<T>): Promise<T> {
+    return this.runEvenIfClosing(operation, target, () => {
+      this.parts.inFlight.assertOpen();
+      return work();
+    });
+  }
+
+  /** Runs an operation as `run` does, but also during a graceful close. */
+  async runEvenIfClosing<T>(operation: string, target: KeyTarget, work: () => Promise<T>): Promise<T> {
     const { inFlight } = this.parts;
     inFlight.begin();
     try {
-      inFlight.assertOpen();
       return await work();
     } catch (error) {
       throw inContext(error, operation, () => this.fullKey(target));

@@ -5,14 +5,14 @@ import { closedError, isRejection, MetaStoreError } from "../errors.ts";
 import { type Bytes, checkKey } from "../kv/key.ts";
 import { pause } from "../transport/abort.ts";
 import { backoffMs } from "../transport/backoff.ts";
-import { checkOptions, checkText, kinds, type OptionKinds } from "../validate.ts";
+import { checkText, kinds, type OptionKinds } from "../validate.ts";
 import { cancelledError, isLeaseNotFound, LeaseLostError, LockTimeoutError } from "./errors.ts";
 import { checkMargin, grantLease, Lease, type LeaseOptions, leaseOptionKinds } from "./lease.ts";
 import { type Queue, QueueEntry } from "./queue-entry.ts";
 import { duringElection, type RetryPolicy, retry, whileTemporary, withAnySignal } from "./retry.ts";
 
-/** Options of {@link Namespace.lock} and {@link Election.campaign}. */
-export interface LockOptions extends LeaseOptions {
+/** Options of {@link Election.campaign}, which locks have too. */
+export interface CampaignOptions extends LeaseOptions {
   /**
    * An existing lease to use, which saves a round trip. Releasing the lock does not revoke it. `ttl` and
    * `marginMs` must not be set, because those of the lease apply.
@@ -28,11 +28,20 @@ export interface LockOptions extends LeaseOptions {
    * @defaultValue No limit
    */
   readonly waitMs?: number;
-  /** Aborting this signal ends the wait. It has no effect once the lock has been acquired. */
+  /**
+   * Aborting this signal ends the wait. With {@link Namespace.withLock}, it also aborts the signal of the lock.
+   * Otherwise it has no effect once the lock has been acquired.
+   */
   readonly signal?: AbortSignal;
 }
 
-const lockOptionKinds: OptionKinds<LockOptions> = {
+/** Options of {@link Namespace.withLock} and {@link Namespace.lock}. */
+export interface LockOptions extends CampaignOptions {
+  /** Called with each failure after which the client keeps trying, such as a lost connection during the wait. */
+  readonly onRetry?: (error: MetaStoreError) => void;
+}
+
+export const campaignOptionKinds: OptionKinds<CampaignOptions> = {
   ...leaseOptionKinds,
   lease: { description: "a Lease from client.lease()", matches: (value) => value instanceof Lease },
   waitMs: kinds.atLeast0,
@@ -52,12 +61,11 @@ export function checkName(call: string, name: string): void {
 }
 
 /**
- * Waits for a lock or for the leadership of an election, after validating the options. Returns the caller's
+ * Waits for a lock or for the leadership of an election, with options of the right types. Returns the caller's
  * entry in the queue of waiting clients once that entry is first and its signal is not aborted.
  */
-export function acquire(queue: Queue, value: Bytes, options: LockOptions): Promise<QueueEntry> {
+export function acquire(queue: Queue, value: Bytes, options: CampaignOptions): Promise<QueueEntry> {
   const { scope, name, operation: call } = queue;
-  checkOptions(call, options, lockOptionKinds);
   if (options.lease !== undefined && (options.ttl !== undefined || options.marginMs !== undefined))
     throw new TypeError(
       `${call}: ttl and marginMs cannot be combined with lease; set them in client.lease()`,
@@ -74,7 +82,7 @@ export function acquire(queue: Queue, value: Bytes, options: LockOptions): Promi
 class Waiter {
   readonly #queue: Queue;
   readonly #value: Bytes;
-  readonly #options: LockOptions;
+  readonly #options: CampaignOptions;
   /**
    * Cancels a `lock()` or `campaign()` call. It is aborted by the caller's signal and by closing the client.
    */
@@ -87,9 +95,14 @@ class Waiter {
    * on, an unreachable cluster does not end the wait.
    */
   #hasJoined = false;
+  #lastFailure: MetaStoreError | undefined;
 
-  constructor(queue: Queue, value: Bytes, options: LockOptions, cancel: AbortSignal) {
-    this.#queue = queue;
+  constructor(queue: Queue, value: Bytes, options: CampaignOptions, cancel: AbortSignal) {
+    const onRetry = (error: MetaStoreError): void => {
+      this.#lastFailure = error;
+      queue.onRetry(error);
+    };
+    this.#queue = { ...queue, onRetry };
     this.#value = value;
     this.#options = options;
     this.#cancel = cancel;
@@ -118,6 +131,7 @@ class Waiter {
           operation,
           scope.fullKey(name),
           `${title} was not acquired within ${waitMs} ms`,
+          this.#lastFailure,
         );
       throw error;
     } finally {
@@ -130,31 +144,36 @@ class Waiter {
    * place meanwhile and can join again, at the end of the queue.
    */
   async #queueUp(stop: AbortSignal): Promise<QueueEntry | undefined> {
-    const { scope, name, operation } = this.#queue;
+    const { scope, name, operation, title, onRetry } = this.#queue;
     const shared = this.#options.lease;
     // A leader that was cut off campaigns again immediately, so a campaign has to outlast the outage.
     const policy: RetryPolicy =
-      this.#hasJoined || operation === "campaign" ? whileTemporary : duringElection(scope.clock);
+      this.#hasJoined || title === "the leadership" ? whileTemporary : duringElection(scope.clock);
     const signal = this.#hasJoined ? stop : this.#cancel;
     signal.throwIfAborted();
     const lease =
-      shared ?? (await retry(scope.clock, policy, stop, () => grantLease(scope, this.#options, signal)));
+      shared ??
+      (await retry(scope.clock, policy, stop, () => grantLease(scope, this.#options, signal), onRetry));
     const entry = new QueueEntry(this.#queue, lease, shared === undefined);
     try {
-      const isFirst = await retry(scope.clock, policy, stop, () => entry.join(this.#value, signal));
+      const isFirst = await retry(scope.clock, policy, stop, () => entry.join(this.#value, signal), onRetry);
       this.#hasJoined = true;
       if (!isFirst) await entry.untilFirst(stop);
       this.#cancel.throwIfAborted();
       entry.signal.throwIfAborted();
+      entry.markAcquired();
       return entry;
     } catch (error) {
-      const isLost = entry.signal.aborted || lease.signal.aborted;
+      const lostError: MetaStoreError | undefined = entry.isHeld
+        ? undefined
+        : (entry.signal.reason ?? lease.signal.reason);
       const cause = (entry.loss ?? lease.loss)?.cause;
       await leaveSoon(scope.clock, entry);
-      if (shared?.signal.aborted) throw new LeaseLostError(operation, scope.fullKey(name), shared.loss!);
-      if (!isLost) throw error;
+      if (shared?.lost.aborted) throw new LeaseLostError(operation, scope.fullKey(name), shared.loss!);
+      if (lostError === undefined) throw error;
       // A new entry would be lost in the same way if the server rejects its watch or its renewals.
       if (cause instanceof MetaStoreError && isRejection(cause) && !isLeaseNotFound(cause)) throw cause;
+      if (!stop.aborted) onRetry(lostError);
       return undefined;
     }
   }

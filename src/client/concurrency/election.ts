@@ -1,20 +1,30 @@
 /** Leader election. The candidates form the same queue as the contenders for a lock, and each key has a value. */
 
 import { isDeepStrictEqual } from "node:util";
+import { Emitter } from "../emitter.ts";
+import { closedError, isRejection, MetaStoreError } from "../errors.ts";
+import { ConflictError } from "../keys/errors.ts";
+import { commitIf } from "../keys/write.ts";
 import { type Bytes, checkBytes, prefix } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
+import { op } from "../kv/txn.ts";
 import {
   type CallOptions,
   callOptionKinds,
+  sharedDeadline,
   type WriteCallOptions,
   writeCallOptionKinds,
 } from "../options.ts";
 import type { Scope } from "../scope.ts";
-import { abortOnReturn } from "../transport/abort.ts";
-import { checkOptions, kinds } from "../validate.ts";
-import { acquire, checkName, type LockOptions } from "./acquire.ts";
+import { abortOnReturn, pause, unlessAborted } from "../transport/abort.ts";
+import { backoffMs } from "../transport/backoff.ts";
+import { checkArgument, checkOptions, kinds } from "../validate.ts";
+import { acquire, type CampaignOptions, campaignOptionKinds, checkName } from "./acquire.ts";
+import { LockLostError } from "./errors.ts";
+import { runFenced } from "./fenced-kv.ts";
+import { type LeaseOptions, leaseOptionKinds } from "./lease.ts";
 import { Lock } from "./lock.ts";
-import { firstInQueue, type Queue, untilChanged } from "./queue-entry.ts";
+import { firstInQueue, type Queue, type QueueEntry, untilChanged } from "./queue-entry.ts";
 import { retry, whileTemporary, withAnySignal } from "./retry.ts";
 
 /** The leader of an {@link Election}, as any client sees it. */
@@ -33,21 +43,127 @@ export interface ObserveOptions {
   readonly signal?: AbortSignal;
 }
 
+/** Options of {@link Election.run}. */
+export interface ElectionRunOptions extends LeaseOptions {
+  /**
+   * The value that other clients see while this candidate leads, such as its address.
+   *
+   * @defaultValue An empty string
+   */
+  readonly value?: Bytes;
+  /** Aborting this signal ends the candidacy in the same way as closing the client. */
+  readonly signal?: AbortSignal;
+}
+
+/** The events of an {@link Election}, with the arguments of their listeners. */
+export interface ElectionEvents {
+  /**
+   * A call of this object keeps trying after a failure, such as a lost connection. If the leadership or the place
+   * in the queue was lost, the error is a {@link LockLostError}.
+   */
+  retry: [error: MetaStoreError];
+}
+
 /**
  * An election, in which candidates become the leader in the order in which they campaigned. Create it with
  * {@link Namespace.election}. The object holds no resources and does not have to be closed.
+ *
+ * The object is an `EventEmitter` with the events in {@link ElectionEvents}.
  */
-export class Election {
+export class Election extends Emitter<ElectionEvents> {
   readonly #queue: Queue;
 
   /** @internal Creates the object for the election called `name`. Applications call `client.election()` instead. */
   constructor(scope: Scope, name: string) {
+    super();
     checkName("election", name);
-    this.#queue = { scope, name, operation: "campaign", title: "the leadership" };
+    const onRetry = (error: MetaStoreError): void => this.emitSafely("retry", error);
+    this.#queue = { scope, name, operation: "campaign", title: "the leadership", onRetry };
   }
 
   /**
-   * Waits until this candidate is the leader. Waiting works as for {@link Namespace.lock}, except that a
+   * Campaigns, and calls a function each time that this candidate becomes the leader. The function should work
+   * until the signal of its leadership is aborted. The candidate resigns when the function has returned.
+   *
+   * The candidate then campaigns again if it had lost the leadership, or if the function threw a
+   * {@link MetaStoreError} that reports an outage. The event `retry` gives the reason.
+   *
+   * Closing the client and aborting `options.signal` both abort the signal of the leadership. The candidate stays
+   * the leader until the function has returned, and its fenced writes keep working until then.
+   *
+   * @param callback - The leader's work. It may end by throwing the reason of the signal, an `AbortError`, or an
+   *   error that has one of them as its `cause`.
+   * @param options - The leader's value, the TTL of its lease, and cancellation.
+   * @returns A promise that resolves after a shutdown, or if the function returns while the candidate still leads.
+   * @throws Any other error of the function, after the candidate has resigned.
+   * @throws {@link MetaStoreError} if the server rejects the campaign, or the client was already closed.
+   * @throws TypeError if an argument has the wrong type or an option is unknown.
+   *
+   * @example
+   * ```ts
+   * const election = client.election("migrator").on("retry", (error) => console.error(error.message));
+   * await election.run(
+   *   async (leadership) => {
+   *     await leadership.put("schema-version", "2");
+   *   },
+   *   { value: "host-1" },
+   * );
+   * ```
+   */
+  async run(callback: (leadership: Leadership) => unknown, options: ElectionRunOptions = {}): Promise<void> {
+    checkArgument("election.run", "the first argument", callback, kinds.callback);
+    checkOptions("election.run", options, { ...leaseOptionKinds, value: kinds.bytes, signal: kinds.signal });
+    checkBytes("election.run", "value", options.value ?? "");
+    const { scope, name, onRetry } = this.#queue;
+    if (scope.closing.aborted)
+      throw closedError().with({ operation: "election.run", key: scope.fullKey(name) });
+    await withAnySignal([scope.closing, options.signal], async (stop) => {
+      for (let round = 1; !stop.aborted; round++) {
+        const failure = await this.#leadOnce(callback, options, stop);
+        if (failure === undefined || stop.aborted) return;
+        onRetry(failure);
+        await pause(scope.clock, backoffMs(round), stop);
+      }
+    });
+  }
+
+  /** Campaigns, runs the callback and resigns. Returns the failure that calls for another campaign, if any. */
+  async #leadOnce(
+    callback: (leadership: Leadership) => unknown,
+    options: ElectionRunOptions,
+    stop: AbortSignal,
+  ): Promise<MetaStoreError | undefined> {
+    let entry: QueueEntry;
+    try {
+      entry = await acquire({ ...this.#queue, operation: "election.run" }, options.value ?? "", options);
+    } catch (error) {
+      if (error instanceof MetaStoreError && !isRejection(error)) return error;
+      throw error;
+    }
+    const { signal } = entry;
+    let wasAborted = true;
+    const lead = async (): Promise<void> => {
+      try {
+        await callback(new Leadership(entry));
+      } finally {
+        wasAborted = signal.aborted;
+      }
+    };
+    try {
+      await entry.runAndLeave(lead, options.signal);
+      return undefined;
+    } catch (error) {
+      if ((wasAborted || entry.isLost) && isAbortion(error)) return entry.isLost ? signal.reason : undefined;
+      if (error instanceof MetaStoreError && whileTemporary(error) && !stop.aborted) return error;
+      throw error;
+    }
+  }
+
+  /**
+   * Waits until this candidate is the leader. Prefer {@link Election.run | run}, which also resigns and campaigns
+   * again.
+   *
+   * Waiting works as for {@link Namespace.lock}, except that a
    * campaign also waits if the cluster is unreachable when it begins. To detect a wrong address at startup, call
    * {@link MetaStoreClient.ready} first.
    *
@@ -60,8 +176,9 @@ export class Election {
    *   no lease. The `code` is `"CANCELLED"` if the signal is aborted or the client is closed.
    * @throws TypeError if an argument has the wrong type or an option is unknown.
    */
-  async campaign(value: Bytes, options: LockOptions = {}): Promise<Leadership> {
+  async campaign(value: Bytes, options: CampaignOptions = {}): Promise<Leadership> {
     checkBytes("campaign", "the value", value);
+    checkOptions("campaign", options, campaignOptionKinds);
     return new Leadership(await acquire(this.#queue, value, options));
   }
 
@@ -119,16 +236,19 @@ export class Election {
    * handling the previous state.
    */
   async #readChanged(previous: ElectionState | undefined, signal: AbortSignal): Promise<ElectionState> {
-    const { scope, name } = this.#queue;
+    const { scope, name, onRetry } = this.#queue;
     for (;;) {
-      const state = await retry(this.#queue.scope.clock, whileTemporary, signal, () =>
-        this.#read({ signal }),
-      );
+      const state = await retry(scope.clock, whileTemporary, signal, () => this.#read({ signal }), onRetry);
       const kv = state.leader?.kv;
       // A restored store can use the same revision for another leader, so the whole pair is compared.
       if (previous === undefined || !isDeepStrictEqual(kv?.message, previous.leader?.kv.message))
         return state;
-      await untilChanged(scope, kv?.key ?? prefix(`${name}/`), { startRevision: state.revision + 1, signal });
+      await untilChanged(
+        scope,
+        kv?.key ?? prefix(`${name}/`),
+        { startRevision: state.revision + 1, signal },
+        onRetry,
+      );
     }
   }
 
@@ -143,6 +263,17 @@ export class Election {
   }
 }
 
+/** Returns true if `error` or one of its causes reports that work was aborted or has lost its lock. */
+function isAbortion(error: unknown): boolean {
+  const seen = new Set<unknown>();
+  for (let link = error; link && !seen.has(link); link = (link as Error).cause) {
+    if (link instanceof LockLostError || (link as Error).name === "AbortError") return true;
+    if (link instanceof MetaStoreError && link.code === "CANCELLED") return true;
+    seen.add(link);
+  }
+  return false;
+}
+
 /** The leader of an election at a revision of the store. */
 interface ElectionState {
   readonly leader: Leader | undefined;
@@ -150,12 +281,26 @@ interface ElectionState {
 }
 
 /**
- * The leadership that {@link Election.campaign} has won. It is a {@link Lock} with a value, and has the same
+ * The leadership that {@link Election.run} or {@link Election.campaign} has won. It is a {@link Lock} with a value, and has the same
  * signal, fencing token and fenced writes.
  */
 export class Leadership extends Lock {
+  readonly #entry: QueueEntry;
+  /** The latest known mod revision of the leader's key. */
+  #valueRevision: number;
+  /** Resolves when all calls of `proclaim()` so far have ended. */
+  #proclamation: Promise<unknown> = Promise.resolve();
+
+  /** @internal Wraps an election key that has reached the front of its queue. */
+  constructor(entry: QueueEntry) {
+    super(entry);
+    this.#entry = entry;
+    this.#valueRevision = entry.revision;
+  }
+
   /**
-   * Changes the leader's value without a new election.
+   * Changes the leader's value without a new election. Calls are applied in order. A value never replaces that of
+   * a later call, even if its own call has failed with an unknown outcome.
    *
    * @param value - The new value.
    * @param options - Timeout and cancellation.
@@ -165,7 +310,35 @@ export class Leadership extends Lock {
    */
   async proclaim(value: Bytes, options: WriteCallOptions = {}): Promise<void> {
     checkOptions("proclaim", options, writeCallOptionKinds);
-    await this.put(this.key, value, { ...options, ignoreLease: true });
+    checkBytes("proclaim", "the value", value);
+    const callOptions = sharedDeadline(options, this.#entry.queue.scope.parts);
+    const put = op.put(this.key, value, { ignoreLease: true });
+    const previous = this.#proclamation;
+    const proclamation = runFenced(this.#entry, "proclaim", this.key, async (scope) => {
+      // If the signal is aborted, the request below reports it.
+      await unlessAborted(previous, options.signal).catch(() => undefined);
+      for (;;) {
+        try {
+          // The condition makes the server reject this request if it arrives after a later one.
+          const writeOptions = { ...callOptions(), note: options.note };
+          const { header } = await commitIf(
+            scope,
+            "proclaim",
+            this.key,
+            this.#valueRevision,
+            put,
+            writeOptions,
+          );
+          this.#valueRevision = header.revision;
+          return;
+        } catch (error) {
+          if (!(error instanceof ConflictError)) throw error;
+          this.#valueRevision = error.revision;
+        }
+      }
+    });
+    this.#proclamation = proclamation.catch(() => previous);
+    await proclamation;
   }
 
   /** Gives up the leadership, so that the next candidate leads. This is the same as {@link Lock.release}. */

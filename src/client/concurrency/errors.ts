@@ -31,7 +31,7 @@ export class LeaseLostError extends MetaStoreError {
 
 /**
  * The error that reports that a {@link Lock} or {@link Leadership} is no longer held. It is the `reason` of
- * the holder's signal. A fenced write that rejects with this error was not applied.
+ * the holder's signal, also during a shutdown. A fenced write that rejects with this error was not applied.
  */
 export class LockLostError extends MetaStoreError {
   static {
@@ -47,7 +47,10 @@ export class LockLostError extends MetaStoreError {
   }
 }
 
-/** The error that reports that a lock or leadership was not acquired within {@link LockOptions.waitMs}. */
+/**
+ * The error that reports that a lock or leadership was not acquired within {@link LockOptions.waitMs}. Its `cause`
+ * is the last failure during the wait, if there was one.
+ */
 export class LockTimeoutError extends MetaStoreError {
   static {
     brand(LockTimeoutError, "LockTimeoutError");
@@ -60,8 +63,8 @@ export class LockTimeoutError extends MetaStoreError {
    * @internal Creates the error for a wait for a lock or leadership that timed out. Only the client library
    * calls this.
    */
-  constructor(operation: string, key: string, message: string) {
-    super({ grpc: grpcCode.deadlineExceeded, message, endpoint: "", operation, key });
+  constructor(operation: string, key: string, message: string, cause: unknown) {
+    super({ grpc: grpcCode.deadlineExceeded, message, endpoint: "", operation, key, cause });
   }
 }
 

@@ -3,6 +3,7 @@
 import { EMPTY } from "../../lib/bytes.ts";
 import { brand } from "../../lib/identity/brand.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
+import type { Timer } from "../clock.ts";
 import { closedError, closedText, inContext, type MetaStoreError } from "../errors.ts";
 import type { Written } from "../keys/write.ts";
 import { allKeys, type Bytes, checkBytes, checkKey } from "../kv/key.ts";
@@ -27,6 +28,9 @@ export interface LeaseOptions {
    * The safety margin, in milliseconds. If renewals fail, the signal is aborted this long before the server
    * could expire the lease. The margin must cover late timers, a clock that runs slower than the server's, and
    * the time that the application needs to stop. It can be at most half of the TTL.
+   *
+   * {@link MetaStoreClient.close} waits this long for the application to release a lock or revoke a lease. If the
+   * option is not set, it waits at most the client's `timeoutMs` for a lock, and not at all for a lease.
    *
    * @defaultValue A tenth of the TTL
    */
@@ -58,6 +62,11 @@ export async function openLease(scope: Scope, options: LeaseOptions): Promise<Le
       grantLease(scope, options),
     );
     lease.signal.throwIfAborted();
+    if (options.marginMs !== undefined)
+      onAbort(
+        lease.lost,
+        lease.delayClose(() => void lease.revoke()),
+      );
     return lease;
   });
 }
@@ -67,11 +76,20 @@ export async function openLease(scope: Scope, options: LeaseOptions): Promise<Le
  * TTL. Repeating a failed grant is harmless, because a lease without keys has no effect and expires.
  */
 export async function grantLease(scope: Scope, options: LeaseOptions, cancel?: AbortSignal): Promise<Lease> {
+  // The client chooses the id, so that it can revoke the lease even if it stops waiting for the response.
+  const requestedId = secretBytes(8).readBigUInt64BE() >> 1n;
+  const discard = (id: bigint): void => void scope.leases.revoke(id).catch(() => undefined);
   const { id, ttl } = await withAnySignal([scope.closing, cancel], (signal) =>
-    scope.leases.grant(options.ttl ?? defaultTtl, { signal }),
+    scope.leases
+      .grant(options.ttl ?? defaultTtl, { id: requestedId, signal })
+      .catch((error: MetaStoreError) => {
+        if (signal.aborted && error.outcome === "unknown") discard(requestedId);
+        throw error;
+      }),
   );
-  if (scope.closing.aborted) throw closedError();
-  return new Lease(scope, id, ttl, options.marginMs ?? ttl * 100);
+  if (!scope.closing.aborted) return new Lease(scope, id, ttl, options.marginMs);
+  discard(id);
+  throw closedError();
 }
 
 /**
@@ -92,15 +110,20 @@ export class Lease implements AsyncDisposable {
   /**
    * A signal that is aborted when the lease is revoked or lost, with a {@link LeaseLostError} as its `reason`.
    * If renewals fail, it is aborted {@link LeaseOptions.marginMs | marginMs} before the server could expire
-   * the lease. If another client revokes the lease, it is aborted by the next renewal.
+   * the lease. If another client revokes the lease, it is aborted by the next renewal. It is also aborted when the
+   * client begins to close.
    *
    * `aborted` and `throwIfAborted()` check the clock, so they are accurate even while the event loop is blocked.
    */
   readonly signal: AbortSignal;
   /** @internal Tracks the keys that locks and election campaigns have created with this lease. */
   readonly queueKeys: QueueKeys;
-  /** @internal Why the signal was aborted. Undefined until then. */
+  /** @internal Aborted when the lease is revoked or lost. Unlike `signal`, it ignores that the client begins to close. */
+  readonly lost: AbortSignal;
+  /** @internal Why the lease was revoked or lost. Undefined until then. */
   loss: Loss | undefined;
+  /** Time for which a graceful close waits for the application to stop using the lease, in milliseconds. */
+  readonly #closeDelayMs: number;
   readonly #scope: Scope;
   readonly #keepAlive: LeaseKeepAlive;
   readonly #abort = new AbortController();
@@ -108,18 +131,24 @@ export class Lease implements AsyncDisposable {
   #revocation: Promise<void> | undefined;
 
   /** @internal Starts to renew a lease that the server has just granted. Applications call `client.lease()` instead. */
-  constructor(scope: Scope, id: bigint, ttl: number, marginMs: number) {
+  constructor(scope: Scope, id: bigint, ttl: number, marginMs: number | undefined) {
     this.id = id;
     this.ttl = ttl;
     this.#scope = scope;
     this.#keepAlive = scope.leases.keepAlive(id);
-    this.#keepAlive.setMargin(marginMs);
-    this.#stopListening = onAbort(scope.closing, () => void this.revoke());
-    const renewals = this.#keepAlive.signal;
+    const defaultMarginMs = ttl * 100;
+    this.#keepAlive.setMargin(marginMs ?? defaultMarginMs);
+    this.#closeDelayMs = marginMs ?? Math.min(defaultMarginMs, scope.parts.timeoutMs);
+    this.#stopListening = onAbort(scope.closing, () => {
+      this.#abortSignal({ message: `the lease ${id.toString(16)} is being given up: ${closedText}` });
+      scope.parts.inFlight.holders.whenNone(() => void this.revoke());
+    });
+    const lost = this.#keepAlive.signal;
+    this.lost = lost;
     // Reading the keep-alive's signal checks the clock, and runs the listener below if the time is up.
-    this.signal = checkOnRead(this.#abort.signal, () => void renewals.aborted);
-    onAbort(renewals, () => this.#lose(renewals.reason));
-    if (renewals.aborted) this.#lose(renewals.reason);
+    this.signal = checkOnRead(this.#abort.signal, () => void lost.aborted);
+    onAbort(lost, () => this.#lose(lost.reason));
+    if (lost.aborted) this.#lose(lost.reason);
     this.queueKeys = new QueueKeys(new Scope(scope.parts, EMPTY), id);
     this.afterReconnection(() => this.queueKeys.deleteReleased(this.signal));
   }
@@ -163,7 +192,7 @@ export class Lease implements AsyncDisposable {
    */
   revoke(): Promise<void> {
     if (this.#revocation !== undefined) return this.#revocation;
-    const wasLost = this.signal.aborted;
+    const wasLost = this.lost.aborted;
     // The revocation is recorded before the signal is aborted, because a listener may call this method again.
     const revocation = this.#sendRevoke(wasLost);
     this.#revocation = revocation.catch(() => undefined);
@@ -178,7 +207,7 @@ export class Lease implements AsyncDisposable {
 
   /** @internal Sends a request that needs the lease. Rejects with a LeaseLostError if the lease is lost. */
   async use<T>(operation: string, key: string, request: () => Promise<T>): Promise<T> {
-    if (!this.signal.aborted) {
+    if (this.loss === undefined && !this.lost.aborted) {
       try {
         return await request();
       } catch (error) {
@@ -206,14 +235,35 @@ export class Lease implements AsyncDisposable {
     });
   }
 
+  /**
+   * @internal Makes a graceful close wait until the returned function is called. If that has not happened within
+   * the margin, calls `onOverdue`.
+   */
+  delayClose(onOverdue: () => void): () => void {
+    const { clock, closing, parts } = this.#scope;
+    const removeHolder = parts.inFlight.holders.add();
+    let timer: Timer | undefined;
+    const stopListening = onAbort(closing, () => {
+      timer = clock.after(this.#closeDelayMs, onOverdue);
+    });
+    return () => {
+      stopListening();
+      timer?.cancel();
+      removeHolder();
+    };
+  }
+
   /** @internal Aborts the signal and stops the renewals, so that the lease expires unless it is revoked. */
   abandon(why: string, cause?: unknown): void {
     if (this.loss !== undefined) return;
     this.loss = { message: `the lease ${this.id.toString(16)} is no longer held: ${why}`, cause };
-    const error = new LeaseLostError("lease", undefined, this.loss);
     this.#stopListening();
-    this.#abort.abort(error);
-    this.#keepAlive.lose(error);
+    this.#abortSignal(this.loss);
+    this.#keepAlive.lose(this.#abort.signal.reason);
+  }
+
+  #abortSignal(loss: Loss): void {
+    this.#abort.abort(new LeaseLostError("lease", undefined, loss));
   }
 
   #lose(cause: MetaStoreError): void {

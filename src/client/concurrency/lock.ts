@@ -1,29 +1,65 @@
-/** The object that `client.lock()` returns: a held lock with its signal, fencing token and fenced writes. */
+/** A held lock with its signal, fencing token and fenced writes, and the two ways of acquiring one. */
 
+import { callSafely } from "../emitter.ts";
+import type { MetaStoreError } from "../errors.ts";
+import {
+  type ConditionOptions,
+  type CreateOptions,
+  type Deleted,
+  deleteKeys,
+  type WriteOptions,
+  type Written,
+  writeKey,
+} from "../keys/write.ts";
 import { type Bytes, checkBytes, checkKey, checkTarget, type KeyTarget } from "../kv/key.ts";
-import type { RequestOp } from "../kv/messages.ts";
-import type { DeleteOptions, PutOptions } from "../kv/requests.ts";
-import type { DeleteResult, PutResult, TxnResult } from "../kv/results.ts";
-import { op, TxnBuilder } from "../kv/txn.ts";
+import { TxnBuilder } from "../kv/txn.ts";
 import { type WriteCallOptions, writeCallOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
-import { checkOptions } from "../validate.ts";
-import { acquire, checkName, type LockOptions } from "./acquire.ts";
-import { LockLostError } from "./errors.ts";
+import { checkArgument, checkOptions, kinds } from "../validate.ts";
+import { acquire, campaignOptionKinds, checkName, type LockOptions } from "./acquire.ts";
+import { type AtomicOptions, runAtomic, type Transaction } from "./atomic.ts";
+import { runFenced } from "./fenced-kv.ts";
 import type { QueueEntry } from "./queue-entry.ts";
 
-/** Validates the arguments of `client.lock()` and waits for the lock. */
+/** Implements `client.lock()`. */
 export async function acquireLock(scope: Scope, name: string, options: LockOptions): Promise<Lock> {
-  checkName("lock", name);
-  return new Lock(await acquire({ scope, name, operation: "lock", title: "the lock" }, "", options));
+  return new Lock(await acquireEntry(scope, "lock", name, options));
+}
+
+/** Implements `client.withLock()`. */
+export async function runWithLock<T>(
+  scope: Scope,
+  name: string,
+  callback: (lock: Lock) => T | Promise<T>,
+  options: LockOptions,
+): Promise<T> {
+  checkArgument("withLock", "the second argument", callback, kinds.callback);
+  const entry = await acquireEntry(scope, "withLock", name, options);
+  return entry.runAndLeave(() => callback(new Lock(entry)), options.signal);
+}
+
+function acquireEntry(
+  scope: Scope,
+  operation: "lock" | "withLock",
+  name: string,
+  options: LockOptions,
+): Promise<QueueEntry> {
+  checkName(operation, name);
+  checkOptions(operation, options, { ...campaignOptionKinds, onRetry: kinds.callback });
+  const onRetry = (error: MetaStoreError): void => callSafely(() => options.onRetry?.(error));
+  return acquire({ scope, name, operation, title: "the lock", onRetry }, "", options);
 }
 
 /**
- * A lock that this client has acquired. Create it with {@link Namespace.lock}. Closing the client releases it.
+ * A lock that this client has acquired, with {@link Namespace.withLock} or {@link Namespace.lock}.
  *
  * A lock can be lost at any time, for example during a network partition. Stop the protected work when
- * {@link Lock.signal | signal} is aborted. Write to the store with the methods of the lock, which are fenced:
- * the server applies them only if the lock is still held. Pass {@link Lock.revision | revision} to other systems.
+ * {@link Lock.signal | signal} is aborted. Pass {@link Lock.revision | revision} to other systems.
+ *
+ * Write to the store with the methods of the lock. They take the same arguments and return the same results as
+ * those of the lock's {@link Namespace}, but are fenced: the server applies a write only if the lock is still
+ * held. Otherwise, the method rejects with a {@link LockLostError}. A write whose outcome is unknown may still be
+ * applied, but not after the lock has passed to another holder.
  */
 export class Lock implements AsyncDisposable {
   /** The key that this client created to acquire the lock, such as `nightly/694d7c3f1a2b0c04`. */
@@ -33,8 +69,11 @@ export class Lock implements AsyncDisposable {
    * from a backup lowers the store's revision.
    */
   readonly revision: number;
+  /** The id of the lease that the lock's key is attached to. */
+  readonly leaseId: bigint;
   /**
-   * A signal that is aborted when the lock is released or lost, with a {@link LockLostError} as its `reason`.
+   * A signal that is aborted when the lock is released or lost, with a {@link LockLostError} as its `reason`. It
+   * is also aborted when a shutdown begins. Fenced writes then keep working until the lock is released.
    *
    * It is aborted before another contender can acquire the lock, unless another client deletes the key or
    * revokes the lease. In those cases it is aborted when a watch reports the deletion. If the store is
@@ -45,15 +84,13 @@ export class Lock implements AsyncDisposable {
    */
   readonly signal: AbortSignal;
   readonly #entry: QueueEntry;
-  /** The prefix of method names in error messages, as in `lock.put` or `leadership.put`. */
-  readonly #kind: "lock" | "leadership";
 
   /** @internal Wraps a lock or election key that has reached the front of its queue. */
   constructor(entry: QueueEntry) {
     this.#entry = entry;
-    this.#kind = entry.queue.operation === "lock" ? "lock" : "leadership";
     this.key = entry.key;
     this.revision = entry.revision;
+    this.leaseId = entry.lease.id;
     this.signal = entry.signal;
   }
 
@@ -66,36 +103,43 @@ export class Lock implements AsyncDisposable {
   }
 
   /**
-   * Writes a key if the lock is still held. By default, the key has no lease and outlives the lock.
+   * Writes a key as {@link Namespace.put} does, if the lock is still held. By default, the key outlives the lock.
    *
    * @param key - The key, within the namespace of the lock.
    * @param value - The value.
-   * @param options - The options of {@link KvClient.put}.
-   * @returns The revision of the write in `header.revision`, and the replaced pair if it was requested.
+   * @param options - The TTL, the expected revision, the note, timeout and cancellation.
+   * @returns The revision of the write.
    * @throws {@link LockLostError} if the lock is no longer held. Nothing was written.
-   * @throws {@link MetaStoreError} if the call fails. If its `outcome` is `"unknown"`, the write may be
-   *   applied, but not after the lock has passed to another holder.
-   * @throws TypeError if an argument has the wrong type or an option is unknown.
    */
-  async put(key: Bytes, value: Bytes, options: PutOptions & WriteCallOptions = {}): Promise<PutResult> {
-    checkKey(`${this.#kind}.put`, key);
-    checkBytes(`${this.#kind}.put`, "the value", value);
-    return this.#fenced<PutResult>(`${this.#kind}.put`, key, op.put(key, value, options), options);
+  put(key: Bytes, value: Bytes, options: WriteOptions = {}): Promise<Written> {
+    return this.#write("put", key, value, options);
   }
 
   /**
-   * Deletes a key or a range of keys if the lock is still held.
+   * Creates a key as {@link Namespace.create} does, if the lock is still held.
+   *
+   * @param key - The key, within the namespace of the lock.
+   * @param value - The value.
+   * @param options - The TTL, the note, timeout and cancellation.
+   * @returns The revision of the write.
+   * @throws {@link LockLostError} if the lock is no longer held. Nothing was written.
+   */
+  create(key: Bytes, value: Bytes, options: CreateOptions = {}): Promise<Written> {
+    return this.#write("create", key, value, options);
+  }
+
+  /**
+   * Deletes a key or a range of keys as {@link Namespace.delete} does, if the lock is still held.
    *
    * @param target - A key or a range, within the namespace of the lock.
-   * @param options - The options of {@link KvClient.delete}.
-   * @returns The number of deleted keys, and the deleted pairs if they were requested.
+   * @param options - The expected revision of a single key, the note, timeout and cancellation.
+   * @returns The number of deleted keys.
    * @throws {@link LockLostError} if the lock is no longer held. Nothing was deleted.
-   * @throws {@link MetaStoreError} if the call fails, as for {@link Lock.put | put}.
-   * @throws TypeError if an argument has the wrong type or an option is unknown.
    */
-  async delete(target: KeyTarget, options: DeleteOptions & WriteCallOptions = {}): Promise<DeleteResult> {
-    checkTarget(`${this.#kind}.delete`, target);
-    return this.#fenced<DeleteResult>(`${this.#kind}.delete`, target, op.delete(target, options), options);
+  async delete(target: KeyTarget, options: ConditionOptions = {}): Promise<Deleted> {
+    const call = this.#callName("delete");
+    checkTarget(call, target);
+    return runFenced(this.#entry, call, target, (scope) => deleteKeys(scope, target, options));
   }
 
   /**
@@ -107,9 +151,38 @@ export class Lock implements AsyncDisposable {
    * @throws TypeError if an option is unknown or has the wrong type.
    */
   txn(options: WriteCallOptions = {}): TxnBuilder {
-    checkOptions(`${this.#kind}.txn`, options, writeCallOptionKinds);
+    const call = this.#callName("txn");
+    checkOptions(call, options, writeCallOptionKinds);
     return new TxnBuilder((request) =>
-      this.#fenced<TxnResult>(`${this.#kind}.txn`, this.#entry.queue.name, { case: "txn", request }, options),
+      runFenced(this.#entry, call, this.#entry.queue.name, ({ kv }) => kv.commit(request, options)),
+    );
+  }
+
+  /**
+   * Runs a function as a transaction, as {@link Namespace.atomic} does. It commits only if the lock is still held.
+   *
+   * @typeParam T - The type of the function's result.
+   * @param body - The function. It can run several times, so it should have no other side effects.
+   * @param options - The note, the timeout of all attempts together, and cancellation.
+   * @returns The result of the run that was committed.
+   * @throws {@link LockLostError} if the lock is no longer held. Nothing was written.
+   *
+   * @example
+   * ```ts
+   * const run = await client.withLock("payroll", (lock) =>
+   *   lock.atomic(async (tx) => {
+   *     const next = ((await tx.getJson<number>("payroll-runs")) ?? 0) + 1;
+   *     tx.putJson("payroll-runs", next);
+   *     return next;
+   *   }),
+   * );
+   * console.log(run); // => 1
+   * ```
+   */
+  atomic<T>(body: (tx: Transaction) => T | Promise<T>, options: AtomicOptions = {}): Promise<T> {
+    const { scope, name } = this.#entry.queue;
+    return runFenced(this.#entry, this.#callName("atomic"), name, (_, guard) =>
+      runAtomic(scope, body, options, guard),
     );
   }
 
@@ -129,29 +202,15 @@ export class Lock implements AsyncDisposable {
     return this.release();
   }
 
-  /**
-   * Runs one operation in a transaction that applies it only if this client's key for the lock still exists.
-   */
-  async #fenced<Result>(
-    call: string,
-    target: KeyTarget,
-    operation: RequestOp,
-    { timeoutMs, signal, note }: WriteCallOptions,
-  ): Promise<Result> {
-    const entry = this.#entry;
-    const { scope } = entry.queue;
-    const lostError = () => new LockLostError(call, scope.fullKey(target), entry.loss!);
-    if (entry.signal.aborted) throw lostError();
-    return scope.run(call, target, async () => {
-      const txn = scope.kv.txn({ timeoutMs, signal, note } as WriteCallOptions);
-      const { succeeded, responses, header } = await txn.if(entry.isQueued).do(operation).commit();
-      if (!succeeded) {
-        entry.markDeleted();
-        throw lostError();
-      }
-      // Only the outer transaction has a complete header.
-      const { kind: _, ...result } = responses[0]!;
-      return { ...result, header } as Result;
-    });
+  async #write(method: "put" | "create", key: Bytes, value: Bytes, options: WriteOptions): Promise<Written> {
+    const call = this.#callName(method);
+    checkKey(call, key);
+    checkBytes(call, "the value", value);
+    return runFenced(this.#entry, call, key, (scope) => writeKey(scope, method, key, value, options));
+  }
+
+  /** Returns the name of a method for error messages, such as `lock.put` or `leadership.put`. */
+  #callName(method: string): string {
+    return `${this.#entry.queue.title === "the lock" ? "lock" : "leadership"}.${method}`;
   }
 }

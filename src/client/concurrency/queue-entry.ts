@@ -17,7 +17,7 @@ import type { RangeOptions } from "../kv/requests.ts";
 import type { TxnResult } from "../kv/results.ts";
 import { compare, op } from "../kv/txn.ts";
 import type { Scope } from "../scope.ts";
-import { checkOnRead, onAbort } from "../transport/abort.ts";
+import { checkOnRead, onAbort, unlessAborted } from "../transport/abort.ts";
 import type { WatchOptions } from "../watch/watcher.ts";
 import { cancelledError, LockLostError, type Loss } from "./errors.ts";
 import type { Lease } from "./lease.ts";
@@ -28,9 +28,11 @@ export interface Queue {
   readonly scope: Scope;
   readonly name: string;
   /** The name of the client method that waits for the lock or the leadership. Error messages include it. */
-  readonly operation: "lock" | "campaign";
+  readonly operation: "lock" | "withLock" | "campaign" | "election.run";
   /** How error messages name the thing that is being acquired, as in "the lock is no longer held". */
   readonly title: "the lock" | "the leadership";
+  /** Receives each failure after which the client keeps trying. */
+  readonly onRetry: (error: MetaStoreError) => void;
 }
 
 /**
@@ -47,7 +49,7 @@ export class QueueEntry {
   readonly lease: Lease;
   /**
    * Aborted with a LockLostError when this client gives up its place in the queue of a lock or an election,
-   * or can no longer assume that it has that place.
+   * or can no longer assume that it has that place. During a shutdown it is aborted while the place is still held.
    */
   readonly signal: AbortSignal;
   readonly key: string;
@@ -60,6 +62,8 @@ export class QueueEntry {
   isDeleted = false;
   /** Why the lock or leadership, or the place in its queue, was lost or released. Undefined until then. */
   loss: Loss | undefined;
+  /** True if the place ended before this client gave it up. */
+  isLost = false;
   /**
    * True if the lease was granted only for this lock or election key. The key is then released by revoking the
    * lease.
@@ -72,6 +76,10 @@ export class QueueEntry {
    * because they timed out.
    */
   #creationsInDoubt = 0;
+  /** Settles when the latest request to create the key has ended. */
+  #creation: Promise<unknown> = Promise.resolve();
+  /** Lets a graceful close proceed without waiting for a release. Undefined until the lock has been acquired. */
+  #endCloseDelay: (() => void) | undefined;
   #departure: Deferred<void> | undefined;
 
   constructor(queue: Queue, lease: Lease, ownsLease: boolean) {
@@ -79,11 +87,13 @@ export class QueueEntry {
     this.lease = lease;
     this.#ownsLease = ownsLease;
     this.key = `${queue.name}/${ownsLease ? lease.id.toString(16) : lease.queueKeys.reserve()}`;
-    this.signal = checkOnRead(this.#abort.signal, () => void lease.signal.aborted);
-    this.#removeListeners = [
-      onAbort(lease.signal, () => this.#lose(lease.loss!.message, lease.loss!.cause)),
-      onAbort(queue.scope.closing, () => void this.leave()),
-    ];
+    this.signal = checkOnRead(this.#abort.signal, () => void lease.lost.aborted);
+    this.#removeListeners = [onAbort(lease.lost, () => this.#lose(lease.loss!.message, lease.loss!.cause))];
+  }
+
+  /** True until the place is lost or given up. It checks the clock. */
+  get isHeld(): boolean {
+    return !this.lease.lost.aborted && this.loss === undefined;
   }
 
   /**
@@ -99,7 +109,10 @@ export class QueueEntry {
    * ahead of it. After a failure with an unknown outcome, this method can be called again.
    */
   async join(value: Bytes, signal: AbortSignal): Promise<boolean> {
-    const result = await this.#create(value, signal);
+    // No revocation follows if the lease is shared. The request then runs to its end, so that its outcome is known.
+    const creation = this.#create(value, this.#ownsLease ? signal : this.queue.scope.closing);
+    this.#creation = creation.catch(() => undefined);
+    const result = await unlessAborted(creation, signal);
     if (result.succeeded) this.revision = result.header.revision;
     else {
       // No other entry uses this key, so an earlier request with an unknown outcome has created it.
@@ -108,8 +121,10 @@ export class QueueEntry {
     }
     this.#untilDeleted(this.key, this.revision, result.header.revision, this.signal).then(
       () => this.markDeleted(),
-      (error: Error) =>
-        this.#lose(`the watch that detects the deletion of its key has failed (${error.message})`, error),
+      (error: Error) => {
+        if (this.signal.aborted) return;
+        this.#lose(`the watch that detects the deletion of its key has failed (${error.message})`, error);
+      },
     );
     return firstOf(result, 1)?.createRevision === this.revision;
   }
@@ -128,7 +143,7 @@ export class QueueEntry {
     });
     return withAnySignal([cancel, this.signal], async (signal) => {
       for (;;) {
-        const result = await retry(this.queue.scope.clock, whileTemporary, signal, () =>
+        const result = await this.#retry(signal, () =>
           scope.kv.txn({ signal }).if(this.isQueued).do(readPredecessor).commit(),
         );
         if (!result.succeeded) this.markDeleted();
@@ -143,6 +158,45 @@ export class QueueEntry {
         await this.#untilDeleted(predecessor.key, predecessor.createRevision, result.header.revision, signal);
       }
     });
+  }
+
+  /**
+   * Records that the application gets the lock or the leadership. From now on, a graceful close aborts the signal,
+   * and leaves the queue only after the application has had time to stop its work.
+   */
+  markAcquired(): void {
+    this.#endCloseDelay = this.lease.delayClose(() => void this.leave());
+    this.#removeListeners.push(onAbort(this.queue.scope.closing, () => this.#askToStop(closedText)));
+  }
+
+  /**
+   * Runs `callback` and then leaves the queue. Closing the client and aborting `stop` both abort the signal, but
+   * the place stays held until the callback has returned.
+   *
+   * @throws The callback's error, or the reason of the signal if the callback failed only because of the signal.
+   *   Also throws if the place was lost before the callback returned, because the work was then not protected.
+   */
+  async runAndLeave<T>(callback: () => T | Promise<T>, stop: AbortSignal | undefined): Promise<T> {
+    const askToStop = (): void => this.#askToStop("the signal in the options was aborted", stop?.reason);
+    if (stop?.aborted) askToStop();
+    const stopListening = onAbort(stop, askToStop);
+    try {
+      this.signal.throwIfAborted();
+      return await this.queue.scope.parts.inFlight.holders.runCallback(async () => {
+        this.#endCloseDelay?.();
+        const result = await callback();
+        if (!this.isHeld && this.isLost) throw this.#lostError(this.loss!);
+        return result;
+      });
+    } catch (error) {
+      const { aborted, reason } = this.signal;
+      const { name, cause } = (error ?? {}) as Partial<Error>;
+      throw aborted && name === "AbortError" && (cause ?? reason) === reason ? reason : error;
+    } finally {
+      stopListening();
+      // A failed release must not hide the callback's outcome. The key expires, or is deleted in the background.
+      await this.leave().catch(() => undefined);
+    }
   }
 
   /**
@@ -164,7 +218,7 @@ export class QueueEntry {
   async leave(): Promise<void> {
     if (this.#departure !== undefined) return this.#departure.promise;
     const { scope, name } = this.queue;
-    const wasLost = this.signal.aborted;
+    const wasLost = !this.isHeld;
     // The departure is recorded before the signal is aborted, because a listener may call this method again.
     this.#departure = createDeferred();
     this.#end(scope.closing.aborted ? closedText : "it was released");
@@ -172,7 +226,7 @@ export class QueueEntry {
       if (this.#ownsLease) await this.lease.revoke();
       else await this.#remove(wasLost);
     } catch (error) {
-      const isSharedLeaseLost = !this.#ownsLease && this.lease.signal.aborted;
+      const isSharedLeaseLost = !this.#ownsLease && this.lease.lost.aborted;
       if (!wasLost && !isSharedLeaseLost && !scope.closing.aborted)
         throw inContext(error, "release", () => scope.fullKey(name));
     } finally {
@@ -185,16 +239,31 @@ export class QueueEntry {
    * deleted, so that the application has the rest of the lease's TTL to stop its work.
    */
   #lose(why: string, cause?: unknown): void {
-    if (this.signal.aborted) return;
+    if (this.loss !== undefined) return;
+    this.isLost = true;
     this.#end(why, cause);
     if (this.#ownsLease) this.lease.abandon(why, cause);
   }
 
   #end(why: string, cause?: unknown): void {
-    const { scope, name, operation, title } = this.queue;
     for (const remove of this.#removeListeners) remove();
-    this.loss ??= { message: `${title} is no longer held: ${why}`, cause };
-    this.#abort.abort(new LockLostError(operation, scope.fullKey(name), this.loss));
+    this.loss ??= { message: `${this.queue.title} is no longer held: ${why}`, cause };
+    this.#abort.abort(this.#lostError(this.loss));
+    this.#endCloseDelay?.();
+  }
+
+  /** Aborts the signal, but keeps the place in the queue. */
+  #askToStop(why: string, cause?: unknown): void {
+    this.#abort.abort(this.#lostError({ message: `${this.queue.title} is being given up: ${why}`, cause }));
+  }
+
+  #lostError(loss: Loss): LockLostError {
+    const { scope, name, operation } = this.queue;
+    return new LockLostError(operation, scope.fullKey(name), loss);
+  }
+
+  #retry<T>(signal: AbortSignal, step: () => Promise<T>): Promise<T> {
+    return retry(this.queue.scope.clock, whileTemporary, signal, step, this.queue.onRetry);
   }
 
   async #create(value: Bytes, signal: AbortSignal): Promise<TxnResult> {
@@ -222,10 +291,11 @@ export class QueueEntry {
     const stops = [scope.closing, this.lease.signal];
     let revision: number | undefined;
     this.lease.queueKeys.release(this.key);
+    await this.#creation;
     try {
       const policy = wasLost ? () => false : duringElection(this.queue.scope.clock);
       revision = await withAnySignal(stops, (signal) =>
-        retry(this.queue.scope.clock, policy, signal, () => this.#delete()),
+        retry(scope.clock, policy, signal, () => this.#delete(), this.queue.onRetry),
       );
     } finally {
       // This fails only if the lease or the client has ended, or if the server rejects the deletion for good.
@@ -240,7 +310,7 @@ export class QueueEntry {
    */
   async #finishRemoval(deletedAt: number | undefined, signal: AbortSignal): Promise<void> {
     const { scope } = this.queue;
-    const deleteKey = () => retry(this.queue.scope.clock, whileTemporary, signal, () => this.#delete());
+    const deleteKey = () => this.#retry(signal, () => this.#delete());
     signal.throwIfAborted();
     let revision = deletedAt ?? (await deleteKey());
     while (this.#creationsInDoubt > 0) {
@@ -263,10 +333,12 @@ export class QueueEntry {
     revision: number,
     signal: AbortSignal,
   ): Promise<void> {
-    const { scope } = this.queue;
+    const { scope, onRetry } = this.queue;
     let startRevision = revision + 1;
-    while ((await untilChanged(scope, key, { startRevision, only: "delete", signal })) === "unknown") {
-      const { kvs, header } = await retry(this.queue.scope.clock, whileTemporary, signal, () =>
+    while (
+      (await untilChanged(scope, key, { startRevision, only: "delete", signal }, onRetry)) === "unknown"
+    ) {
+      const { kvs, header } = await this.#retry(signal, () =>
         scope.kv.range(key, { keysOnly: true, signal }),
       );
       if (kvs[0]?.createRevision !== createRevision) return;
@@ -278,14 +350,17 @@ export class QueueEntry {
 /**
  * Watches a key or a range, and resolves with `"changed"` at the first event. Resolves with `"unknown"` after a
  * compaction, a reconnection or a restore from a backup, because events may have been missed. The caller must then
- * read the keys again. Rejects if the watch fails in another way or is cancelled.
+ * read the keys again. Rejects if the watch fails in another way or is cancelled. `onRetry` receives each failure
+ * of the connection.
  */
 export async function untilChanged(
   scope: Scope,
   target: KeyTarget,
   options: WatchOptions,
+  onRetry?: (error: MetaStoreError) => void,
 ): Promise<"changed" | "unknown"> {
   const watcher = scope.watch(target, options);
+  if (onRetry !== undefined) watcher.on("disconnected", onRetry);
   let hasReconnected = false;
   watcher.once("disconnected", () =>
     watcher.once("created", () => {

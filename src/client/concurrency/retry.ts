@@ -38,19 +38,21 @@ export function duringElection(clock: ClientClock): RetryPolicy {
 
 /**
  * Runs `step` at least once, and repeats it with backoff until it succeeds. Rejects with the latest error if
- * the policy does not allow a repetition or `signal` is aborted.
+ * the policy does not allow a repetition or `signal` is aborted. `onRetry` receives each error that is retried.
  */
 export async function retry<T>(
   clock: ClientClock,
   policy: RetryPolicy,
   signal: AbortSignal,
   step: () => Promise<T>,
+  onRetry?: (error: MetaStoreError) => void,
 ): Promise<T> {
   for (let round = 1; ; round++) {
     try {
       return await step();
     } catch (error) {
-      if (!(error instanceof MetaStoreError) || !policy(error)) throw error;
+      if (!(error instanceof MetaStoreError) || !policy(error) || signal.aborted) throw error;
+      onRetry?.(error);
       await pause(clock, backoffMs(round), signal);
       if (signal.aborted) throw error;
     }

@@ -1,21 +1,28 @@
 /**
- * Implements `client.session()`: keys that share an automatically renewed lease and are written again if that
- * lease is lost.
+ * Implements `client.session()`: keys that share an automatically renewed lease, and are written again if that
+ * lease or a key is lost.
+ *
+ * A request whose outcome is unknown may be applied at any later time. Each write is therefore conditional on the
+ * key's mod revision, which any later write changes. That does not stop the late creation of a key that has been
+ * deleted again, so the session replaces its lease after a creation with an unknown outcome.
  */
 
 import { types } from "node:util";
 import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
 import { Emitter } from "../emitter.ts";
-import type { MetaStoreError } from "../errors.ts";
+import { MetaStoreError } from "../errors.ts";
+import { ConflictError } from "../keys/errors.ts";
 import { type Bytes, checkKey, toByteString } from "../kv/key.ts";
-import type { Compare } from "../kv/messages.ts";
+import type { KeyValue } from "../kv/key-value.ts";
+import type { RequestOp } from "../kv/messages.ts";
 import { compare, op } from "../kv/txn.ts";
 import type { Scope } from "../scope.ts";
-import { onAbort } from "../transport/abort.ts";
+import { abortWith, onAbort, pause } from "../transport/abort.ts";
 import { checkOptions, describeValue } from "../validate.ts";
 import { cancelledError, isLeaseNotFound, LeaseLostError } from "./errors.ts";
 import { checkMargin, grantLease, type Lease, type LeaseOptions, leaseOptionKinds } from "./lease.ts";
-import { duringElection, retry, withAnySignal } from "./retry.ts";
+import { untilChanged } from "./queue-entry.ts";
+import { duringElection, retry, whileTemporary, withAnySignal } from "./retry.ts";
 
 /**
  * Maximum number of deleted keys that a session remembers. If a restore from a backup brings such a key back, the
@@ -23,19 +30,45 @@ import { duringElection, retry, withAnySignal } from "./retry.ts";
  */
 const unregisteredCountMax = 10_000;
 
-/** The value of a key that a session maintains, and the revision at which the session last wrote it. */
+/** Time by which the server may be late in expiring a lease, in milliseconds. It covers the election of a Raft leader. */
+const expiryDelayMsMax = 5_000;
+
+/**
+ * Time for which a session leaves its keys to other clients after its lease was revoked, in milliseconds. A process
+ * that revokes the lease in order to replace the session must be able to register the keys first.
+ */
+const takeoverMs = 2_000;
+
+/** A key that a session maintains. */
 interface Registration {
-  readonly value: Buffer;
+  value: Buffer;
+  /** The revision at which the session last wrote the key. */
   revision: number;
+  /** The store's revision at which the session last read or wrote the key. */
+  seenRevision: number;
+  /** True from the event that reports the loss of this key until the session has the key again. */
+  isLost: boolean;
+  /** Aborted when the key is unregistered or the session is closed. */
+  readonly ended: AbortController;
+}
+
+/** A key as the session has read it, and the store's revision at that time. */
+interface KeyState {
+  readonly kv: KeyValue | undefined;
+  readonly revision: number;
 }
 
 /** The events of a {@link Session}, with the arguments of their listeners. */
 export interface SessionEvents {
-  /** The lease was lost, so the registered keys are gone or may disappear. The session starts to restore them. */
-  lost: [error: LeaseLostError];
-  /** All registered keys exist again, attached to a new lease. */
+  /**
+   * With a {@link LeaseLostError}, the lease was lost, so all registered keys are gone or may disappear. With a
+   * {@link ConflictError}, another client has deleted or taken the key `error.key`. The session writes each key
+   * again as soon as no other client owns it.
+   */
+  lost: [error: LeaseLostError | ConflictError];
+  /** The session has all of its registered keys again. */
   restored: [];
-  /** The session has failed to write its registered keys again. It keeps trying until it is closed. */
+  /** The session could not write, delete or watch a key, and keeps trying. */
   restoreFailed: [error: MetaStoreError];
 }
 
@@ -43,32 +76,41 @@ export interface SessionEvents {
  * A set of keys that exist for as long as the session is open and the process can reach the cluster. Create it
  * with {@link Namespace.session}. Closing the client closes it.
  *
- * The keys share one lease, which the first registration grants. If the lease is lost, the session grants a
- * new one and writes the keys again. After each reconnection, it also writes the keys that are missing and repeats
- * the changes that a restore from a backup has undone. For that, it remembers the last 10,000 unregistered keys.
- * It does not watch the keys, so a key that another client deletes stays missing until the lease is lost or the
- * client reconnects.
+ * The keys share one lease, which the first registration grants. The session watches its keys, and writes them
+ * again if the lease is lost or a key is deleted. A key with another lease, or without a lease, belongs to another
+ * owner. The session never overwrites or deletes such a key.
+ *
+ * The session also repeats the changes that a restore from a backup has undone. For that, it remembers the last
+ * 10,000 unregistered keys.
  *
  * The object is an `EventEmitter` with the events in {@link SessionEvents}.
  */
 export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
   readonly #scope: Scope;
   readonly #options: LeaseOptions;
-  readonly #values = new Map<ByteString, Registration>();
+  readonly #registrations = new Map<ByteString, Registration>();
   /** The keys that the application has most recently removed from the session, oldest first. */
   readonly #unregistered = new Set<ByteString>();
+  /** For each key, ends the wait of the latest `register()` for another owner. */
+  readonly #waits = new Map<ByteString, AbortController>();
+  /** Aborted when the session or the client is closed. */
   readonly #closed = new AbortController();
-  /** The ids of the session's earlier leases, which it no longer renews but which may still exist on the server. */
-  readonly #formerLeases = new Set<bigint>();
+  /** The session's earlier leases that may still exist on the server. */
+  readonly #formerLeases = new Map<bigint, Lease>();
   #lease: Lease | undefined;
-  /** True from the loss of the session's lease until its keys have been written again with a new lease. */
-  #isLost = false;
-  /**
-   * Settles when the session's most recently queued operation has ended. Operations run one at a time, so
-   * that an old value of a key never replaces a new one.
-   */
+  /** True if a failed request may still create a key with the current lease. */
+  #hasCreationInDoubt = false;
+  /** True from the loss of the session's lease until the keys have been moved to a new lease. */
+  #isLeaseLost = false;
+  /** True from a `lost` event until the next `restored` event. */
+  #isIncomplete = false;
+  /** Settles when the session's most recently queued operation has ended. Operations run one at a time. */
   #tasks: Promise<unknown> = Promise.resolve();
+  /** Settles when the time in `takeoverMs` has passed. Undefined unless the session is waiting for that. */
+  #takeover: Promise<void> | undefined;
   #closure: Promise<void> | undefined;
+
+  readonly #reportFailure = (error: MetaStoreError): void => this.emitSafely("restoreFailed", error);
 
   /** @internal Validates the lease options and creates a session without any keys. */
   constructor(scope: Scope, options: LeaseOptions) {
@@ -79,44 +121,73 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
     this.#options = { ...options };
   }
 
-  /**
-   * Writes a key, and writes it again whenever the lease has been lost. Registering a key again replaces its value.
-   *
-   * @param key - The key. It should be unique to this process.
-   * @param value - The value. A string or `Uint8Array` is stored as it is, and any other value as JSON.
-   * @throws {@link MetaStoreError} if the call fails. The session does not remember the value then. If the
-   *   `outcome` is `"unknown"`, the value may have been written; register or unregister the key again.
-   * @throws TypeError if the key has the wrong type, or the value cannot be represented as JSON.
-   */
-  async register(key: Bytes, value: unknown): Promise<void> {
-    checkKey("session.register", key);
-    const [name, bytes] = [toByteString(key), toBytes(toByteString(encode(value)))];
-    await this.#call("session.register", key, async (lease) => {
-      const put = () => this.#scope.kv.put(toBytes(name), bytes, { lease: lease.id });
-      const { header } = await lease.use("session.register", this.#scope.fullKey(key), put);
-      this.#values.set(name, { value: bytes, revision: header.revision });
-      this.#unregistered.delete(name);
-    });
+  /** The id of the session's current lease, or undefined before the first registration. The lease can change. */
+  get leaseId(): bigint | undefined {
+    return this.#lease?.id;
   }
 
   /**
-   * Deletes a registered key and stops restoring it. The key is deleted only if it is still attached to the
-   * session's lease.
+   * Writes a key, and writes it again whenever it has been lost. Registering a key again replaces its value.
+   *
+   * If the key has another lease, such as that of a crashed predecessor, the call emits `restoreFailed` and waits
+   * for that lease to expire. A later call for the same key cancels the wait.
+   *
+   * @param key - The key. With authentication, the user needs permission to read and write it.
+   * @param value - The value. A string or `Uint8Array` is stored as it is, and any other value as JSON.
+   * @throws {@link ConflictError} if the key has no lease, or if its owner keeps renewing the lease.
+   * @throws {@link MetaStoreError} if the call fails. The session does not remember the value then. If the
+   *   `outcome` is `"unknown"`, the value may be written, but not after a later call for the key has succeeded.
+   * @throws TypeError if the key has the wrong type, or the value cannot be represented as JSON.
+   */
+  async register(key: Bytes, value: unknown): Promise<void> {
+    const operation = "session.register";
+    checkKey(operation, key);
+    const [name, bytes] = [toByteString(key), toBytes(toByteString(encode(value)))];
+    const wait = new AbortController();
+    this.#cancelWait(name);
+    this.#waits.set(name, wait);
+    const write = (lease: Lease) => this.#register(lease, name, bytes);
+    try {
+      await this.#scope.run(operation, key, async () => {
+        let owned = await this.#call(write);
+        while (owned !== undefined) {
+          const state = owned;
+          const stops = [this.#closed.signal, wait.signal];
+          await withAnySignal(stops, (signal) => this.#untilFree(name, state, signal));
+          wait.signal.throwIfAborted();
+          owned = await this.#call(write);
+        }
+      });
+    } finally {
+      if (this.#waits.get(name) === wait) this.#waits.delete(name);
+    }
+  }
+
+  /**
+   * Deletes a registered key and stops restoring it. The key is not deleted if it has another owner.
    *
    * @param key - The key. It is not an error if the key is not registered.
-   * @throws {@link MetaStoreError} if the call fails. The key is no longer restored, but may exist until the
-   *   lease ends.
+   * @throws {@link MetaStoreError} if the call fails. If the failure is temporary, the session keeps trying to
+   *   delete the key.
    * @throws TypeError if the key has the wrong type.
    */
   async unregister(key: Bytes): Promise<void> {
     checkKey("session.unregister", key);
     const name = toByteString(key);
+    this.#cancelWait(name);
     void this.#enqueue(async () => {
-      if (this.#values.delete(name)) this.#unregistered.add(name);
+      this.#registrations.get(name)?.ended.abort();
+      if (this.#registrations.delete(name)) this.#unregistered.add(name);
       const [oldest] = this.#unregistered;
       if (this.#unregistered.size > unregisteredCountMax) this.#unregistered.delete(oldest!);
     });
-    await this.#call("session.unregister", key, (lease) => this.#deleteKey(lease, name));
+    await this.#scope.run("session.unregister", key, () =>
+      this.#call(() => this.#deleteUnregistered(name)).catch((error: MetaStoreError) => {
+        if (whileTemporary(error))
+          void this.#keepTrying(this.#closed.signal, () => this.#deleteUnregistered(name));
+        throw error;
+      }),
+    );
   }
 
   /**
@@ -128,11 +199,12 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
    */
   close(): Promise<void> {
     if (this.#closure !== undefined) return this.#closure;
-    this.#closed.abort();
+    this.#closed.abort(cancelledError("the session is closed"));
     const closure = this.#enqueue(async () => {
-      this.#values.clear();
-      // The former leases are no longer renewed, so they expire even if this fails.
-      await Promise.all([this.#lease?.revoke(), this.#revokeFormerLeases().catch(() => undefined)]);
+      this.#registrations.clear();
+      // The former leases are no longer renewed afterwards, so they expire even if this fails.
+      const formers = [...this.#formerLeases.values()].map((lease) => lease.revoke().catch(() => undefined));
+      await Promise.all([this.#lease?.revoke(), ...formers]);
     });
     this.#closure = closure.catch(() => undefined);
     return closure;
@@ -150,125 +222,282 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
   }
 
   /**
-   * Runs a write that the application has requested from the session, and gives it a valid lease. If the
-   * lease turns out to be lost, the session tries once more with a new one.
+   * Queues a write that the application has requested, and gives it a valid lease. If the lease turns out to be
+   * lost, the session tries once more with a new one.
    */
-  #call(operation: string, key: Bytes, write: (lease: Lease) => Promise<void>): Promise<void> {
-    const attempt = async (signal: AbortSignal): Promise<void> =>
-      write(
-        await retry(this.#scope.clock, duringElection(this.#scope.clock), signal, () =>
-          this.#validLease(signal),
-        ),
-      );
-    return this.#scope.run(operation, key, () =>
-      this.#enqueue(() =>
-        withAnySignal([this.#closed.signal, this.#scope.closing], (signal) =>
-          attempt(signal).catch((error) => {
-            if (error instanceof LeaseLostError) return attempt(signal);
-            throw error;
-          }),
-        ),
-      ),
+  #call<T>(write: (lease: Lease) => Promise<T>): Promise<T> {
+    const { clock, closing } = this.#scope;
+    const attempt = async (signal: AbortSignal): Promise<T> =>
+      write(await retry(clock, duringElection(clock), signal, () => this.#validLease(), this.#reportFailure));
+    return this.#enqueue(() =>
+      withAnySignal([this.#closed.signal, closing], async (signal) => {
+        const result = await attempt(signal).catch((error) => {
+          if (error instanceof LeaseLostError) return attempt(signal);
+          throw error;
+        });
+        this.#reportIfRestored();
+        return result;
+      }),
     );
   }
 
-  /**
-   * Returns the session's lease. If there is no valid one, first grants a lease and writes the registered
-   * keys with it. Call this only from an operation that was queued with `#enqueue`.
-   */
-  async #validLease(signal: AbortSignal): Promise<Lease> {
-    if (this.#closed.signal.aborted) throw cancelledError("the session is closed");
-    if (this.#lease === undefined || this.#lease.signal.aborted) {
-      const lease = await grantLease(this.#scope, this.#options, signal);
-      if (this.#lease !== undefined) this.#formerLeases.add(this.#lease.id);
-      this.#lease = lease;
-      onAbort(lease.signal, () => this.#onLost(lease));
-      lease.afterReconnection(() => this.#enqueue(() => this.#repeatUndoneChanges(lease)));
-    }
-    const lease = this.#lease;
-    if (!this.#isLost) return lease;
-    // Moving the keys before the former lease is revoked keeps them from disappearing in between. Until that
-    // lease has ended, a delayed write can move a key back to it, so the keys are checked again afterwards.
-    await this.#attachKeys(lease, signal);
-    await this.#revokeFormerLeases();
-    await this.#attachKeys(lease, signal);
-    lease.signal.throwIfAborted();
-    this.#isLost = false;
-    if (!signal.aborted) this.emitSafely("restored");
-    return lease;
-  }
-
-  /** Writes each key that is registered with the session and is not yet attached to `lease`. */
-  #attachKeys(lease: Lease, signal: AbortSignal): Promise<void> {
-    return this.#writeKeys(lease, signal, (key) => compare.lease(key).notEquals(lease.id));
+  /** Queues `task` with a valid lease, and repeats it after every failure until `signal` is aborted. */
+  async #keepTrying(signal: AbortSignal, task?: (lease: Lease) => Promise<void>): Promise<void> {
+    const step = async (): Promise<boolean> => {
+      if (signal.aborted) return true;
+      if (this.#takeover !== undefined) return false;
+      const lease = await this.#validLease();
+      if (!signal.aborted) await task?.(lease);
+      this.#reportIfRestored();
+      return true;
+    };
+    const attempt = async (): Promise<void> => {
+      // The wait is outside the queue, so that it does not delay the application's calls.
+      while (!(await this.#enqueue(step))) await this.#takeover;
+    };
+    await retry(this.#scope.clock, () => true, signal, attempt, this.#reportFailure).catch((error) => {
+      if (!signal.aborted) throw error;
+    });
   }
 
   /**
-   * Writes the session's keys again if they are missing or outdated, and deletes unregistered keys that have
-   * reappeared. Both can happen after a restore from a backup. Newer writes of other clients are kept.
+   * Returns the session's lease. If it is not usable, first grants a new one and moves the registered keys to
+   * it. Call this only from an operation that was queued with `#enqueue`.
    */
-  async #repeatUndoneChanges(lease: Lease): Promise<void> {
-    const { signal } = lease;
-    await this.#writeKeys(lease, signal, (key, revision) => compare.modRevision(key).lessThan(revision));
-    if (this.#unregistered.size === 0) return;
-    const status = await this.#scope.leases.timeToLive(lease.id, { keys: true, signal });
-    const attached = new Set<string>(status?.keys.map((key) => fromBytes(key)));
-    for (const name of this.#unregistered)
-      if (attached.has(this.#scope.prefix.bytes + name)) await this.#deleteKey(lease, name);
-  }
-
-  /**
-   * Writes each key that is registered with the session, if `condition` holds for it. `condition` receives
-   * the key and the revision at which the session last wrote it.
-   */
-  async #writeKeys(
-    lease: Lease,
-    signal: AbortSignal,
-    condition: (key: Buffer, revision: number) => Compare,
-  ): Promise<void> {
-    for (const [name, registration] of this.#values) {
-      const key = toBytes(name);
-      const txn = this.#scope.kv.txn({ signal }).if(condition(key, registration.revision));
-      const { succeeded, header } = await lease.use("session", this.#scope.fullKey(key), () =>
-        txn.do(op.put(key, registration.value, { lease: lease.id })).commit(),
-      );
-      if (succeeded) registration.revision = header.revision;
-    }
-  }
-
-  /** Deletes a key if it is attached to `lease`. */
-  async #deleteKey(lease: Lease, name: ByteString): Promise<void> {
-    const key = toBytes(name);
-    await this.#scope.kv.txn().if(compare.lease(key).equals(lease.id)).do(op.delete(key)).commit();
-  }
-
-  async #revokeFormerLeases(): Promise<void> {
-    for (const id of this.#formerLeases) {
-      await this.#scope.leases.revoke(id).catch((error) => {
+  async #validLease(): Promise<Lease> {
+    const { signal } = this.#closed;
+    signal.throwIfAborted();
+    if (this.#lease === undefined || this.#lease.signal.aborted || this.#hasCreationInDoubt)
+      this.#adoptLease(await grantLease(this.#scope, this.#options, signal));
+    const lease = this.#lease!;
+    if (this.#formerLeases.size === 0 && !this.#isLeaseLost) return lease;
+    // Moving the keys before the former lease is revoked keeps them from disappearing in between.
+    for (const name of this.#registrations.keys()) await this.#restoreKey(lease, name);
+    for (const [id, former] of this.#formerLeases) {
+      await this.#scope.leases.revoke(id, { signal }).catch((error) => {
         // A user may not revoke a lease with a key that it may not write. Such a lease is left to expire.
         if (!isLeaseNotFound(error) && error.code !== "PERMISSION_DENIED") throw error;
       });
+      former.abandon("the session has replaced it");
       this.#formerLeases.delete(id);
+    }
+    lease.signal.throwIfAborted();
+    this.#isLeaseLost = false;
+    return lease;
+  }
+
+  #adoptLease(lease: Lease): void {
+    if (this.#lease !== undefined) this.#formerLeases.set(this.#lease.id, this.#lease);
+    // The lease alone would stay until the holders of the client's locks have stopped.
+    else
+      onAbort(
+        this.#closed.signal,
+        onAbort(this.#scope.closing, () => void this.close()),
+      );
+    this.#lease = lease;
+    this.#hasCreationInDoubt = false;
+    onAbort(lease.signal, () => this.#onLeaseLost(lease));
+    lease.afterReconnection(() => this.#enqueue(() => this.#deleteReappeared(lease)));
+    if (this.#scope.closing.aborted) void this.close();
+  }
+
+  #onLeaseLost(lease: Lease): void {
+    const { clock, closing } = this.#scope;
+    const { signal } = this.#closed;
+    if (lease !== this.#lease || this.#isLeaseLost || signal.aborted || closing.aborted) return;
+    this.#isLeaseLost = true;
+    if (isLeaseNotFound(lease.loss?.cause))
+      this.#takeover = pause(clock, takeoverMs, signal).then(() => {
+        this.#takeover = undefined;
+      });
+    this.#reportLoss(lease.signal.reason);
+    void this.#keepTrying(signal);
+  }
+
+  /** Writes a key and starts to maintain it. Returns the key's state instead if the key has another owner. */
+  async #register(lease: Lease, name: ByteString, value: Buffer): Promise<KeyState | undefined> {
+    let revision: number | undefined;
+    while (revision === undefined) {
+      const state = await this.#read(name);
+      if (state.kv !== undefined && !this.#owns(state.kv)) return state;
+      revision = await this.#put(lease, name, value, state.kv);
+    }
+    const known = this.#registrations.get(name);
+    const written = { value, revision, seenRevision: revision, isLost: false };
+    this.#unregistered.delete(name);
+    if (known !== undefined) Object.assign(known, written);
+    else {
+      const registration = Object.assign(written, { ended: new AbortController() });
+      abortWith(registration.ended, this.#closed.signal);
+      this.#registrations.set(name, registration);
+      void this.#maintain(name, registration);
+    }
+    return undefined;
+  }
+
+  /**
+   * Waits until a key of another owner may have been deleted.
+   *
+   * @throws ConflictError if the key has no lease, or outlasts the remaining time of its lease.
+   */
+  async #untilFree(name: ByteString, state: KeyState, signal: AbortSignal): Promise<void> {
+    const scope = this.#scope;
+    const [key, kv] = [toBytes(name), state.kv!];
+    const conflict = (advice: string) =>
+      new ConflictError(
+        "session.register",
+        scope.fullKey(key),
+        `${describeOwner(kv)}; ${advice}`,
+        kv.modRevision,
+      );
+    if (kv.lease === 0n) throw conflict("delete it, or register another key");
+    signal.throwIfAborted();
+    const status = await scope.leases.timeToLive(kv.lease, { signal });
+    const ttl = Math.max(status?.ttl ?? 0, 0);
+    this.#reportFailure(conflict(`waiting for that lease to expire in ${ttl} s`));
+    const ended = new AbortController();
+    abortWith(ended, signal);
+    const overdue = conflict(
+      "its owner is still renewing that lease, so stop the owner or register another key",
+    );
+    const timer = scope.clock.after(ttl * 1_000 + expiryDelayMsMax, () => ended.abort(overdue));
+    try {
+      const options = { startRevision: state.revision + 1, only: "delete", signal: ended.signal } as const;
+      await untilChanged(scope, key, options, this.#reportFailure);
+    } catch (error) {
+      throw ended.signal.aborted ? ended.signal.reason : error;
+    } finally {
+      timer.cancel();
     }
   }
 
-  #onLost(lease: Lease): void {
-    const stops = [this.#closed.signal, this.#scope.closing];
-    if (this.#isLost || stops.some(({ aborted }) => aborted)) return;
-    this.#isLost = true;
-    this.emitSafely("lost", lease.signal.reason);
-    const restore = (signal: AbortSignal): Promise<unknown> => {
-      const reportAndRetry = (error: MetaStoreError): boolean => {
-        if (!signal.aborted) this.emitSafely("restoreFailed", error);
-        return true;
-      };
-      return retry(this.#scope.clock, reportAndRetry, signal, () =>
-        this.#enqueue(() => this.#validLease(signal)),
-      );
-    };
-    // Every failure is retried, so this rejects only if the session or the client is closed.
-    withAnySignal(stops, restore).catch(() => undefined);
+  #cancelWait(name: ByteString): void {
+    this.#waits.get(name)?.abort(cancelledError("a later call for the same key has replaced this call"));
   }
+
+  /** Watches a registered key until it is unregistered, and restores it after changes by other clients. */
+  async #maintain(name: ByteString, registration: Registration): Promise<void> {
+    const scope = this.#scope;
+    const { signal } = registration.ended;
+    while (!signal.aborted) {
+      const { seenRevision } = registration;
+      const watch = () => untilChanged(scope, toBytes(name), { startRevision: seenRevision + 1, signal });
+      const outcome = await retry(scope.clock, () => true, signal, watch, this.#reportFailure).catch(
+        () => "ended",
+      );
+      await this.#tasks;
+      // The session's own write needs no check. The next watch reports any later change.
+      if (outcome === "changed" && registration.seenRevision !== seenRevision) continue;
+      await this.#keepTrying(signal, (lease) => this.#restoreKey(lease, name).catch(ignoreLeaseLoss));
+    }
+  }
+
+  /** Writes a registered key if it is missing, outdated or attached to a former lease, and reports its loss. */
+  async #restoreKey(lease: Lease, name: ByteString): Promise<void> {
+    const registration = this.#registrations.get(name)!;
+    const markLost = (message: string, revision: number): void => {
+      if (registration.isLost) return;
+      registration.isLost = true;
+      this.#reportLoss(new ConflictError("session", this.#scope.fullKey(toBytes(name)), message, revision));
+    };
+    for (;;) {
+      const { kv, revision } = await this.#read(name);
+      registration.seenRevision = revision;
+      if (kv !== undefined && !this.#owns(kv))
+        return markLost(`${describeOwner(kv)}; it is registered again when it is deleted`, kv.modRevision);
+      // A lower mod revision means that a restore from a backup has undone the session's write.
+      if (kv?.lease === lease.id && kv.modRevision >= registration.revision) break;
+      const written = await this.#put(lease, name, registration.value, kv).finally(() => {
+        // Only the write shows whether the key was deleted together with the lease, which has its own event.
+        if (kv === undefined && !this.#isLeaseLost) markLost("another client has deleted the key", 0);
+      });
+      if (written === undefined) continue;
+      registration.revision = written;
+      registration.seenRevision = written;
+      break;
+    }
+    registration.isLost = false;
+  }
+
+  /** Deletes the unregistered keys that a restore from a backup has brought back. */
+  async #deleteReappeared({ id, signal }: Lease): Promise<void> {
+    if (this.#unregistered.size === 0) return;
+    const status = await this.#scope.leases.timeToLive(id, { keys: true, signal });
+    const attached = new Set<string>(status?.keys.map((key) => fromBytes(key)));
+    for (const name of this.#unregistered)
+      if (attached.has(this.#scope.prefix.bytes + name)) await this.#deleteUnregistered(name);
+  }
+
+  /** Deletes a key of this session, unless the application has registered it again. */
+  async #deleteUnregistered(name: ByteString): Promise<void> {
+    while (!this.#registrations.has(name)) {
+      const { kv } = await this.#read(name);
+      if (kv === undefined || !this.#owns(kv)) return;
+      if ((await this.#commitIfUnchanged(name, kv, op.delete(toBytes(name)))) !== undefined) return;
+    }
+  }
+
+  #owns({ lease }: KeyValue): boolean {
+    return lease === this.#lease?.id || this.#formerLeases.has(lease);
+  }
+
+  async #read(name: ByteString): Promise<KeyState> {
+    // The value is read too, because etcd 3.7 omits the lease from the response to a keys-only read.
+    const { kvs, header } = await this.#scope.kv.range(toBytes(name), { signal: this.#closed.signal });
+    return { kv: kvs[0], revision: header.revision };
+  }
+
+  /** Writes a key with `lease` if the key is still as in `seen`. Returns the revision, or undefined if it is not. */
+  async #put(
+    lease: Lease,
+    name: ByteString,
+    value: Buffer,
+    seen: KeyValue | undefined,
+  ): Promise<number | undefined> {
+    const key = toBytes(name);
+    const commit = () => this.#commitIfUnchanged(name, seen, op.put(key, value, { lease: lease.id }));
+    try {
+      return await lease.use("session", this.#scope.fullKey(key), commit);
+    } catch (error) {
+      if (seen === undefined && error instanceof MetaStoreError && error.outcome === "unknown") {
+        this.#hasCreationInDoubt = true;
+        // While the lease is being replaced, a loop that repeats the attempt is already running.
+        if (this.#formerLeases.size === 0) void this.#keepTrying(this.#closed.signal);
+      }
+      throw error;
+    }
+  }
+
+  async #commitIfUnchanged(
+    name: ByteString,
+    seen: KeyValue | undefined,
+    change: RequestOp,
+  ): Promise<number | undefined> {
+    const isUnchanged = compare.modRevision(toBytes(name)).equals(seen?.modRevision ?? 0);
+    const { succeeded, header } = await this.#scope.kv.txn().if(isUnchanged).do(change).commit();
+    return succeeded ? header.revision : undefined;
+  }
+
+  #reportLoss(error: LeaseLostError | ConflictError): void {
+    if (this.#closed.signal.aborted) return;
+    this.#isIncomplete = true;
+    this.emitSafely("lost", error);
+  }
+
+  #reportIfRestored(): void {
+    if (!this.#isIncomplete || this.#isLeaseLost || this.#closed.signal.aborted) return;
+    if ([...this.#registrations.values()].some(({ isLost }) => isLost)) return;
+    this.#isIncomplete = false;
+    this.emitSafely("restored");
+  }
+}
+
+function describeOwner({ lease }: KeyValue): string {
+  return `the key belongs to another owner and has ${lease === 0n ? "no lease" : `the lease ${lease.toString(16)}`}`;
+}
+
+function ignoreLeaseLoss(error: unknown): void {
+  if (!(error instanceof LeaseLostError)) throw error;
 }
 
 /** Returns strings and bytes unchanged, and other values as JSON. */

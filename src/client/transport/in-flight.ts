@@ -2,9 +2,11 @@
 
 import { setMaxListeners } from "node:events";
 import { closedError } from "../errors.ts";
+import { Holders } from "../holders.ts";
 
 /** The calls that a client has started and not finished, and whether the client still accepts new calls. */
 export class InFlightCalls {
+  readonly holders = new Holders();
   readonly #closing = new AbortController();
   #count = 0;
   #onIdle: (() => void) | undefined;
@@ -18,9 +20,9 @@ export class InFlightCalls {
     return this.#closing.signal;
   }
 
-  /** Throws a MetaStoreError if the client has begun to close. */
+  /** Throws a MetaStoreError if the client has begun to close, except in a callback that the close waits for. */
   assertOpen(): void {
-    if (this.closing.aborted) throw closedError();
+    if (this.closing.aborted && !this.holders.isInCallback) throw closedError();
   }
 
   begin(): void {
@@ -33,13 +35,15 @@ export class InFlightCalls {
   }
 
   /**
-   * Begins a graceful close of the client: aborts the `closing` signal, and calls `onIdle`, if given, once no
-   * call is in flight.
+   * Begins a graceful close of the client: aborts the `closing` signal, and calls `onIdle`, if given, once there
+   * is no holder and no call is in flight.
    */
   drain(onIdle?: () => void): void {
     this.#closing.abort(closedError());
-    this.#onIdle = onIdle;
-    this.#checkIdle();
+    this.holders.whenNone(() => {
+      this.#onIdle = onIdle;
+      this.#checkIdle();
+    });
   }
 
   /**

@@ -2,9 +2,11 @@
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { LockLostError, LockTimeoutError, prefix } from "../../../src/client/index.ts";
+import { setTimeout as sleep } from "node:timers/promises";
+import { type Leadership, LockLostError, LockTimeoutError, prefix } from "../../../src/client/index.ts";
 import { findProgram } from "../../support/harness/index.ts";
 import { skipIf } from "../../support/harness/skip.ts";
+import { delayNextTxn, unknownOutcome, untilAborted } from "./faults.ts";
 import { forEachServer, user } from "./servers.ts";
 
 forEachServer("The client's leader elections", (server) => {
@@ -19,13 +21,80 @@ forEachServer("The client's leader elections", (server) => {
   it("an election campaign that begins during an outage waits for the server to return", async () => {
     const store = server.connect({ timeoutMs: 500 });
     await server.process.kill();
-    const campaign = store.election("scheduler").campaign("a", { ttl: 60 });
+    const retries: string[] = [];
+    const election = store.election("scheduler").on("retry", (error) => retries.push(error.endpoint));
+    const campaign = election.campaign("a", { ttl: 60 });
     campaign.catch(() => undefined);
     for (let count = 0; count < 2; count++)
       await assert.rejects(store.get("a"), { message: new RegExp(`endpoint ${server.process.endpoint}`) });
     server.process.spawn();
     await server.process.ready(60_000);
     assert.equal((await campaign).signal.aborted, false);
+    assert.equal(retries[0], server.process.endpoint);
+  });
+
+  it("run() campaigns again after a loss and after an outage, but only when the callback has returned", async () => {
+    const [client, other] = [server.connect(), server.connect()];
+    const steps: string[] = [];
+    const election = client.election("scheduler").on("retry", (error) => steps.push(error.name));
+    const terms = [
+      async ({ leaseId, signal }: Leadership) => {
+        await Promise.all([other.leases.revoke(leaseId), untilAborted(signal)]);
+        await other.election("scheduler").run(({ signal }) => steps.push(`other leads: ${!signal.aborted}`));
+        assert.equal(await election.leader(), undefined);
+      },
+      ({ key, signal }: Leadership) => Promise.all([other.delete(key), sleep(600_000, 0, { signal })]),
+      () => Promise.reject(unknownOutcome()),
+      async () => steps.push(`${(await election.leader())?.value} leads`),
+    ];
+    await election.run((leadership) => terms.shift()!(leadership), { value: "a", ttl: 600 });
+    const retries = ["LockLostError", "LockLostError", "OutcomeUnknownError"];
+    assert.deepEqual(steps, ["other leads: true", ...retries, "a leads"]);
+    assert.equal(await election.leader(), undefined);
+  });
+
+  it("run() resigns and rejects if the callback fails for a reason of its own, or if the campaign is rejected", async () => {
+    const election = server.connect().election("scheduler");
+    const failure = new Error("the job failed");
+    await assert.rejects(
+      election.run(() => Promise.reject(failure), { ttl: 600 }),
+      failure,
+    );
+    assert.equal(await election.leader(), undefined);
+    const forbidden = server.connect({ namespace: "forbidden/" }).election("scheduler");
+    await assert.rejects(forbidden.run(assert.fail as () => void), { etcdCode: "permissionDenied" });
+    await assert.rejects(election.run("a" as never), /TypeError: election.run: the first argument/);
+  });
+
+  for (const how of ["the client is closed", "its signal is aborted"]) {
+    it(`run() resolves when ${how}, for a waiting candidate and for a leader whose callback has returned`, async () => {
+      const [client, other, stop] = [server.connect(), server.connect(), new AbortController()];
+      const options = { value: "a", ttl: 600, signal: stop.signal };
+      const election = client.election("scheduler").on("retry", assert.ifError);
+      await election.run(async (leadership) => {
+        const waiter = election.run(() => assert.fail("two candidates lead"), options);
+        while ((await other.kv.range(prefix("scheduler/"))).count < 2);
+        await (how === "the client is closed" ? client.close() : stop.abort());
+        await waiter;
+        await leadership.proclaim("stopping");
+        assert.equal((await other.election("scheduler").leader())?.value, "stopping");
+        await sleep(600_000, 0, { signal: leadership.signal });
+      }, options);
+      assert.equal((await other.kv.range(prefix("scheduler/"))).count, 0);
+    });
+  }
+
+  it("a proclaimed value is not replaced by an earlier one, even if that arrives late", async () => {
+    const election = server.connect().election("scheduler");
+    const leadership = await election.campaign("a", { ttl: 600 });
+    for (const isFirst of [true, false]) {
+      const sendLate = delayNextTxn();
+      await assert.rejects(leadership.proclaim("ready"), { outcome: "unknown" });
+      if (isFirst) await sendLate();
+      await Promise.all(["busy", "draining"].map((value) => leadership.proclaim(value)));
+      await sendLate();
+      assert.equal((await election.leader())?.value, "draining");
+    }
   });
 
   it("observing an election yields each leader and each proclaimed value, and undefined while there is no leader", async () => {

@@ -3,21 +3,32 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { setTimeout as sleep } from "node:timers/promises";
 import {
   compare,
   LeaseLostError,
+  type Lock,
   LockLostError,
   LockTimeoutError,
   type MetaStoreClient,
+  type MetaStoreError,
   op,
   prefix,
 } from "../../../src/client/index.ts";
 import { Connection } from "../../../src/client/transport/connection.ts";
+import { createDeferred } from "../../../src/lib/async/deferred.ts";
 import { startFakeNetwork, stopFakeNetworks } from "../../support/harness/fake-network.ts";
 import { findProgram } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { blockUntil, interceptNextTxn, unknownOutcome, untilAborted } from "./faults.ts";
+import {
+  blockUntil,
+  delayNextTxn,
+  HurriedClock,
+  interceptNextTxn,
+  unknownOutcome,
+  untilAborted,
+} from "./faults.ts";
 import { forEachServer, user } from "./servers.ts";
 
 /** A TTL that no test outlasts, so that a key which disappears was removed and has not expired. */
@@ -159,11 +170,7 @@ forEachServer("The client's distributed locks", (server) => {
   it("lock() deletes its key if a delayed request creates the key after the caller has stopped waiting", async () => {
     const client = server.connect();
     const lease = await client.lease({ ttl });
-    let sendLate = async (): Promise<unknown> => assert.fail("no request was delayed");
-    interceptNextTxn((send) => {
-      sendLate = send;
-      return Promise.reject(unknownOutcome());
-    });
+    const sendLate = delayNextTxn();
     await assert.rejects(client.lock("job", { lease, waitMs: 0 }));
     const next = await client.lock("job", { lease });
     await sendLate();
@@ -175,11 +182,7 @@ forEachServer("The client's distributed locks", (server) => {
     const client = server.connect();
     const lease = await client.lease({ ttl });
     const first = await client.lock("job", { lease });
-    let sendLate = async (): Promise<unknown> => assert.fail("no request was delayed");
-    interceptNextTxn((send) => {
-      sendLate = send;
-      return Promise.reject(unknownOutcome());
-    });
+    const sendLate = delayNextTxn();
     await first.release();
     const second = await client.lock("job", { lease });
     await sendLate();
@@ -289,14 +292,14 @@ forEachServer("The client's distributed locks", (server) => {
   it("writes that are conditional on holding a lock are applied, and return their results, while the lock is held", async () => {
     const client = server.connect();
     const lock = await client.lock("job", { ttl });
-    const { header } = await lock.put("a", "1");
-    assert.equal((await client.get("a"))?.modRevision, header.revision);
+    const { revision } = await lock.put("a", "1");
+    assert.equal((await client.get("a"))?.modRevision, revision);
     const result = await lock
       .txn()
       .if(compare.version("a").equals(0))
       .else(op.range("a"), op.put("b", "2"))
       .commit();
-    assert.deepEqual([result.succeeded, result.header.revision], [false, header.revision + 1]);
+    assert.deepEqual([result.succeeded, result.header.revision], [false, revision + 1]);
     assert.equal(result.responses[0]?.kind === "range" && result.responses[0].kvs[0]?.keyString(), "a");
     assert.equal((await lock.delete("b")).deleted, 1);
   });
@@ -304,32 +307,163 @@ forEachServer("The client's distributed locks", (server) => {
   it("the server rejects a write that is conditional on holding a lock if the lock is lost while the write is in flight", async () => {
     const client = server.connect();
     await client.put("a", "kept");
-    for (const kind of ["put", "delete", "txn"]) {
+    const writes: Record<string, (lock: Lock) => Promise<unknown>> = {
+      put: (lock) => lock.put("a", "new", { ttl }),
+      create: (lock) => lock.create("b", "new"),
+      delete: (lock) => lock.delete("a"),
+      txn: (lock) => lock.txn().do(op.put("a", "then")).else(op.put("a", "else")).commit(),
+      atomic: (lock) => lock.atomic((tx) => tx.put("a", "new")),
+    };
+    for (const [kind, write] of Object.entries(writes)) {
       const lock = await client.lock("job", { ttl });
       interceptNextTxn((send) => client.kv.delete(lock.key).then(send));
-      const txn = lock.txn().do(op.put("a", "then")).else(op.put("a", "else"));
-      const write =
-        kind === "put" ? lock.put("a", "new") : kind === "delete" ? lock.delete("a") : txn.commit();
-      await assert.rejects(write, {
-        name: "LockLostError",
-        operation: `lock.${kind}`,
-        outcome: "not-applied",
-      });
-      assert.equal((await client.get("a"))?.string(), "kept");
+      const expected = { name: "LockLostError", operation: `lock.${kind}`, outcome: "not-applied" };
+      await assert.rejects(write(lock), expected);
+      assert.deepEqual([(await client.get("a"))?.string(), await client.get("b")], ["kept", undefined]);
     }
   });
 
-  it("closing the client aborts the AbortSignal of each held lock and then releases the lock", async () => {
+  it("fenced writes take the options of ordinary writes, and give the same results and errors", async () => {
     const client = server.connect();
-    const locks = [
-      await client.lock("job", { ttl }),
-      await client.lock("job2", { lease: await client.lease({ ttl }) }),
-    ];
+    for (const writer of [client, await client.lock("job", { ttl })]) {
+      const created = await writer.create("a", "1", { ttl });
+      const kv = (await client.get("a"))!;
+      assert.deepEqual(created, { revision: kv.modRevision });
+      assert.equal((await client.leases.timeToLive(kv.lease))?.grantedTtl, ttl);
+      await assert.rejects(writer.create("a", "2"), { name: "ExistsError", ...created });
+      await assert.rejects(writer.put("a", "2", { ifRevision: 1 }), { name: "ConflictError", ...created });
+      await assert.rejects(writer.delete("a", { ifRevision: 1 }), { name: "ConflictError", ...created });
+      await assert.rejects(writer.put("a", "2", { previous: true } as never), /unknown option "previous"/);
+      const { revision } = await writer.put("a", "2", { ifRevision: created.revision, note: "why" });
+      const [stamp] = await client.stamps([{ key: "a", revision }]);
+      assert.equal(stamp?.note, server.kind === "etcd" ? undefined : "why");
+      assert.deepEqual(await writer.delete("a", { ifRevision: revision }), {
+        deleted: 1,
+        revision: revision + 1,
+      });
+    }
+  });
+
+  for (const isShared of [false, true]) {
+    const leaseText = isShared ? "a shared lease" : "its own lease";
+    const optionsFor = async (client: MetaStoreClient) =>
+      isShared ? { lease: await client.lease({ ttl }) } : { ttl };
+
+    it(`closing the client aborts the AbortSignal of a lock with ${leaseText}, and keeps the lock until it is released`, async () => {
+      const [client, other] = [server.connect(), server.connect()];
+      const lock = await client.lock("job", await optionsFor(client));
+      const closed = client.close();
+      assert.ok(lock.signal.reason instanceof LockLostError);
+      await assert.rejects(client.get("a"), { code: "CANCELLED" });
+      await assert.rejects(other.lock("job", { waitMs: 0 }), LockTimeoutError);
+      await lock.put("a", "last step");
+      await Promise.all([lock.release(), closed]);
+      assert.equal(await other.leases.timeToLive(lock.leaseId), undefined);
+    });
+
+    for (const how of ["closing the client", "aborting the signal in the options"]) {
+      it(`withLock() with ${leaseText} releases only after the callback has returned, despite ${how}`, async () => {
+        const clock = new HurriedClock();
+        const [client, other, stop] = [server.connect({}, clock), server.connect(), new AbortController()];
+        const started = createDeferred<void>();
+        const work = async (lock: Lock): Promise<string> => {
+          started.resolve();
+          await untilAborted(lock.signal);
+          // The next renewal is due after a third of the TTL.
+          await clock.fire(ttl * 250, ttl * 334);
+          await assert.rejects(other.lock("job", { waitMs: 0 }), LockTimeoutError);
+          await lock.atomic((tx) => tx.put("a", "last step"));
+          return (await client.get("a"))!.string();
+        };
+        const result = client.withLock("job", work, { ...(await optionsFor(client)), signal: stop.signal });
+        await started.promise;
+        const shutdown = how === "closing the client" ? client.close() : stop.abort();
+        assert.deepEqual(await Promise.all([result, shutdown]), ["last step", undefined]);
+        assert.deepEqual(await queueOf(other), []);
+      });
+    }
+  }
+
+  it("closing the client releases a lock and revokes a lease after marginMs if the application does not", async () => {
+    const clock = new HurriedClock();
+    const [client, other] = [server.connect({}, clock), server.connect()];
+    const lock = await client.lock("job", { ttl, marginMs: 100_001 });
+    const lease = await client.lease({ ttl, marginMs: 100_002 });
     const closed = client.close();
-    assert.ok(locks.every(({ signal }) => signal.aborted));
-    await closed;
-    assert.equal((await server.connect().kv.range(prefix("job"))).count, 0);
-    for (const lock of locks) await lock.release();
+    assert.ok(lease.signal.aborted);
+    await clock.fire(100_001);
+    await untilQueued(other, 0);
+    await assert.rejects(lock.put("a", "late"), LockLostError);
+    assert.ok(await other.leases.timeToLive(lease.id));
+    await Promise.all([clock.fire(100_002), closed]);
+    assert.equal(await other.leases.timeToLive(lease.id), undefined);
+  });
+
+  it("a callback of withLock() can await the closing of its own client, and keeps the lock until it returns", async () => {
+    const client = server.connect();
+    await client.withLock("job", async (lock) => {
+      await client.withLock("inner", () => client.close());
+      await client.close();
+      await lock.put("a", "last step");
+    });
+    await client.close();
+    assert.deepEqual(await queueOf(server.connect()), []);
+  });
+
+  it("close() with a timeout ends the client without releasing the lock of a callback that never returns", async () => {
+    const clock = new HurriedClock();
+    const client = server.connect({}, clock);
+    const started = createDeferred<Lock>();
+    void client.withLock("job", (lock) => new Promise(() => started.resolve(lock)), { ttl });
+    const lock = await started.promise;
+    const unlimited = client.close();
+    await Promise.all([unlimited, client.close({ timeoutMs: 1 })]);
+    await assert.rejects(lock.put("a", "late"), LockLostError);
+    assert.equal((await queueOf(server.connect())).length, 1);
+    assert.deepEqual(
+      [...clock.pending.values()].filter((delayMs) => delayMs > 10_000),
+      [],
+    );
+  });
+
+  it("withLock() releases the lock and rejects if the callback throws, is aborted or loses the lock", async () => {
+    const client = server.connect();
+    const failure = new Error("the job failed");
+    await assert.rejects(
+      client.withLock("job", () => Promise.reject(failure), { ttl }),
+      failure,
+    );
+    const stop = new AbortController();
+    const abortable = ({ signal }: Lock) => Promise.all([sleep(600_000, 0, { signal }), stop.abort("why")]);
+    const aborted = client.withLock("job", abortable, { ttl, signal: stop.signal });
+    await assert.rejects(aborted, { name: "LockLostError", cause: "why" });
+    const lose = (lock: Lock) => Promise.all([client.delete(lock.key), untilAborted(lock.signal)]);
+    await assert.rejects(client.withLock("job", lose, { ttl }), {
+      name: "LockLostError",
+      operation: "withLock",
+    });
+    assert.equal(await client.withLock("job", (lock) => lock.release().then(() => 7), { ttl }), 7);
+    assert.deepEqual(await queueOf(client), []);
+  });
+
+  it("a waiter for a lock reports each retry, and gives the last failure as the cause of its timeout", async () => {
+    const client = server.connect();
+    await client.lock("job", { ttl });
+    const retries: MetaStoreError[] = [];
+    const failure = unknownOutcome();
+    interceptNextTxn(async (join) => {
+      const response = await join();
+      interceptNextTxn(() => Promise.reject(failure));
+      return response;
+    });
+    const clock = new HurriedClock();
+    const onRetry = (error: MetaStoreError) => retries.push(error);
+    const waiter = server.connect({}, clock).lock("job", { ttl, waitMs: 100_000, onRetry });
+    const rejection = assert.rejects(waiter, { name: "LockTimeoutError", cause: failure });
+    await until(() => retries.length > 0, "a retry is reported");
+    clock.aheadMs = 100_000;
+    await Promise.all([clock.fire(90_000, 100_000), rejection]);
+    assert.deepEqual(retries, [failure]);
   });
 
   it("lock() fails instead of waiting if the user may not write the lock's key", async () => {

@@ -4,13 +4,27 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { promisify } from "node:util";
-import { allKeys, LeaseLostError, type MetaStoreClient } from "../../../src/client/index.ts";
+import { allKeys, LeaseLostError, type MetaStoreClient, type Session } from "../../../src/client/index.ts";
 import { repositoryRoot } from "../../support/harness/index.ts";
-import { blockUntil, interceptNextTxn, unknownOutcome, untilAborted } from "./faults.ts";
+import { until } from "../../support/harness/polling.ts";
+import { delayNextTxn, HurriedClock, interceptNextTxn, untilAborted } from "./faults.ts";
 import { forEachServer, user } from "./servers.ts";
 
 async function contentsOf(client: MetaStoreClient): Promise<Record<string, string>> {
   return Object.fromEntries((await client.kv.range(allKeys)).kvs.map((kv) => [kv.keyString(), kv.string()]));
+}
+
+/** Returns a list that collects the events of a session, each with the name of its error. */
+function eventsOf(session: Session): string[] {
+  const events: string[] = [];
+  for (const name of ["lost", "restoreFailed", "restored"] as const)
+    session.on(name, (error?: Error) => events.push(error ? `${name} ${error.name}` : name));
+  return events;
+}
+
+/** Ends the time for which a session waits after a revocation, unless that time has already passed. */
+function skipTakeover(clock: HurriedClock): void {
+  for (const [fire, delayMs] of [...clock.pending]) if (delayMs === 2_000) fire();
 }
 
 forEachServer("The client's lease objects and sessions", (server) => {
@@ -43,7 +57,7 @@ forEachServer("The client's lease objects and sessions", (server) => {
     const session = client.session({ ttl: 600 });
     const values = { text: "a", bytes: Buffer.from("b"), object: { url: "c" }, gone: 1, taken: 2 };
     await Promise.all(Object.entries(values).map(([key, value]) => session.register(key, value)));
-    await client.put("taken", "by another client");
+    await Promise.all([once(session, "lost"), client.put("taken", "by another client")]);
     for (const key of ["gone", "taken", "unknown"]) await session.unregister(key);
     await assert.rejects(session.register("bad", undefined), /TypeError: session.register: the value/);
     const others = { taken: "by another client" };
@@ -55,37 +69,129 @@ forEachServer("The client's lease objects and sessions", (server) => {
   });
 
   it("a session writes its keys again with their latest values after its lease is revoked, even if the first attempt fails", async () => {
-    const client = server.connect();
-    const session = client.session({ ttl: 3 });
-    const events: string[] = [];
-    for (const name of ["lost", "restoreFailed", "restored"] as const)
-      session.on(name, () => events.push(name));
+    const clock = new HurriedClock();
+    const client = server.connect({ connectTimeoutMs: 30_000 }, clock);
+    const session = client.session({ ttl: 600 });
+    const events = eventsOf(session);
     for (const [key, value] of ["a1", "a2", "b1"]) await session.register(key!, value);
     await session.unregister("b");
-    const restored = once(session, "restored");
-    interceptNextTxn(() => Promise.reject(unknownOutcome()));
-    await server.connect().leases.revoke((await client.get("a"))!.lease);
+    const [lost, restored] = [once(session, "lost"), once(session, "restored")];
+    await client.leases.revoke(session.leaseId!);
+    await lost;
+    const sendLate = delayNextTxn();
+    skipTakeover(clock);
     await restored;
-    assert.deepEqual([events, await contentsOf(client)], [["lost", "restoreFailed", "restored"], { a: "2" }]);
+    assert.deepEqual(events, ["lost LeaseLostError", "restoreFailed OutcomeUnknownError", "restored"]);
+    assert.deepEqual(await contentsOf(client), { a: "2" });
+    await session.unregister("a");
+    await sendLate();
+    assert.deepEqual(await contentsOf(client), {});
   });
 
-  it("a key that a session rewrote under a new lease survives, even if a delayed write attaches it to the old, expiring lease", async () => {
-    const client = server.connect();
-    const session = client.session({ ttl: 2, marginMs: 1_000 });
+  it("a session moves its keys to a new lease and revokes the old one if it could not renew the lease in time", async () => {
+    const clock = new HurriedClock();
+    const client = server.connect({}, clock);
+    const session = client.session({ ttl: 600 });
     await session.register("a", "1");
-    const former = (await client.get("a"))!.lease;
-    interceptNextTxn(async (send) => {
-      const response = await send();
-      // On a slow machine the former lease has already expired, and the delayed write is rejected.
-      await client.kv.put("a", "1", { lease: former }).catch(() => undefined);
-      return response;
+    const before = (await client.get("a"))!;
+    clock.aheadMs = 600_000;
+    await session.register("b", "2");
+    const after = (await client.get("a"))!;
+    assert.deepEqual([after.createRevision, after.lease], [before.createRevision, session.leaseId]);
+    assert.equal(await client.leases.timeToLive(before.lease), undefined);
+  });
+
+  for (const isNew of [true, false]) {
+    for (const later of ["draining", undefined]) {
+      it(`a late ${isNew ? "creation" : "update"} of a session's key does not undo a later ${later ? "value" : "unregistration"}`, async () => {
+        const client = server.connect();
+        const session = client.session({ ttl: 600 });
+        const events = eventsOf(session);
+        await session.register("other", "kept");
+        if (!isNew) await session.register("a", "starting");
+        const sendLate = delayNextTxn();
+        await assert.rejects(session.register("a", "ready"), { outcome: "unknown" });
+        await (later ? session.register("a", later) : session.unregister("a"));
+        await sendLate();
+        assert.deepEqual(await contentsOf(client), { other: "kept", ...(later && { a: later }) });
+        assert.deepEqual(events, []);
+      });
+    }
+  }
+
+  it("a session repeats a failed unregistration, and its late request does not delete the key once it is registered again", async () => {
+    const client = server.connect();
+    const session = client.session({ ttl: 600 });
+    await session.register("a", "1");
+    const sendLate = delayNextTxn();
+    await assert.rejects(session.unregister("a"), { outcome: "unknown" });
+    await until(async () => (await client.get("a")) === undefined, "the key is deleted");
+    await session.register("a", "2");
+    assert.equal(((await sendLate()) as { succeeded: boolean }).succeeded, false);
+  });
+
+  it("a session reports a key that another client deletes or takes, and writes it again when it has no owner", async () => {
+    const client = server.connect();
+    const session = client.session({ ttl: 600 });
+    const events = eventsOf(session);
+    await session.register("a", "mine");
+    await Promise.all([once(session, "restored"), client.delete("a")]);
+    const [[error]] = await Promise.all([once(session, "lost"), client.put("a", "theirs", { ttl: 600 })]);
+    assert.equal(error.key, `${server.namespace}a`);
+    await session.register("b", "mine");
+    assert.deepEqual(await contentsOf(client), { a: "theirs", b: "mine" });
+    await Promise.all([once(session, "restored"), client.delete("a")]);
+    assert.deepEqual(await contentsOf(client), { a: "mine", b: "mine" });
+    assert.deepEqual(events, ["lost ConflictError", "restored", "lost ConflictError", "restored"]);
+  });
+
+  it("a session whose lease has ended neither takes nor deletes the key that its replacement has registered", async () => {
+    const [clock, client] = [new HurriedClock(), server.connect()];
+    const old = server.connect({ connectTimeoutMs: 30_000 }, clock).session({ ttl: 600 });
+    await old.register("a", "old");
+    const replacement = client.session({ ttl: 600 });
+    const events = [eventsOf(old), eventsOf(replacement)];
+    // The old session's attempt to restore the key waits until the replacement has registered it.
+    interceptNextTxn((send) => replacement.register("a", "new").then(send));
+    await client.leases.revoke(old.leaseId!);
+    await until(() => events[0]!.length > 0, "the old session notices its loss");
+    skipTakeover(clock);
+    await until(() => events[0]!.includes("lost ConflictError"), "the old session finds the key taken");
+    await old.unregister("a");
+    await old.close();
+    assert.deepEqual([await contentsOf(client), events[1]], [{ a: "new" }, []]);
+  });
+
+  it("register() waits for the lease of a predecessor to end, and rejects if the key has a live owner or no lease", async () => {
+    const clock = new HurriedClock();
+    const client = server.connect({}, clock);
+    const session = client.session({ ttl: 60 });
+    await client.put("permanent", "theirs");
+    await assert.rejects(session.register("permanent", "mine"), {
+      name: "ConflictError",
+      message: /no lease/,
     });
-    const restored = once(session, "restored");
-    const lostMs = performance.now() + 1_000;
-    blockUntil(() => performance.now() > lostMs);
-    await restored;
-    assert.equal(await client.leases.timeToLive(former), undefined);
-    assert.deepEqual(await contentsOf(client), { a: "1" });
+    const { id } = await client.leases.grant(6_000);
+    await client.put("a", "theirs", { lease: id });
+    const overdue = assert.rejects(session.register("a", "mine"), { message: /still renewing/ });
+    await Promise.all([clock.fire(5_000_000, 7_000_000), overdue]);
+    const replaced = assert.rejects(session.register("a", "replaced"), { code: "CANCELLED" });
+    await Promise.all([session.unregister("a"), replaced]);
+    const registered = session.register("a", "mine");
+    await once(session, "restoreFailed");
+    await session.register("b", "mine");
+    assert.deepEqual(await contentsOf(client), { a: "theirs", b: "mine", permanent: "theirs" });
+    await Promise.all([client.leases.revoke(id), registered]);
+    assert.equal((await client.get("a"))?.lease, session.leaseId);
+  });
+
+  it("closing the client deletes the keys of a session without waiting for the callback of a lock", async () => {
+    const [client, other] = [server.connect(), server.connect()];
+    await client.session({ ttl: 600 }).register("a", "1");
+    await client.withLock("job", async () => {
+      await client.close();
+      await until(async () => (await other.get("a")) === undefined, "the key is deleted");
+    });
   });
 
   it("closing the client deletes the keys of its leases and sessions, and leaves no timer or handle open", async () => {
@@ -96,11 +202,11 @@ forEachServer("The client's lease objects and sessions", (server) => {
         const lease = await client.lease({ ttl: 600 });
         await lease.put("leased", "1");
         await client.session({ ttl: 600 }).register("registered", "1");
-        await client.election("election").campaign("1", { lease });
-        await client.lock("lock", { ttl: 600 });
+        const leadership = await client.election("election").campaign("1", { lease });
+        await client.lock("lock", { ttl: 600, marginMs: 1 });
         const waiter = client.lock("lock", { ttl: 600, waitMs: 600_000 }).catch(() => undefined);
         while ((await client.kv.range(require("metastore-kv").prefix("lock/"))).count < 2);
-        await Promise.all([client.close(), waiter]);
+        await Promise.all([client.close(), leadership.resign(), waiter]);
       })();`;
     await promisify(execFile)(process.execPath, ["-e", program], { cwd: repositoryRoot, timeout: 60_000 });
     assert.deepEqual(await contentsOf(server.connect()), {});
