@@ -10,6 +10,7 @@ import { AuthClient } from "./auth.ts";
 import { type ClientClock, systemClock, type Timer } from "./clock.ts";
 import { ClusterClient } from "./cluster.ts";
 import type { MetaStoreError } from "./errors.ts";
+import { RevisionReader } from "./follow/revision-reader.ts";
 import { allKeys, toByteString } from "./kv/key.ts";
 import { KeepAliveStream } from "./lease/keep-alive-stream.ts";
 import { LeaseClient } from "./lease/lease.ts";
@@ -54,6 +55,7 @@ export class MetaStoreClient extends Namespace {
   readonly maintenance: MaintenanceClient;
   readonly #scope: Scope;
   readonly #pool: EndpointPool;
+  readonly #destroyed: AbortController;
   readonly #keepAliveStream: KeepAliveStream;
   readonly #closed = createDeferred<void>();
   /** The timers that limit a graceful close. Undefined once the client has been destroyed. */
@@ -74,13 +76,16 @@ export class MetaStoreClient extends Namespace {
     const watchStream = createWatchStream();
     const keepAliveStream = new KeepAliveStream(clock, openStream(keepAlivePath));
     const innerLeases = new LeaseClient(innerCaller, keepAliveStream, pool, resolved);
+    const destroyed = new AbortController();
     const parts = {
       caller,
       innerCaller,
       innerLeases,
       watchStream,
       createWatchStream,
+      revisionReader: new RevisionReader(),
       inFlight,
+      destroyed: destroyed.signal,
       clock,
       timeoutMs: resolved.timeoutMs,
     };
@@ -88,6 +93,7 @@ export class MetaStoreClient extends Namespace {
     super(scope);
     this.#scope = scope;
     this.#pool = pool;
+    this.#destroyed = destroyed;
     this.#keepAliveStream = keepAliveStream;
     this.leases = new LeaseClient(caller, keepAliveStream, pool, resolved);
     this.auth = new AuthClient(caller);
@@ -196,6 +202,7 @@ export class MetaStoreClient extends Namespace {
     watchStream.close();
     this.#keepAliveStream.close();
     this.#pool.close();
+    this.#destroyed.abort();
     this.#closed.resolve();
   }
 

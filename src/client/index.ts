@@ -13,7 +13,7 @@ export type {
   MemberListOptions,
 } from "./cluster.ts";
 export type { CampaignOptions, LockOptions } from "./concurrency/acquire.ts";
-export type { AtomicOptions, Transaction, TransactionPutOptions } from "./concurrency/atomic.ts";
+export type { AtomicOptions } from "./concurrency/atomic.ts";
 export type {
   Election,
   ElectionEvents,
@@ -26,6 +26,12 @@ export { LeaseLostError, LockLostError, LockTimeoutError } from "./concurrency/e
 export type { Lease, LeaseOptions } from "./concurrency/lease.ts";
 export type { Lock } from "./concurrency/lock.ts";
 export type { Session, SessionEvents } from "./concurrency/session.ts";
+export type {
+  Transaction,
+  TransactionListOptions,
+  TransactionPutOptions,
+  TransactionView,
+} from "./concurrency/transaction.ts";
 export {
   CompactedError,
   type FailureReason,

@@ -2,11 +2,12 @@
 
 import { toUtf8 } from "../lib/bytes.ts";
 import type { LockOptions } from "./concurrency/acquire.ts";
-import { type AtomicOptions, runAtomic, type Transaction } from "./concurrency/atomic.ts";
+import { type AtomicOptions, runAtomic } from "./concurrency/atomic.ts";
 import { Election } from "./concurrency/election.ts";
 import { type Lease, type LeaseOptions, openLease } from "./concurrency/lease.ts";
 import { acquireLock, type Lock, runWithLock } from "./concurrency/lock.ts";
 import { Session } from "./concurrency/session.ts";
+import type { Transaction } from "./concurrency/transaction.ts";
 import { type FollowOptions, followKeys, type KeyChange, type Synced } from "./follow/follow.ts";
 import { Mirror, type MirrorOptions } from "./follow/mirror.ts";
 import { type ChangesOptions, changesOf } from "./history/changes.ts";
@@ -32,7 +33,15 @@ import {
   type Written,
   writeKey,
 } from "./keys/write.ts";
-import { allKeys, type Bytes, checkBytes, checkKey, checkTarget, type KeyTarget } from "./kv/key.ts";
+import {
+  allKeys,
+  type Bytes,
+  checkBytes,
+  checkKey,
+  checkTarget,
+  type KeyRange,
+  type KeyTarget,
+} from "./kv/key.ts";
 import type { KeyValue } from "./kv/key-value.ts";
 import { KvClient } from "./kv/kv.ts";
 import type { TxnBuilder } from "./kv/txn.ts";
@@ -161,7 +170,7 @@ export class Namespace {
    * bound a page, lower `pageSize` or set {@link ConnectOptions.responseBytesMax}. `follow()` and `mirror()`
    * read their range in the same way, in pages of up to 1,000 keys.
    *
-   * @param target - A range such as `prefix("jobs/")`, or a single key.
+   * @param range - A range such as `prefix("jobs/")`. A plain string is rejected with a `TypeError`.
    * @param options - The revision, the page size, the timeout of each page, and cancellation.
    * @returns The key-value pairs, in ascending key order.
    * @throws {@link MetaStoreError} from the iterator, with `etcdCode` `"compacted"`, if the revision is compacted
@@ -175,9 +184,8 @@ export class Namespace {
    * }
    * ```
    */
-  list(target: KeyTarget, options: ListOptions = {}): Listing {
-    checkTarget("list", target);
-    return listKeys(this.#scope, target, options);
+  list(range: KeyRange, options: ListOptions = {}): Listing {
+    return listKeys(this.#scope, range, options);
   }
 
   /**
@@ -321,7 +329,8 @@ export class Namespace {
   /**
    * Returns a typed view of the keys under a prefix.
    *
-   * @typeParam T - The type of the values.
+   * @typeParam T - The type of the values that are read.
+   * @typeParam Input - The type of the values that are written.
    * @param prefix - The prefix. Include the separator, as in `"config/"`.
    * @param codec - Converts and validates the values, for example `json(schema)`.
    * @returns The view.
@@ -333,7 +342,7 @@ export class Namespace {
    * console.log((await deployments.get("api"))?.value.replicas); // => 3
    * ```
    */
-  view<T>(prefix: Bytes, codec: Codec<T>): View<T> {
+  view<T, Input = T>(prefix: Bytes, codec: Codec<T, Input>): View<T, Input> {
     checkBytes("view", "the prefix", prefix);
     checkCodec("view", codec);
     return new View(this.#scope.within(prefix), codec);
@@ -351,8 +360,8 @@ export class Namespace {
 
   /**
    * Runs a function as a serializable transaction. The function reads from one snapshot, and its writes are
-   * committed together. The function runs again if it has written and a key that it read has changed in the
-   * meantime, or if a read finds the snapshot compacted. If the function throws, nothing is written.
+   * committed together. The function runs again if it has written and a key or range that it read has changed
+   * in the meantime, or if a read finds the snapshot compacted. If the function throws, nothing is written.
    *
    * @typeParam T - The type of the function's result.
    * @param body - The function. It can run several times, so it should have no other side effects. If it writes,
@@ -382,7 +391,7 @@ export class Namespace {
    * has changed, and yields `synced` again.
    *
    * @param target - A key, or a range such as `prefix("config/")`.
-   * @param options - Cancellation.
+   * @param options - A callback that receives the reason for each retry, and cancellation.
    * @returns An iterator that ends when the loop is left, the signal is aborted or the client is closed.
    * @throws {@link MetaStoreError} from the iterator if a failure is permanent, such as a denied permission.
    *
@@ -421,7 +430,7 @@ export class Namespace {
    */
   async mirror<T = string>(
     prefix: Bytes,
-    codec: Codec<T> = text as Codec<unknown> as Codec<T>,
+    codec: Codec<T, never> = text as Codec<unknown> as Codec<T>,
     options: MirrorOptions = {},
   ): Promise<Mirror<T>> {
     checkBytes("mirror", "the prefix", prefix);

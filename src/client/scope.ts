@@ -6,6 +6,7 @@
 import { type ByteString, toUtf8 } from "../lib/bytes.ts";
 import type { ClientClock } from "./clock.ts";
 import { inContext } from "./errors.ts";
+import type { RevisionReader } from "./follow/revision-reader.ts";
 import { type Bytes, KeyRange, type KeyTarget, toByteString } from "./kv/key.ts";
 import { KeyPrefix } from "./kv/key-prefix.ts";
 import { KvClient } from "./kv/kv.ts";
@@ -35,7 +36,10 @@ export interface ClientParts {
   readonly innerLeases: LeaseClient;
   readonly watchStream: WatchStream;
   readonly createWatchStream: () => WatchStream;
+  readonly revisionReader: RevisionReader;
   readonly inFlight: InFlightCalls;
+  /** A signal that is aborted when the client's connections are closed, so that no operation can finish any more. */
+  readonly destroyed: AbortSignal;
   readonly clock: ClientClock;
   /** The client's default timeout of a call, in milliseconds. */
   readonly timeoutMs: number;

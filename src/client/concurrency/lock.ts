@@ -17,9 +17,10 @@ import { type WriteCallOptions, writeCallOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { checkArgument, checkOptions, kinds } from "../validate.ts";
 import { acquire, campaignOptionKinds, checkName, type LockOptions } from "./acquire.ts";
-import { type AtomicOptions, runAtomic, type Transaction } from "./atomic.ts";
+import { type AtomicOptions, runAtomic } from "./atomic.ts";
 import { runFenced } from "./fenced-kv.ts";
 import type { QueueEntry } from "./queue-entry.ts";
+import type { Transaction } from "./transaction.ts";
 
 /** Implements `client.lock()`. */
 export async function acquireLock(scope: Scope, name: string, options: LockOptions): Promise<Lock> {

@@ -8,8 +8,10 @@
  * Otherwise it reads the current range and delivers the differences.
  */
 
+import { grpcCode } from "../../lib/errors.ts";
 import { inContext, isRejection, MetaStoreError } from "../errors.ts";
-import { readPages } from "../keys/list.ts";
+import type { Page } from "../keys/list.ts";
+import { Pager } from "../keys/pager.ts";
 import type { KeyTarget } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import type { Scope } from "../scope.ts";
@@ -42,6 +44,12 @@ export type FeedBatch =
   | { readonly type: "synced"; readonly revision: number; readonly startedAtMs: number };
 
 /**
+ * Maximum timeout for reading a single key over a slow link, in milliseconds. It suffices for the largest value that
+ * a server accepts by default at 100 kbit/s.
+ */
+const keyTimeoutMsMax = 160_000;
+
+/**
  * Reads a key range and then watches it, producing the changes that `follow()` and `mirror()` deliver. It stops
  * reading while its consumer is behind, so its buffers are bounded.
  */
@@ -50,6 +58,8 @@ export class Feed {
   readonly #operation: string;
   readonly #target: KeyTarget;
   readonly #signal: AbortSignal;
+  readonly #onRetry: (error: MetaStoreError) => void;
+  readonly #pager: Pager;
   readonly #freshness: Freshness | undefined;
   readonly #digests = new Digests();
   /**
@@ -68,6 +78,7 @@ export class Feed {
    *
    * @param operation - The name of the public method, for error messages.
    * @param signal - Ends the stream of changes without an error.
+   * @param onRetry - Receives each failure after which the feed tries again. It must not throw.
    * @param freshness - If given, measures how far the delivered data lags behind the store.
    */
   constructor(
@@ -75,12 +86,18 @@ export class Feed {
     operation: string,
     target: KeyTarget,
     signal: AbortSignal,
+    onRetry: (error: MetaStoreError) => void,
     freshness?: Freshness,
   ) {
     this.#scope = scope;
     this.#operation = operation;
     this.#target = target;
     this.#signal = signal;
+    this.#onRetry = (error) => {
+      if (!signal.aborted)
+        onRetry(inContext(error, operation, () => scope.fullKey(target)) as MetaStoreError);
+    };
+    this.#pager = new Pager(scope, { timeoutMsMax: keyTimeoutMsMax, onRetry: this.#onRetry });
     this.#freshness = freshness;
   }
 
@@ -112,14 +129,18 @@ export class Feed {
     watcher.on("error", (error) => {
       watchFailure = error;
     });
+    watcher.on("disconnected", this.#onRetry);
     watcher.once("created", () => watcher.once("disconnected", () => connected.abort()));
     try {
       await watcher.created;
       if (this.#revision === undefined) yield* this.#list(signal);
-      else if (!(await this.#isUnchangedAt(this.#revision, signal))) this.#revision = undefined;
+      else if (!(await this.#isUnchangedAt(this.#revision, signal))) throw replacedError();
       if (this.#revision === undefined) return;
       this.#failures = 0;
-      this.#freshness?.monitor(watcher, signal, () => connected.abort());
+      this.#freshness?.monitor(watcher, signal, this.#onRetry, () => {
+        this.#onRetry(replacedError());
+        connected.abort();
+      });
       yield* this.#watch(watcher, this.#revision);
     } catch (error) {
       if (!(error instanceof MetaStoreError)) throw error;
@@ -127,6 +148,7 @@ export class Feed {
       // A watch retries temporary failures by itself, so any error that it reports is permanent.
       else if (!signal.aborted && (error === watchFailure || isRejection(error)))
         throw inContext(error, this.#operation, () => this.#scope.fullKey(this.#target));
+      if (!signal.aborted) this.#onRetry(error);
     } finally {
       connected.abort();
     }
@@ -137,7 +159,7 @@ export class Feed {
     const startedAtMs = this.#scope.clock.nowMs();
     const missing = new Set(this.#digests.keys());
     let revision = 0;
-    for await (const page of readPages(this.#scope, this.#operation, this.#target, { signal })) {
+    for await (const page of this.#pages(0, signal)) {
       revision = page.revision;
       const changes: FeedChange[] = [];
       for (const kv of page.kvs) {
@@ -158,11 +180,21 @@ export class Feed {
   /** Returns true if the key range at `revision` has exactly the keys and values delivered so far. */
   async #isUnchangedAt(revision: number, signal: AbortSignal): Promise<boolean> {
     let count = 0;
-    for await (const { kvs } of readPages(this.#scope, this.#operation, this.#target, { revision, signal })) {
+    for await (const { kvs } of this.#pages(revision, signal)) {
       if (!kvs.every((kv) => this.#digests.has(kv))) return false;
       count += kvs.length;
     }
     return count === this.#digests.size;
+  }
+
+  #pages(revision: number, signal: AbortSignal): AsyncIterable<Page> {
+    const target = this.#target;
+    return this.#pager.pages(
+      target,
+      revision,
+      (read) => this.#scope.run(this.#operation, target, read),
+      signal,
+    );
   }
 
   /** Yields the watch's events in batches of one revision each, skipping the revisions up to `after`. */
@@ -182,6 +214,12 @@ export class Feed {
       yield { type: "watched", changes, revision };
     }
   }
+}
+
+function replacedError(): MetaStoreError {
+  const message =
+    "the store no longer has the history that was read before, as after a restore from a backup";
+  return new MetaStoreError({ grpc: grpcCode.dataLoss, message, endpoint: "" });
 }
 
 /**

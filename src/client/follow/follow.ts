@@ -1,6 +1,7 @@
 /** The iterators behind `follow()`: the current values of a range, then its changes. */
 
-import { closedError } from "../errors.ts";
+import { callSafely } from "../emitter.ts";
+import { closedError, type MetaStoreError } from "../errors.ts";
 import { type Codec, decodeEntry } from "../keys/codec.ts";
 import { InvalidValueError } from "../keys/errors.ts";
 import { allKeys, checkTarget, type KeyTarget } from "../kv/key.ts";
@@ -14,7 +15,14 @@ import { Feed } from "./feed.ts";
 export interface FollowOptions {
   /** Aborting this signal ends the iteration without an error. */
   readonly signal?: AbortSignal;
+  /**
+   * Receives the reason whenever `follow()` has to try again, for example because the cluster cannot be reached or
+   * the history was compacted. The iteration continues.
+   */
+  readonly onRetry?: (error: MetaStoreError) => void;
 }
+
+const followOptionKinds = { signal: kinds.signal, onRetry: kinds.callback };
 
 /** Options of {@link View.follow}. */
 export interface ViewFollowOptions extends FollowOptions {
@@ -101,9 +109,9 @@ export function followKeys(
   target: KeyTarget,
   options: FollowOptions,
 ): AsyncGenerator<KeyChange | Synced, void, undefined> {
-  checkOptions("follow", options, { signal: kinds.signal });
+  checkOptions("follow", options, followOptionKinds);
   checkTarget("follow", target);
-  return abortOnReturn((returned) => keyChanges(scope, target, [options.signal, returned]));
+  return abortOnReturn((returned) => keyChanges(scope, target, options, returned));
 }
 
 /**
@@ -112,23 +120,25 @@ export function followKeys(
  */
 export function followValues<T>(
   scope: Scope,
-  codec: Codec<T>,
+  codec: Codec<T, never>,
   options: ViewFollowOptions,
 ): AsyncGenerator<ValueChange<T> | Synced, void, undefined> {
-  checkOptions("follow", options, { signal: kinds.signal, onInvalid: kinds.callback });
+  checkOptions("follow", options, { ...followOptionKinds, onInvalid: kinds.callback });
   return abortOnReturn((returned) => valueChanges(scope, codec, options, returned));
 }
 
 async function* keyChanges(
   scope: Scope,
   target: KeyTarget,
-  stops: readonly (AbortSignal | undefined)[],
+  { signal, onRetry }: FollowOptions,
+  returned: AbortSignal,
 ): AsyncGenerator<KeyChange | Synced, void, undefined> {
   if (scope.closing.aborted) throw closedError().with({ operation: "follow", key: scope.fullKey(target) });
   const ended = new AbortController();
-  abortWith(ended, ...stops, scope.closing);
+  abortWith(ended, signal, returned, scope.closing);
+  const report = (error: MetaStoreError) => callSafely(() => onRetry?.(error));
   try {
-    for await (const batch of new Feed(scope, "follow", target, ended.signal).batches()) {
+    for await (const batch of new Feed(scope, "follow", target, ended.signal, report).batches()) {
       if (ended.signal.aborted) return;
       if (batch.type === "synced") yield { type: "synced", revision: batch.revision };
       else {
@@ -145,12 +155,14 @@ async function* keyChanges(
 
 async function* valueChanges<T>(
   scope: Scope,
-  codec: Codec<T>,
-  { signal, onInvalid }: ViewFollowOptions,
+  codec: Codec<T, never>,
+  options: ViewFollowOptions,
   returned: AbortSignal,
 ): AsyncGenerator<ValueChange<T> | Synced, void, undefined> {
-  for await (const event of keyChanges(scope, allKeys, [signal, returned])) {
+  const { signal, onInvalid } = options;
+  for await (const event of keyChanges(scope, allKeys, options, returned)) {
     const change = event.type === "synced" ? event : await decodeChange("follow", scope, codec, event);
+    if (signal?.aborted || returned.aborted || scope.closing.aborted) return;
     if (!(change instanceof InvalidValueError)) yield change;
     else if (onInvalid) onInvalid(change);
     else throw change;
@@ -161,7 +173,7 @@ async function* valueChanges<T>(
 export async function decodeChange<T>(
   operation: string,
   scope: Scope,
-  codec: Codec<T>,
+  codec: Codec<T, never>,
   { type, kv }: Pick<KeyChange, "type" | "kv">,
 ): Promise<ValueChange<T> | InvalidValueError> {
   const key = kv.keyString();

@@ -12,9 +12,10 @@ import { closedText, MetaStoreError } from "../errors.ts";
 import type { Codec } from "../keys/codec.ts";
 import { InvalidValueError } from "../keys/errors.ts";
 import { allKeys, type Bytes, toByteString } from "../kv/key.ts";
+import { type CallOptions, callOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
-import { abortWith } from "../transport/abort.ts";
-import { checkOptions, kinds, type OptionKinds } from "../validate.ts";
+import { abortWith, onAbort } from "../transport/abort.ts";
+import { checkArgument, checkOptions, kinds, type OptionKinds } from "../validate.ts";
 import { Feed, type FeedBatch, type FeedChange } from "./feed.ts";
 import { decodeChange, type ValueChange } from "./follow.ts";
 import { Freshness } from "./freshness.ts";
@@ -30,7 +31,8 @@ export interface MirrorOptions {
    */
   readonly maxBytes?: number;
   /**
-   * Interval between the small linearizable reads that keep {@link Mirror.staleMs} low, in milliseconds.
+   * Interval between the small linearizable reads that keep {@link Mirror.staleMs} low, in milliseconds. The
+   * mirrors of a client share these reads.
    *
    * @defaultValue `1000`
    */
@@ -42,8 +44,10 @@ export interface MirrorOptions {
    * @defaultValue The initial load rejects with the error, and a running mirror emits `invalid`
    */
   readonly onInvalid?: (error: InvalidValueError) => void;
+  /** A listener for the `retry` event that is added before the initial load, so that it reports why that load waits. */
+  readonly onRetry?: (error: MetaStoreError) => void;
   /**
-   * Maximum duration of the initial load, in milliseconds.
+   * Maximum duration of the initial load, in milliseconds. The error has the last failure, if any, as its `cause`.
    *
    * @defaultValue No limit: the load waits until the cluster is available
    */
@@ -56,6 +60,7 @@ const mirrorOptionKinds: OptionKinds<MirrorOptions> = {
   maxBytes: kinds.above0,
   probeIntervalMs: kinds.above0,
   onInvalid: kinds.callback,
+  onRetry: kinds.callback,
   timeoutMs: kinds.above0,
   signal: kinds.signal,
 };
@@ -76,6 +81,11 @@ export interface MirrorEvents<T> {
    * `onInvalid` option, the error becomes a process warning.
    */
   invalid: [error: InvalidValueError];
+  /**
+   * The mirror has to try again, for example because the cluster cannot be reached or the history was compacted. It
+   * keeps its data and recovers by itself.
+   */
+  retry: [error: MetaStoreError];
   /**
    * The mirror has stopped for good, for example because it exceeded `maxBytes` or lost its permission. If
    * there is no listener, the error becomes an uncaught exception.
@@ -102,7 +112,7 @@ interface Stored<T> {
  */
 export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[string, T]>, AsyncDisposable {
   readonly #scope: Scope;
-  readonly #codec: Codec<T>;
+  readonly #codec: Codec<T, never>;
   readonly #maxBytes: number;
   readonly #hasInvalidHandler: boolean;
   readonly #freshness: Freshness;
@@ -123,40 +133,42 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
   #bytes = 0;
   #stagedBytes = 0;
   #isLoaded = false;
+  /** The latest failure after which the mirror tried again, and its time on the client's clock. */
+  #lastRetry: { readonly error: MetaStoreError; readonly atMs: number } | undefined;
 
-  private constructor(scope: Scope, codec: Codec<T>, options: MirrorOptions) {
+  private constructor(scope: Scope, codec: Codec<T, never>, options: MirrorOptions) {
     super();
     this.#scope = scope;
     this.#codec = codec;
     this.#maxBytes = options.maxBytes ?? 64 * 1024 * 1024;
     this.#hasInvalidHandler = options.onInvalid !== undefined;
     if (options.onInvalid) this.on("invalid", options.onInvalid);
+    if (options.onRetry) this.on("retry", options.onRetry);
     // Reading one key is cheap, whereas the server counts all keys of a range. Any key of the prefix will do.
-    const readRevision = async (signal: AbortSignal): Promise<number> =>
+    const read = async (signal: AbortSignal): Promise<number> =>
       (await scope.kv.range("\0", { countOnly: true, signal })).header.revision;
+    const readRevision = (signal: AbortSignal) => scope.parts.revisionReader.revision(read, signal);
     this.#freshness = new Freshness(scope.clock, readRevision, options.probeIntervalMs ?? 1_000);
     this.signal.addEventListener("abort", () => {
-      this.#loaded.reject(
-        this.#error(
-          grpcCode.canceled,
-          scope.closing.aborted ? closedText : "the mirror was aborted before it had loaded the keys",
-        ),
-      );
+      const text = scope.closing.aborted
+        ? closedText
+        : "the mirror was aborted before it had loaded the keys";
+      this.#loaded.reject(this.#error(grpcCode.canceled, text, this.#lastFailure ?? this.signal.reason));
     });
     abortWith(this.#ended, options.signal, scope.closing);
   }
 
   /** @internal Creates a local copy of the keys under a prefix, and resolves once the initial load has finished. */
-  static async open<T>(scope: Scope, codec: Codec<T>, options: MirrorOptions): Promise<Mirror<T>> {
+  static async open<T>(scope: Scope, codec: Codec<T, never>, options: MirrorOptions): Promise<Mirror<T>> {
     checkOptions("mirror", options, mirrorOptionKinds);
     // `staleMs` depends on progress notifications. A server withholds them from a whole stream while any watch
     // on that stream is catching up or waits for a future revision.
     const mirror = new Mirror(scope.withOwnWatchStream(), codec, options);
     const timeoutMs = Math.min(options.timeoutMs ?? TIMER_MS_MAX, TIMER_MS_MAX);
-    const text = `the initial load did not finish within ${timeoutMs} ms; check that the cluster is available`;
-    const timer = scope.clock.after(timeoutMs, () =>
-      mirror.#fail(mirror.#error(grpcCode.deadlineExceeded, text)),
-    );
+    const timer = scope.clock.after(timeoutMs, () => {
+      const text = `the initial load did not finish within ${timeoutMs} ms (keys read: ${mirror.#staged.size})`;
+      mirror.#fail(mirror.#timeoutError(text, "raise timeoutMs, or check that the cluster is available"));
+    });
     mirror.#run().catch((error: Error) => mirror.#fail(error));
     await mirror.#loaded.promise.finally(() => timer.cancel());
     return mirror;
@@ -218,6 +230,53 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
     return Array.from(this.#entries, ([key, { value }]): [string, T] => [toUtf8(key), value]).values();
   }
 
+  /**
+   * Waits until the mirror has processed every write up to a revision, for example to read your own write. The
+   * revision does not have to have changed a key of the mirror.
+   *
+   * @param revision - The revision, such as that of a write.
+   * @param options - Timeout and cancellation. The default timeout is the client's `timeoutMs`.
+   * @throws {@link MetaStoreError} with the code `"DEADLINE_EXCEEDED"` after the timeout, or `"CANCELLED"` if the
+   *   signal is aborted or the mirror stops first. `cause` is the reason, such as a lost connection.
+   * @throws TypeError if an argument has the wrong type or an option is unknown.
+   *
+   * @example
+   * ```ts
+   * await using modes = await client.mirror("modes/");
+   * const { revision } = await client.put("modes/checkout", "open");
+   * await modes.waitFor(revision);
+   * console.log(modes.get("checkout")); // => open
+   * ```
+   */
+  async waitFor(revision: number, options: CallOptions = {}): Promise<void> {
+    checkArgument("mirror.waitFor", "the revision", revision, kinds.whole);
+    checkOptions("mirror.waitFor", options, callOptionKinds);
+    if (this.revision >= revision) return;
+    const { signal, timeoutMs = this.#scope.parts.timeoutMs } = options;
+    const ended = new AbortController();
+    const result = createDeferred<void>();
+    const position = () =>
+      `the mirror is at revision ${this.revision} and has not reached revision ${revision}`;
+    const stopListening = onAbort(ended.signal, () => {
+      const text = `${position()}, because ${this.signal.aborted ? "it has stopped" : "the wait was aborted"}`;
+      result.reject(this.#error(grpcCode.canceled, text, ended.signal.reason));
+    });
+    const timer = this.#scope.clock.after(timeoutMs, () => {
+      const advice = "check that the revision is from this cluster, or raise timeoutMs";
+      result.reject(this.#timeoutError(`${position()} within ${timeoutMs} ms`, advice));
+    });
+    const stopWaiting = this.#freshness.whenReached(revision, () => result.resolve());
+    abortWith(ended, this.signal, signal);
+    try {
+      await result.promise;
+    } finally {
+      timer.cancel();
+      stopWaiting();
+      stopListening();
+      ended.abort();
+    }
+  }
+
   /** Stops following the store. The last data stays readable. Closing the client also closes its mirrors. */
   close(): void {
     this.#ended.abort();
@@ -229,13 +288,12 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
   }
 
   async #run(): Promise<void> {
-    for await (const batch of new Feed(
-      this.#scope,
-      "mirror",
-      allKeys,
-      this.signal,
-      this.#freshness,
-    ).batches()) {
+    const onRetry = (error: MetaStoreError): void => {
+      this.#lastRetry = { error, atMs: this.#scope.clock.nowMs() };
+      this.emitSafely("retry", error);
+    };
+    const feed = new Feed(this.#scope, "mirror", allKeys, this.signal, onRetry, this.#freshness);
+    for await (const batch of feed.batches()) {
       if (batch.type !== "synced") for (const change of batch.changes) await this.#stage(change);
       if (this.signal.aborted) return;
       if (batch.type !== "listed") this.#commit(batch);
@@ -301,13 +359,26 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
     if (this.#isLoaded) this.emitSafely("error", error);
   }
 
-  #error(grpc: number, message: string): MetaStoreError {
+  /** The latest failure, unless the mirror has been current since then. */
+  get #lastFailure(): MetaStoreError | undefined {
+    const { error, atMs = 0 } = this.#lastRetry ?? {};
+    return this.#isLoaded && this.staleMs < this.#scope.clock.nowMs() - atMs ? undefined : error;
+  }
+
+  #timeoutError(text: string, advice: string): MetaStoreError {
+    const cause = this.#lastFailure;
+    const detail = cause === undefined ? advice : `the last failure was: ${cause.message}`;
+    return this.#error(grpcCode.deadlineExceeded, `${text}; ${detail}`, cause);
+  }
+
+  #error(grpc: number, message: string, cause?: unknown): MetaStoreError {
     return new MetaStoreError({
       grpc,
       message,
       endpoint: "",
       operation: "mirror",
       key: this.#scope.fullKey(allKeys),
+      cause,
     });
   }
 }

@@ -1,8 +1,7 @@
 /** Codecs, which convert between the stored bytes of a value and the application's type. */
 
-import { toBytes } from "../../lib/bytes.ts";
 import { parseJson } from "../../lib/json.ts";
-import { type Bytes, toByteString } from "../kv/key.ts";
+import type { Bytes } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import type { Scope } from "../scope.ts";
 import { checkArgument, describeValue, type Kind } from "../validate.ts";
@@ -13,10 +12,11 @@ import { InvalidValueError } from "./errors.ts";
  * interface for another format.
  *
  * @typeParam T - The type of the decoded values.
+ * @typeParam Input - The type of the values that are encoded. It differs if a schema has defaults or conversions.
  */
-export interface Codec<T> {
+export interface Codec<T, Input = T> {
   /** Converts a value to the bytes to store. It throws if the value cannot be stored. */
-  encode(value: T): Bytes;
+  encode(value: Input): Bytes;
   /** Converts stored bytes to a value. It throws or rejects if the bytes are invalid. */
   decode(bytes: Buffer): T | Promise<T>;
 }
@@ -24,13 +24,23 @@ export interface Codec<T> {
 /**
  * A validator that implements [Standard Schema](https://standardschema.dev), as zod, valibot and ArkType do.
  *
- * @typeParam T - The type of a valid value.
+ * @typeParam T - The type of a valid value, after the schema's defaults and conversions.
+ * @typeParam Input - The type of the values that the schema accepts.
  */
-export interface StandardSchema<T> {
+export interface StandardSchema<T, Input = T> {
   /** The property through which a validator implements the Standard Schema interface. */
   readonly "~standard": {
     /** Validates a value. */
     readonly validate: (value: unknown) => SchemaResult<T> | Promise<SchemaResult<T>>;
+    /** Declares the schema's types to the compiler. It has no value at run time. */
+    readonly types?:
+      | {
+          /** The type of the values that the schema accepts. */
+          readonly input: Input;
+          /** The type of a valid value. */
+          readonly output: T;
+        }
+      | undefined;
   };
 }
 
@@ -75,10 +85,33 @@ const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 /** The codec for values that are UTF-8 text. It rejects bytes that are not valid UTF-8. */
 export const text: Codec<string> = { encode: (value) => value, decode: (bytes) => utf8.decode(bytes) };
 
+/** Marks a codec that has a validator. The symbol is registered, so that other copies of the package know it. */
+const schemaMark = Symbol.for("metastore-kv.schemaCodec");
+
+/** The objects that reads have returned from codecs with a validator. */
+const outputs = new WeakSet<object>();
+
+/** Returns true if the codec is from `json()` and has a validator, which may convert the stored values. */
+export function hasSchema(codec: object): boolean {
+  return schemaMark in codec;
+}
+
+/** Returns true if a read has returned this very object as a validator's output. */
+export function isOutput(value: unknown): boolean {
+  return outputs.has(value as object);
+}
+
+/** Parses stored JSON without validating it. */
+export function parseBytes(bytes: Buffer): unknown {
+  return parseJson(utf8.decode(bytes));
+}
+
 /**
- * Creates a codec for JSON values.
+ * Creates a codec for JSON values. The store holds the values as they are given to `put()`, which is the validator's
+ * input. Reads return the validator's output, with its defaults and conversions.
  *
- * @typeParam T - The type of the values. Without a validator, the type is not checked at run time.
+ * @typeParam T - The type of the values that are read. Without a validator, the type is not checked at run time.
+ * @typeParam Input - The type of the values that are written. It is inferred from a schema.
  * @param validator - A {@link StandardSchema} such as a zod schema, or a function that returns the valid value
  *   and throws for an invalid one. It checks the values that are read and the values that are written.
  * @returns The codec.
@@ -93,9 +126,9 @@ export const text: Codec<string> = { encode: (value) => value, decode: (bytes) =
  * await client.view("ports/", port).put("api", 8080);
  * ```
  */
-export function json<T = unknown>(
-  validator?: StandardSchema<T> | ((value: unknown) => T | Promise<T>),
-): Codec<T> {
+export function json<T = unknown, Input = T>(
+  validator?: StandardSchema<T, Input> | ((value: unknown) => T | Promise<T>),
+): Codec<T, Input> {
   const validate = validator === undefined ? (value: unknown) => value as T : toFunction(validator);
   return {
     encode(value) {
@@ -103,12 +136,13 @@ export function json<T = unknown>(
       if (encoded === undefined) throw new TypeError(`JSON cannot represent ${describeValue(value)}`);
       return encoded;
     },
-    decode: (bytes) => validate(parseJson(utf8.decode(bytes))),
+    decode: (bytes) => validate(parseBytes(bytes)),
+    ...(validator !== undefined && { [schemaMark]: true }),
   };
 }
 
 function toFunction<T>(
-  validator: StandardSchema<T> | ((value: unknown) => T | Promise<T>),
+  validator: StandardSchema<T, unknown> | ((value: unknown) => T | Promise<T>),
 ): (value: unknown) => T | Promise<T> {
   // Some schemas, such as ArkType's, are also functions, so the schema interface takes precedence.
   const schema = (validator as Partial<StandardSchema<T>> | null)?.["~standard"];
@@ -157,34 +191,15 @@ export function checkCodec(call: string, codec: unknown): void {
  */
 export async function decodeEntry<T>(
   scope: Scope,
-  codec: Codec<T>,
+  codec: Codec<T, never>,
   operation: string,
   kv: KeyValue,
 ): Promise<Entry<T>> {
   try {
-    return { key: kv.keyString(), value: await codec.decode(kv.value), revision: kv.modRevision };
+    const value = await codec.decode(kv.value);
+    if (hasSchema(codec) && typeof value === "object" && value !== null) outputs.add(value);
+    return { key: kv.keyString(), value, revision: kv.modRevision };
   } catch (error) {
     throw new InvalidValueError(operation, scope.fullKey(kv.key), kv.modRevision, error);
-  }
-}
-
-/**
- * Encodes a value, and decodes the result again to ensure that readers with the same codec accept it.
- *
- * @throws InvalidValueError if the codec rejects the value.
- */
-export async function encodeValue<T>(
-  scope: Scope,
-  codec: Codec<T>,
-  operation: string,
-  key: Bytes,
-  value: T,
-): Promise<Buffer> {
-  try {
-    const bytes = toBytes(toByteString(codec.encode(value)));
-    await codec.decode(bytes);
-    return bytes;
-  } catch (error) {
-    throw new InvalidValueError(operation, scope.fullKey(key), undefined, error);
   }
 }

@@ -1,15 +1,17 @@
-/** Reads a range of keys in pages, all at one revision. */
+/** Implements `list()`, which reads a range of keys in pages, all at one revision. */
 
-import { EMPTY, keyAfter } from "../../lib/bytes.ts";
-import { MetaStoreError } from "../errors.ts";
-import { KeyRange, type KeyTarget, toInterval } from "../kv/key.ts";
+import { KeyRange, type KeyTarget } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts";
 import type { Scope } from "../scope.ts";
-import { checkOptions, kinds, type OptionKinds } from "../validate.ts";
+import { checkOptions, describeValue, kinds, type OptionKinds } from "../validate.ts";
 import { checkAt, revisionAt } from "./commit-times.ts";
+import { Pager } from "./pager.ts";
 
-/** Options of {@link Namespace.list}. `timeoutMs` applies to each page. */
+/**
+ * Options of {@link Namespace.list}. `timeoutMs` applies to each request. A page that times out is requested again
+ * with fewer keys, so the listing fails only if a single key takes that long.
+ */
 export interface ListOptions extends CallOptions {
   /**
    * Reads the keys as they were at this revision, which must not have been compacted.
@@ -32,7 +34,7 @@ export interface ListOptions extends CallOptions {
   readonly keysOnly?: boolean;
   /**
    * Maximum number of keys in a page. The client requests fewer keys if the values that it has read so far
-   * suggest that a page would exceed 4 MiB.
+   * suggest that a page would exceed 4 MiB, or take more than a quarter of the timeout.
    *
    * @defaultValue `1000`
    */
@@ -69,21 +71,21 @@ export const listOptionKinds: OptionKinds<ListOptions> = {
   pageSize: kinds.count,
 };
 
-/** The size of a page that the client aims for, in bytes. etcd's API can limit a page only by its number of keys. */
-const pageTargetBytes = 4 * 1024 * 1024;
-/** Maximum number of keys in the first page, which is requested before the size of any value is known. */
-const firstPageSize = 32;
-/**
- * When a range is read in pages, each page has at most this many times as many keys as the previous one, in
- * case larger values follow.
- */
-const pageGrowthMax = 8;
+/** Throws a TypeError if `range` is not a range. A string would select one key, although it is meant as a prefix. */
+export function checkRange(call: string, range: unknown): void {
+  if (range instanceof KeyRange) return;
+  const example = JSON.stringify(typeof range === "string" ? range : "jobs/");
+  throw new TypeError(
+    `${call}: expected a range, not ${describeValue(range)}; use prefix(${example}) for the keys under a prefix, or get() for one key`,
+  );
+}
 
 /**
  * Implements `list()`: validates the options and returns an iterable over a key range. Nothing is read until it is
  * iterated.
  */
-export function listKeys(scope: Scope, target: KeyTarget, options: ListOptions): Listing {
+export function listKeys(scope: Scope, target: KeyRange, options: ListOptions): Listing {
+  checkRange("list", target);
   checkOptions("list", options, listOptionKinds);
   checkAt("list", options);
   const pages = () => readPages(scope, "list", target, options);
@@ -104,39 +106,13 @@ export async function* readPages(
   scope: Scope,
   operation: string,
   target: KeyTarget,
-  { pageSize = 1_000, revision = 0, at, ...options }: ListOptions,
+  { revision = 0, at, ...options }: ListOptions,
 ): AsyncGenerator<Page, void> {
   if (at !== undefined) {
     const callOptions = sharedDeadline(options, scope.parts);
     revision = await scope.run(operation, target, () => revisionAt(scope, operation, at, callOptions()));
   }
-  let { key, rangeEnd } = toInterval(target);
-  let limit = Math.min(firstPageSize, pageSize);
-  let count: number | undefined;
-  for (;;) {
-    const range = new KeyRange(key, rangeEnd);
-    const result = await scope
-      .run(operation, target, () => scope.kv.range(range, { ...options, limit, revision }))
-      .catch((error: unknown) => {
-        if (error instanceof MetaStoreError && error.etcdCode === "responseTooLarge" && limit > 1) return;
-        throw error;
-      });
-    if (result === undefined) {
-      limit = Math.ceil(limit / pageGrowthMax);
-      continue;
-    }
-    revision ||= result.header.revision;
-    count ??= result.count;
-    const last = result.kvs.at(-1);
-    yield { kvs: result.kvs, revision, count, clusterId: result.header.clusterId };
-    if (!result.more || last === undefined || rangeEnd === EMPTY) return;
-    key = keyAfter(last.message.key);
-    limit = Math.min(pageSize, limit * pageGrowthMax, fittingCount(result.kvs));
-  }
-}
-
-/** Returns how many pairs of the average size of `kvs` fit in a page, and at least 1. */
-function fittingCount(kvs: readonly KeyValue[]): number {
-  const bytes = kvs.reduce((sum, { message }) => sum + message.key.length + message.value.length, 0);
-  return Math.ceil((pageTargetBytes * kvs.length) / bytes);
+  yield* new Pager(scope, options).pages(target, revision, (request) =>
+    scope.run(operation, target, request),
+  );
 }

@@ -1,18 +1,18 @@
 /** Typed views, which encode and decode the values under one key prefix. */
 
 import { grpcCode } from "../../lib/errors.ts";
-import type { ClientClock } from "../clock.ts";
 import { MetaStoreError } from "../errors.ts";
 import { followValues, type Synced, type ValueChange, type ViewFollowOptions } from "../follow/follow.ts";
 import { allKeys, checkKey } from "../kv/key.ts";
 import { op } from "../kv/txn.ts";
 import { type CallOptions, sharedDeadline, type WriteCallOptions, writeCallOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
-import { onAbort, pause } from "../transport/abort.ts";
+import { abortWith, onAbort, pause } from "../transport/abort.ts";
 import { conflictBackoffMs } from "../transport/backoff.ts";
 import { checkArgument, checkOptions, kinds } from "../validate.ts";
-import { type Codec, decodeEntry, type Entry, encodeValue } from "./codec.ts";
+import { type Codec, decodeEntry, type Entry } from "./codec.ts";
 import { checkAt } from "./commit-times.ts";
+import { encodeInput, encodeOutput } from "./conversion.ts";
 import { ConflictError, NotFoundError } from "./errors.ts";
 import { type ListOptions, listOptionKinds, readPages } from "./list.ts";
 import { type GetOptions, readKey } from "./read.ts";
@@ -49,16 +49,25 @@ export interface UpdateOptions<T> extends WriteCallOptions {
  * {@link InvalidValueError} if the codec rejects the value. The methods otherwise fail like the methods of
  * {@link Namespace} with the same names.
  *
- * @typeParam T - The type of the values.
+ * To use a view in a transaction, pass it to {@link Transaction.view}.
+ *
+ * @typeParam T - The type of the values that are read.
+ * @typeParam Input - The type of the values that `put` and `create` accept. With a schema, this is its input type, in
+ *   which fields with defaults are optional.
  */
-export class View<T> {
+export class View<T, Input = T> {
   readonly #scope: Scope;
-  readonly #codec: Codec<T>;
+  readonly #codec: Codec<T, Input>;
 
   /** @internal Creates a typed view of the keys under one prefix, whose values `codec` encodes and decodes. */
-  constructor(scope: Scope, codec: Codec<T>) {
+  constructor(scope: Scope, codec: Codec<T, Input>) {
     this.#scope = scope;
     this.#codec = codec;
+  }
+
+  /** @internal The prefix and the codec, for transactions. */
+  get parts(): { readonly scope: Scope; readonly codec: Codec<T, Input> } {
+    return { scope: this.#scope, codec: this.#codec };
   }
 
   /**
@@ -76,13 +85,17 @@ export class View<T> {
   /**
    * Encodes and stores a value, creating the key or replacing its value.
    *
+   * If a schema converts the value, the client first reads the key, to ensure that the value is not the converted
+   * result of an earlier read. To change a value that you have read, use {@link View.update | update}.
+   *
    * @param key - The key, without the view's prefix.
-   * @param value - The value.
+   * @param value - The value, before any defaults and conversions of a schema.
    * @param options - The TTL, the expected revision, timeout and cancellation.
    * @returns The revision of the write.
    * @throws {@link ConflictError} if the key does not have the revision `ifRevision`.
+   * @throws {@link InvalidValueError} if the value is invalid, or if the schema would convert it a second time.
    */
-  put(key: string, value: T, options: WriteOptions = {}): Promise<Written> {
+  put(key: string, value: Input, options: WriteOptions = {}): Promise<Written> {
     return this.#write("put", key, value, options);
   }
 
@@ -90,12 +103,12 @@ export class View<T> {
    * Encodes and stores a value if the key does not exist.
    *
    * @param key - The key, without the view's prefix.
-   * @param value - The value.
+   * @param value - The value, before any defaults and conversions of a schema.
    * @param options - The TTL, timeout and cancellation.
    * @returns The revision of the write.
    * @throws {@link ExistsError} if the key exists.
    */
-  create(key: string, value: T, options: CreateOptions = {}): Promise<Written> {
+  create(key: string, value: Input, options: CreateOptions = {}): Promise<Written> {
     return this.#write("create", key, value, options);
   }
 
@@ -103,11 +116,16 @@ export class View<T> {
    * Replaces a value with the result of a function, without overwriting concurrent changes. If another client
    * changes the key first, the function is called again with the newer value. The key keeps its lease.
    *
+   * The function receives and returns the value as reads return it. If a schema converts a field that the function
+   * leaves unchanged, that field keeps its stored form.
+   *
    * @param key - The key, without the view's prefix.
    * @param change - Computes the new value. It can run several times, so it should have no side effects.
    * @param options - The value to start from if the key does not exist, timeout and cancellation.
    * @returns The new value and its revision.
    * @throws {@link NotFoundError} if the key does not exist and `initial` is not given.
+   * @throws {@link InvalidValueError} if a read would not return the function's result, for example because the
+   *   function has changed a field that the schema converts. Use {@link View.put | put} for such a field.
    * @throws {@link ConflictError} if the key still changes concurrently when the timeout is about to expire.
    * @throws {@link OutcomeUnknownError} if the write may have been applied. Such a write is never retried.
    *
@@ -127,16 +145,16 @@ export class View<T> {
     checkArgument("update", "the second argument", change, kinds.callback);
     checkOptions("update", options, { ...writeCallOptionKinds, initial: kinds.any });
     const scope = this.#scope;
+    const codec = this.#codec;
     const callOptions = sharedDeadline(options, scope.parts);
     const attempt = async (): Promise<Entry<T>> => {
       const kv = await scope.kv.get(key, callOptions());
-      if (kv === undefined && options.initial === undefined) {
-        const message = 'the key does not exist; to create it, pass a starting value in the "initial" option';
-        throw new NotFoundError("update", scope.fullKey(key), message);
-      }
-      const old = kv ? (await decodeEntry(scope, this.#codec, "update", kv)).value : options.initial!;
-      const value = await withinLimits(scope.clock, async () => change(old), callOptions());
-      const bytes = await encodeValue(scope, this.#codec, "update", key, value);
+      if (kv === undefined && options.initial === undefined) throw missingKeyError("update", scope, key);
+      const compute = async () => {
+        const old = kv ? (await decodeEntry(scope, codec, "update", kv)).value : options.initial!;
+        return encodeOutput({ scope, codec, operation: "update", key }, await change(old), kv);
+      };
+      const { bytes, value } = await withinLimits(scope, compute, callOptions());
       const put = op.put(key, bytes, { ignoreLease: kv !== undefined });
       const writeOptions = { ...callOptions(), note: options.note };
       const { header } = await commitIf(scope, "update", key, kv?.modRevision ?? 0, put, writeOptions);
@@ -152,10 +170,8 @@ export class View<T> {
           // A write that starts just before the deadline would time out with an unknown outcome.
           const spareMs = callOptions().timeoutMs - lastAttemptMs;
           if (!isOwnConflict || spareMs <= 0) throw error;
-          await pause(
-            scope.clock,
-            Math.min(conflictBackoffMs(round, scope.clock.nowMs() - startedAtMs), spareMs / 4),
-          );
+          const delayMs = Math.min(conflictBackoffMs(round, scope.clock.nowMs() - startedAtMs), spareMs / 4);
+          await pauseAfterConflict(scope, delayMs, options.signal);
         }
       }
     });
@@ -206,13 +222,52 @@ export class View<T> {
     return followValues(this.#scope, this.#codec, options);
   }
 
-  async #write(operation: "put" | "create", key: string, value: T, options: WriteOptions): Promise<Written> {
+  async #write(
+    operation: "put" | "create",
+    key: string,
+    value: Input,
+    options: WriteOptions,
+  ): Promise<Written> {
     checkKey(operation, key);
-    return this.#scope.run(operation, key, async () => {
-      const bytes = await encodeValue(this.#scope, this.#codec, operation, key, value);
-      return writeKey(this.#scope, operation, key, bytes, options);
+    const scope = this.#scope;
+    const readStored = async () => {
+      if (operation === "create") return undefined;
+      checkArgument(operation, "the last argument", options, kinds.object);
+      const { timeoutMs, signal } = options;
+      const callOptions = sharedDeadline(options, scope.parts);
+      const kv = await scope.kv
+        .get(key, { timeoutMs, signal } as CallOptions)
+        .catch((error: MetaStoreError) => {
+          // A user who may only write the key has not read it either.
+          if (error.etcdCode === "permissionDenied") return undefined;
+          throw error;
+        });
+      options = { ...options, ...callOptions() };
+      return kv;
+    };
+    return scope.run(operation, key, async () => {
+      const bytes = await encodeInput({ scope, codec: this.#codec, operation, key }, value, readStored);
+      return writeKey(scope, operation, key, bytes, options);
     });
   }
+}
+
+/** Returns the error for an update of a key that does not exist. */
+export function missingKeyError(operation: string, scope: Scope, key: string): NotFoundError {
+  const message = 'the key does not exist; to create it, pass a starting value in the "initial" option';
+  return new NotFoundError(operation, scope.fullKey(key), message);
+}
+
+/** Waits before the next attempt. The wait ends early when the client begins to close, so as not to delay it. */
+export async function pauseAfterConflict(
+  { clock, closing, parts }: Scope,
+  delayMs: number,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const woken = new AbortController();
+  abortWith(woken, signal, closing.aborted ? parts.destroyed : closing);
+  await pause(clock, delayMs, woken.signal);
+  woken.abort();
 }
 
 /** Minimum time before the deadline that `update` needs in order to try again after a conflict, in milliseconds. */
@@ -220,10 +275,10 @@ const lastAttemptMs = 250;
 
 /**
  * Runs the callback that the application passed to `view.update()`. Stops waiting for it when the timeout
- * expires or the signal is aborted.
+ * expires, the signal is aborted or the client is destroyed.
  */
 function withinLimits<T>(
-  clock: ClientClock,
+  { clock, parts: { destroyed } }: Scope,
   change: () => Promise<T>,
   { timeoutMs, signal }: CallOptions & { readonly timeoutMs: number },
 ): Promise<T> {
@@ -234,12 +289,14 @@ function withinLimits<T>(
       reject(new MetaStoreError({ grpc, message, endpoint: "" }));
     };
     const cancel = fail(grpcCode.canceled, "the call was aborted");
+    const close = fail(grpcCode.canceled, "the client was closed");
     if (signal?.aborted) return cancel();
+    if (destroyed.aborted) return close();
     const timer = clock.after(timeoutMs, fail(grpcCode.deadlineExceeded, "the call timed out"));
-    const stopListening = onAbort(signal, cancel);
+    const removers = [onAbort(signal, cancel), onAbort(destroyed, close)];
     cleanUp = () => {
       timer.cancel();
-      stopListening();
+      for (const remove of removers) remove();
     };
     change().then(resolve, reject);
   }).finally(() => cleanUp());

@@ -61,11 +61,12 @@ export class KeyValue {
   /**
    * Parses the value as JSON.
    *
+   * @typeParam T - The type that the value is assumed to have. It is not checked.
    * @returns The parsed value.
    * @throws SyntaxError if the value is not valid JSON.
    */
-  json(): unknown {
-    return parseJson(this.string());
+  json<T = unknown>(): T {
+    return parseJson(this.string()) as T;
   }
 
   /** The revision at which the key was created. It is 0 in a delete event. */

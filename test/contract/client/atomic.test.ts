@@ -1,13 +1,30 @@
 /** Checks `atomic`: snapshots, retries, unknown outcomes and limits. METASTORE_FULL=1 runs 1,000 transfers. */
 
 import assert from "node:assert/strict";
-import { allKeys, OutcomeUnknownError, op, type Transaction } from "../../../src/client/index.ts";
+import { z } from "zod";
+import {
+  allKeys,
+  between,
+  fromKey,
+  json,
+  type Namespace,
+  OutcomeUnknownError,
+  op,
+  prefix,
+  type Transaction,
+} from "../../../src/client/index.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
 import { compactAll, Gate, readAll } from "./follow-fixture.ts";
 import { forEachServer } from "./servers.ts";
 
 const seed = Number(process.env["METASTORE_SEED"] ?? 1);
 const transferCount = process.env["METASTORE_FULL"] === "1" ? 1_000 : 50;
+
+const putAll = (store: Namespace, keys: readonly string[]) =>
+  store
+    .txn()
+    .do(...keys.map((key) => op.put(key, "old")))
+    .commit();
 
 forEachServer("The client's atomic() transactions", (server) => {
   it("a transaction reads its own writes, commits them in one revision and returns its callback's result", async () => {
@@ -55,6 +72,125 @@ forEachServer("The client's atomic() transactions", (server) => {
     });
     assert.deepEqual(seen, [undefined, 1, 2, undefined]);
     assert.equal((await store.get("out"))?.string(), "4");
+  });
+
+  it("a transaction is retried if a key in a listed range is created, changed or deleted, but not for other keys", async () => {
+    const store = server.connect();
+    const changes: [change: () => Promise<unknown>, isRetried: boolean][] = [
+      [() => store.put("r/d", ""), true],
+      [() => store.put("r/", ""), true],
+      [() => store.put("r/z", ""), true],
+      [() => store.put("r/e", ""), true],
+      [() => store.put("r/e", "changed"), true],
+      [() => store.delete("r/e"), true],
+      [() => store.delete("r/"), true],
+      [() => store.delete("r/z"), true],
+      [() => store.txn().do(op.delete("r/d"), op.put("r/c", "")).commit(), true],
+      [() => store.delete("r/c"), true],
+      [() => putAll(store, ["r", "r0"]), false],
+    ];
+    for (const [change, isRetried] of changes) {
+      let attempts = 0;
+      await store.atomic(async (tx) => {
+        tx.putJson("count", (await tx.list(prefix("r/"))).length);
+        if (++attempts === 1) await change();
+      });
+      assert.equal(attempts, isRetried ? 2 : 1, String(change));
+    }
+  });
+
+  it("a listing includes the transaction's own writes, and with a limit depends only on the keys up to its last", async () => {
+    const store = server.connect();
+    await putAll(store, ["a", "b", "d", "e", "f", "g"]);
+    const changes = [() => store.delete("d"), () => putAll(store, ["e0", "f"])];
+    const listings: string[] = [];
+    await store.atomic(async (tx) => {
+      tx.delete("a");
+      tx.put("b", "new");
+      tx.put("c", "new");
+      tx.put("z", "new");
+      const kvs = await tx.list(allKeys, { limit: 3 });
+      listings.push(kvs.map((kv) => `${kv.keyString()}=${kv.string()}`).join(" "));
+      await changes.shift()?.();
+    });
+    assert.deepEqual(listings, ["b=new c=new d=old", "b=new c=new e=old"]);
+  });
+
+  it("a transaction can list and write 128 keys, however often it reads them, and list more if it does not write", async () => {
+    const store = server.connect();
+    const keys = Array.from({ length: 128 }, (_, index) => `k/${100 + index}`);
+    await store.atomic((tx) => {
+      for (const key of keys) tx.put(key, "1");
+    });
+    const rewrite = async (tx: Transaction) => {
+      await Promise.all([tx.get("k/100"), tx.list(between("k/", "k/150")), tx.list(fromKey("k/140"))]);
+      for (const key of keys) tx.put(key, "2");
+    };
+    await store.atomic(rewrite);
+    await store.put("k/extra", "");
+    await assert.rejects(store.atomic(rewrite), { etcdCode: "tooManyOps", message: /depends on 129 keys/ });
+    assert.equal((await store.atomic((tx) => tx.list(allKeys))).length, 129);
+  });
+
+  it("a put keeps the lease of its key, unless the transaction chooses another or has deleted the key", async () => {
+    const store = server.connect();
+    const { id: lease } = await store.leases.grant(300);
+    const keys = ["deleted", "detached", "listed", "read", "reread", "unread"];
+    await store
+      .txn()
+      .do(...keys.map((key) => op.put(key, "old", { lease })))
+      .commit();
+    let attempts = 0;
+    await store.atomic(async (tx) => {
+      attempts += 1;
+      await Promise.all([tx.get("read"), tx.list(prefix("listed"))]);
+      tx.delete("deleted");
+      tx.put("detached", "", { lease: 0n });
+      for (const key of [...keys, "late", "missing"]) tx.put(key, "new");
+      assert.equal((await tx.get("reread"))?.lease, lease);
+      await store.put("late", "old", { lease });
+    });
+    const { kvs } = await store.kv.range(allKeys);
+    assert.deepEqual([attempts, kvs.map((kv) => kv.string())], [1, Array(8).fill("new")]);
+    assert.deepEqual(
+      kvs.filter((kv) => kv.lease === lease).map((kv) => kv.keyString()),
+      ["late", "listed", "read", "reread", "unread"],
+    );
+  });
+
+  it("a transaction reads and writes a view with its schema, and writes nothing if a value is invalid", async () => {
+    const store = server.connect();
+    const schema = z.object({
+      wait: z.number().transform((seconds) => seconds * 1000),
+      runs: z.number().default(0),
+    });
+    const jobs = store.namespace("app/").view("jobs/", json(schema));
+    await jobs.put("gone", { wait: 1 });
+    const listed = await store.atomic(async (tx) => {
+      const view = tx.view(jobs);
+      view.delete("gone");
+      view.put("a", { wait: 30 });
+      await Promise.all([1, 2].map(() => view.update("a", (job) => ({ ...job, runs: job.runs + 1 }))));
+      return view.list();
+    });
+    assert.deepEqual(listed, [{ key: "a", value: { wait: 30_000, runs: 2 }, revision: 0 }]);
+    const invalid = { name: "InvalidValueError", key: `${server.namespace}app/jobs/a` };
+    for (const change of [{ runs: 3 }, { wait: "soon" as never }]) {
+      const writeBack = async (tx: Transaction) => {
+        tx.put("other", "");
+        tx.view(jobs).put("a", { ...(await tx.view(jobs).get("a"))!.value, ...change });
+      };
+      await assert.rejects(store.atomic(writeBack), invalid);
+    }
+    assert.deepEqual([...(await readAll(store))], [["app/jobs/a", '{"wait":30,"runs":2}']]);
+    await assert.rejects(
+      store.namespace("other/").atomic((tx) => tx.view(jobs)),
+      /outside the transaction's namespace/,
+    );
+    await assert.rejects(
+      server.connect().atomic((tx) => tx.view(jobs)),
+      /belongs to another client/,
+    );
   });
 
   it("a transaction is retried if the revision that it reads is compacted, even if its callback catches the error", async () => {
@@ -111,7 +247,7 @@ forEachServer("The client's atomic() transactions", (server) => {
     });
     await assert.rejects(running, {
       etcdCode: "tooManyOps",
-      message: /read 0 keys and wrote 129.*--max-txn-ops/,
+      message: /depends on 129 keys and writes 129.*--max-txn-ops/,
     });
     await store.put("bad", "{");
     await assert.rejects(

@@ -9,6 +9,7 @@ import {
   op,
   prefix,
 } from "../../../src/client/index.ts";
+import { TestClock } from "../../support/harness/test-clock.ts";
 import { forEachServer, user } from "./servers.ts";
 
 async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
@@ -92,7 +93,8 @@ forEachServer("The client's everyday calls", (server) => {
   });
 
   it("list() requests smaller pages once it has seen large values", async () => {
-    const store = server.connect();
+    // The clock stands still, because a slow page would also make the next one smaller.
+    const store = server.connect({}, new TestClock());
     for (let index = 100; index < 170; index++) await store.put(`${index}`, Buffer.alloc(256 * 1024));
     const pages = await collect(store.list(allKeys).pages());
     assert.deepEqual(

@@ -80,6 +80,18 @@ forEachServer("The client's in-memory copy of a prefix (mirror)", (server) => {
     assert.equal(mirror.revision, revision);
   });
 
+  it("waitFor() resolves once a write is visible, without a periodic check and even if only other keys changed", async () => {
+    const store = server.connect();
+    const mirror = await store.mirror("m/", json(), { probeIntervalMs: Number.POSITIVE_INFINITY });
+    await mirror.waitFor((await store.put("m/a", "1")).revision);
+    assert.equal(mirror.get("a"), 1);
+    const future = mirror.waitFor(mirror.revision + 2);
+    await mirror.waitFor((await store.put("other", "1")).revision);
+    const { revision } = await store.put("other", "2");
+    await future;
+    assert.equal(mirror.revision, revision);
+  });
+
   it("a local copy of a prefix keeps up with the server's revision while another watch of its client waits for a future revision", async () => {
     const store = server.connect();
     const mirror = await store.mirror("m/", json(), { probeIntervalMs: 10 });

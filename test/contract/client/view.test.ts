@@ -13,6 +13,7 @@ import {
   text,
 } from "../../../src/client/index.ts";
 import { TestClock } from "../../support/harness/test-clock.ts";
+import { readAll } from "./follow-fixture.ts";
 import { forEachServer } from "./servers.ts";
 
 const validators = {
@@ -155,6 +156,33 @@ forEachServer("Typed views", (server) => {
     const { lease } = (await store.get("a"))!;
     await counters.update("a", (count) => count + 1);
     assert.equal((await store.get("a"))?.lease, lease);
+  });
+
+  it("a typed view does not let a schema convert a value twice, whichever way the value is written back", async () => {
+    const store = server.connect();
+    const schema = z.object({
+      wait: z.number().transform((seconds) => seconds * 1000),
+      runs: z.number().default(0),
+    });
+    const jobs = store.view("", json(schema));
+    await jobs.create("a", { wait: 20 });
+    await jobs.put("a", { wait: 30 });
+    const { value, revision } = await jobs.update("a", (job) => ({ ...job, runs: job.runs + 1 }));
+    assert.deepEqual(value, { wait: 30_000, runs: 1 });
+    const read = (await jobs.get("a"))!.value;
+    for (const writeBack of [
+      () => jobs.update("a", (job) => ({ ...job, wait: job.wait * 2 })),
+      () => jobs.update("b", (job) => job, { initial: value }),
+      () => jobs.put("a", { ...read, runs: 2 }),
+      () => jobs.put("a", { ...read, runs: 2 }, { ifRevision: revision }),
+      () => jobs.create("b", read),
+    ])
+      await assert.rejects(
+        writeBack,
+        { name: "InvalidValueError", message: /the field "wait"/ },
+        String(writeBack),
+      );
+    assert.deepEqual([...(await readAll(store))], [["a", '{"wait":30,"runs":1}']]);
   });
 
   it("update() rejects a missing key unless an initial value is given", async () => {

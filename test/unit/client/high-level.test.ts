@@ -120,6 +120,9 @@ describe("Argument validation in the client's high-level calls", () => {
     [() => client.put("a", "1", { ttl: 5, lease: 1n }), /^put: the options ttl and lease cannot be combined/],
     [() => client.create("a", "1", { ifRevision: 1 } as never), /^create: unknown option "ifRevision"/],
     [() => client.delete(allKeys, { ifRevision: 1 }), /^delete: ifRevision requires a single key/],
+    [() => client.list("p/" as never), /^list: expected a range, not "p\/"; use prefix\("p\/"\)/],
+    [() => client.atomic((tx) => tx.list("p/" as never)), /^tx.list: expected a range/],
+    [() => client.atomic((tx) => tx.view("p/" as never)), /^tx.view: the argument must be a view/],
     [() => client.list(allKeys, { pageSize: 0 }), /^list: pageSize must be a positive integer/],
     [
       () => client.view("a/", z.string() as never),

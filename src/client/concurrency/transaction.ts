@@ -1,0 +1,395 @@
+/** The object that the function passed to `atomic()` receives. It reads from a snapshot and buffers its writes. */
+
+import { type ByteString, EMPTY, toBytes } from "../../lib/bytes.ts";
+import { MetaStoreError } from "../errors.ts";
+import { type Codec, decodeEntry, type Entry, json } from "../keys/codec.ts";
+import { encodeInput, encodeOutput } from "../keys/conversion.ts";
+import { checkRange } from "../keys/list.ts";
+import { missingKeyError, type UpdateOptions, type View } from "../keys/view.ts";
+import { allKeys, type Bytes, checkBytes, checkKey, KeyRange, toByteString, toInterval } from "../kv/key.ts";
+import { KeyPrefix } from "../kv/key-prefix.ts";
+import { KeyValue } from "../kv/key-value.ts";
+import type { Compare, RequestOp } from "../kv/messages.ts";
+import { compare, op } from "../kv/txn.ts";
+import type { WriteCallOptions } from "../options.ts";
+import type { Scope } from "../scope.ts";
+import { checkArgument, checkOptions, type Kind, kinds } from "../validate.ts";
+import { contains, type Snapshot, upTo } from "./snapshot.ts";
+
+/** Options of the methods that write a key in a {@link Transaction}. */
+export interface TransactionPutOptions {
+  /**
+   * The id of the lease to attach the key to, or `0n` to detach the key from its lease.
+   *
+   * @defaultValue An existing key keeps its lease. This needs permission to read the key, and counts as a read
+   *   towards the server's `--max-txn-ops`
+   */
+  readonly lease?: bigint;
+}
+
+/** Options of {@link Transaction.list}. */
+export interface TransactionListOptions {
+  /**
+   * Maximum number of keys to return. Changes after the last of that many keys do not affect the transaction.
+   *
+   * @defaultValue No limit
+   */
+  readonly limit?: number;
+}
+
+/**
+ * The keys of a {@link View} within a transaction. Create it with {@link Transaction.view}. Keys are given and
+ * returned without the view's prefix. If the codec rejects a value that is written, `atomic()` fails with an
+ * {@link InvalidValueError} and writes nothing.
+ *
+ * @typeParam T - The type of the values that are read.
+ * @typeParam Input - The type of the values that `put` accepts.
+ */
+export interface TransactionView<T, Input = T> {
+  /** Reads and decodes a key, like {@link Transaction.get}. Returns undefined if the key does not exist. */
+  get(key: string): Promise<Entry<T> | undefined>;
+  /** Reads and decodes all keys of the view, like {@link Transaction.list}. */
+  list(options?: TransactionListOptions): Promise<Entry<T>[]>;
+  /** Encodes a value and writes it when the transaction commits, like {@link Transaction.put}. */
+  put(key: string, value: Input, options?: TransactionPutOptions): void;
+  /** Reads a key and writes the result of a function, like {@link View.update}. Returns the new value. */
+  update(
+    key: string,
+    change: (value: T) => T | Promise<T>,
+    options?: Pick<UpdateOptions<T>, "initial">,
+  ): Promise<T>;
+  /** Deletes a key when the transaction commits. */
+  delete(key: string): void;
+}
+
+/** A buffered put or deletion. */
+interface Write {
+  /** The value, which a view is still validating if it is a promise. It is undefined for a deletion. */
+  readonly value: ByteString | Promise<ByteString> | undefined;
+  /** The lease of the key after the write. It is undefined if the key keeps the lease that it has in the store. */
+  readonly lease: bigint | undefined;
+}
+
+const viewKind: Kind = {
+  description: "a view from client.view()",
+  matches: (value) => (value as Partial<View<unknown>> | null | undefined)?.parts?.codec !== undefined,
+};
+
+/**
+ * The reads and writes of one attempt of {@link Namespace.atomic}.
+ *
+ * All reads see the store at the same revision, together with the transaction's own writes. Writes are
+ * buffered until the function passed to `atomic()` returns. After that, every method fails with a
+ * `TypeError`.
+ */
+export class Transaction {
+  readonly #scope: Scope;
+  readonly #snapshot: Snapshot;
+  readonly #writes = new Map<ByteString, Write>();
+  /** The encodings of the values that were put through views, including values that were replaced later. */
+  readonly #encodings: Promise<unknown>[] = [];
+  #isEnded = false;
+
+  /** @internal Creates an empty transaction. Only `client.atomic()` calls this. */
+  constructor(scope: Scope, snapshot: Snapshot) {
+    this.#scope = scope;
+    this.#snapshot = snapshot;
+  }
+
+  /**
+   * Reads a key.
+   *
+   * @param key - The key.
+   * @returns The key-value pair, or undefined if the key does not exist. If this transaction has written the
+   *   key, the revisions and the version of the pair are 0.
+   * @throws {@link MetaStoreError} if the read fails.
+   */
+  async get(key: Bytes): Promise<KeyValue | undefined> {
+    const id = this.#checkKey("get", key);
+    return this.#visible(id, this.#writes.get(id));
+  }
+
+  /**
+   * Reads a key and parses its value as JSON.
+   *
+   * @typeParam T - The type that the value is assumed to have. It is not checked.
+   * @param key - The key.
+   * @returns The parsed value, or undefined if the key does not exist.
+   * @throws {@link InvalidValueError} if the value is not valid JSON.
+   * @throws {@link MetaStoreError} if the read fails.
+   */
+  async getJson<T = unknown>(key: Bytes): Promise<T | undefined> {
+    const kv = await this.get(key);
+    return kv && (await decodeEntry(this.#scope, json<T>(), "atomic", kv)).value;
+  }
+
+  /**
+   * Reads a range. The function runs again if another client creates, changes or deletes a key in the range before
+   * the commit. If the transaction writes, each stored key counts as a read towards the server's `--max-txn-ops`.
+   *
+   * @param range - A range such as `prefix("jobs/")`.
+   * @param options - The maximum number of keys.
+   * @returns The key-value pairs in ascending key order, as {@link Transaction.get | get} would return them.
+   * @throws {@link MetaStoreError} if the read fails.
+   * @throws TypeError if `range` is not a range, or an option is invalid.
+   *
+   * @example Never give out more than three seats
+   * ```ts
+   * const isSeated = await client.atomic(async (tx) => {
+   *   if ((await tx.list(prefix("seats/"))).length >= 3) return false;
+   *   tx.put("seats/alice", "");
+   *   return true;
+   * });
+   * console.log(isSeated); // => true
+   * ```
+   */
+  async list(range: KeyRange, options: TransactionListOptions = {}): Promise<KeyValue[]> {
+    this.#checkActive("list");
+    checkRange("tx.list", range);
+    checkOptions("tx.list", options, { limit: kinds.count });
+    const { limit = Number.POSITIVE_INFINITY } = options;
+    const writes = new Map([...this.#writes].filter(([key]) => contains(range, key)));
+    // Each write may delete one of the stored keys.
+    const stored = await this.#snapshot.read(range, limit + writes.size);
+    const keys = new Set([...stored.map(({ message }) => message.key), ...writes.keys()]);
+    const remaining = [...keys].filter((key) => !writes.has(key) || writes.get(key)!.value !== undefined);
+    const listed = remaining.sort().slice(0, limit);
+    this.#snapshot.protect(listed.length < limit ? range : upTo(range, listed.at(-1)!), stored);
+    return Promise.all(listed.map(async (key) => (await this.#visible(key, writes.get(key)))!));
+  }
+
+  /**
+   * Writes a key when the transaction commits. An existing key keeps its lease, unless `lease` is given.
+   *
+   * @param key - The key.
+   * @param value - The value.
+   * @param options - The lease to attach.
+   * @throws TypeError if an argument has the wrong type or an option is unknown.
+   */
+  put(key: Bytes, value: Bytes, options: TransactionPutOptions = {}): void {
+    checkBytes("tx.put", "the value", value);
+    this.#put("put", key, options, () => toByteString(value));
+  }
+
+  /**
+   * Writes a key with a value in JSON when the transaction commits, like {@link Transaction.put | put}.
+   *
+   * @param key - The key.
+   * @param value - The value, which is serialized immediately.
+   * @param options - The lease to attach.
+   * @throws TypeError if the value cannot be represented in JSON, or another argument is invalid.
+   */
+  putJson(key: Bytes, value: unknown, options: TransactionPutOptions = {}): void {
+    this.#put("putJson", key, options, () => {
+      try {
+        return toByteString(json().encode(value));
+      } catch (cause) {
+        throw new TypeError(`tx.putJson: ${(cause as Error).message}`, { cause });
+      }
+    });
+  }
+
+  /**
+   * Deletes a key when the transaction commits.
+   *
+   * @param key - The key.
+   * @throws TypeError if `key` is not a single key.
+   */
+  delete(key: Bytes): void {
+    this.#writes.set(this.#checkKey("delete", key), { value: undefined, lease: 0n });
+  }
+
+  /**
+   * Reads and writes the keys of a view, with its codec, as part of this transaction.
+   *
+   * @typeParam T - The type of the values that are read.
+   * @typeParam Input - The type of the values that are written.
+   * @param view - A view of the same client, whose prefix is inside the namespace of the transaction.
+   * @returns The view's methods for this transaction.
+   * @throws TypeError if the view belongs to another client or lies outside the namespace.
+   *
+   * @example
+   * ```ts
+   * const stock = client.view("stock/", json<number>());
+   * await stock.put("apples", 10);
+   * await client.atomic(async (tx) => {
+   *   await tx.view(stock).update("apples", (count) => count - 3);
+   *   tx.put("orders/8", "3 apples");
+   * });
+   * console.log((await stock.get("apples"))?.value); // => 7
+   * ```
+   */
+  view<T, Input>(view: View<T, Input>): TransactionView<T, Input> {
+    this.#checkActive("view");
+    checkArgument("tx.view", "the argument", view, viewKind);
+    const { scope, codec } = view.parts;
+    const outer = this.#scope;
+    if (scope.leases !== outer.leases)
+      throw new TypeError(
+        "tx.view: the view belongs to another client; create it with the client that runs atomic()",
+      );
+    if (!scope.prefix.bytes.startsWith(outer.prefix.bytes)) {
+      const [inner, own] = [scope, outer].map((each) => JSON.stringify(each.fullKey(allKeys)));
+      throw new TypeError(
+        `tx.view: the view's prefix ${inner} is outside the transaction's namespace ${own}; call atomic() on a namespace that contains the view`,
+      );
+    }
+    return this.#typed(
+      scope,
+      codec,
+      new KeyPrefix(scope.prefix.bytes.slice(outer.prefix.bytes.length) as ByteString),
+    );
+  }
+
+  /** @internal Runs the function passed to `atomic()`, and waits until the values that it has put are validated. */
+  async run<T>(body: (tx: Transaction) => T | Promise<T>): Promise<T> {
+    let result: T;
+    try {
+      result = await body(this);
+    } finally {
+      this.end();
+    }
+    await Promise.all(this.#encodings);
+    return result;
+  }
+
+  /** @internal Makes all further calls fail. */
+  end(): void {
+    this.#isEnded = true;
+  }
+
+  /** @internal True if there is something to commit. */
+  get hasWrites(): boolean {
+    return this.#writes.size > 0;
+  }
+
+  /**
+   * @internal Sends the writes, and returns false if `guards` do not hold or what the function read has changed.
+   *
+   * Only an existing key can be written with `ignoreLease`, and any other put detaches the lease. For a key that the
+   * function has not read, the first request therefore assumes that there is no lease. If the request fails, it
+   * reports which of these keys exist, and the next request assumes that.
+   */
+  async commit(guards: readonly Compare[], options: WriteCallOptions): Promise<boolean> {
+    const writes = await Promise.all(
+      [...this.#writes].map(async ([key, { value, lease }]) => ({ key, value: await value, lease })),
+    );
+    const snapshot = this.#snapshot;
+    const conditions = [...guards, ...snapshot.conditions()];
+    const unread = writes.flatMap(({ key, lease }) =>
+      lease === undefined && !snapshot.hasSeen(key) ? [key] : [],
+    );
+    const single = (key: ByteString) => new KeyRange(key, EMPTY);
+    const failure = unread.map((key) => op.range(single(key), { countOnly: true }));
+    let existing = new Set<ByteString>();
+    for (;;) {
+      const assumptions = unread.map((key) =>
+        existing.has(key)
+          ? compare.version(single(key)).greaterThan(0)
+          : compare.lease(single(key)).equals(0n),
+      );
+      const success = writes.map(({ key, value, lease }): RequestOp => {
+        if (value === undefined) return op.delete(single(key));
+        const ignoreLease = lease === undefined && (existing.has(key) || snapshot.seen(key) !== undefined);
+        return op.put(toBytes(key), toBytes(value), { lease: lease ?? 0n, ignoreLease });
+      });
+      const request = { compare: [...conditions, ...assumptions], success, failure };
+      const { succeeded, responses } = await this.#scope.kv
+        .commit(request, options)
+        .catch((error: unknown) => {
+          if (!(error instanceof MetaStoreError) || error.etcdCode !== "tooManyOps") throw error;
+          // The advice is appended afterwards, because `etcdCode` is derived from the server's exact text.
+          const explained = error.with({ operation: "atomic", key: this.#scope.fullKey(allKeys) });
+          explained.message += `: the commit depends on ${request.compare.length} keys and writes ${success.length}, and each count must be within the server's --max-txn-ops (default 128); it depends on each key that was read or listed, or put without the lease option; split the transaction, list with a limit, or raise --max-txn-ops`;
+          throw explained;
+        });
+      if (succeeded) return true;
+      const counts = responses.map((response) => (response.kind === "range" ? response.count : 0));
+      if (unread.every((key, index) => existing.has(key) === counts[index]! > 0)) return false;
+      existing = new Set(unread.filter((_, index) => counts[index]! > 0));
+    }
+  }
+
+  /** Implements `view()`. `scope` is the view's, and `prefix` is the view's prefix within the transaction's scope. */
+  #typed<T, Input>(scope: Scope, codec: Codec<T, Input>, prefix: KeyPrefix): TransactionView<T, Input> {
+    const outerKey = (method: string, key: string): Buffer =>
+      toBytes((prefix.bytes + this.#checkKey(`view().${method}`, key)) as ByteString);
+    const decode = ({ message }: KeyValue): Promise<Entry<T>> => {
+      const key = message.key.slice(prefix.bytes.length) as ByteString;
+      return decodeEntry(scope, codec, "atomic", new KeyValue({ ...message, key }));
+    };
+    const destination = (key: string) => ({ scope, codec, operation: "atomic", key });
+    return {
+      get: async (key) => {
+        const kv = await this.get(outerKey("get", key));
+        return kv && decode(kv);
+      },
+      list: async (options) => {
+        const { key, rangeEnd } = prefix.addTo(toInterval(allKeys));
+        return Promise.all((await this.list(new KeyRange(key, rangeEnd), options)).map(decode));
+      },
+      put: (key, value, options = {}) =>
+        this.#put("view().put", outerKey("put", key), options, (readStored) => {
+          const encoding = encodeInput(destination(key), value, readStored).then(toByteString);
+          // The error is reported when the function returns, or when it reads the key.
+          encoding.catch(() => undefined);
+          this.#encodings.push(encoding);
+          return encoding;
+        }),
+      update: async (key, change, options = {}) => {
+        checkArgument("tx.view().update", "the second argument", change, kinds.callback);
+        checkOptions("tx.view().update", options, { initial: kinds.any });
+        const id = this.#checkKey("view().update", outerKey("update", key));
+        // Another update of this transaction may write the key while this one waits.
+        for (;;) {
+          const write = this.#writes.get(id);
+          const kv = await this.#visible(id, write);
+          if (kv === undefined && options.initial === undefined) throw missingKeyError("atomic", scope, key);
+          const next = await change(kv ? (await decode(kv)).value : options.initial!);
+          const { bytes, value } = await encodeOutput(destination(key), next, kv);
+          if (this.#writes.get(id) !== write) continue;
+          this.#put("view().update", toBytes(id), {}, () => toByteString(bytes));
+          return value;
+        }
+      },
+      delete: (key) => this.delete(outerKey("delete", key)),
+    };
+  }
+
+  /** Buffers a put. `encode` can read the pair that the put replaces. */
+  #put(
+    method: string,
+    key: Bytes,
+    options: TransactionPutOptions,
+    encode: (readStored: () => Promise<KeyValue | undefined>) => ByteString | Promise<ByteString>,
+  ): void {
+    const id = this.#checkKey(method, key);
+    checkOptions(`tx.${method}`, options, { lease: kinds.id });
+    const previous = this.#writes.get(id);
+    const value = encode(() => this.#visible(id, previous));
+    this.#writes.set(id, { value, lease: options.lease ?? previous?.lease });
+  }
+
+  /** Returns the pair that a key has after `write`, or in the snapshot if there is no write. */
+  async #visible(key: ByteString, write: Write | undefined): Promise<KeyValue | undefined> {
+    if (write === undefined) return this.#snapshot.get(key);
+    const value = await write.value;
+    if (value === undefined) return undefined;
+    const lease = write.lease ?? (await this.#snapshot.get(key))?.lease ?? 0n;
+    return new KeyValue({ key, value, lease, createRevision: 0, modRevision: 0, version: 0 });
+  }
+
+  /** Returns the key as a byte string. Throws a TypeError if the key is invalid or the transaction has ended. */
+  #checkKey(method: string, key: Bytes): ByteString {
+    this.#checkActive(method);
+    checkKey(`tx.${method}`, key);
+    return toByteString(key);
+  }
+
+  #checkActive(method: string): void {
+    if (this.#isEnded)
+      throw new TypeError(
+        `tx.${method}: the transaction has ended; use tx only until the function passed to atomic() returns`,
+      );
+  }
+}
