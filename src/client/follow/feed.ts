@@ -10,8 +10,7 @@
 
 import { grpcCode } from "../../lib/errors.ts";
 import { inContext, isRejection, MetaStoreError } from "../errors.ts";
-import type { Page } from "../keys/list.ts";
-import { Pager } from "../keys/pager.ts";
+import { type Page, Pager } from "../keys/pager.ts";
 import type { KeyTarget } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import type { Scope } from "../scope.ts";

@@ -6,7 +6,7 @@ import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts
 import type { Scope } from "../scope.ts";
 import { checkOptions, describeValue, kinds, type OptionKinds } from "../validate.ts";
 import { checkAt, revisionAt } from "./commit-times.ts";
-import { Pager } from "./pager.ts";
+import { type Page, Pager } from "./pager.ts";
 
 /**
  * Options of {@link Namespace.list}. `timeoutMs` applies to each request. A page that times out is requested again
@@ -39,18 +39,6 @@ export interface ListOptions extends CallOptions {
    * @defaultValue `1000`
    */
   readonly pageSize?: number;
-}
-
-/** One page of a {@link Listing}. */
-export interface Page {
-  /** The key-value pairs, in ascending key order. */
-  readonly kvs: readonly KeyValue[];
-  /** The revision at which `list()` reads all pages of the range. */
-  readonly revision: number;
-  /** The number of keys in all pages together. */
-  readonly count: number;
-  /** The ID of the cluster that the page was read from. */
-  readonly clusterId: bigint;
 }
 
 /** The keys of a range at one revision. Each iteration reads the range again, one page at a time. */

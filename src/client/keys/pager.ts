@@ -5,8 +5,8 @@ import { MetaStoreError } from "../errors.ts";
 import { KeyRange, type KeyTarget, toInterval } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import type { RangeResult } from "../kv/results.ts";
+import type { CallOptions } from "../options.ts";
 import type { Scope } from "../scope.ts";
-import type { ListOptions, Page } from "./list.ts";
 
 /** Maximum number of keys in a page, unless the caller chooses another. */
 export const defaultPageSize = 1_000;
@@ -21,7 +21,21 @@ const firstPageSize = 32;
 /** Maximum factor by which the number of keys grows from page to page, in case larger values follow. */
 const pageGrowthMax = 8;
 
-export interface PagerOptions extends Omit<ListOptions, "revision" | "at"> {
+/** One page of a {@link Listing}. */
+export interface Page {
+  /** The key-value pairs, in ascending key order. */
+  readonly kvs: readonly KeyValue[];
+  /** The revision at which `list()` reads all pages of the range. */
+  readonly revision: number;
+  /** The number of keys in all pages together. */
+  readonly count: number;
+  /** The ID of the cluster that the page was read from. */
+  readonly clusterId: bigint;
+}
+
+export interface PagerOptions extends CallOptions {
+  readonly keysOnly?: boolean;
+  readonly pageSize?: number;
   /** The limit to which the timeout doubles while a page of one key times out, in milliseconds. By default it stays. */
   readonly timeoutMsMax?: number;
   /** Receives the error of each page that is requested again after a timeout. */
