@@ -175,6 +175,17 @@ export const extendedSteps = (seed: string): readonly Step[] => [
     requires: ["bash", "curl"],
   },
   {
+    name: "The client's guarantees and availability under faults",
+    command: suite("client-faults", `--minutes 10 --seed ${seed}`),
+    requires: ["etcd"],
+    isOneTest: true,
+  },
+  {
+    name: "The client's fault suite detects injected bugs",
+    command: suite("client-faults", `--control --server metastore --seed ${seed}`),
+    isOneTest: true,
+  },
+  {
     name: "Locks and elections under faults",
     command: suite("locks", `--minutes 5 --seed ${seed}`),
     requires: ["go"],

@@ -172,6 +172,13 @@ export const suites = {
     needs: "the npm registry",
     command: mocha("test/compatibility/runtimes/runtimes.test.ts"),
   },
+  "client-faults": {
+    summary:
+      "The client's guarantees and availability under faults, with each kind of address, on MetaStore and etcd",
+    time: "set by --minutes",
+    needs: "Linux; etcd, unless --server is metastore",
+    command: tsx("test/e2e/client-faults/run.ts"),
+  },
   kill: {
     summary: "kill -9 of one member under load",
     time: "15 min with --kills 200",

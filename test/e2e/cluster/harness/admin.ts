@@ -1,4 +1,4 @@
-import { connect, type MetaStoreClient } from "../../../../src/client/index.ts";
+import { connect, type MetaStoreClient, type User } from "../../../../src/client/index.ts";
 import type { Member as MemberMessage, StatusResponse } from "../../../../src/codec/index.ts";
 
 const CHANGE_TIMEOUT_MS = 10_000;
@@ -8,8 +8,13 @@ const MOVE_TIMEOUT_MS = 5_000;
 export class Admin {
   readonly client: MetaStoreClient;
 
-  constructor(endpoint: string) {
-    this.client = connect({ endpoints: endpoint, retryRoundsMax: 1, connectTimeoutMs: 500 });
+  constructor(endpoint: string, user?: User) {
+    this.client = connect({
+      endpoints: endpoint,
+      retryRoundsMax: 1,
+      connectTimeoutMs: 500,
+      ...(user && { user }),
+    });
   }
 
   status(timeoutMs = 500): Promise<StatusResponse> {

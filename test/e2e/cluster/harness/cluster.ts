@@ -5,6 +5,7 @@
 
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
+import type { User } from "../../../../src/client/index.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { until, untilSucceeds } from "../../../support/harness/polling.ts";
 import { freePort } from "../../../support/harness/ports.ts";
@@ -32,6 +33,10 @@ export interface ClusterOptions {
   readonly program?: string;
   /** If false, members connect to each other directly and link faults have no effect. Defaults to true. */
   readonly isProxied?: boolean;
+  /** If true, each member also serves clients with TLS on `tlsPort`. `flags` must name the certificate and its key. */
+  readonly hasTlsPort?: boolean;
+  /** The user of each member's `admin`, for tests that enable authentication. */
+  readonly adminUser?: User;
   /** Seed for the jitter of slow links. */
   readonly seed?: number;
 }
@@ -230,7 +235,7 @@ export class Cluster {
     return { name, peerPort, url: `http://127.0.0.1:${proxy.port}` };
   }
 
-  #prepare(address: PeerAddress, initialCluster: string, state: "new" | "existing"): Promise<Member> {
+  async #prepare(address: PeerAddress, initialCluster: string, state: "new" | "existing"): Promise<Member> {
     const { folder, heartbeatIntervalMs, electionTimeoutMs, snapshotCount } = this.#options;
     const memberFolder = join(folder, address.name);
     mkdirSync(memberFolder, { recursive: true });
@@ -241,6 +246,8 @@ export class Cluster {
       name: address.name,
       folder: memberFolder,
       peerPort: address.peerPort,
+      tlsPort: this.#options.hasTlsPort ? await freePort() : undefined,
+      adminUser: this.#options.adminUser,
       advertisedPeerUrl: address.url,
       initialCluster,
       initialClusterState: state,

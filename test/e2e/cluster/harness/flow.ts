@@ -1,5 +1,5 @@
 /**
- * Forwards one direction of a connection through `PeerProxy`, and applies the link's current fault to the
+ * Forwards one direction of a connection through a `Relay`, and applies the link's current fault to the
  * bytes.
  */
 

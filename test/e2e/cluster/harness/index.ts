@@ -5,4 +5,5 @@ export { readCommandBlocks, runbook } from "./command-blocks.ts";
 export { type CommandResult, Hosts } from "./hosts.ts";
 export { type LinkFault, type LinkScope, Links } from "./links.ts";
 export { type ClusterKind, Member } from "./member.ts";
+export { Relay } from "./relay.ts";
 export { Terminal } from "./terminal.ts";

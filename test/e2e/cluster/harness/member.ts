@@ -1,6 +1,7 @@
 /** Runs one member of a `Cluster` as a child process. */
 
 import { join } from "node:path";
+import type { User } from "../../../../src/client/index.ts";
 import { findProgram, repositoryRoot, ServerProcess } from "../../../support/harness/index.ts";
 import { Admin } from "./admin.ts";
 
@@ -15,6 +16,9 @@ export interface MemberOptions {
   readonly name: string;
   readonly folder: string;
   readonly peerPort: number;
+  /** Port of an additional client listener that uses TLS. */
+  readonly tlsPort: number | undefined;
+  readonly adminUser: User | undefined;
   readonly advertisedPeerUrl: string;
   readonly initialCluster: string;
   readonly initialClusterState: "new" | "existing";
@@ -59,6 +63,11 @@ export class Member {
     return this.#process.endpoint;
   }
 
+  get tlsPort(): number {
+    if (this.#options.tlsPort === undefined) throw new Error("the cluster was started without hasTlsPort");
+    return this.#options.tlsPort;
+  }
+
   get state(): "running" | "paused" | "down" {
     return this.#state;
   }
@@ -68,7 +77,7 @@ export class Member {
   }
 
   get admin(): Admin {
-    this.#admin ??= new Admin(this.endpoint);
+    this.#admin ??= new Admin(this.endpoint, this.#options.adminUser);
     return this.#admin;
   }
 
@@ -135,7 +144,7 @@ function commandLine(options: MemberOptions, clientPort: number): string[] {
     "--data-dir",
     join(options.folder, "data"),
     "--listen-client-urls",
-    clientUrl,
+    options.tlsPort === undefined ? clientUrl : `${clientUrl},https://127.0.0.1:${options.tlsPort}`,
     "--advertise-client-urls",
     clientUrl,
     "--listen-peer-urls",

@@ -1,9 +1,9 @@
 /** A TCP proxy for peer traffic that injects the network faults set in `Links`. */
 
-import { connect, createServer, type Server, type Socket } from "node:net";
+import { createServer, type Server, type Socket } from "node:net";
 import type { Prng } from "../../../../src/lib/prng.ts";
-import { Flow } from "./flow.ts";
 import type { LinkFault, Links } from "./links.ts";
+import { Relay, type Side } from "./relay.ts";
 
 export interface PeerProxyOptions {
   /** Name of the member behind this proxy. */
@@ -22,7 +22,7 @@ export interface PeerProxyOptions {
    * receiver dials and reads the message stream from the response. In MetaStore, the sender dials and writes
    * the stream.
    */
-  readonly messageSender: (requestLine: string) => "dialler" | "target";
+  readonly messageSender: (requestLine: string) => Side;
   readonly prng: Prng;
 }
 
@@ -86,9 +86,8 @@ class ProxiedConnection {
   readonly #onEnd: () => void;
   #head = Buffer.alloc(0);
   #diallerId: string | undefined;
-  #messagesFrom: "dialler" | "target" = "dialler";
-  #target: Socket | undefined;
-  #flows: Flow[] = [];
+  #messagesFrom: Side = "dialler";
+  #relay: Relay | undefined;
 
   constructor(dialled: Socket, options: PeerProxyOptions, onEnd: () => void) {
     this.#dialled = dialled;
@@ -100,18 +99,15 @@ class ProxiedConnection {
   }
 
   refresh(): void {
-    const faults = [this.#fault("dialler"), this.#fault("target")];
-    const isReset = this.#target !== undefined && faults.some((fault) => fault?.kind === "reset");
-    const hasLostBytes = this.#flows.some((flow, side) => flow.hasDropped && faults[side]?.kind !== "drop");
-    if (isReset || hasLostBytes) this.reset();
-    else for (const flow of this.#flows) flow.refresh();
+    this.#relay?.refresh();
   }
 
   reset(): void {
-    for (const flow of this.#flows) flow.stop();
-    this.#dialled.resetAndDestroy();
-    this.#target?.resetAndDestroy();
-    this.#onEnd();
+    if (this.#relay !== undefined) this.#relay.reset();
+    else {
+      this.#dialled.resetAndDestroy();
+      this.#onEnd();
+    }
   }
 
   readonly #closedEarly = (): void => this.reset();
@@ -126,45 +122,14 @@ class ProxiedConnection {
     const head = end < 0 ? text : text.slice(0, end);
     this.#diallerId = /^x-server-from:[ \t]*([0-9a-f]+)[ \t]*$/im.exec(head)?.[1];
     this.#messagesFrom = this.#options.messageSender(head.split("\r\n", 1)[0] ?? "");
-    this.#open();
+    const { targetPort, prng } = this.#options;
+    this.#dialled.removeAllListeners("error");
+    this.#relay = new Relay(this.#dialled, (from) => this.#fault(from), this.#onEnd);
+    this.#relay.open(targetPort, prng, this.#head);
+    this.#head = Buffer.alloc(0);
   };
 
-  #open(): void {
-    const isBlocked = this.#fault("dialler")?.kind === "reset" || this.#fault("target")?.kind === "reset";
-    if (isBlocked) {
-      this.reset();
-      return;
-    }
-    const target = connect({
-      port: this.#options.targetPort,
-      host: "127.0.0.1",
-      allowHalfOpen: true,
-      noDelay: true,
-    });
-    this.#target = target;
-    // An error on one side resets both sides. If the link is cut, the other side must not notice until the
-    // link is restored.
-    const failed = (): void => {
-      const kinds = [this.#fault("dialler")?.kind, this.#fault("target")?.kind];
-      if (!kinds.includes("stall") && !kinds.includes("drop")) this.reset();
-    };
-    this.#dialled.removeAllListeners("error");
-    this.#dialled.on("error", failed);
-    target.on("error", failed);
-    const { prng } = this.#options;
-    const forward = new Flow(this.#dialled, target, () => this.#fault("dialler"), prng);
-    const backward = new Flow(target, this.#dialled, () => this.#fault("target"), prng);
-    this.#flows = [forward, backward];
-    const closed = (): void => {
-      if (this.#dialled.destroyed && target.destroyed) this.#onEnd();
-    };
-    this.#dialled.once("close", closed);
-    target.once("close", closed);
-    forward.push(this.#head);
-    this.#head = Buffer.alloc(0);
-  }
-
-  #fault(from: "dialler" | "target"): LinkFault | undefined {
+  #fault(from: Side): LinkFault | undefined {
     const { name, links, nameOf, names } = this.#options;
     const carriesMessages = from === this.#messagesFrom;
     const dialler = this.#diallerId === undefined ? undefined : nameOf(this.#diallerId);
