@@ -5,11 +5,12 @@
 
 import { setImmediate as nextLoopIteration } from "node:timers/promises";
 import { Command, type Interfaces } from "@oclif/core";
-import type { ConnectOptions, MetaStoreClient, MetaStoreError } from "../client/index.ts";
+import type { MetaStoreClient, MetaStoreError } from "../client/index.ts";
 import { withConnectionFlags } from "./contexts/forwarding.ts";
 import { type ExitCode, ExitWith, exitSignals, outputError } from "./errors/exit-codes.ts";
 import { ExplainedError } from "./errors/explained-error.ts";
 import {
+  type CliConnectOptions,
   type ConnectionFlagValues,
   connectionFlags,
   defaultFormat,
@@ -34,7 +35,7 @@ export interface Connected {
   readonly library: ClientLibrary;
   readonly timeoutMs: number;
   /** The options that the client was created with, for commands that create more clients. */
-  readonly options: ConnectOptions;
+  readonly options: CliConnectOptions;
 }
 
 /**
@@ -228,7 +229,7 @@ export abstract class ConnectedCommand extends BaseCommand {
    * finishes. `extra` holds options that no flag sets.
    * @throws UsageError if the connection flags are invalid.
    */
-  protected async connect(flags: ConnectionFlagValues, extra: ConnectOptions = {}): Promise<Connected> {
+  protected async connect(flags: ConnectionFlagValues, extra: CliConnectOptions = {}): Promise<Connected> {
     flags = withBatchFlags(flags);
     this.#flags = flags;
     const options = { ...extra, ...(await toConnectOptions(flags, process.env, readInput)) };

@@ -144,7 +144,9 @@ export interface ConnectionFlagValues extends SelectionFlags {
 }
 
 type ReadInput = (path: string) => Promise<Buffer>;
-type CliConnectOptions = ConnectOptions & { readonly timeoutMs: number };
+/** The options of the CLI's clients. The TLS settings are never a function, so other connections can use them too. */
+export type CliConnectOptions = Omit<ConnectOptions, "tls"> & { readonly tls?: TlsOptions };
+type TimedConnectOptions = CliConnectOptions & { readonly timeoutMs: number };
 
 /**
  * Builds the options for `connect()`. Each setting comes from a flag, or else from a variable, or else from the
@@ -158,7 +160,7 @@ export async function toConnectOptions(
   variables: Environment,
   readInput: ReadInput,
   unattended?: AbortSignal,
-): Promise<CliConnectOptions> {
+): Promise<TimedConnectOptions> {
   const selection = await selectContext(flags, variables);
   const { environment, context } = selection;
   const timeout =
@@ -203,7 +205,7 @@ export async function toConnectOptionsFor(
   environment: Environment,
   readInput: ReadInput,
   unattended?: AbortSignal,
-): Promise<CliConnectOptions> {
+): Promise<TimedConnectOptions> {
   const own = await flagsForCluster(cluster, flags, environment);
   const variables = own.context === null ? environment : withoutClusterVariables(environment);
   return toConnectOptions(own, variables, readInput, unattended);

@@ -65,7 +65,7 @@ export class MetaStoreClient extends Namespace {
   constructor(options: ConnectOptions, clock: ClientClock = systemClock) {
     const resolved = resolveOptions(options, clock);
     const pool = new EndpointPool(parseEndpoints(options.endpoints!), resolved);
-    const authenticator = new Authenticator(resolved.user);
+    const authenticator = new Authenticator(resolved, pool.closed);
     const inFlight = new InFlightCalls();
     const caller = new UnaryCaller(pool, authenticator, resolved, inFlight, false);
     const innerCaller = new UnaryCaller(pool, authenticator, resolved, inFlight, true);
@@ -216,8 +216,8 @@ export class MetaStoreClient extends Namespace {
  * Creates a client. No connection is opened until the first call, so an unreachable server is reported by
  * that call.
  *
- * @param options - The options, or only the endpoints as a comma-separated string such as
- *   `"n1:2379,n2:2379"`. Without endpoints, the settings come from `METASTORE_ENDPOINTS` and the other
+ * @param options - The options, or only the endpoints as an array or as a comma-separated string
+ *   such as `"n1:2379,n2:2379"`. Without endpoints, the settings come from `METASTORE_ENDPOINTS` and the other
  *   environment variables in {@link ConnectOptions}.
  * @returns The client.
  * @throws {@link UsageError} if an endpoint or an environment variable is invalid.
@@ -230,8 +230,10 @@ export class MetaStoreClient extends Namespace {
  * await client.close();
  * ```
  */
-export function connect(options: ConnectOptions | string = {}): MetaStoreClient {
-  const given = typeof options === "string" ? { endpoints: options } : options;
+export function connect(options: ConnectOptions | string | readonly string[] = {}): MetaStoreClient {
+  const given = (
+    typeof options === "string" || Array.isArray(options) ? { endpoints: options } : options
+  ) as ConnectOptions;
   checkArgument("connect", "the options", given, kinds.object);
   return new MetaStoreClient(withEnvironment(given, process.env));
 }

@@ -50,6 +50,7 @@ export type Outcome = "not-applied" | "unknown";
  * - `"connectionRefused"`, `"noRoute"`, `"connectTimeout"`: no connection was established.
  * - `"unknownHost"`, `"lookupFailed"`: the host name does not exist, or could not be resolved at the moment.
  * - `"connectionClosed"`, `"connectionSilent"`: the server closed the connection, or stopped responding on it.
+ * - `"noCredentials"`: the function for the option `tls` or `user.password` has failed and has never returned a value.
  * - `"connectionFailed"`: any other failure of the connection, such as a failed TLS handshake.
  */
 export type FailureReason =
@@ -62,6 +63,7 @@ export type FailureReason =
   | "lookupFailed"
   | "connectionClosed"
   | "connectionSilent"
+  | "noCredentials"
   | "connectionFailed";
 
 /** The arguments of the {@link MetaStoreError} constructor. */
@@ -271,6 +273,7 @@ function errorNameOf(message: string): ErrorName | undefined {
 
 /** The texts with which Node, grpc-js and the client's transport report a failed connection. */
 const connectionTexts: readonly (readonly [RegExp, FailureReason])[] = [
+  [/^the function in the option /, "noCredentials"],
   [/ECONNREFUSED/, "connectionRefused"],
   [/ENOTFOUND|Name resolution failed/, "unknownHost"],
   [/EAI_AGAIN/, "lookupFailed"],

@@ -32,6 +32,7 @@ export type {
   TransactionPutOptions,
   TransactionView,
 } from "./concurrency/transaction.ts";
+export type { CallMessage, RetryMessage } from "./diagnostics.ts";
 export {
   CompactedError,
   type FailureReason,

@@ -3,7 +3,7 @@
 import { TIMER_MS_MAX } from "../lib/clock.ts";
 import type { ClientClock } from "./clock.ts";
 import { type Bytes, checkBytes } from "./kv/key.ts";
-import { checkOptions, checkText, kinds, type OptionKinds } from "./validate.ts";
+import { checkArgument, checkOptions, checkText, kinds, type OptionKinds } from "./validate.ts";
 
 /** TLS settings of a client. Certificates and keys are the contents of PEM files, as strings or bytes. */
 export interface TlsOptions {
@@ -30,17 +30,28 @@ export interface TlsOptions {
 export interface User {
   /** The user's name. */
   readonly name: string;
-  /** The user's password. */
-  readonly password: string;
+  /**
+   * The user's password, or a function that returns the current password. The client calls the function each time
+   * it authenticates, so the password can change without ending locks, sessions, watches or mirrors.
+   *
+   * If the function throws or takes longer than a second, the client uses the function's latest result. If the
+   * server rejects the password, the client tries the last one that worked, and then calls the function again. A
+   * call that reaches its timeout meanwhile fails with the code `"UNAVAILABLE"` and the `etcdCode` `"authFailed"`.
+   */
+  readonly password: string | (() => string | Promise<string>);
 }
 
-/** A change in the state of the connection to one endpoint. */
+/**
+ * A change in the state of the connection to one endpoint. It is also the message of the diagnostics channel
+ * `metastore:connection`.
+ */
 export interface ConnectionEvent {
   /**
    * What has happened.
    *
    * - `"connected"`: a connection was established.
-   * - `"disconnected"`: an established connection was lost. The client reconnects when it needs the endpoint.
+   * - `"disconnected"`: an established connection was lost, or the client left it because its member failed. The
+   *   client reconnects when it needs the endpoint.
    * - `"unreachable"`: an attempt to connect failed. Further failures are reported only after the next success.
    */
   readonly type: "connected" | "disconnected" | "unreachable";
@@ -66,7 +77,7 @@ export interface ConnectOptions {
   /**
    * The addresses of the members, as an array or a comma-separated string. Each has the form `host`,
    * `host:port`, `[ipv6]:port`, `http://host:port`, `https://host:port`, `unix://path` or `unixs://path`. The
-   * default port is 2379.
+   * default port is 2379. An address may also be a load balancer, or a host name with an address for each member.
    *
    * @defaultValue `METASTORE_ENDPOINTS`, or else `"127.0.0.1:2379"`
    */
@@ -74,8 +85,12 @@ export interface ConnectOptions {
   /**
    * Enables TLS for all endpoints except those that start with `http://` or `unix://`. Endpoints that start
    * with `https://` or `unixs://` use TLS even without this option.
+   *
+   * A function is called for each new connection, so certificates can be renewed while the client runs. If the
+   * function throws, returns invalid settings or takes longer than a second, the client uses the function's latest
+   * valid result.
    */
-  readonly tls?: TlsOptions;
+  readonly tls?: TlsOptions | (() => TlsOptions | Promise<TlsOptions>);
   /**
    * Authenticates as this user. The client obtains and renews its token automatically, and continues without
    * one if the cluster has authentication disabled.
@@ -96,8 +111,8 @@ export interface ConnectOptions {
    */
   readonly connectTimeoutMs?: number;
   /**
-   * Maximum number of times that a call tries each endpoint, not counting a repeat with a new auth token.
-   * Only reads, and writes that were certainly not applied, are retried.
+   * Maximum number of times that a call tries each endpoint. Repeats with new credentials, and repeats while a
+   * member has no leader, are limited only by the timeout. Only reads, and writes that were certainly not applied, are retried.
    *
    * @defaultValue No limit other than `timeoutMs`
    */
@@ -169,7 +184,7 @@ export const writeCallOptionKinds: OptionKinds<WriteCallOptions> = { ...callOpti
 
 const connectOptionKinds: OptionKinds<ConnectOptions> = {
   endpoints: kinds.texts,
-  tls: kinds.object,
+  tls: kinds.any,
   user: kinds.object,
   timeoutMs: kinds.above0,
   connectTimeoutMs: kinds.above0,
@@ -186,14 +201,14 @@ const tlsOptionKinds: OptionKinds<TlsOptions> = {
   key: kinds.bytes,
   insecureSkipVerify: kinds.flag,
 };
-const userKinds: OptionKinds<User> = { name: kinds.text, password: kinds.text };
+const userKinds: OptionKinds<User> = { name: kinds.text, password: kinds.any };
 
 export interface ResolvedOptions {
   readonly clock: ClientClock;
   readonly timeoutMs: number;
   readonly connectTimeoutMs: number;
   readonly retryRoundsMax: number;
-  readonly tls: TlsOptions | undefined;
+  readonly tls: ConnectOptions["tls"];
   readonly user: User | undefined;
   readonly readOnly?: boolean;
   readonly responseBytesMax?: number | undefined;
@@ -209,11 +224,12 @@ export interface ResolvedOptions {
 export function resolveOptions(options: ConnectOptions, clock: ClientClock): ResolvedOptions {
   checkOptions("connect", options, connectOptionKinds);
   if (options.namespace !== undefined) checkBytes("connect", "namespace", options.namespace);
-  if (options.tls) checkTls(options.tls);
+  if (options.tls !== undefined && typeof options.tls !== "function") checkTls(options.tls);
   if (options.user) {
     checkOptions("connect: user", options.user, userKinds);
     checkText("connect: user", "name", options.user.name);
-    checkText("connect: user", "password", options.user.password);
+    if (typeof options.user.password !== "function")
+      checkText("connect: user", "password", options.user.password);
   }
   return {
     clock,
@@ -229,7 +245,13 @@ export function resolveOptions(options: ConnectOptions, clock: ClientClock): Res
   };
 }
 
-function checkTls(tls: TlsOptions): void {
+/** Returns valid TLS settings unchanged, and throws a TypeError for invalid ones. */
+export function checkTls(tls: TlsOptions): TlsOptions {
+  checkArgument("connect", "tls", tls, kinds.object);
+  if (Object.values(tls).some((value) => typeof value === "function"))
+    throw new TypeError(
+      "connect: tls: to renew certificates, make tls itself a function that returns all settings",
+    );
   checkOptions("connect: tls", tls, tlsOptionKinds);
   for (const name of ["ca", "cert", "key"] as const) {
     const pem = tls[name];
@@ -237,6 +259,7 @@ function checkTls(tls: TlsOptions): void {
     if (typeof pem === "string" && !pem.includes("-----BEGIN "))
       throw new TypeError(`connect: tls: ${name} must be the contents of a PEM file, not its path`);
   }
+  return tls;
 }
 
 /**

@@ -3,10 +3,12 @@
 import { Metadata, type ServiceError } from "@grpc/grpc-js";
 import { decodeSnapshotResponse } from "../codec/index.ts";
 import { DecodeError, grpcCode } from "../lib/errors.ts";
-import { isMemberUnavailable, MetaStoreError } from "./errors.ts";
+import { publishRetry } from "./diagnostics.ts";
+import { isMemberUnavailable } from "./errors.ts";
 import type { ResolvedOptions } from "./options.ts";
 import { abortedFailure, onAbort, unlessAborted } from "./transport/abort.ts";
 import type { Authenticator } from "./transport/authenticator.ts";
+import { backoffMs } from "./transport/backoff.ts";
 import { CallFailure, toCallFailure } from "./transport/call-failure.ts";
 import type { Connection, ReadCall } from "./transport/connection.ts";
 import type { EndpointPool } from "./transport/endpoint-pool.ts";
@@ -67,26 +69,35 @@ export class SnapshotDownload implements AsyncIterable<Buffer> {
    * @throws {@link MetaStoreError} if the download fails, times out or is cancelled.
    */
   async *[Symbol.asyncIterator](): AsyncGenerator<Buffer, void> {
-    const { pool, authenticator, connection: chosen } = this.#options;
-    let isTokenRenewed = false;
-    for (let triesLeft = chosen === undefined ? pool.size : 1; ; ) {
-      const connection = chosen ?? pool.current();
+    const { pool, authenticator, resolved, connection: chosen, signal } = this.#options;
+    const deadlineMs = resolved.clock.nowMs() + resolved.timeoutMs;
+    let triesLeft = chosen === undefined ? pool.size : 1;
+    for (let retries = 0; ; retries++) {
+      const connection = chosen === undefined ? pool.current() : pool.latest(chosen);
       this.#endpoint = connection.endpoint.name;
+      let failure: CallFailure;
+      connection.hold();
       try {
         yield* this.#download(connection);
         return;
       } catch (error) {
         if (!(error instanceof CallFailure)) throw error;
-        const isEmpty = this.receivedBytes === 0;
-        if (isEmpty && !isTokenRenewed && authenticator.forgetIfStale(this.#metadata, error)) {
-          isTokenRenewed = true;
-          continue;
-        }
-        const isUnavailable = isMemberUnavailable(error.grpc);
-        if (chosen === undefined && isUnavailable) pool.failOver(connection);
-        triesLeft--;
-        if (!isEmpty || triesLeft === 0 || !isUnavailable) throw this.#toError(error);
+        failure = authenticator.checkToken(this.#metadata, error, retries);
+      } finally {
+        connection.release();
       }
+      const isUnavailable = isMemberUnavailable(failure.grpc);
+      if (chosen === undefined && isUnavailable && !failure.isAboutCredentials)
+        pool.failOver(connection, failure);
+      // Authentication is retried until the deadline, because it fails during an election or a change of password.
+      const isLogin = failure.isAboutCredentials || failure.isNoLeader;
+      const delayMs = isLogin && retries > 0 ? backoffMs(retries) : 0;
+      if (!isLogin) triesLeft--;
+      const isLast = isLogin ? resolved.clock.nowMs() + delayMs >= deadlineMs : triesLeft === 0;
+      const error = failure.toError(this.#endpoint, false, signal?.reason);
+      if (this.receivedBytes > 0 || isLast || !isUnavailable) throw error;
+      publishRetry(snapshotPath, delayMs, () => error);
+      if (delayMs > 0) await pool.pause(delayMs, signal);
     }
   }
 
@@ -97,8 +108,8 @@ export class SnapshotDownload implements AsyncIterable<Buffer> {
       connection.waitForConnect(Math.min(idleTimeoutMs, resolved.connectTimeoutMs)),
       signal,
     );
-    const tokenDeadlineMs = resolved.clock.nowMs() + resolved.timeoutMs;
-    this.#metadata = await unlessAborted(authenticator.metadata(connection, tokenDeadlineMs), signal);
+    this.#metadata = await authenticator.metadata(connection, resolved.timeoutMs, signal);
+    if (signal?.aborted) throw abortedFailure(false);
     const call = connection.read(snapshotPath, noBytes, this.#metadata);
     // Cancelling the call emits an error, which would be uncaught without a listener.
     call.on("error", () => {});
@@ -142,13 +153,5 @@ export class SnapshotDownload implements AsyncIterable<Buffer> {
     } finally {
       timer.cancel();
     }
-  }
-
-  #toError(failure: CallFailure): MetaStoreError {
-    return new MetaStoreError({
-      grpc: failure.grpc,
-      message: failure.message,
-      endpoint: this.#endpoint,
-    });
   }
 }

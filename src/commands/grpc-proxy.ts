@@ -7,7 +7,7 @@ import { X509Certificate } from "node:crypto";
 import type { SecureVersion } from "node:tls";
 import { isDeepStrictEqual } from "node:util";
 import { Args, Flags } from "@oclif/core";
-import { type ConnectionFlagValues, toTlsOptions } from "../cli/flags.ts";
+import { type CliConnectOptions, type ConnectionFlagValues, toTlsOptions } from "../cli/flags.ts";
 import { ConnectedCommand, notifySystemdReady, parseDuration, stopRequested } from "../cli/index.ts";
 import { parseListenAddress } from "../cli/input/listen-address.ts";
 import { readCaFile, readPair } from "../cli/input/pem-files.ts";
@@ -16,7 +16,7 @@ import type { ProxyTls } from "../cli/proxy/proxy-listener.ts";
 import { ProxyMembers } from "../cli/proxy/proxy-members.ts";
 import { ProxyUpstream } from "../cli/proxy/proxy-upstream.ts";
 import { assertNoSelfEndpoint, isSelfEndpoint } from "../cli/proxy/self-address.ts";
-import type { ConnectOptions, TlsOptions } from "../client/index.ts";
+import type { TlsOptions } from "../client/index.ts";
 import { SystemClock } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
 import { containUncaughtExceptions } from "../lib/exceptions/uncaught-exceptions.ts";
@@ -304,7 +304,7 @@ function startCertificateReload(
  * Throws UsageError if the proxy's client certificate has a common name (CN). Members can treat the CN as a
  * user name, so every client of the proxy would be authenticated as that user.
  */
-function assertNoCommonName({ tls }: ConnectOptions): void {
+function assertNoCommonName({ tls }: CliConnectOptions): void {
   if (tls?.cert === undefined || !hasCommonName(tls.cert)) return;
   throw new UsageError(
     "the --cert certificate has a common name, so every client of the proxy would be authenticated as that user",

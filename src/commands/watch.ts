@@ -24,7 +24,7 @@ import { type JsonRecord, toEventRecord } from "../cli/output/json-records.ts";
 import type { Output } from "../cli/output/output.ts";
 import { byText } from "../cli/output/stamp-text.ts";
 import { ChangeRunner, parseDebounce, splitCommand } from "../cli/scripting/index.ts";
-import type { KeyTarget, WatchEvent, Watcher, WatchOptions } from "../client/index.ts";
+import type { KeyTarget, MetaStoreError, WatchEvent, Watcher, WatchOptions } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import type { JsonStamp } from "../lib/rest/stamp.ts";
 
@@ -186,8 +186,9 @@ async function printInitial(
 function accepted(watcher: Watcher, { client, timeoutMs }: Connected): Promise<number> {
   let failures = 0;
   return new Promise((resolve, reject) => {
-    const onDisconnected = (error: Error): void => {
-      failures += 1;
+    const onDisconnected = (error: MetaStoreError): void => {
+      // An election may be under way, or a new connection may reach a member that has a leader.
+      if (error.etcdCode !== "noLeader") failures += 1;
       if (failures >= client.endpoints.length) reject(error);
     };
     watcher.on("disconnected", onDisconnected);

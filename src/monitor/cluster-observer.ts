@@ -3,7 +3,7 @@
  */
 
 import { hexId } from "../cli/index.ts";
-import type { ConnectOptions, Endpoint, Member, MetaStoreClient } from "../client/index.ts";
+import type { ConnectOptions, Endpoint, Member, MetaStoreClient, TlsOptions } from "../client/index.ts";
 import type { ClusterSample, MemberSample } from "./cluster-sample.ts";
 import { failureText, lateText } from "./failure-text.ts";
 import { MemberPoller, type PollResult, type PollTimeouts } from "./member-poller.ts";
@@ -15,7 +15,7 @@ export interface ObserverOptions extends PollTimeouts {
   /** The client library module. It is passed in so that commands that do not need it avoid its load time. */
   readonly library: typeof import("../client/index.ts");
   /** Client options, with the endpoints, TLS settings and credentials that the user specified. */
-  readonly connect: ConnectOptions;
+  readonly connect: ConnectOptions & { readonly tls?: TlsOptions };
 }
 
 type PollResults = ReadonlyMap<MemberPoller, PollResult>;

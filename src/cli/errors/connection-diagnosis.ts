@@ -39,7 +39,7 @@ export async function causeText(error: MetaStoreError, context: CallContext): Pr
  * endpoints.
  */
 export interface CallContext {
-  readonly options: ConnectOptions;
+  readonly options: ConnectOptions & { readonly tls?: TlsOptions };
   readonly library: Pick<typeof import("../../client/index.ts"), "parseEndpoints">;
 }
 

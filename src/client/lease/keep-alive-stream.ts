@@ -241,8 +241,8 @@ export class KeepAliveStream {
       this.#renew(lease);
       return;
     }
+    // The old call carries further renewals until the new call is open, which then starts a new list.
     const pending = this.#pending;
-    this.#pending = [];
     const failure = new CallFailure(
       grpcCode.unavailable,
       "the server did not respond to a lease renewal in time",

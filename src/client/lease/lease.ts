@@ -229,7 +229,8 @@ export class LeaseClient {
         // already settled the promise.
         keepAlive.once("end", () => reject(closed));
         keepAlive.on("disconnected", (error) => {
-          disconnects += 1;
+          // As for other calls, waiting for an election does not count as a retry.
+          if (error.etcdCode !== "noLeader") disconnects += 1;
           if (disconnects >= this.#options.retryRoundsMax * this.#pool.size) reject(error);
         });
         timer = this.#options.clock.after(timeoutMs, () =>

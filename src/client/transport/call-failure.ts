@@ -5,6 +5,7 @@
 
 import type { ServiceError } from "@grpc/grpc-js";
 import { errorTable, grpcCode, outcomeTrailer } from "../../lib/errors.ts";
+import { createError, type MetaStoreError, outcomeOfWrite } from "../errors.ts";
 
 /**
  * The error for a gRPC call that failed, could not be started or ended unexpectedly. `isSent` is false only
@@ -16,6 +17,8 @@ export class CallFailure extends Error {
   readonly grpc: number;
   readonly isSent: boolean;
   readonly isUnapplied: boolean;
+  /** True if the failure is temporary and concerns the client's credentials, so that another member would not help. */
+  isAboutCredentials = false;
 
   constructor(grpc: number, message: string, isSent: boolean, isUnapplied = false) {
     super(message);
@@ -23,7 +26,38 @@ export class CallFailure extends Error {
     this.isSent = isSent;
     this.isUnapplied = isUnapplied;
   }
+
+  /**
+   * Returns the failure for credentials that are outdated or unavailable at the moment. Its status is UNAVAILABLE
+   * whatever the server's was, so that locks, sessions and mirrors keep retrying.
+   */
+  static ofCredentials(message: string, cause?: unknown): CallFailure {
+    return Object.assign(new CallFailure(grpcCode.unavailable, message, false), {
+      isAboutCredentials: true,
+      cause,
+    });
+  }
+
+  get isNoLeader(): boolean {
+    return this.message === errorTable.noLeader.text;
+  }
+
+  /** Returns a copy for a request that this failure has kept from being sent or processed. */
+  asNotSent(): CallFailure {
+    return Object.assign(new CallFailure(this.grpc, this.message, false), { cause: this.cause });
+  }
+
+  /** Converts the failure to the public error. `cause` applies if the failure has no cause of its own. */
+  toError(endpoint: string, isWrite = false, cause?: unknown): MetaStoreError {
+    const { grpc, message } = this;
+    const mayBeApplied = isWrite && this.isSent && !this.isUnapplied;
+    const outcome = mayBeApplied ? outcomeOfWrite(grpc, message) : "not-applied";
+    return createError({ grpc, message, endpoint, outcome, cause: this.cause ?? cause });
+  }
 }
+
+/** The message for a request that the server has not responded to in time. */
+export const noResponseInTimeText = "the server did not respond before the deadline";
 
 /**
  * Extracts the cause from the grpc-js message "No connection established. Last error: ... (time). Resolution
@@ -65,7 +99,7 @@ export function toCallFailure(error: ServiceError): CallFailure {
     return new CallFailure(grpcCode.unavailable, "the server reset the call", true);
   }
   if (error.code === grpcCode.deadlineExceeded && message.startsWith(deadlineText)) {
-    return new CallFailure(error.code, "the server did not respond before the deadline", true);
+    return new CallFailure(error.code, noResponseInTimeText, true);
   }
   if (error.code === grpcCode.resourceExhausted && oversizedResponseText.test(message)) {
     return new CallFailure(error.code, errorTable.responseTooLarge.text, true);

@@ -3,7 +3,6 @@
 import type { Socket } from "node:net";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import {
-  type ChannelCredentials,
   Client,
   type ClientReadableStream,
   connectivityState,
@@ -11,15 +10,17 @@ import {
   type ServiceError,
 } from "@grpc/grpc-js";
 import { grpcCode } from "../../lib/errors.ts";
-import type { ClientClock } from "../clock.ts";
+import type { ClientClock, Timer } from "../clock.ts";
+import { connectionChannel } from "../diagnostics.ts";
 import { closedText } from "../errors.ts";
 import type { ConnectionEvent, ResolvedOptions } from "../options.ts";
 import { abortedFailure, onAbort } from "./abort.ts";
+import type { AddressList } from "./address-list.ts";
 import { CallFailure, toCallFailure } from "./call-failure.ts";
 import { toChannelOptions } from "./dialer.ts";
 import type { Endpoint } from "./endpoint.ts";
 import { healthPath } from "./methods.ts";
-import { ObservedCredentials } from "./observed-credentials.ts";
+import type { ObservedCredentials } from "./observed-credentials.ts";
 
 export type ReadCall = ClientReadableStream<Buffer>;
 
@@ -36,13 +37,20 @@ export interface DuplexHandlers {
   onEnd(failure: CallFailure): void;
 }
 
+/** The state of an endpoint that its successive connections share. */
+export interface Destination {
+  readonly endpoint: Endpoint;
+  readonly credentials: ObservedCredentials;
+  readonly addresses: AddressList;
+  /** The time at which the client last replaced its connection to this endpoint. */
+  replacedMs: number;
+}
+
 const channelOptions = {
   // The server enforces the limit on requests.
   "grpc.max_send_message_length": -1,
   "grpc.initial_reconnect_backoff_ms": 50,
   "grpc.max_reconnect_backoff_ms": 250,
-  // Resolve a host name again soon after its address fails, because the address may have changed.
-  "grpc.dns_min_time_between_resolutions_ms": 1_000,
   // A private subchannel pool ensures that closing the client closes its sockets.
   "grpc.use_local_subchannel_pool": 1,
   "grpc.enable_http_proxy": 0,
@@ -60,6 +68,9 @@ const noBytes = Buffer.alloc(0);
  */
 const readyMsMin = 10_000;
 
+/** Time without a successful call after which a timeout is attributed to the connection, in milliseconds. */
+const stalledMsMin = 2_000;
+
 /**
  * Converts a time of the client's clock to the wall-clock time that grpc-js expects. Convert as late as
  * possible, because the wall clock can be adjusted.
@@ -74,7 +85,7 @@ function wallMs(clock: ClientClock, timeMs: number): number {
  */
 export class Connection {
   readonly endpoint: Endpoint;
-  readonly #credentials: ObservedCredentials;
+  readonly destination: Destination;
   /** For each unary or server-streaming call in flight, a function that fails the call. */
   readonly #calls = new Set<(failure: CallFailure) => void>();
   /** For each open bidirectional call, a function that fails the call. */
@@ -93,6 +104,14 @@ export class Connection {
    * until then.
    */
   #closed: CallFailure | undefined;
+  /** Aborted when the current channel is closed. */
+  #channelEnd: AbortController | undefined;
+  /** Number of operations that are preparing a call on this connection. */
+  #holds = 0;
+  /** True if the client uses another connection for new work. This one closes as soon as nothing uses it. */
+  #isDraining = false;
+  /** The time of the first unary call since the last successful one. */
+  #unansweredSinceMs: number | undefined;
 
   /**
    * Creates the connection without opening a socket.
@@ -100,11 +119,11 @@ export class Connection {
    * @param connectTimeoutMs - Maximum time that a call waits for the connection to be established.
    */
   constructor(
-    endpoint: Endpoint,
-    credentials: ChannelCredentials,
+    destination: Destination,
     { clock, connectTimeoutMs, responseBytesMax, onEvent }: ResolvedOptions,
   ) {
-    this.endpoint = endpoint;
+    this.endpoint = destination.endpoint;
+    this.destination = destination;
     this.#clock = clock;
     this.#livenessProbe = new LivenessProbe(clock, this, () =>
       this.#disconnect(new CallFailure(grpcCode.unavailable, "the server stopped responding", true)),
@@ -112,7 +131,6 @@ export class Connection {
     this.#onEvent = onEvent;
     this.#responseBytesMax = responseBytesMax;
     this.#readyMsMax = Math.max(readyMsMin, connectTimeoutMs);
-    this.#credentials = new ObservedCredentials(credentials);
   }
 
   /** True if a call is in flight. */
@@ -120,12 +138,14 @@ export class Connection {
     return this.#calls.size + this.#duplexCalls.size > 0;
   }
 
-  /**
-   * True if the client rejected the server's certificate in the last TLS handshake and has never accepted a
-   * certificate from this server.
-   */
-  get isServerUntrusted(): boolean {
-    return this.#credentials.isServerUntrusted;
+  /** True if a call is in flight or is being prepared. */
+  get isInUse(): boolean {
+    return this.#holds > 0 || this.isBusy;
+  }
+
+  /** True if no unary call has succeeded for so long that a short timeout does not explain it. */
+  get isStalled(): boolean {
+    return this.#clock.nowMs() - (this.#unansweredSinceMs ?? Number.POSITIVE_INFINITY) >= stalledMsMin;
   }
 
   /** Number of bytes received on the current sockets. */
@@ -195,11 +215,16 @@ export class Connection {
       const onResponse = (error: ServiceError | null, response?: Buffer): void => {
         this.#ended(end);
         stopListening();
-        if (error) reject(toCallFailure(error));
-        else resolve(response!);
+        if (error) {
+          reject(this.#toFailure(error));
+          return;
+        }
+        this.#unansweredSinceMs = undefined;
+        resolve(response!);
       };
       const call = client.makeUnaryRequest(path, identity, identity, request, metadata, options, onResponse);
       this.#calls.add(end);
+      this.#unansweredSinceMs ??= this.#clock.nowMs();
       this.#livenessProbe.start();
     });
   }
@@ -211,19 +236,21 @@ export class Connection {
       if (!this.#duplexCalls.delete(end)) return;
       call.cancel();
       handlers.onEnd(failure);
+      this.#closeIfDrained();
     };
     this.#duplexCalls.add(end);
     this.#livenessProbe.start();
     call.on("data", (message: Buffer) => {
       if (this.#duplexCalls.has(end)) handlers.onMessage(message);
     });
-    call.on("error", (error: ServiceError) => end(toCallFailure(error)));
+    call.on("error", (error: ServiceError) => end(this.#toFailure(error)));
     call.on("end", () => end(new CallFailure(grpcCode.unavailable, "the server ended the stream", true)));
     return {
       send: (message) => call.write(message),
       cancel: () => {
         this.#duplexCalls.delete(end);
         call.cancel();
+        this.#closeIfDrained();
       },
     };
   }
@@ -257,6 +284,23 @@ export class Connection {
     this.#disconnect(new CallFailure(grpcCode.canceled, closedText, true));
   }
 
+  /** Keeps a draining connection open until `release()` is called, so that a call can be prepared on it. */
+  hold(): void {
+    this.#holds += 1;
+  }
+
+  release(): void {
+    this.#holds -= 1;
+    this.#closeIfDrained();
+  }
+
+  /** Closes the connection once its calls and streams have ended. Call this when a new connection replaces it. */
+  drain(): void {
+    this.#report("disconnected");
+    this.#isDraining = true;
+    this.#closeIfDrained();
+  }
+
   /**
    * Takes the connection out of use: rejects new calls and ends bidirectional streams. The sockets are closed
    * once the other calls in flight have finished.
@@ -265,12 +309,27 @@ export class Connection {
     const text = "the endpoint was removed from the client's endpoint list";
     this.#closed = new CallFailure(grpcCode.unavailable, text, false);
     for (const end of [...this.#duplexCalls]) end(new CallFailure(grpcCode.unavailable, text, true));
-    if (!this.isBusy) this.#disconnect(this.#closed);
+    this.#closeIfDrained();
   }
 
   #ended(end: (failure: CallFailure) => void): void {
     this.#calls.delete(end);
-    if (this.#closed && !this.isBusy) this.#disconnect(this.#closed);
+    this.#closeIfDrained();
+  }
+
+  #closeIfDrained(): void {
+    if (this.#isDraining && !this.isInUse)
+      this.#closed ??= new CallFailure(grpcCode.unavailable, "the connection was replaced", false);
+    if (this.#closed && !this.isBusy && this.#client !== undefined) this.#disconnect(this.#closed);
+  }
+
+  #toFailure(error: ServiceError): CallFailure {
+    const failure = toCallFailure(error);
+    // grpc-js passes on only the text of a handshake's error.
+    const { handshakeError } = this.destination.credentials;
+    if (handshakeError instanceof CallFailure && failure.message.endsWith(handshakeError.message))
+      return handshakeError.asNotSent();
+    return failure;
   }
 
   /**
@@ -281,18 +340,22 @@ export class Connection {
   #open(): Client {
     if (this.#closed) throw this.#closed;
     if (this.#client !== undefined) return this.#client;
+    const { addresses, credentials } = this.destination;
+    this.#channelEnd = new AbortController();
     const dialOptions = toChannelOptions({
       clock: this.#clock,
+      addresses,
+      closed: this.#channelEnd.signal,
       sockets: this.#sockets,
       readyMsMax: this.#readyMsMax,
       onTimeout: () => this.#stopReconnecting(),
     });
-    this.#client = new Client(this.endpoint.target, this.#credentials, {
+    this.#client = new Client(addresses.target, credentials, {
       ...channelOptions,
       ...dialOptions,
       "grpc.max_receive_message_length": this.#responseBytesMax ?? -1,
     });
-    if (this.#onEvent) this.#observe(this.#client);
+    this.#observe(this.#client);
     return this.#client;
   }
 
@@ -307,16 +370,17 @@ export class Connection {
   }
 
   /**
-   * Passes a connection event to the application's `onEvent` listener. Skips a repeated event, and a
+   * Passes a connection event to the application's `onEvent` listener and to the diagnostics channel. Skips a repeated event, and a
    * `disconnected` event that does not follow `connected`.
    */
   #report(type: ConnectionEvent["type"]): void {
-    const onEvent = this.#onEvent;
-    if (!onEvent || this.#closed || type === this.#lastEvent) return;
+    if (this.#closed || this.#isDraining || type === this.#lastEvent) return;
     if (type === "disconnected" && this.#lastEvent !== "connected") return;
     this.#lastEvent = type;
     // The listener runs later, so that it cannot disturb the connection by throwing or by closing the client.
-    process.nextTick(onEvent, { type, endpoint: this.endpoint.name });
+    const event: ConnectionEvent = { type, endpoint: this.endpoint.name };
+    if (connectionChannel.hasSubscribers) process.nextTick(() => connectionChannel.publish(event));
+    if (this.#onEvent) process.nextTick(this.#onEvent, event);
   }
 
   /**
@@ -339,6 +403,9 @@ export class Connection {
     const sockets = this.#sockets;
     this.#client = undefined;
     this.#sockets = new Set();
+    this.#unansweredSinceMs = undefined;
+    this.#channelEnd?.abort();
+    if (this.#closed) this.#livenessProbe.stop();
     this.#report("disconnected");
     for (const end of [...this.#calls, ...this.#duplexCalls]) end(failure);
     const close = (): void => {
@@ -389,6 +456,7 @@ class LivenessProbe {
   readonly #target: ProbeTarget;
   readonly #onUnresponsive: () => void;
   #isOn = false;
+  #timer: Timer | undefined;
   #bytesSeen = 0;
   /**
    * Number of consecutive periodic checks that found no new bytes from the server. The count carries over
@@ -412,8 +480,13 @@ class LivenessProbe {
     this.#scheduleCheck();
   }
 
+  /** Cancels the next check. Call this when the connection is closed for good. */
+  stop(): void {
+    this.#timer?.cancel();
+  }
+
   #scheduleCheck(): void {
-    this.#clock.after(checkIntervalMs, () => void this.#check(), { isUnref: true });
+    this.#timer = this.#clock.after(checkIntervalMs, () => void this.#check(), { isUnref: true });
   }
 
   async #check(): Promise<void> {

@@ -1,18 +1,21 @@
 /**
- * Patches how grpc-js opens sockets, to add a connect timeout and to give the client access to its sockets. The
- * patch affects only the gRPC channels that opt in through a channel option.
+ * Patches how grpc-js opens sockets, to add parallel attempts and a timeout, and to give the client access to its
+ * sockets. The patch affects only the gRPC channels that opt in through a channel option.
  */
 
 import { connect, type NetConnectOpts, type Socket } from "node:net";
 import type { ChannelOptions } from "@grpc/grpc-js";
 import { Http2SubchannelConnector } from "@grpc/grpc-js/build/src/transport.js";
-import type { ClientClock } from "../clock.ts";
+import type { ClientClock, Timer } from "../clock.ts";
+import { onAbort } from "./abort.ts";
+import type { AddressList } from "./address-list.ts";
 
 /**
  * The private methods of grpc-js that open connections. The grpc-js version is pinned in package.json,
  * because private methods can change in any release.
  */
 interface Connector {
+  readonly channelTarget: ConstructorParameters<typeof Http2SubchannelConnector>[0];
   /** Resolves when the HTTP/2 session is established. */
   connect(address: NetConnectOpts, secureConnector: unknown, options: ChannelOptions): Promise<unknown>;
   tcpConnect(address: NetConnectOpts, options: ChannelOptions): Promise<Socket>;
@@ -21,6 +24,9 @@ interface Connector {
 /** Settings that apply whenever a gRPC channel of the client tries to connect to a server. */
 export interface DialSettings {
   readonly clock: ClientClock;
+  readonly addresses: AddressList;
+  /** A signal that is aborted when the gRPC channel is closed. */
+  readonly closed: AbortSignal;
   /**
    * The sockets of the gRPC channel. A socket is added when it starts connecting and removed when it closes.
    */
@@ -38,25 +44,89 @@ const dialSettingsOption = "metastore.dialling";
 const connector = Http2SubchannelConnector.prototype as unknown as Connector;
 const { connect: makeReady, tcpConnect } = connector;
 
+/** Time after which another address of the host is tried in parallel, in milliseconds, as in RFC 8305. */
+const nextAddressDelayMs = 250;
 /**
- * Adds a timeout to the connection attempts of grpc-js. Otherwise, if the network drops packets, an attempt
- * could hang indefinitely and block later calls.
+ * Time after which an address is tried again in parallel, in milliseconds. A load balancer may have passed the
+ * earlier attempt to a member that is paused or unreachable.
  */
-connector.connect = async function (address, secureConnector, options) {
+const sameAddressDelayMs = 1_000;
+const parallelAttemptsMax = 5;
+
+connector.connect = function (address, secureConnector, options) {
   const settings: DialSettings | undefined = options[dialSettingsOption];
   if (settings === undefined) return makeReady.call(this, address, secureConnector, options);
-  const timeout = new AbortController();
-  const timer = settings.clock.after(settings.readyMsMax, () => timeout.abort(), { isUnref: true });
-  try {
-    return await makeReady.call(this, { ...address, signal: timeout.signal }, secureConnector, options);
-  } catch (error) {
-    if (!timeout.signal.aborted) throw error;
-    settings.onTimeout();
-    throw new Error(`no connection within ${settings.readyMsMax} ms`);
-  } finally {
-    timer.cancel();
-  }
+  // A connector of grpc-js can track only one attempt at a time.
+  return firstSession(address, settings, (resolved) =>
+    makeReady.call(new Http2SubchannelConnector(this.channelTarget), resolved, secureConnector, options),
+  );
 };
+
+/**
+ * Starts connection attempts until one of them establishes an HTTP/2 session, and then aborts the others. Rejects
+ * if every address has failed and no attempt is pending, or after `readyMsMax`.
+ */
+function firstSession(
+  address: NetConnectOpts,
+  { clock, addresses, closed, readyMsMax, onTimeout }: DialSettings,
+  open: (resolved: NetConnectOpts) => Promise<unknown>,
+): Promise<unknown> {
+  return new Promise((resolve, reject) => {
+    if (closed.aborted) throw closed.reason;
+    const pending = new Set<AbortController>();
+    const tried = new Set<string>();
+    let nextTimer: Timer | undefined;
+    let failure: unknown;
+    const finish = (): void => {
+      limit.cancel();
+      nextTimer?.cancel();
+      stopListening();
+      for (const attempt of pending) attempt.abort();
+    };
+    const fail = (error: unknown): void => {
+      finish();
+      reject(error);
+    };
+    const onLimit = (): void => {
+      fail(new Error(`no connection within ${readyMsMax} ms`));
+      onTimeout();
+    };
+    const start = async (): Promise<void> => {
+      if (pending.size >= parallelAttemptsMax) {
+        // The first attempt is kept, because the link may only be slow.
+        const [, second] = pending;
+        pending.delete(second!);
+        second!.abort();
+      }
+      const attempt = new AbortController();
+      const { signal } = attempt;
+      pending.add(attempt);
+      try {
+        const resolved = await addresses.next(address, tried);
+        if (signal.aborted) return;
+        const delayMs = addresses.hasOtherThan(tried) ? nextAddressDelayMs : sameAddressDelayMs;
+        nextTimer?.cancel();
+        nextTimer = clock.after(delayMs, () => void start(), { isUnref: true });
+        const session = await open({ ...resolved, signal });
+        if (signal.aborted) return;
+        pending.delete(attempt);
+        finish();
+        if ("host" in resolved) addresses.markUsed(resolved.host!);
+        resolve(session);
+      } catch (error) {
+        if (signal.aborted) return;
+        pending.delete(attempt);
+        // A failed handshake says more than another address at which nothing listens.
+        if (failure === undefined || (error as NodeJS.ErrnoException)?.syscall !== "connect") failure = error;
+        if (addresses.hasOtherThan(tried)) void start();
+        else if (pending.size === 0) fail(failure);
+      }
+    };
+    const limit = clock.after(readyMsMax, onLimit, { isUnref: true });
+    const stopListening = onAbort(closed, () => fail(closed.reason));
+    void start();
+  });
+}
 
 /**
  * Tracks sockets from their creation. grpc-js does not expose a socket that is still connecting, and does not

@@ -5,12 +5,15 @@ import type { Socket } from "node:net";
 import { type ChannelCredentials, credentials } from "@grpc/grpc-js";
 import { grpcCode } from "../../lib/errors.ts";
 import type { Timer } from "../clock.ts";
-import type { ResolvedOptions, TlsOptions } from "../options.ts";
-import { pause } from "./abort.ts";
+import { isLearnerRejection } from "../errors.ts";
+import type { ResolvedOptions } from "../options.ts";
+import { abortWith, pause, unlessAborted } from "./abort.ts";
+import { AddressList } from "./address-list.ts";
 import { shuffled } from "./backoff.ts";
 import { CallFailure } from "./call-failure.ts";
 import { Connection } from "./connection.ts";
 import type { Endpoint } from "./endpoint.ts";
+import { ObservedCredentials } from "./observed-credentials.ts";
 import { tlsCredentials } from "./tls-credentials.ts";
 
 /**
@@ -18,6 +21,13 @@ import { tlsCredentials } from "./tls-credentials.ts";
  * milliseconds.
  */
 const parallelDialDelayMsMax = 500;
+/**
+ * Minimum average time between two connections that replace failed ones, in milliseconds. During an election
+ * every member rejects calls, and the clients must not flood the members with handshakes.
+ */
+const replacementIntervalMs = 250;
+/** Number of rejections by a learner after which the client concludes that its only endpoint is that learner. */
+const learnerTriesMax = 6;
 
 /**
  * The connections of a client. Calls and streams stay on one endpoint while it responds, and move to the next
@@ -25,7 +35,6 @@ const parallelDialDelayMsMax = 500;
  * member has failed.
  */
 export class EndpointPool {
-  readonly #tls: TlsOptions | undefined;
   readonly #options: ResolvedOptions;
   /** TLS credentials, created on first use because loading the system's CAs is slow. */
   #secure: ChannelCredentials | undefined;
@@ -36,14 +45,13 @@ export class EndpointPool {
    * one in use.
    */
   #failoverOrder: Connection[];
-  /** Connections to removed endpoints, which may still have calls in flight. */
+  /** Connections that were replaced or whose endpoints were removed. They may still have calls in flight. */
   #retired: readonly Connection[] = [];
   readonly #closing = new AbortController();
 
   constructor(endpoints: readonly Endpoint[], options: ResolvedOptions) {
     this.#options = options;
     setMaxListeners(0, this.#closing.signal);
-    this.#tls = options.tls;
     this.#connections = endpoints.map((endpoint) => this.#connect(endpoint));
     this.#failoverOrder = shuffled(this.#connections);
   }
@@ -60,6 +68,11 @@ export class EndpointPool {
     return [...this.#connections, ...this.#retired].flatMap(({ sockets }) => sockets);
   }
 
+  /** A signal that is aborted when the connections are closed. */
+  get closed(): AbortSignal {
+    return this.#closing.signal;
+  }
+
   get isClosed(): boolean {
     return this.#closing.signal.aborted;
   }
@@ -69,7 +82,7 @@ export class EndpointPool {
    * Retrying is unlikely to help.
    */
   get isNoneTrusted(): boolean {
-    return this.#connections.every(({ isServerUntrusted }) => isServerUntrusted);
+    return this.#connections.every(({ destination }) => destination.credentials.isServerUntrusted);
   }
 
   /** Returns the connection to the endpoint that the client currently sends its calls to. */
@@ -81,12 +94,46 @@ export class EndpointPool {
     return this.#connections[index]!;
   }
 
+  /** Returns the connection that the client now uses for the endpoint of `connection`. */
+  latest(connection: Connection): Connection {
+    return this.#connections.find(({ destination }) => destination === connection.destination) ?? connection;
+  }
+
   /**
-   * Switches to the next endpoint after `connection` has failed. Does nothing if the client has already
-   * switched away from that connection.
+   * Switches to the next endpoint after `connection` has failed, unless the client has already switched away
+   * from that connection.
+   *
+   * An established connection is also replaced, because an endpoint can be a load balancer or a host name with
+   * several addresses, where only a new connection reaches another member. Calls and streams on the old connection
+   * continue.
    */
-  failOver(connection: Connection): void {
-    if (this.current() === connection) this.#failoverOrder.push(this.#failoverOrder.shift()!);
+  failOver(connection: Connection, failure: CallFailure): void {
+    if (this.current() === connection) this.#rotate();
+    if (!this.#connections.includes(connection) || !connection.isReady) return;
+    if (failure.grpc === grpcCode.deadlineExceeded && !connection.isStalled) return;
+    const { destination } = connection;
+    const nowMs = this.#options.clock.nowMs();
+    if (nowMs - destination.replacedMs < replacementIntervalMs * this.size) return;
+    destination.replacedMs = nowMs;
+    const successor = new Connection(destination, this.#options);
+    const swap = (each: Connection): Connection => (each === connection ? successor : each);
+    this.#connections = this.#connections.map(swap);
+    this.#failoverOrder = this.#failoverOrder.map(swap);
+    this.#retired = [...this.#retired.filter(({ isInUse }) => isInUse), connection];
+    connection.drain();
+  }
+
+  /**
+   * Returns true if a learner has rejected a request and failing over may reach a voting member.
+   *
+   * @param tries - How often the request has failed before.
+   */
+  mayAvoidLearner({ message }: CallFailure, tries: number): boolean {
+    return isLearnerRejection(message) && (this.size > 1 || tries < learnerTriesMax);
+  }
+
+  #rotate(): void {
+    this.#failoverOrder.push(this.#failoverOrder.shift()!);
   }
 
   /**
@@ -96,8 +143,9 @@ export class EndpointPool {
    * @throws CallFailure on timeout, or if another endpoint responds first. The caller can then switch
    *   endpoints.
    */
-  async waitForConnect(connection: Connection, timeoutMs: number): Promise<void> {
-    if (this.size === 1 || connection.isReady) return connection.waitForConnect(timeoutMs);
+  async waitForConnect(connection: Connection, timeoutMs: number, signal?: AbortSignal): Promise<void> {
+    if (this.size === 1 || connection.isReady)
+      return unlessAborted(connection.waitForConnect(timeoutMs), signal);
     let timer: Timer | undefined;
     const overtaken = new Promise<never>((_, reject) => {
       const delayMs = Math.min(parallelDialDelayMsMax, timeoutMs / 2);
@@ -120,14 +168,16 @@ export class EndpointPool {
         for (const other of this.#connections) if (other !== connection) dial(other).catch(() => undefined);
       });
     });
-    await Promise.race([connection.waitForConnect(timeoutMs), overtaken]).finally(() => timer?.cancel());
+    const connected = Promise.race([connection.waitForConnect(timeoutMs), overtaken]);
+    await unlessAborted(connected, signal).finally(() => timer?.cancel());
   }
 
   /** Waits for `delayMs`, or until the client is closed or `signal` is aborted. */
   async pause(delayMs: number, signal: AbortSignal | undefined): Promise<void> {
-    const closing = this.#closing.signal;
-    const end = signal === undefined ? closing : AbortSignal.any([closing, signal]);
-    await pause(this.#options.clock, delayMs, end);
+    const end = new AbortController();
+    abortWith(end, this.closed, signal);
+    await pause(this.#options.clock, delayMs, end.signal);
+    end.abort();
   }
 
   /**
@@ -144,11 +194,12 @@ export class EndpointPool {
         ) ?? this.#connect(endpoint),
     );
     this.#failoverOrder = shuffled(this.#connections);
-    if (this.#failoverOrder.includes(current))
-      while (this.current() !== current) this.failOver(this.current());
-    const retired = before.filter((connection) => !this.#connections.includes(connection));
-    this.#retired = [...this.#retired.filter(({ isBusy }) => isBusy), ...retired];
-    for (const connection of retired) connection.retire();
+    if (this.#failoverOrder.includes(current)) while (this.current() !== current) this.#rotate();
+    this.#retired = [
+      ...this.#retired.filter(({ isInUse }) => isInUse),
+      ...before.filter((connection) => !this.#connections.includes(connection)),
+    ];
+    for (const connection of this.#retired) if (this.latest(connection) === connection) connection.retire();
     if (this.isClosed) this.close();
   }
 
@@ -158,10 +209,15 @@ export class EndpointPool {
   }
 
   #connect(endpoint: Endpoint): Connection {
-    const tls = this.#tls;
-    if (!(endpoint.secure ?? tls !== undefined))
-      return new Connection(endpoint, credentials.createInsecure(), this.#options);
-    this.#secure ??= tlsCredentials(tls);
-    return new Connection(endpoint, this.#secure, this.#options);
+    const options = this.#options;
+    const isSecure = endpoint.secure ?? options.tls !== undefined;
+    if (isSecure) this.#secure ??= tlsCredentials(options, this.closed);
+    const destination = {
+      endpoint,
+      credentials: new ObservedCredentials(isSecure ? this.#secure! : credentials.createInsecure()),
+      addresses: new AddressList(endpoint, options.clock),
+      replacedMs: Number.NEGATIVE_INFINITY,
+    };
+    return new Connection(destination, options);
   }
 }

@@ -23,7 +23,7 @@ const untrustedCodes = new Set([
   "UNABLE_TO_VERIFY_LEAF_SIGNATURE",
 ]);
 
-type SecureConnector = ReturnType<ChannelCredentials["_createSecureConnector"]>;
+export type SecureConnector = ReturnType<ChannelCredentials["_createSecureConnector"]>;
 
 /**
  * Wraps gRPC channel credentials to record whether the client accepted the server's certificate in each TLS
@@ -35,6 +35,8 @@ export class ObservedCredentials extends ChannelCredentials {
    * certificate from this server.
    */
   isServerUntrusted = false;
+  /** The error of the last TLS handshake, or undefined if that handshake succeeded. */
+  handshakeError: Error | undefined;
   #wasTrusted = false;
   readonly #credentials: ChannelCredentials;
 
@@ -62,9 +64,11 @@ export class ObservedCredentials extends ChannelCredentials {
           () => {
             this.#wasTrusted = true;
             this.isServerUntrusted = false;
+            this.handshakeError = undefined;
           },
-          ({ code }: NodeJS.ErrnoException) => {
-            this.isServerUntrusted = !this.#wasTrusted && untrustedCodes.has(code ?? "");
+          (error: NodeJS.ErrnoException) => {
+            this.handshakeError = error;
+            this.isServerUntrusted = !this.#wasTrusted && untrustedCodes.has(error.code ?? "");
           },
         );
         return connected;

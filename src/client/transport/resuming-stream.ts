@@ -4,16 +4,18 @@
 
 import type { Metadata } from "@grpc/grpc-js";
 import type { Timer } from "../clock.ts";
-import { isLearnerRejection, isRejection, MetaStoreError, outcomeOfWrite } from "../errors.ts";
+import { publishRetry } from "../diagnostics.ts";
+import { isRejection, type MetaStoreError } from "../errors.ts";
 import type { ResolvedOptions } from "../options.ts";
 import type { Authenticator } from "./authenticator.ts";
 import { backoffMs } from "./backoff.ts";
 import { CallFailure } from "./call-failure.ts";
 import type { Connection, DuplexCall } from "./connection.ts";
 import type { EndpointPool } from "./endpoint-pool.ts";
+import { withLeaderRequired } from "./methods.ts";
 
 /**
- * Maximum time for a stream to obtain an auth token, counted from when it starts connecting, in milliseconds.
+ * Maximum time for a stream to wait for an auth token from one member, in milliseconds.
  * It applies even if the call timeout is longer, because a partitioned member issues no token and the stream
  * reports nothing while it waits.
  */
@@ -66,9 +68,13 @@ export class ResumingStream {
    * one.
    */
   readonly #abandoned = new Map<DuplexCall, (message: Buffer) => void>();
+  /** The most recently abandoned call, which still carries the requests until the next call is open. */
+  #interim: DuplexCall | undefined;
   #metadata: Metadata | undefined;
-  #isClosed = false;
+  readonly #closing = new AbortController();
+  /** The numbers of consecutive failures of members, and of the client's credentials. */
   #failures = 0;
+  #renewals = 0;
   #retryTimer: Timer | undefined;
 
   constructor(
@@ -88,7 +94,7 @@ export class ResumingStream {
   }
 
   get isOpen(): boolean {
-    return this.#call !== undefined;
+    return (this.#call ?? this.#interim) !== undefined;
   }
 
   get endpoint(): string {
@@ -105,21 +111,22 @@ export class ResumingStream {
    * stream's owner resends its requests after reconnecting.
    */
   send(message: Buffer): void {
-    this.#call?.send(message);
+    (this.#call ?? this.#interim)?.send(message);
   }
 
-  /** True if the stream is connected and there is another endpoint that it could move to. */
+  /** True if the stream is connected and is not already moving to another member. */
   get isMovable(): boolean {
-    return this.#call !== undefined && this.#pool.size > 1;
+    return this.#call !== undefined;
   }
 
   /**
-   * Moves the stream to the next endpoint but leaves the old gRPC call open. Late responses on the old call
-   * are passed to `onLate` until that call is cancelled.
+   * Moves the stream to the next endpoint or to a new connection, but leaves the old gRPC call open. Responses on
+   * the old call are passed to `onLate` until that call is cancelled.
    */
   failOver(failure: CallFailure, onLate: (message: Buffer) => void): void {
     if (this.#call === undefined) return;
     this.#abandoned.set(this.#call, onLate);
+    this.#interim = this.#call;
     this.cancelAbandoned(abandonedCallsMax);
     this.#broken(failure);
   }
@@ -137,16 +144,20 @@ export class ResumingStream {
   /**
    * If `failure` means that the auth token is no longer valid, reconnects the stream with a new token and
    * returns true. Otherwise returns false.
+   *
+   * @param renewals - How often the rejected request has already been repeated with a new token.
    */
-  reauthenticate(failure: CallFailure): boolean {
-    if (this.#metadata === undefined || !this.#authenticator.forgetIfStale(this.#metadata, failure))
-      return false;
-    this.reopen(failure);
+  reauthenticate(failure: CallFailure, renewals: number): boolean {
+    const checked = this.#metadata && this.#authenticator.checkToken(this.#metadata, failure, renewals);
+    if (checked?.isAboutCredentials !== true) return false;
+    this.#renewals = renewals;
+    this.reopen(checked);
     return true;
   }
 
   close(): void {
-    this.#isClosed = true;
+    this.#closing.abort();
+    this.#interim = undefined;
     this.#retryTimer?.cancel();
     this.#call?.cancel();
     this.#call = undefined;
@@ -155,11 +166,11 @@ export class ResumingStream {
 
   /**
    * Cancels the gRPC calls that were left open when the stream moved to another member, except for the newest
-   * `keepCount` of them.
+   * `keepCount` of them and the one that still carries the requests.
    */
   cancelAbandoned(keepCount = 0): void {
     for (const call of this.#abandoned.keys()) {
-      if (this.#abandoned.size <= keepCount) return;
+      if (this.#abandoned.size <= keepCount || call === this.#interim) return;
       this.#abandoned.delete(call);
       call.cancel();
     }
@@ -168,26 +179,32 @@ export class ResumingStream {
   async #open(): Promise<void> {
     const connection = this.#pool.current();
     this.#connection = connection;
-    const tokenDeadlineMs =
-      this.#options.clock.nowMs() + Math.min(this.#options.timeoutMs / this.#pool.size, tokenTimeoutMsMax);
+    const { timeoutMs, connectTimeoutMs } = this.#options;
+    const { signal } = this.#closing;
+    connection.hold();
     try {
-      await this.#pool.waitForConnect(connection, this.#options.connectTimeoutMs);
-      this.#metadata = await this.#authenticator.metadata(connection, tokenDeadlineMs);
-      if (this.#isClosed) return;
-      const metadata = this.#metadata.clone();
-      // With this header, a member that has no leader ends the stream instead of leaving it idle.
-      metadata.set("hasleader", "true");
-      const call = connection.duplex(this.#path, metadata, {
+      await this.#pool.waitForConnect(connection, connectTimeoutMs, signal);
+      const tokenTimeoutMs = Math.min(timeoutMs / this.#pool.size, tokenTimeoutMsMax);
+      const metadata = await this.#authenticator.metadata(connection, tokenTimeoutMs, signal);
+      if (signal.aborted) return;
+      const call = connection.duplex(this.#path, withLeaderRequired(metadata), {
         onMessage: (message) => this.#receive(call, message),
         onEnd: (failure) => {
-          if (!this.#abandoned.delete(call)) this.#broken(failure);
+          if (call === this.#interim) this.#interim = undefined;
+          // A stream has no deadline, so it obtains new tokens without a limit.
+          if (!this.#abandoned.delete(call))
+            this.#broken(this.#authenticator.checkToken(metadata, failure, 0));
         },
       });
+      this.#metadata = metadata;
       this.#call = call;
+      this.#interim = undefined;
     } catch (error) {
       if (!(error instanceof CallFailure)) throw error;
       this.#broken(error);
       return;
+    } finally {
+      connection.release();
     }
     this.#handlers.onOpen();
   }
@@ -199,35 +216,42 @@ export class ResumingStream {
       return;
     }
     this.#failures = 0;
+    this.#renewals = 0;
     this.#handlers.onMessage(message);
   }
 
   #broken(failure: CallFailure): void {
-    if (this.#isClosed) return;
+    const { signal } = this.#closing;
+    if (signal.aborted) return;
     this.#call = undefined;
-    this.#pool.failOver(this.#connection);
-    this.#failures += 1;
-    const isStale =
-      this.#metadata !== undefined && this.#authenticator.forgetIfStale(this.#metadata, failure);
-    const canTryAnother = this.#pool.size > 1 && isLearnerRejection(failure.message);
-    const mayBeApplied = this.#handlers.isWriting === true && failure.isSent;
-    const error = new MetaStoreError({
-      grpc: failure.grpc,
-      message: failure.message,
-      outcome: mayBeApplied ? outcomeOfWrite(failure.grpc, failure.message) : "not-applied",
-      endpoint: this.endpoint,
-    });
-    const isRejected = isRejection(error) && !isStale && !canTryAnother;
-    if (this.#pool.isClosed || isRejected) {
+    const error = failure.toError(this.endpoint, this.#handlers.isWriting);
+    const canTryAnother = this.#pool.mayAvoidLearner(failure, this.#failures);
+    if (this.#pool.isClosed || (isRejection(error) && !canTryAnother)) {
       this.close();
       this.#handlers.onHalt(error);
       return;
     }
+    const delayMs = failure.isAboutCredentials ? this.#nextRenewalMs() : this.#failOver(failure);
     this.#handlers.onLost(error);
-    if (this.#isClosed) return;
-    // Try the next endpoint immediately, and back off once every endpoint has failed.
-    const round = Math.floor((this.#failures - 1) / this.#pool.size);
-    const delayMs = round === 0 && this.#failures < this.#pool.size ? 0 : backoffMs(Math.max(round, 1));
+    if (signal.aborted) return;
     this.#retryTimer = this.#options.clock.after(delayMs, () => void this.#open());
+    publishRetry(this.#path, delayMs, () => error);
+  }
+
+  /** Returns the delay before the stream authenticates again, in milliseconds. */
+  #nextRenewalMs(): number {
+    this.#renewals += 1;
+    return this.#renewals === 1 ? 0 : backoffMs(this.#renewals - 1);
+  }
+
+  /**
+   * Switches to the next endpoint, and returns the delay before the stream connects to it, in milliseconds. There is
+   * no delay until every endpoint has failed.
+   */
+  #failOver(failure: CallFailure): number {
+    this.#pool.failOver(this.#connection, failure);
+    this.#failures += 1;
+    const { size } = this.#pool;
+    return this.#failures < size ? 0 : backoffMs(Math.max(Math.floor((this.#failures - 1) / size), 1));
   }
 }

@@ -2,9 +2,13 @@
 
 import { isIP } from "node:net";
 import { createSecureContext } from "node:tls";
-import { type ChannelCredentials, credentials } from "@grpc/grpc-js";
+import { CallCredentials, ChannelCredentials, credentials } from "@grpc/grpc-js";
 import { trustAnchorOptions, validateServerIdentity } from "../../lib/trust-anchors.ts";
-import type { TlsOptions } from "../options.ts";
+import type { ClientClock } from "../clock.ts";
+import { publishRetry } from "../diagnostics.ts";
+import { checkTls, type ResolvedOptions, type TlsOptions } from "../options.ts";
+import { CredentialSource } from "./credential-source.ts";
+import type { SecureConnector } from "./observed-credentials.ts";
 
 /** The part of a grpc-js TLS connector that holds the server name (SNI). It is private to grpc-js. */
 interface NamingConnector {
@@ -12,11 +16,56 @@ interface NamingConnector {
 }
 
 /**
- * Returns TLS credentials for a gRPC channel. Unlike the default credentials of grpc-js, they omit the server
+ * Returns the TLS credentials for the client's gRPC channels.
+ *
+ * @param closed - A signal that is aborted when the client's connections are closed.
+ */
+export function tlsCredentials({ tls, clock }: ResolvedOptions, closed: AbortSignal): ChannelCredentials {
+  return typeof tls === "function" ? new RotatingCredentials(tls, clock, closed) : fixedCredentials(tls);
+}
+
+/** Credentials that call the application's function before each TLS handshake. */
+class RotatingCredentials extends ChannelCredentials {
+  readonly #source: CredentialSource<ChannelCredentials>;
+
+  constructor(supply: () => TlsOptions | Promise<TlsOptions>, clock: ClientClock, closed: AbortSignal) {
+    super();
+    // Creating the credentials also detects a certificate that was read together with the key of another.
+    const load = async (): Promise<ChannelCredentials> => fixedCredentials(checkTls(await supply()));
+    this.#source = new CredentialSource("tls", load, clock, closed);
+  }
+
+  override _isSecure(): boolean {
+    return true;
+  }
+
+  override _equals(other: ChannelCredentials): boolean {
+    return this === other;
+  }
+
+  override _createSecureConnector(
+    ...args: Parameters<ChannelCredentials["_createSecureConnector"]>
+  ): SecureConnector {
+    return {
+      connect: async (socket) => {
+        const { value, failure } = await this.#source.get();
+        if (failure !== undefined) publishRetry("/tls", 0, () => failure.toError(args[0].path));
+        if (socket.destroyed) throw new Error("the socket was closed");
+        return value._createSecureConnector(...args).connect(socket);
+      },
+      waitForReady: async () => undefined,
+      getCallCredentials: () => CallCredentials.createEmpty(),
+      destroy: () => undefined,
+    };
+  }
+}
+
+/**
+ * Returns credentials for settings that do not change. Unlike the default credentials of grpc-js, they omit the server
  * name (SNI) if the host is an IP address, as RFC 6066 requires. The server's certificate is still verified
  * against that address.
  */
-export function tlsCredentials(tls: TlsOptions | undefined): ChannelCredentials {
+function fixedCredentials(tls: TlsOptions | undefined): ChannelCredentials {
   const made = createCredentials(tls ?? {});
   const create = made._createSecureConnector.bind(made);
   made._createSecureConnector = (target, ...given) => {

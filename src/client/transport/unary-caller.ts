@@ -4,24 +4,17 @@ import type { Metadata } from "@grpc/grpc-js";
 import { DecodeError, grpcCode } from "../../lib/errors.ts";
 import { noteHeader } from "../../lib/rest/stamp.ts";
 import type { ClientClock, Timer } from "../clock.ts";
-import {
-  createError,
-  isLearnerRejection,
-  isMemberUnavailable,
-  type MetaStoreError,
-  outcomeOfWrite,
-  readOnlyError,
-  reasonOf,
-} from "../errors.ts";
+import { type CallProgress, publishRetry, traceCall } from "../diagnostics.ts";
+import { createError, isMemberUnavailable, type MetaStoreError, readOnlyError, reasonOf } from "../errors.ts";
 import { type ResolvedOptions, timeoutMsOf, type WriteCallOptions } from "../options.ts";
 import { abortedFailure, unlessAborted } from "./abort.ts";
 import type { Authenticator } from "./authenticator.ts";
 import { backoffMs } from "./backoff.ts";
-import { CallFailure } from "./call-failure.ts";
+import { CallFailure, noResponseInTimeText } from "./call-failure.ts";
 import type { Connection } from "./connection.ts";
 import type { EndpointPool } from "./endpoint-pool.ts";
 import type { InFlightCalls } from "./in-flight.ts";
-import type { UnaryMethod } from "./methods.ts";
+import { needsLeader, type UnaryMethod, withLeaderRequired } from "./methods.ts";
 
 /**
  * Call options that are internal to the client library. If `connection` is set, the call goes to that member
@@ -30,7 +23,7 @@ import type { UnaryMethod } from "./methods.ts";
 export interface CallTarget {
   readonly connection?: Connection;
   /**
-   * If true, a failed call is not retried, except once with a new auth token. Used for status and health
+   * If true, a failed call is not retried, except with new credentials. Used for status and health
    * queries.
    */
   readonly isTriedOnce?: boolean;
@@ -42,9 +35,16 @@ export interface CallTarget {
 }
 
 const tooLateText = "the timeout expired before the request was sent";
+/**
+ * A write is not retried in the last quarter of its timeout or in this many milliseconds, whichever is shorter.
+ * Such a retry would probably turn a certain failure into an unknown outcome.
+ */
+const writeMarginMsMax = 250;
+/** A connection that has received this many bytes during an attempt is considered to be delivering the response. */
+const transferBytesMin = 16 * 1024;
 
-/** The parameters of one attempt to send a unary gRPC request. */
-interface Attempt {
+/** The parameters that all attempts of a unary call share. */
+interface Call {
   readonly path: string;
   readonly bytes: Buffer;
   /** The note of a write, or an empty string. */
@@ -56,6 +56,8 @@ interface Attempt {
   readonly signal: AbortSignal | undefined;
   /** True if the call may be retried on another member. */
   readonly isMovable: boolean;
+  /** True if a member without a leader must reject the request. */
+  readonly isLeaderRequired: boolean;
   readonly onSend: (() => void) | undefined;
 }
 
@@ -105,7 +107,9 @@ export class UnaryCaller {
     if (!this.#isAllowedWhileClosing) this.#inFlight.assertOpen();
     this.#inFlight.begin();
     try {
-      return await this.#retry(method, request, options, isRead);
+      return await traceCall(method.path, (progress) =>
+        this.#retry(method, request, options, isRead, progress),
+      );
     } finally {
       this.#inFlight.end();
     }
@@ -116,105 +120,119 @@ export class UnaryCaller {
     request: Request,
     options: WriteCallOptions & CallTarget,
     isRead: boolean,
+    progress: CallProgress | undefined,
   ): Promise<Response> {
-    const bytes = method.encode(request);
-    const { signal, onSend } = options;
-    const note = isRead ? "" : (options.note ?? this.#options.note ?? "");
-    const { clock } = this.#options;
-    const deadlineMs = clock.nowMs() + timeoutMsOf(options, this.#options);
+    const { signal, connection: chosen } = options;
+    const { clock, retryRoundsMax } = this.#options;
+    const timeoutMs = timeoutMsOf(options, this.#options);
+    const call: Call = {
+      path: method.path,
+      bytes: method.encode(request),
+      note: isRead ? "" : (options.note ?? this.#options.note ?? ""),
+      deadlineMs: clock.nowMs() + timeoutMs,
+      signal,
+      isMovable: chosen === undefined,
+      isLeaderRequired: chosen === undefined && needsLeader(method, request),
+      onSend: options.onSend,
+    };
+    const lastStartMs = call.deadlineMs - (isRead ? 0 : Math.min(writeMarginMsMax, timeoutMs / 4));
     /**
      * The attempts of this read, one promise each. A slow attempt keeps running while the next member is tried,
      * and the first response wins.
      */
     const attempts: Promise<Buffer>[] = [];
-    let failure: CallFailure | undefined;
-    /** The last failure on a member that is running. It says more than a failure to connect to another member. */
-    let reached: [CallFailure, Connection] | undefined;
-    for (let attempt = 1; ; attempt++) {
-      const connection = options.connection ?? this.#pool.current();
-      const endpoints = options.connection ? 1 : this.#pool.size;
+    const failures = new FailureLog(isRead);
+    /** The numbers of attempts that have failed because of a member, and because of the credentials. */
+    let [tries, renewals] = [0, 0];
+    for (;;) {
+      const connection = chosen ? this.#pool.latest(chosen) : this.#pool.current();
+      const endpoints = chosen ? 1 : this.#pool.size;
+      const startedMs = clock.nowMs();
+      // A single address may lead to several members, so the first attempt leaves time for a second connection.
+      const isSplit = endpoints === 1 && tries === 0 && call.isLeaderRequired && retryRoundsMax > 1;
+      const shareMs = (call.deadlineMs - startedMs) / (isSplit ? 2 : endpoints - (tries % endpoints));
+      if (progress)
+        Object.assign(progress, { endpoint: connection.endpoint.name, attempts: tries + renewals + 1 });
+      let failure: CallFailure;
       try {
-        const endpointsLeft = endpoints - ((attempt - 1) % endpoints);
-        const attemptTimeoutMs = (deadlineMs - clock.nowMs()) / endpointsLeft;
-        const pending = this.#attempt(
-          connection,
-          {
-            path: method.path,
-            bytes,
-            note,
-            deadlineMs,
-            signal,
-            isMovable: endpoints > 1 && options.isTriedOnce !== true,
-            onSend,
-          },
-          attemptTimeoutMs,
-        );
+        let pending = this.#attempt(connection, call, shareMs, renewals);
         // Track the attempt even if `setEndpoints()` has left only one endpoint, because an unhandled
         // rejection would crash the process.
-        if (isRead && (endpoints > 1 || attempts.length > 0)) attempts.push(pending);
-        const response = await (attempts.length > 0
-          ? firstResponse(clock, attempts, attemptTimeoutMs)
-          : pending);
-        return decodeResponse(method, response, connection, isRead);
+        if (isRead && (endpoints > 1 || isSplit || attempts.length > 0)) {
+          attempts.push(pending);
+          pending = firstResponse(clock, attempts, shareMs, isSplit ? connection : undefined);
+        }
+        return decodeResponse(method, await pending, connection, isRead);
       } catch (error) {
         if (!(error instanceof CallFailure)) throw error;
-        // If there was no time left for a retry, the previous failure is the real cause.
-        failure = error.message === tooLateText ? (failure ?? error) : error;
+        failure = error;
       }
-      const isSafe = options.isTriedOnce !== true && this.#isSafeToRepeat(failure, isRead, endpoints);
-      // Fail over even if this call is not retried, so that later calls do not wait for a partitioned member.
-      if (!options.connection && (isSafe || isMemberUnavailable(failure.grpc)))
-        this.#pool.failOver(connection);
-      const delayMs = attempt % endpoints === 0 ? backoffMs(attempt / endpoints) : 0;
-      const isLast =
-        attempt >= this.#options.retryRoundsMax * endpoints || clock.nowMs() + delayMs >= deadlineMs;
-      const last = isSafe && isLast ? await lateResponse(attempts, failure) : failure;
-      if (Buffer.isBuffer(last)) return decodeResponse(method, last, connection, isRead);
-      const isUnreached = isSafe && isConnectionFailure(last);
-      if (isSafe && !isUnreached && isMemberUnavailable(last.grpc)) reached = [last, connection];
-      if (isLast && isUnreached && reached !== undefined) throw toMetaStoreError(...reached, isRead, signal);
-      if (!isSafe || isLast) throw toMetaStoreError(last, connection, isRead, signal);
+      const { isAboutCredentials } = failure;
+      const mayRepeat = isMemberUnavailable(failure.grpc)
+        ? isRead || !failure.isSent
+        : !chosen && this.#pool.mayAvoidLearner(failure, tries);
+      const isSafe = isAboutCredentials || (mayRepeat && options.isTriedOnce !== true);
+      let delayMs = 0;
+      if (isAboutCredentials) {
+        if (renewals > 0) delayMs = backoffMs(renewals);
+        renewals += 1;
+      } else {
+        // Fail over even if this call is not retried, so that later calls do not wait for a partitioned member.
+        if (!chosen && (isSafe || isMemberUnavailable(failure.grpc)))
+          this.#pool.failOver(connection, failure);
+        tries += 1;
+        if (tries % endpoints === 0) delayMs = backoffMs(tries / endpoints);
+      }
+      const { name } = connection.endpoint;
+      const isCutShort =
+        failure.grpc === grpcCode.deadlineExceeded && call.deadlineMs - startedMs < timeoutMs / 2;
+      failures.add(failure, name, isSafe && (isCutShort || failure.message === tooLateText), isSafe);
+      // A member that has no leader yet is waited for, as the member itself would do with an ordinary request.
+      const isOutOfRounds =
+        !isAboutCredentials && tries >= retryRoundsMax * endpoints && !failures.isNoLeader;
+      if (!isSafe) throw failures.toError(signal);
+      if (isOutOfRounds || clock.nowMs() + delayMs >= lastStartMs) {
+        const late = await lateResponse(attempts);
+        if (Buffer.isBuffer(late)) return decodeResponse(method, late, connection, isRead);
+        if (late !== undefined) failures.add(late, name, false, false);
+        throw failures.toError(signal);
+      }
+      publishRetry(method.path, delayMs, () => failure.toError(name));
       if (delayMs > 0) await this.#pool.pause(delayMs, signal);
     }
   }
 
   /**
-   * Makes one attempt of a call: connects, authenticates and sends the request. If the server rejects the
-   * auth token, it obtains a new token and sends the request once more.
+   * Makes one attempt of a call: connects, authenticates and sends the request.
    *
-   * @param attemptTimeoutMs - Maximum time to wait for a token. A member that is partitioned from its cluster
-   *   never issues one.
+   * @param shareMs - Maximum time to wait for a token. A member that is partitioned from its cluster never issues
+   *   one.
+   * @param renewals - How often the call has already been repeated with new credentials.
    */
-  async #attempt(
-    connection: Connection,
-    { path, bytes, note, deadlineMs, signal, isMovable, onSend }: Attempt,
-    attemptTimeoutMs: number,
-  ): Promise<Buffer> {
+  async #attempt(connection: Connection, call: Call, shareMs: number, renewals: number): Promise<Buffer> {
+    const { deadlineMs, signal, isLeaderRequired } = call;
     if (signal?.aborted) throw abortedFailure(false);
-    const { clock } = this.#options;
-    const tokenDeadlineMs = clock.nowMs() + attemptTimeoutMs;
-    const leftMs = Math.max(deadlineMs - clock.nowMs(), 0);
-    const connectMs = Math.min(leftMs, this.#options.connectTimeoutMs);
-    await unlessAborted(
-      isMovable ? this.#pool.waitForConnect(connection, connectMs) : connection.waitForConnect(connectMs),
-      signal,
-    );
-    for (let isRenewed = false; ; isRenewed = true) {
-      const metadata = await unlessAborted(this.#authenticator.metadata(connection, tokenDeadlineMs), signal);
-      if (clock.nowMs() >= deadlineMs) throw new CallFailure(grpcCode.deadlineExceeded, tooLateText, false);
-      onSend?.();
-      try {
-        return await connection.unary(path, bytes, withNote(metadata, note), deadlineMs, signal);
-      } catch (error) {
-        if (!(error instanceof CallFailure)) throw error;
-        if (!this.#authenticator.forgetIfStale(metadata, error) || isRenewed) throw error;
-      }
+    const { clock, connectTimeoutMs } = this.#options;
+    const leftMs = (): number => Math.max(deadlineMs - clock.nowMs(), 0);
+    const connectMs = Math.min(leftMs(), connectTimeoutMs);
+    let metadata: Metadata | undefined;
+    connection.hold();
+    try {
+      await (call.isMovable
+        ? this.#pool.waitForConnect(connection, connectMs, signal)
+        : unlessAborted(connection.waitForConnect(connectMs), signal));
+      metadata = await this.#authenticator.metadata(connection, Math.min(leftMs(), shareMs), signal);
+      if (leftMs() === 0) throw new CallFailure(grpcCode.deadlineExceeded, tooLateText, false);
+      call.onSend?.();
+      const headers = withNote(isLeaderRequired ? withLeaderRequired(metadata) : metadata, call.note);
+      return await connection.unary(call.path, call.bytes, headers, deadlineMs, signal);
+    } catch (error) {
+      if (!(error instanceof CallFailure) || metadata === undefined) throw error;
+      if (isLeaderRequired && error.isNoLeader) throw error.asNotSent();
+      throw this.#authenticator.checkToken(metadata, error, renewals);
+    } finally {
+      connection.release();
     }
-  }
-
-  #isSafeToRepeat(failure: CallFailure, isRead: boolean, endpoints: number): boolean {
-    if (isMemberUnavailable(failure.grpc)) return isRead || !failure.isSent;
-    return endpoints > 1 && isLearnerRejection(failure.message);
   }
 }
 
@@ -225,27 +243,83 @@ function withNote(metadata: Metadata, note: string): Metadata {
   return copy;
 }
 
+/** The failure of one attempt. */
+interface Failed {
+  readonly failure: CallFailure;
+  readonly endpoint: string;
+}
+
+/** Chooses which of the failed attempts of a call is reported, and which is reported as its cause. */
+class FailureLog {
+  readonly #isRead: boolean;
+  #reported: Failed | undefined;
+  #other: Failed | undefined;
+
+  constructor(isRead: boolean) {
+    this.#isRead = isRead;
+  }
+
+  get isNoLeader(): boolean {
+    return this.#reported?.failure.isNoLeader === true;
+  }
+
+  /**
+   * Records a failure.
+   *
+   * @param isCutShort - True if the attempt timed out because earlier attempts had used up most of the time.
+   * @param isSafe - False if the failure ends the call whatever happened before, so that it must be reported.
+   */
+  add(failure: CallFailure, endpoint: string, isCutShort: boolean, isSafe: boolean): void {
+    const earlier = this.#reported?.failure;
+    // A failure on a running member says more than a failure to connect to another member.
+    const wasReached = earlier !== undefined && !isConnectionFailure(earlier) && !earlier.isAboutCredentials;
+    const isUnreached = isSafe && isConnectionFailure(failure) && !failure.isAboutCredentials;
+    if (
+      (earlier !== undefined && isCutShort) ||
+      (wasReached && isUnreached && isMemberUnavailable(earlier.grpc))
+    ) {
+      this.#other = { failure, endpoint };
+      return;
+    }
+    if (earlier?.message !== failure.message) this.#other = this.#reported;
+    this.#reported = { failure, endpoint };
+  }
+
+  toError(signal: AbortSignal | undefined): MetaStoreError {
+    const { failure, endpoint } = this.#reported!;
+    const cause = signal?.aborted ? signal.reason : this.#other?.failure.toError(this.#other.endpoint);
+    return failure.toError(endpoint, !this.#isRead, cause);
+  }
+}
+
 function isConnectionFailure({ grpc, message }: CallFailure): boolean {
   return grpc === grpcCode.unavailable && reasonOf(grpc, message) !== undefined;
 }
 
 /**
  * Waits for the first response to a read that may have been sent to several members. Rejects if the latest attempt
- * fails, or if no response arrives within `attemptTimeoutMs`.
+ * fails, or if no response arrives within `shareMs`.
+ *
+ * @param link - If given, the wait continues while this connection is being established or is receiving a
+ *   large response. A second request to the same address would only compete with the first.
  */
 async function firstResponse(
   clock: ClientClock,
   attempts: readonly Promise<Buffer>[],
-  attemptTimeoutMs: number,
+  shareMs: number,
+  link: Connection | undefined,
 ): Promise<Buffer> {
   let timer: Timer | undefined;
+  const bytesBefore = link?.bytesRead ?? 0;
   try {
     return await new Promise((resolve, reject) => {
       attempts.forEach((pending, index) => {
         pending.then(resolve, index === attempts.length - 1 ? reject : () => undefined);
       });
-      const failure = new CallFailure(grpcCode.deadlineExceeded, "the server is not responding", true);
-      timer = clock.after(attemptTimeoutMs, () => reject(failure));
+      timer = clock.after(shareMs, () => {
+        if (link !== undefined && (!link.isReady || link.bytesRead - bytesBefore >= transferBytesMin)) return;
+        reject(new CallFailure(grpcCode.deadlineExceeded, noResponseInTimeText, true));
+      });
     });
   } finally {
     timer?.cancel();
@@ -254,18 +328,14 @@ async function firstResponse(
 
 /**
  * Waits for a late response to a request that was sent several times and whose last attempt has failed.
- * Returns the first response to an earlier attempt, or a failure if those attempts fail too.
+ * Returns the first response to an earlier attempt. Returns a failure if the call is aborted or the client is
+ * closed during the wait, and undefined if the attempts fail for other reasons.
  */
-async function lateResponse(
-  attempts: readonly Promise<Buffer>[],
-  failure: CallFailure,
-): Promise<Buffer | CallFailure> {
+async function lateResponse(attempts: readonly Promise<Buffer>[]): Promise<Buffer | CallFailure | undefined> {
   try {
     return await Promise.any(attempts);
   } catch (error) {
-    // If the call was aborted or the client was closed during the wait, report that instead.
-    const failures = (error as AggregateError).errors as CallFailure[];
-    return failures.find(({ grpc }) => grpc === grpcCode.canceled) ?? failure;
+    return ((error as AggregateError).errors as CallFailure[]).find(({ grpc }) => grpc === grpcCode.canceled);
   }
 }
 
@@ -287,21 +357,4 @@ function decodeResponse<Request, Response>(
       cause: error,
     });
   }
-}
-
-function toMetaStoreError(
-  failure: CallFailure,
-  connection: Connection,
-  isRead: boolean,
-  signal: AbortSignal | undefined,
-): MetaStoreError {
-  const mayBeApplied = !isRead && failure.isSent && !failure.isUnapplied;
-  const isUnsure = mayBeApplied && outcomeOfWrite(failure.grpc, failure.message) === "unknown";
-  return createError({
-    grpc: failure.grpc,
-    message: failure.message,
-    endpoint: connection.endpoint.name,
-    outcome: isUnsure ? "unknown" : "not-applied",
-    cause: signal?.aborted ? signal.reason : undefined,
-  });
 }

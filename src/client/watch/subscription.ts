@@ -18,11 +18,8 @@ export class Subscription {
    * current gRPC call.
    */
   watchId: WatchId | undefined;
-  /**
-   * True if the server has rejected this watch's auth token and the client is retrying with a new token. A
-   * second rejection ends the watch.
-   */
-  isTokenRenewed = false;
+  /** How often the server has rejected this watch's auth token since the watch was last created. */
+  tokenRenewals = 0;
   readonly #request: WatchCreateRequest;
   readonly #prefix: KeyPrefix;
   /**
@@ -78,7 +75,7 @@ export class Subscription {
   created(watchId: WatchId, header: ResponseHeader | undefined): void {
     const revision = header?.revision ?? 0;
     this.watchId = watchId;
-    this.isTokenRenewed = false;
+    this.tokenRenewals = 0;
     this.#clusterId ??= header?.clusterId;
     this.#seenRevision = Math.max(this.#seenRevision, revision);
     if (this.#nextRevision === 0) this.#nextRevision = revision + 1;

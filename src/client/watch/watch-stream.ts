@@ -216,12 +216,11 @@ export class WatchStream {
 
   /**
    * Handles a watch that the server has rejected or cancelled. If the auth token is no longer valid, retries
-   * once with a new token. If the member is unavailable, retries later. Otherwise the watch fails.
+   * with a new token. If the member is unavailable, retries later. Otherwise the watch fails.
    */
   #handleRejection(subscription: Subscription, error: MetaStoreError): void {
     const failure = new CallFailure(grpcCode.unauthenticated, error.message, true);
-    if (!subscription.isTokenRenewed && this.#stream?.reauthenticate(failure))
-      subscription.isTokenRenewed = true;
+    if (this.#stream?.reauthenticate(failure, subscription.tokenRenewals)) subscription.tokenRenewals += 1;
     else if (error.code === "UNAVAILABLE") this.#retryLater(subscription, error);
     else this.#remove(subscription, error);
   }

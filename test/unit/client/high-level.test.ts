@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { z } from "zod";
 import { withEnvironment } from "../../../src/client/client.ts";
-import { allKeys, connect, json, OutcomeUnknownError } from "../../../src/client/index.ts";
+import { allKeys, connect, json, OutcomeUnknownError, type TlsOptions } from "../../../src/client/index.ts";
 import {
   decodeRangeRequest,
   encodeLeaseGrantResponse,
@@ -161,7 +161,10 @@ describe("The client's settings from environment variables", () => {
   });
 
   it("reads the file that METASTORE_CACERT names", () => {
-    assert.match(String(withEnvironment({}, { METASTORE_CACERT: file }).tls?.ca), /^import assert/);
+    assert.match(
+      String((withEnvironment({}, { METASTORE_CACERT: file }).tls as TlsOptions).ca),
+      /^import assert/,
+    );
   });
 
   for (const [name, value] of Object.entries({

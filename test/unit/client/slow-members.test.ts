@@ -44,14 +44,15 @@ describe("A lease keep-alive with three slow members", () => {
       openCalls.add(call);
       return call;
     };
-    const connection = { endpoint: { name: "" }, duplex };
+    const connection = { endpoint: { name: "" }, duplex, hold: () => {}, release: () => {} };
     const pool = {
       size: 3,
       current: () => connection,
       waitForConnect: () => {},
       failOver: () => {},
+      mayAvoidLearner: () => false,
     } as unknown as EndpointPool;
-    const tokens = { metadata: () => new Metadata(), forgetIfStale: () => false } as unknown as Authenticator;
+    const tokens = { metadata: () => new Metadata() } as unknown as Authenticator;
     leases = new KeepAliveStream(
       clock,
       (handlers) => new ResumingStream("", pool, tokens, resolveOptions({}, clock), handlers),

@@ -8,8 +8,9 @@ describe("The client's argument validation", () => {
   const client = connect("127.0.0.1:1");
   const { kv, leases, auth, cluster, maintenance } = client;
 
-  it("connect() accepts a string of endpoints, and names an invalid option in its TypeError", () => {
+  it("connect() accepts a string or an array of endpoints, and names an invalid option in its TypeError", () => {
     assert.deepEqual(connect("a:1,b:2").endpoints, ["a:1", "b:2"]);
+    assert.deepEqual(connect(["a:1", "b:2"]).endpoints, ["a:1", "b:2"]);
     for (const [options, message] of [
       [{ endpoint: "a:1" }, /^connect: unknown option "endpoint"; valid options are endpoints, tls, /],
       [{ endpoints: 2379 }, /^connect: endpoints must be a string or an array of strings, not 2379$/],
@@ -17,7 +18,8 @@ describe("The client's argument validation", () => {
       [{ tls: { caFile: "ca.pem" } }, /^connect: tls: unknown option "caFile"/],
       [{ user: { name: "root" }, password: "x" }, /unknown option "password"/],
       [{ user: { name: "root" } }, /^connect: user: password must be a string, not undefined$/],
-      [["a:1"], /^connect: unknown option "0"/],
+      [[2379], /^connect: endpoints must be a string or an array of strings/],
+      [{ tls: { cert: () => "" } }, /make tls itself a function/],
     ] as const) {
       assert.throws(() => connect(wrong(options)), { name: "TypeError", message });
     }

@@ -139,7 +139,7 @@ describe("The client's Connection", () => {
     await clock.advanceUntil(kv.get("a"));
   });
 
-  it("stays connected to one IP address of a host when a connection attempt to the host's other address times out", async function () {
+  it("stays connected to one IP address of a host when a connection attempt to the host's other address hangs", async function () {
     // Other systems have only 127.0.0.1 as a loopback address.
     skipIf(this, process.platform !== "linux" && "requires Linux");
     const network = await startFakeNetwork((await startServer()).port);
@@ -149,7 +149,10 @@ describe("The client's Connection", () => {
     await once(silent, "listening");
     const addresses = ["127.0.0.2", "127.0.0.1"].map((address) => ({ address, family: 4 }));
     mock.method(dns, "lookup", async () => addresses);
-    await open({ endpoints: `two.example:${port}` }).kv.get("a");
+    const read = open({ endpoints: `two.example:${port}` }).kv.get("a");
+    await once(silent, "connection");
+    clock.advance(250);
+    await read;
     clock.advance(DIAL_LIMIT_MS);
     await once(silent.close(), "close");
     await settleIo();

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { type CallOptions, MetaStoreError } from "../../../../src/client/index.ts";
+import { type CallOptions, type MetaStoreClient, MetaStoreError } from "../../../../src/client/index.ts";
 import {
   decodePutRequest,
   encodePutResponse,
@@ -437,10 +437,10 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
   it("obtains the token for calls and watches from another member if one is partitioned", async () => {
     const watch = scripted((_, call) => respond(call, 1, { created: true }));
     const duplex = { "Watch/Watch": watch };
-    const allowedMs: number[] = [];
-    const timeOut: UnaryScript = (_request, call) => {
-      allowedMs.push(Number(call.getDeadline()) - Date.now());
-      throw new Rejection(grpcCode.deadlineExceeded, "context deadline exceeded");
+    let logins = 0;
+    const timeOut: UnaryScript = () => {
+      logins += 1;
+      return never();
     };
     const cutOff = await startFakeServer({
       unary: { "Auth/Authenticate": timeOut },
@@ -455,18 +455,21 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
       duplex,
     });
     const user = { name: "alice", password: "secret" };
-    const connectToBoth = () =>
-      open({ endpoints: [cutOff.endpoint, healthy.endpoint], user, timeoutMs: 60_000 }, new TestClock());
-    await connectToBoth().kv.get("a");
-    await connectToBoth().kv.put("a", "1");
-    await connectToBoth().watch("a").created;
-    // A call leaves half of its timeout for the other member, and a watch waits for 4 s. gRPC rounds timeouts up.
-    const limitsMs = [30_001, 30_001, 4_001];
-    assert.deepEqual(
-      allowedMs.map((ms, index) => ms <= limitsMs[index]!),
-      [true, true, true],
-      `${allowedMs}`,
-    );
+    // A call leaves half of its timeout for the other member, and a watch waits for 4 s.
+    for (const [waitMs, use] of [
+      [30_000, (client) => client.kv.get("a")],
+      [30_000, (client) => client.kv.put("a", "1")],
+      [4_000, (client) => client.watch("a").created],
+    ] as [number, (client: MetaStoreClient) => Promise<unknown>][]) {
+      const clock = new TestClock();
+      logins = 0;
+      const done = use(
+        open({ endpoints: [cutOff.endpoint, healthy.endpoint], user, timeoutMs: 60_000 }, clock),
+      );
+      await until(() => logins === 1);
+      clock.advance(waitMs);
+      await done;
+    }
   });
 
   it("reports a write as not applied if authentication fails", async () => {
