@@ -10,13 +10,10 @@ test("a standby instance takes over with the current configuration when the lead
   const [admin, clientA, clientB] = [cluster.connect(), cluster.connect(), cluster.connect()];
   const elected = new EventEmitter();
   const start = (client: typeof admin, name: string) =>
-    assert.rejects(
-      runService(client, name, `http://${name}:8080`, (seat, config) => {
-        elected.emit(name, config);
-        return once(seat.signal, "abort");
-      }),
-      { code: "CANCELLED" }, // The service runs until its client is closed.
-    );
+    runService(client, name, `http://${name}:8080`, (leader, config) => {
+      elected.emit(name, config);
+      return once(leader.signal, "abort");
+    });
 
   const stoppedA = start(clientA, "a");
   const [configA] = await once(elected, "a");

@@ -100,7 +100,7 @@ describe("The example programs", function () {
 
     await cluster.expireLease((await client.election("reporter").leader())!.kv.lease);
     await b.prints("b wrote the report");
-    await a.prints("a is a candidate");
+    await a.prints("a tries again");
     assert.match((await client.get("reports/latest"))!.string(), /^written by b/);
 
     await b.exits("SIGTERM");

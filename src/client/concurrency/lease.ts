@@ -65,7 +65,7 @@ export async function openLease(scope: Scope, options: LeaseOptions): Promise<Le
     if (options.marginMs !== undefined)
       onAbort(
         lease.lost,
-        lease.delayClose(() => void lease.revoke()),
+        lease.delayClose(scope, () => void lease.revoke()),
       );
     return lease;
   });
@@ -223,24 +223,23 @@ export class Lease implements AsyncDisposable {
    * caller correct its keys, in case the cluster was restored from a backup during the outage. Temporary
    * failures of `repair` are retried while the lease is held.
    */
-  afterReconnection(repair: () => Promise<void>): void {
+  afterReconnection(repair: () => Promise<void>, onRetry?: (error: MetaStoreError) => void): void {
     let wasDisconnected = false;
     this.#keepAlive.on("disconnected", () => {
       wasDisconnected = true;
     });
     this.#keepAlive.on("renewed", () => {
       if (wasDisconnected)
-        retry(this.#scope.clock, whileTemporary, this.signal, repair).catch(() => undefined);
+        retry(this.#scope.clock, whileTemporary, this.signal, repair, onRetry).catch(() => undefined);
       wasDisconnected = false;
     });
   }
 
   /**
-   * @internal Makes a graceful close wait until the returned function is called. If that has not happened within
-   * the margin, calls `onOverdue`.
+   * @internal Makes the graceful close of a client wait until the returned function is called. If that has not
+   * happened within the margin, calls `onOverdue`.
    */
-  delayClose(onOverdue: () => void): () => void {
-    const { clock, closing, parts } = this.#scope;
+  delayClose({ clock, closing, parts }: Scope, onOverdue: () => void): () => void {
     const removeHolder = parts.inFlight.holders.add();
     let timer: Timer | undefined;
     const stopListening = onAbort(closing, () => {

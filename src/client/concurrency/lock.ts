@@ -170,7 +170,7 @@ export class Lock implements AsyncDisposable {
    *
    * @example
    * ```ts
-   * const run = await client.withLock("payroll", (lock) =>
+   * const run = await client.withLock("payroll-lock", (lock) =>
    *   lock.atomic(async (tx) => {
    *     const next = ((await tx.getJson<number>("payroll-runs")) ?? 0) + 1;
    *     tx.putJson("payroll-runs", next);

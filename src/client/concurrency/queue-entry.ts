@@ -165,7 +165,7 @@ export class QueueEntry {
    * and leaves the queue only after the application has had time to stop its work.
    */
   markAcquired(): void {
-    this.#endCloseDelay = this.lease.delayClose(() => void this.leave());
+    this.#endCloseDelay = this.lease.delayClose(this.queue.scope, () => void this.leave());
     this.#removeListeners.push(onAbort(this.queue.scope.closing, () => this.#askToStop(closedText)));
   }
 

@@ -297,7 +297,7 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
     this.#lease = lease;
     this.#hasCreationInDoubt = false;
     onAbort(lease.signal, () => this.#onLeaseLost(lease));
-    lease.afterReconnection(() => this.#enqueue(() => this.#deleteReappeared(lease)));
+    lease.afterReconnection(() => this.#enqueue(() => this.#deleteReappeared(lease)), this.#reportFailure);
     if (this.#scope.closing.aborted) void this.close();
   }
 

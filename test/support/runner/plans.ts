@@ -191,6 +191,7 @@ export const extendedSteps = (seed: string): readonly Step[] => [
     requires: ["go"],
     isOneTest: true,
   },
+  { name: "A scheduled job through rolling restarts", command: suite("cron"), isOneTest: true },
   {
     name: "Lock holders overlap without the safety margin",
     command: suite("locks", `--minutes 15 --seed ${seed} --control`),

@@ -132,6 +132,11 @@ export const suites = {
     needs: "Go",
     command: tsx("test/e2e/locks/run.ts"),
   },
+  cron: {
+    summary: "The coordination guide's scheduled job through 50 rolling restarts",
+    time: "2 min",
+    command: tsx("test/e2e/locks/cron.ts"),
+  },
   undo: {
     summary: "Imports, rollbacks and reverts against other clients and faults, on MetaStore and etcd",
     time: "6 min with --seeds 500",
