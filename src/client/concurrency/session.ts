@@ -153,9 +153,10 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
         while (owned !== undefined) {
           const state = owned;
           const stops = [this.#closed.signal, wait.signal];
-          await withAnySignal(stops, (signal) => this.#untilFree(name, state, signal));
+          const overdue = await withAnySignal(stops, (signal) => this.#untilFree(name, state, signal));
           wait.signal.throwIfAborted();
           owned = await this.#call(write);
+          if (overdue !== undefined && owned?.kv?.lease === state.kv!.lease) throw overdue;
         }
       });
     } finally {
@@ -338,9 +339,14 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
   /**
    * Waits until a key of another owner may have been deleted.
    *
-   * @throws ConflictError if the key has no lease, or outlasts the remaining time of its lease.
+   * @returns The error to report if the owner still has the key, in case its lease should have expired by now.
+   * @throws ConflictError if the key has no lease.
    */
-  async #untilFree(name: ByteString, state: KeyState, signal: AbortSignal): Promise<void> {
+  async #untilFree(
+    name: ByteString,
+    state: KeyState,
+    signal: AbortSignal,
+  ): Promise<ConflictError | undefined> {
     const scope = this.#scope;
     const [key, kv] = [toBytes(name), state.kv!];
     const conflict = (advice: string) =>
@@ -357,15 +363,15 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
     this.#reportFailure(conflict(`waiting for that lease to expire in ${ttl} s`));
     const ended = new AbortController();
     abortWith(ended, signal);
-    const overdue = conflict(
-      "its owner is still renewing that lease, so stop the owner or register another key",
-    );
-    const timer = scope.clock.after(ttl * 1_000 + expiryDelayMsMax, () => ended.abort(overdue));
+    const timer = scope.clock.after(ttl * 1_000 + expiryDelayMsMax, () => ended.abort());
     try {
       const options = { startRevision: state.revision + 1, only: "delete", signal: ended.signal } as const;
       await untilChanged(scope, key, options, this.#reportFailure);
+      return undefined;
     } catch (error) {
-      throw ended.signal.aborted ? ended.signal.reason : error;
+      signal.throwIfAborted();
+      if (!ended.signal.aborted) throw error;
+      return conflict("its owner is still renewing that lease, so stop the owner or register another key");
     } finally {
       timer.cancel();
     }
