@@ -260,10 +260,11 @@ export function missingKeyError(operation: string, scope: Scope, key: string): N
 
 /** Waits before the next attempt. The wait ends early when the client begins to close, so as not to delay it. */
 export async function pauseAfterConflict(
-  { clock, closing, parts }: Scope,
+  scope: Scope,
   delayMs: number,
   signal: AbortSignal | undefined,
 ): Promise<void> {
+  const { clock, closing, parts } = scope;
   const woken = new AbortController();
   abortWith(woken, signal, closing.aborted ? parts.destroyed : closing);
   await pause(clock, delayMs, woken.signal);
