@@ -228,8 +228,14 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
    */
   #call<T>(write: (lease: Lease) => Promise<T>): Promise<T> {
     const { clock, closing } = this.#scope;
-    const attempt = async (signal: AbortSignal): Promise<T> =>
-      write(await retry(clock, duringElection(clock), signal, () => this.#validLease(), this.#reportFailure));
+    const attempt = (signal: AbortSignal): Promise<T> =>
+      retry(clock, duringElection(clock), signal, () => this.#validLease(), this.#reportFailure).then(
+        write,
+        (error: MetaStoreError) => {
+          // A lease may have been granted, but the application's write has not been sent.
+          throw error.outcome === "unknown" ? error.with({ outcome: "not-applied" }) : error;
+        },
+      );
     return this.#enqueue(() =>
       withAnySignal([this.#closed.signal, closing], async (signal) => {
         const result = await attempt(signal).catch((error) => {

@@ -4,6 +4,8 @@ import { z } from "zod";
 import { withEnvironment } from "../../../src/client/client.ts";
 import { allKeys, connect, json, OutcomeUnknownError, type TlsOptions } from "../../../src/client/index.ts";
 import {
+  decodeLeaseGrantRequest,
+  decodeLeaseRevokeRequest,
   decodeRangeRequest,
   encodeLeaseGrantResponse,
   encodeRangeResponse,
@@ -27,6 +29,26 @@ describe("The client's high-level calls when the server fails", () => {
     const { endpoint } = await startFakeServer({ unary: { "Lease/LeaseGrant": timeOut } });
     const expected = { name: "MetaStoreError", outcome: "not-applied", key: "a" };
     await assert.rejects(open({ endpoints: endpoint }).put("a", "1", { ttl: 5 }), expected);
+  });
+
+  it("revokes a session's lease and reports the registration as not applied if it is closed during the grant", async () => {
+    const [granted, revoked] = [createDeferred<bigint>(), createDeferred<bigint>()];
+    const { endpoint } = await startFakeServer({
+      unary: {
+        "Lease/LeaseGrant": (request) =>
+          new Promise(() => granted.resolve(decodeLeaseGrantRequest(request).id)),
+        "Lease/LeaseRevoke": (request) =>
+          new Promise(() => revoked.resolve(decodeLeaseRevokeRequest(request).id)),
+      },
+    });
+    const session = open({ endpoints: endpoint, timeoutMs: 60_000 }).session();
+    const rejection = assert.rejects(session.register("a", "1"), {
+      code: "CANCELLED",
+      outcome: "not-applied",
+    });
+    const id = await granted.promise;
+    await Promise.all([session.close(), rejection]);
+    assert.equal(await revoked.promise, id);
   });
 
   it("does not revoke the lease of a put whose outcome is unknown", async () => {
