@@ -77,6 +77,7 @@ describe("The client's documentation", function () {
     folder = mkdtempSync(join(tmpdir(), "metastore-client-guide-"));
     mkdirSync(join(folder, "node_modules"));
     symlinkSync(repositoryRoot, join(folder, "node_modules/metastore-kv"));
+    symlinkSync(join(tools, "@opentelemetry"), join(folder, "node_modules/@opentelemetry"));
     server = await startTestServer();
   });
   after(async () => {

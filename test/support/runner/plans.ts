@@ -88,6 +88,7 @@ export const extendedSteps = (seed: string): readonly Step[] => [
     name: "follow, mirror and atomic at full size",
     command: atFullSize(mocha(...matching(/^test\/contract\/client\/(follow-restore|atomic)\.test/))),
   },
+  { name: "Rotation of a client's credentials", command: suite("rotation"), requires: ["etcd"] },
   {
     name: "Bulk commands with a million keys",
     command: atFullSize(mocha("test/integration/bulk/scale.test.ts")),

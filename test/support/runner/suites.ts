@@ -44,7 +44,7 @@ export const clusterFiles = matching(/^test\/e2e\/cluster\//).filter(
 );
 
 /** Every test file that is in no other group, so that a new file cannot be left out by accident. */
-const unitFiles = matching(/^test\/(?!e2e\/(cluster|deploy|docs|matrix)|compatibility)/).filter(
+const unitFiles = matching(/^test\/(?!e2e\/(cluster|deploy|docs|matrix|rotation)|compatibility)/).filter(
   (file) => ![...commandFiles, ...toolFiles, ...eventSourceFiles, ...changesViewFiles].includes(file),
 );
 
@@ -142,6 +142,12 @@ export const suites = {
     time: "6 min with --seeds 500",
     needs: "etcd, unless --server is metastore",
     command: tsx("test/e2e/undo/run.ts"),
+  },
+  rotation: {
+    summary: "A client's password and certificate change under a lock and a mirror, on MetaStore and etcd",
+    time: "1 min",
+    needs: "etcd",
+    command: mocha(...matching(/^test\/e2e\/rotation\//)),
   },
   "changes-view": {
     summary: "The web console's Changes view and Revert",
