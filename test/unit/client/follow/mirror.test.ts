@@ -22,10 +22,10 @@ const timeoutMs = 60_000;
 
 /** A clock that counts the pending timers that would keep the process alive. */
 class CountingClock extends TestClock {
-  readonly pending = new Set<object>();
+  readonly pending = new Set<{ readonly dueMs: number }>();
 
   override after(delayMs: number, fn: () => void, options?: { readonly isUnref: boolean }) {
-    const token = {};
+    const token = { dueMs: this.nowMs() + delayMs };
     if (!options?.isUnref) this.pending.add(token);
     const timer = super.after(delayMs, () => {
       this.pending.delete(token);
@@ -131,11 +131,12 @@ describe("Listings, mirrors and follow() against a scripted server", () => {
     const mirrors: Mirror<string>[] = [];
     for (let index = 0; index < 8; index++) {
       mirrors.push(await client.mirror(`${index}/`));
-      await until(() => reads === index + 1 && clock.pending.size === index + 1);
+      // A mirror sets the timer for its next check when its first check has finished.
+      await until(() => [...clock.pending].filter(({ dueMs }) => dueMs === 1_000).length === index + 1);
       clock.advance(10);
     }
     reads = 0;
-    clock.advance(1_000 - (clock.nowMs() % 1_000));
+    clock.advance(1_000 - clock.nowMs());
     await until(() => mirrors.every(({ staleMs }) => staleMs === 0));
     assert.equal(reads, 2);
   });
