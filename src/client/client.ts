@@ -72,7 +72,7 @@ export class MetaStoreClient extends Namespace {
     const openStream = (path: string) => (handlers: StreamHandlers) =>
       new ResumingStream(path, pool, authenticator, resolved, handlers);
     const createWatchStream = () =>
-      new WatchStream(clock, openStream(watchPath), (key) => scope.kv.revisionAt(key));
+      new WatchStream(clock, openStream(watchPath), (key, signal) => scope.kv.revisionAt(key, signal));
     const watchStream = createWatchStream();
     const keepAliveStream = new KeepAliveStream(clock, openStream(keepAlivePath));
     const innerLeases = new LeaseClient(innerCaller, keepAliveStream, pool, resolved);

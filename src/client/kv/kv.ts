@@ -106,9 +106,9 @@ export class KvClient {
    * @internal Returns the store's current revision, obtained by a linearizable read of `key`. Pass a key that
    *   the user has permission to read. The namespace's prefix is not added.
    */
-  async revisionAt(key: ByteString): Promise<number> {
+  async revisionAt(key: ByteString, signal: AbortSignal): Promise<number> {
     const request = toRangeRequest(new KeyRange(key, EMPTY), { limit: 1, keysOnly: true });
-    return toHeader((await this.#caller.callWithRetries(methods.range, request)).header).revision;
+    return toHeader((await this.#caller.callWithRetries(methods.range, request, { signal })).header).revision;
   }
 
   /**

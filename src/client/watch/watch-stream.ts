@@ -41,7 +41,7 @@ const retryBackoffRound = 5;
 export class WatchStream {
   readonly #clock: ClientClock;
   readonly #openStream: (handlers: StreamHandlers) => ResumingStream;
-  readonly #readRevision: (key: ByteString) => Promise<number>;
+  readonly #readRevision: (key: ByteString, signal: AbortSignal) => Promise<number>;
   readonly #subscriptions = new Set<Subscription>();
   readonly #byWatchId = new Map<WatchId, Subscription>();
   readonly #creating: CreationQueue;
@@ -64,7 +64,7 @@ export class WatchStream {
   constructor(
     clock: ClientClock,
     openStream: (handlers: StreamHandlers) => ResumingStream,
-    readRevision: (key: ByteString) => Promise<number>,
+    readRevision: (key: ByteString, signal: AbortSignal) => Promise<number>,
   ) {
     this.#clock = clock;
     this.#creating = new CreationQueue(clock, () => {
@@ -242,9 +242,14 @@ export class WatchStream {
    * the store was replaced, the watch fails instead of silently missing changes.
    */
   async #checkStore(subscription: Subscription): Promise<void> {
-    const { seenRevision, request } = subscription;
+    const { seenRevision, request, watcher } = subscription;
+    // A listener of `created` may have cancelled the watch.
+    if (!this.#subscriptions.has(subscription)) return;
+    const ended = new AbortController();
+    const abort = (): void => ended.abort();
+    watcher.once("end", abort);
     try {
-      const revision = await this.#readRevision(request.key);
+      const revision = await this.#readRevision(request.key, ended.signal);
       if (revision >= seenRevision || !this.#subscriptions.has(subscription)) return;
       const text = `the store was replaced: its revision is ${revision}, but this watch has already seen revision ${seenRevision}`;
       this.#remove(subscription, this.#replaced(text));
@@ -253,6 +258,8 @@ export class WatchStream {
       if (isRejection(error)) this.#remove(subscription, error);
       // The store's revision could not be read, so check again when the watch is recreated on a new call.
       else if (this.#subscriptions.has(subscription)) this.#retryLater(subscription, error);
+    } finally {
+      watcher.off("end", abort);
     }
   }
 

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "../../../src/client/index.ts";
 import { encodeRangeResponse } from "../../../src/codec/index.ts";
+import { createDeferred } from "../../../src/lib/async/deferred.ts";
 import { grpcCode } from "../../../src/lib/errors.ts";
 import { settleIo } from "../../support/harness/polling.ts";
 import { openClients, Rejection, startFakeServer, stopFakeServers } from "./fake-server.ts";
@@ -162,6 +163,27 @@ describe("Recovery of a client's watch", () => {
     await once(watcher, "created");
     watcher.on("error", (error) => assert.fail(error));
     await settleIo();
+  });
+
+  it("cancels the read that checks the cluster's revision when the watch is cancelled", async () => {
+    const cancelled = createDeferred<void>();
+    const { endpoint } = await startFakeServer({
+      unary: {
+        "KV/Range": (_, call) => {
+          call.once("cancelled", () => cancelled.resolve());
+          watcher.cancel();
+          return new Promise(() => undefined);
+        },
+      },
+      duplex: {
+        "Watch/Watch": scripted((request, call, callNumber) => {
+          if (request.case === "create") respond(call, callNumber === 1 ? 100 : 3, { created: true });
+          if (callNumber === 1) call.end();
+        }),
+      },
+    });
+    const watcher = open({ endpoints: endpoint, timeoutMs: 600_000 }).watch("a");
+    await cancelled.promise;
   });
 
   it("continues after reconnecting to a lagging member, even if the request that checks the cluster's revision fails once", async () => {

@@ -35,6 +35,15 @@ describe("The client over TLS", () => {
     assert.deepEqual([...new Set(serverNames)], ["localhost", false]);
   });
 
+  it("reports the error of the function in the option tls as the cause if the function has never succeeded", async () => {
+    const cause = new Error("the file is missing");
+    const endpoints = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const patience = { timeoutMs: 60_000, connectTimeoutMs: 60_000, retryRoundsMax: 1 };
+    const client = connect({ endpoints, tls: () => Promise.reject(cause), ...patience });
+    await assert.rejects(client.kv.put("a", "1"), { reason: "noCredentials", retryable: true, cause });
+    client.destroy();
+  });
+
   it("trusts an intermediate CA without its root", async () => {
     const { intermediate, leaf } = await threeLevels();
     const other = createServer({ ...leaf, ALPNProtocols: ["h2"] }, (socket) => socket.on("error", () => {}));
