@@ -92,12 +92,25 @@ describe("two copies of the package in one process", function () {
     for (const range of [other.prefix("a/"), other.fromKey("a"), other.between("a", "b"), other.allKeys])
       assert.equal((await client.kv.range(range)).count, 2);
     assert.equal((await client.view("a/", other.json()).get("2"))?.value, 2);
+    assert.equal((await client.atomic((tx) => tx.list(other.prefix("a/")))).length, 2);
     const watcher = client.watch(other.prefix("a/"));
     await watcher.created;
     assert.equal((await client.delete(other.prefix("a/"))).deleted, 2);
     const { value } = await watcher[Symbol.asyncIterator]().next();
     assert.ok(value?.kv instanceof other.KeyValue);
     await assert.rejects(client.kv.get(other.allKeys as never), /range/);
+  });
+
+  it("reject writing back a converted value that the other copy has read", async () => {
+    const codec = other.json((value) => ({ timeout: (value as { timeout: number }).timeout * 1_000 }));
+    const foreign = other.connect({ endpoints: cluster.endpoints, timeoutMs: 30_000 });
+    const view = cluster.connect().view("converted/", codec);
+    await view.put("a", { timeout: 30 });
+    const read = await foreign
+      .view("converted/", codec)
+      .get("a")
+      .finally(() => foreign.destroy());
+    await assert.rejects(view.put("b", read!.value), other.InvalidValueError);
   });
 
   it("accept each other's leases and clients, and recognize each other's errors", async () => {

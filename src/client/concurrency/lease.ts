@@ -76,19 +76,11 @@ export async function openLease(scope: Scope, options: LeaseOptions): Promise<Le
  * TTL. Repeating a failed grant is harmless, because a lease without keys has no effect and expires.
  */
 export async function grantLease(scope: Scope, options: LeaseOptions, cancel?: AbortSignal): Promise<Lease> {
-  // The client chooses the id, so that it can revoke the lease even if it stops waiting for the response.
-  const requestedId = secretBytes(8).readBigUInt64BE() >> 1n;
-  const discard = (id: bigint): void => void scope.leases.revoke(id).catch(() => undefined);
   const { id, ttl } = await withAnySignal([scope.closing, cancel], (signal) =>
-    scope.leases
-      .grant(options.ttl ?? defaultTtl, { id: requestedId, signal })
-      .catch((error: MetaStoreError) => {
-        if (signal.aborted && error.outcome === "unknown") discard(requestedId);
-        throw error;
-      }),
+    scope.leases.grant(options.ttl ?? defaultTtl, { signal }),
   );
   if (!scope.closing.aborted) return new Lease(scope, id, ttl, options.marginMs);
-  discard(id);
+  scope.leases.revoke(id).catch(() => undefined);
   throw closedError();
 }
 

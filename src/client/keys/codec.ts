@@ -1,5 +1,6 @@
 /** Codecs, which convert between the stored bytes of a value and the application's type. */
 
+import { sharedValue } from "../../lib/identity/brand.ts";
 import { parseJson } from "../../lib/json.ts";
 import type { Bytes } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
@@ -88,8 +89,8 @@ export const text: Codec<string> = { encode: (value) => value, decode: (bytes) =
 /** Marks a codec that has a validator. The symbol is registered, so that other copies of the package know it. */
 const schemaMark = Symbol.for("metastore-kv.schemaCodec");
 
-/** The objects that reads have returned from codecs with a validator. */
-const outputs = new WeakSet<object>();
+/** The objects that reads have returned from codecs with a validator, in any copy of the package. */
+const outputs = sharedValue("schemaOutputs", () => new WeakSet<object>());
 
 /** Returns true if the codec is from `json()` and has a validator, which may convert the stored values. */
 export function hasSchema(codec: object): boolean {

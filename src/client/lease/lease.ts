@@ -2,6 +2,7 @@
 
 import { toBytes } from "../../lib/bytes.ts";
 import { grpcCode } from "../../lib/errors.ts";
+import { secretBytes } from "../../lib/secure-random.ts";
 import type { Timer } from "../clock.ts";
 import { closedText, MetaStoreError, readOnlyError } from "../errors.ts";
 import { type Header, jsonable, toHeader } from "../kv/key-value.ts";
@@ -96,7 +97,8 @@ export class LeaseClient {
    *
    * @param ttl - The time to live in whole seconds. The server enforces a minimum, which is 2 by
    *   default.
-   * @param options - A specific lease id, timeout and cancellation.
+   * @param options - A specific lease id, timeout and cancellation. If a call without an id is aborted after it was
+   *   sent, the client tries to revoke the lease.
    * @returns The id of the lease and the TTL that was granted.
    * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"leaseExists"` or
    *   `"leaseTtlTooLarge"`.
@@ -115,8 +117,15 @@ export class LeaseClient {
     const onSend = (): void => {
       sentMs = this.#options.clock.nowMs();
     };
-    const request = { ttl, id: options.id ?? 0n };
-    const response = await this.#caller.callWithRetries(methods.leaseGrant, request, { ...options, onSend });
+    // The client chooses the id of an abortable grant, so that it can revoke the lease without waiting for the response.
+    const ownId = options.signal && !options.id ? secretBytes(8).readBigUInt64BE() >> 1n : 0n;
+    const response = await this.#caller
+      .callWithRetries(methods.leaseGrant, { ttl, id: options.id || ownId }, { ...options, onSend })
+      .catch((error: MetaStoreError) => {
+        if (ownId !== 0n && options.signal?.aborted && error.outcome === "unknown")
+          this.revoke(ownId).catch(() => undefined);
+        throw error;
+      });
     this.#keepAliveStream.granted(response.id, response.ttl, sentMs);
     return jsonable({ header: toHeader(response.header), id: response.id, ttl: response.ttl });
   }

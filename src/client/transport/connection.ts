@@ -57,7 +57,23 @@ const channelOptions = {
   // The statistics for gRPC's channelz service are not exposed, and collecting them slows down every call.
   "grpc.enable_channelz": 0,
   "grpc.service_config_disable_resolution": 1,
+  callInvocationTransformer: repeatCancellation,
 };
+
+/**
+ * Makes a call's `cancel()` reliable. If a call is cancelled within a few microtasks of its start, grpc-js reports the
+ * cancellation but sends the call nevertheless. A watch would then stay on the server for as long as the connection.
+ */
+function repeatCancellation<Properties extends { readonly call: { cancel(): void } }>(
+  properties: Properties,
+): Properties {
+  const cancel = properties.call.cancel.bind(properties.call);
+  properties.call.cancel = () => {
+    cancel();
+    setImmediate(cancel);
+  };
+  return properties;
+}
 
 const identity = (bytes: Buffer): Buffer => bytes;
 const noBytes = Buffer.alloc(0);

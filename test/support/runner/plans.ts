@@ -130,6 +130,7 @@ export const extendedSteps = (seed: string): readonly Step[] => [
     },
     { name: `npm test on Node ${major}`, command: onNode(major, npmRun("test")), isOneTest: true },
   ]),
+  { name: "Client calls cancelled at each step", command: suite("cancellation") },
   { name: "The package in Next.js, Bun and Deno", command: suite("runtimes") },
   { name: "Tests of the test tools", command: suite("tools") },
   { name: "Conformance with real clients", command: suite("conformance") },

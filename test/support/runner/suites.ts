@@ -177,6 +177,11 @@ export const suites = {
     needs: "etcd, for the comparison",
     command: mocha("test/e2e/cluster/client-library.test.ts"),
   },
+  cancellation: {
+    summary: "Every asynchronous call of the client, aborted, closed and destroyed at each step",
+    time: "3 min",
+    command: atFullSize(mocha("test/unit/client/cancellation/cancellation.test.ts")),
+  },
   runtimes: {
     summary: "The packed package in a Next.js production build, on Bun and on Deno",
     time: "2 min",

@@ -141,6 +141,21 @@ describe("The in-process test cluster (startCluster)", function () {
     await assert.rejects(cluster.expireLease(id), /lease not found/);
   });
 
+  it("expires the lease of a lock, a leadership or a session", async () => {
+    const cluster = await start();
+    const client = cluster.connect();
+    for (const holder of [await client.lock("a"), await client.election("b").campaign("")]) {
+      await cluster.expireLease(holder);
+      assert.equal(await read(client, holder.key), undefined);
+      await until(() => holder.signal.aborted);
+    }
+    const session = client.session();
+    await assert.rejects(cluster.expireLease(session), /the session has no lease/);
+    await session.register("c", "");
+    await Promise.all([once(session, "restored"), cluster.expireLease(session)]);
+    await assert.rejects(cluster.expireLease("a" as never), /must be a lease, a lock/);
+  });
+
   it("can fast-forward lease expiry, with an effect that survives a leader change but does not shorten later leases", async () => {
     const cluster = await start({ members: 3 });
     const leader = await cluster.leader();
