@@ -7,14 +7,14 @@ import { accounts, SEATS_MAX, seatPrefix, TOTAL_BALANCE } from "./checks.ts";
 import type { Workload } from "./workload.ts";
 
 export function startCalls(workload: Workload, client: MetaStoreClient): void {
-  workload.probe("read", 800, () => read(workload, client));
-  workload.probe("write", 800, () => write(workload, "write", client));
+  workload.probe("read", 1_000, () => read(workload, client));
+  workload.probe("write", 1_000, () => write(workload, "write", client));
   workload.probe("new client", 2_000, async () => {
     const newClient = workload.connect();
     await write(workload, "new client", newClient).finally(() => workload.disconnect(newClient));
   });
-  workload.repeat("transfer", 1_500, () => transfer(workload, client));
-  workload.repeat("seat", 1_500, () => takeOrFreeSeat(workload, client));
+  workload.repeat("transfer", 2_000, () => transfer(workload, client));
+  workload.repeat("seat", 2_000, () => takeOrFreeSeat(workload, client));
 }
 
 async function read(workload: Workload, client: MetaStoreClient): Promise<void> {

@@ -47,7 +47,7 @@ async function hold(workload: Workload, queue: QueueName, lock: Lock): Promise<v
     await workload.attempt<unknown>(queue, () =>
       prng.below(2) === 0 ? lock.put(key, token) : workload.recordWrite("fenced atomic", putAtomically),
     );
-    await sleep(between(prng, 400, 1_200));
+    await sleep(between(prng, 600, 1_800));
   }
   clearInterval(sampler);
   sampleSignal();
@@ -73,7 +73,7 @@ function keepSession(workload: Workload, client: MetaStoreClient): void {
   workload.repeat("session", 200, async () => {
     if (journal.store.has(permanentKey)) meter.recordSuccess(hostNowMs());
   });
-  workload.repeat("session", 1_500, async () => {
+  workload.repeat("session", 2_000, async () => {
     await registered;
     const key = `sessions/${workload.nextId()}`;
     await workload.attempt("session", () => session.register(key, "up"));

@@ -5,12 +5,15 @@
  * Options: `[--minutes 10] [--seed 1] [--server metastore|etcd|both] [--only paused,isolated] [--control]`.
  */
 
+import { fork } from "node:child_process";
+import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { loadavg, tmpdir } from "node:os";
 import { join } from "node:path";
 import { monitorEventLoopDelay } from "node:perf_hooks";
 import { parseArgs } from "node:util";
 import { checkBuild } from "../../support/harness/index.ts";
+import type { ClusterKind } from "../cluster/harness/index.ts";
 import { report } from "../cluster/report.ts";
 import { resolveClusterName } from "./client-host.ts";
 import { expectedViolations, hiddenOutage, injectBugs } from "./control.ts";
@@ -69,35 +72,43 @@ function printOutages({ workloads, witness }: Trial): void {
   );
 }
 
-checkBuild();
-resolveClusterName();
-console.log(
-  `seed ${seed}, ${flags.control ? "control" : `${flags.minutes} minutes`} on ${kinds.join(" and ")}`,
-);
-const folder = mkdtempSync(join(tmpdir(), "metastore-client-faults-"));
-const loopDelay = monitorEventLoopDelay({ resolution: 50 });
-loopDelay.enable();
-const results = await Promise.all(
-  kinds.map(async (kind) => {
-    const trial = new Trial({ kind, folder: join(folder, kind), seed, ...plan });
-    const violations = await trial.run();
-    return { kind, trial, violations: flags.control ? findUndetectedBugs(violations) : violations };
-  }),
-);
-
-for (const { kind, trial, violations } of results) {
+/** Returns true if the run has passed. */
+async function runOn(kind: ClusterKind): Promise<boolean> {
+  console.log(`seed ${seed}, ${flags.control ? "control" : `${flags.minutes} minutes`} on ${kind}`);
+  resolveClusterName();
+  const folder = mkdtempSync(join(tmpdir(), "metastore-client-faults-"));
+  const loopDelay = monitorEventLoopDelay({ resolution: 50 });
+  loopDelay.enable();
+  const trial = new Trial({ kind, folder, seed, ...plan });
+  const found = await trial.run();
+  const violations = flags.control ? findUndetectedBugs(found) : found;
   console.log(`\n${kind}`);
   printOutages(trial);
-  report({ stats: Object.fromEntries([...trial.counts].sort()), violations });
+  const { active, utilization } = performance.eventLoopUtilization();
+  const load = {
+    "longest delay of the event loop": `${seconds(loopDelay.max / 1e6)} s`,
+    "event loop busy": `${seconds(active)} s (${Math.round(100 * utilization)} %)`,
+    "load average": loadavg()[1]!.toFixed(1),
+  };
+  const hasPassed = report({
+    stats: { ...load, ...Object.fromEntries([...trial.counts].sort()) },
+    violations,
+  });
+  if (hasPassed) rmSync(folder, { recursive: true, force: true });
+  else console.log(`  ${violations.length} violations; the data and logs are in ${folder}`);
+  return hasPassed;
 }
-console.log(
-  `\nlongest delay of the event loop: ${seconds(loopDelay.max / 1e6)} s; load average: ${loadavg()[1]?.toFixed(1)}`,
-);
-const violationCount = results.flatMap(({ violations }) => violations).length;
-if (violationCount === 0) rmSync(folder, { recursive: true, force: true });
-console.log(
-  violationCount === 0
-    ? "PASS"
-    : `FAIL: ${violationCount} violations with seed ${seed}; the logs are in ${folder}`,
-);
-process.exit(violationCount === 0 ? 0 : 1);
+
+/** Gives a cluster its own process, because one event loop carries the clients and all traffic between the members. */
+async function runInChild(kind: ClusterKind): Promise<boolean> {
+  const child = fork(process.argv[1]!, [...process.argv.slice(2), `--server=${kind}`, `--seed=${seed}`]);
+  const [exitCode] = await once(child, "exit");
+  return exitCode === 0;
+}
+
+checkBuild();
+// The handlers of "exit" kill the members. A child also exits if its parent does.
+for (const event of ["SIGINT", "SIGTERM", "disconnect"]) process.once(event, () => process.exit(1));
+const hasPassed = (await Promise.all(kinds.map(kinds.length > 1 ? runInChild : runOn))).every(Boolean);
+console.log(`${hasPassed ? "PASS" : "FAIL"}: ${kinds.join(" and ")}, seed ${seed}`);
+process.exit(hasPassed ? 0 : 1);

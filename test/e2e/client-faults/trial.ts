@@ -76,7 +76,10 @@ export class Trial {
   /** Returns the violations. */
   async run(): Promise<string[]> {
     const journal = this.#journal;
-    await this.#runCluster().catch((error) => journal.violations.push(`the run failed: ${error.stack}`));
+    await this.#runCluster().catch((error) => {
+      this.#log(`the run failed: ${error.message}`);
+      journal.violations.push(`the run failed: ${error.stack}`);
+    });
     return [
       ...journal.violations,
       ...findViolations(journal),
@@ -109,6 +112,7 @@ export class Trial {
     try {
       await prepareStore(cluster.members[0]!);
       this.#recordHistory(direct);
+      this.#log("the members are ready");
       await this.#startClients(cluster, tls);
       await this.#untilAllAcquire();
       sampler = setInterval(() => this.#sampleOutages(cluster), 100);
@@ -163,9 +167,13 @@ export class Trial {
     }
   }
 
+  #hasStarted(member: Member): boolean {
+    return this.#startedPids.get(member) === member.process.pid;
+  }
+
   #sampleOutages({ members, upMembers, links }: Cluster): void {
     const quorum = quorumMembers({
-      running: upMembers.filter((member) => this.#startedPids.get(member) === member.process.pid),
+      running: upMembers.filter((member) => this.#hasStarted(member)),
       memberCount: members.length,
       isLinked: (from, to) => links.faultOf(from.name, to.name, true) === undefined,
     });
@@ -178,27 +186,27 @@ export class Trial {
   }
 
   async #injectFaults(cluster: Cluster, direct: MetaStoreClient): Promise<void> {
-    const { kind, seed, durationMs, faults } = this.#options;
+    const { seed, durationMs, faults } = this.#options;
     const prng = createPrng(seed);
     const hosts = [...this.workloads.keys()];
-    const log = (text: string): void =>
-      console.log(`${this.#timeOf(hostNowMs()).padStart(8)}  ${kind}: ${text}`);
     const pending: string[] = [];
     for (const endMs = hostNowMs() + durationMs; hostNowMs() < endMs; ) {
       if (pending.length === 0) pending.push(...shuffled(Object.keys(faults), prng));
       const name = pending.shift()!;
-      log(name);
+      this.#log(name);
       await faults[name]!({
         cluster,
         hosts,
         prng: createPrng(prng.below(2 ** 31)),
         loggedRevision: () => this.#loggedRevision,
         compact: (revision) => direct.kv.compact(revision).then(Boolean, () => false),
-        log: (text) => log(`  ${text}`),
+        log: (text) => this.#log(`  ${text}`),
       });
       this.#journal.count(`fault: ${name}`);
       for (const host of hosts) host.heal();
-      await cluster.heal(STEP_MS_MAX);
+      cluster.endFaults();
+      const haveStarted = () => cluster.members.every((member) => this.#hasStarted(member));
+      await until(haveStarted, "all members serve writes", STEP_MS_MAX);
       await sleep(between(prng, 2_000, 4_000));
     }
   }
@@ -256,6 +264,10 @@ export class Trial {
 
   get #loggedRevision(): number {
     return this.#journal.history.at(-1)?.revision ?? 0;
+  }
+
+  #log(text: string): void {
+    console.log(`${this.#timeOf(hostNowMs()).padStart(8)}  ${this.#options.kind}: ${text}`);
   }
 
   #timeOf(timeMs: number): string {

@@ -192,16 +192,18 @@ export class Cluster {
     this.#proxies.delete(member.name);
   }
 
-  /**
-   * Ends all faults (restores links, resumes paused members, restarts stopped members) and waits until all
-   * members are ready.
-   */
-  async heal(readyLimitMs = 30_000): Promise<void> {
+  /** Restores links, resumes paused members and restarts stopped members. */
+  endFaults(): void {
     this.links.heal();
     for (const member of this.#members) {
       if (member.state === "paused") member.resume();
       else if (member.state === "down") member.spawn();
     }
+  }
+
+  /** Ends all faults and waits until all members are ready. */
+  async heal(readyLimitMs = 30_000): Promise<void> {
+    this.endFaults();
     await Promise.all(this.#members.map((member) => member.ready(readyLimitMs)));
   }
 
