@@ -17,7 +17,7 @@ import type { ConnectionEvent, ResolvedOptions } from "../options.ts";
 import { abortedFailure, onAbort } from "./abort.ts";
 import type { AddressList } from "./address-list.ts";
 import { CallFailure, toCallFailure } from "./call-failure.ts";
-import { toChannelOptions } from "./dialer.ts";
+import { bytesReadBy, toChannelOptions } from "./dialer.ts";
 import type { Endpoint } from "./endpoint.ts";
 import { healthPath } from "./methods.ts";
 import type { ObservedCredentials } from "./observed-credentials.ts";
@@ -166,7 +166,7 @@ export class Connection {
 
   /** Number of bytes received on the current sockets. */
   get bytesRead(): number {
-    return [...this.#sockets].reduce((sum, socket) => sum + socket.bytesRead, 0);
+    return bytesReadBy(this.#sockets);
   }
 
   /** The current sockets, including those that are still connecting. */

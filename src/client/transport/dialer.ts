@@ -68,7 +68,7 @@ connector.connect = function (address, secureConnector, options) {
  */
 function firstSession(
   address: NetConnectOpts,
-  { clock, addresses, closed, readyMsMax, onTimeout }: DialSettings,
+  { clock, addresses, closed, sockets, readyMsMax, onTimeout }: DialSettings,
   open: (resolved: NetConnectOpts) => Promise<unknown>,
 ): Promise<unknown> {
   return new Promise((resolve, reject) => {
@@ -106,7 +106,12 @@ function firstSession(
         if (signal.aborted) return;
         const delayMs = addresses.hasOtherThan(tried) ? nextAddressDelayMs : sameAddressDelayMs;
         nextTimer?.cancel();
-        nextTimer = clock.after(delayMs, () => void start(), { isUnref: true });
+        nextTimer = afterSilence(
+          clock,
+          delayMs,
+          () => bytesReadBy(sockets),
+          () => void start(),
+        );
         const session = await open({ ...resolved, signal });
         if (signal.aborted) return;
         pending.delete(attempt);
@@ -126,6 +131,29 @@ function firstSession(
     const stopListening = onAbort(closed, () => fail(closed.reason));
     void start();
   });
+}
+
+export function bytesReadBy(sockets: Iterable<Socket>): number {
+  return [...sockets].reduce((sum, socket) => sum + socket.bytesRead, 0);
+}
+
+/**
+ * Calls `action` after the first period of `delayMs` in which no bytes have arrived. A handshake that makes progress
+ * is only slow, and parallel handshakes would add to the load that delays it.
+ */
+export function afterSilence(
+  clock: ClientClock,
+  delayMs: number,
+  bytesRead: () => number,
+  action: () => void,
+): Timer {
+  let timer: Timer;
+  const wait = (): void => {
+    const before = bytesRead();
+    timer = clock.after(delayMs, () => (bytesRead() > before ? wait() : action()), { isUnref: true });
+  };
+  wait();
+  return { cancel: () => timer.cancel() };
 }
 
 /**

@@ -12,6 +12,7 @@ import { AddressList } from "./address-list.ts";
 import { shuffled } from "./backoff.ts";
 import { CallFailure } from "./call-failure.ts";
 import { Connection } from "./connection.ts";
+import { afterSilence } from "./dialer.ts";
 import type { Endpoint } from "./endpoint.ts";
 import { ObservedCredentials } from "./observed-credentials.ts";
 import { tlsCredentials } from "./tls-credentials.ts";
@@ -137,7 +138,7 @@ export class EndpointPool {
   }
 
   /**
-   * Waits until `connection` is established. If that is slow, also tries the other endpoints in parallel. The
+   * Waits until `connection` is established. If the server is silent, also tries the other endpoints in parallel. The
    * wait could otherwise be long, because a starting member accepts TCP connections but does not respond yet.
    *
    * @throws CallFailure on timeout, or if another endpoint responds first. The caller can then switch
@@ -164,9 +165,14 @@ export class EndpointPool {
             ),
           );
       };
-      timer = this.#options.clock.after(delayMs, () => {
-        for (const other of this.#connections) if (other !== connection) dial(other).catch(() => undefined);
-      });
+      timer = afterSilence(
+        this.#options.clock,
+        delayMs,
+        () => connection.bytesRead,
+        () => {
+          for (const other of this.#connections) if (other !== connection) dial(other).catch(() => undefined);
+        },
+      );
     });
     const connected = Promise.race([connection.waitForConnect(timeoutMs), overtaken]);
     await unlessAborted(connected, signal).finally(() => timer?.cancel());

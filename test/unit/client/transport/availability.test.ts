@@ -144,6 +144,29 @@ describe("The client's availability", () => {
     }
   }
 
+  for (const [kind, count, delayMs] of [
+    ["one address", 1, 1_000],
+    ["a list", 2, 500],
+  ] as const) {
+    it(`starts a parallel handshake with ${kind} only when the first has stopped making progress`, async () => {
+      const endpoints = await Promise.all(Array.from({ length: count }, () => balance(undefined)));
+      open({ endpoints, connectTimeoutMs: 600_000 })
+        .kv.get("a")
+        .catch(() => undefined);
+      const socket = await until(() => [...sockets][0]);
+      // These bytes are the start of an HTTP/2 SETTINGS frame.
+      for (const byte of [0, 0, 0, 4]) {
+        socket.write(Buffer.of(byte));
+        await settleIo();
+        clock.advance(delayMs);
+      }
+      await settleIo();
+      assert.equal(sockets.size, 1);
+      clock.advance(delayMs);
+      await until(() => sockets.size > 1);
+    });
+  }
+
   it("connects again in parallel if a load balancer passes a connection to a paused member", async () => {
     const put = open({ endpoints: await balance(undefined, (await startMember("healthy")).port) }).kv.put(
       "a",
