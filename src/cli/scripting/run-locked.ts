@@ -64,6 +64,7 @@ export async function runLocked({
     job: job.address,
     terminateAtMs: timeWhenLeft(sendsSigterm ? ttlLeftAt.sigkill : ttlLeftAt.watchdogSigterm),
     killAtMs: timeWhenLeft(ttlLeftAt.sigkill),
+    isTerminating: sendsSigterm,
   });
   void watchdog.exited.then((hasTerminatedJob) => {
     if (isOver || hasTerminatedJob) return;

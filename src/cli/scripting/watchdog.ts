@@ -31,6 +31,8 @@ export interface WatchdogReport {
   readonly terminateAtMs: number;
   /** The latest time at which the watchdog process sends SIGKILL to what remains of the user's command. */
   readonly killAtMs: number;
+  /** True if the CLI sends SIGTERM itself, so that the watchdog process must not send a second one. */
+  readonly isTerminating: boolean;
 }
 
 /** The CLI's handle of its watchdog process. */
@@ -129,7 +131,7 @@ export async function runWatchdog(): Promise<boolean> {
     await nextLoopIteration();
   }
   if (isDismissed || latest === undefined) return false;
-  const { job, killAtMs } = latest;
-  await new Job(job).terminate(() => killAtMs);
+  const { job, killAtMs, isTerminating } = latest;
+  await new Job(job).terminate(() => killAtMs, !isTerminating);
   return true;
 }
