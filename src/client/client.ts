@@ -41,10 +41,6 @@ import { WatchStream } from "./watch/watch-stream.ts";
  * needed.
  */
 export class MetaStoreClient extends Namespace {
-  static {
-    brand(MetaStoreClient, "MetaStoreClient");
-  }
-
   /** The low-level API for leases. It mirrors etcd's Lease service. */
   readonly leases: LeaseClient;
   /** Authentication, users, roles and permissions. */
@@ -211,6 +207,7 @@ export class MetaStoreClient extends Namespace {
     return this.close();
   }
 }
+brand(MetaStoreClient, "MetaStoreClient");
 
 /**
  * Creates a client. No connection is opened until the first call, so an unreachable server is reported by

@@ -103,10 +103,6 @@ export interface MetaStoreErrorFields {
  * ```
  */
 export class MetaStoreError extends Error {
-  static {
-    brand(MetaStoreError, "MetaStoreError");
-  }
-
   /** The name of the error class. */
   override readonly name: string = "MetaStoreError";
   /** The gRPC status of the failure. */
@@ -167,6 +163,7 @@ export class MetaStoreError extends Error {
     return createError({ ...this.#fields, ...changes });
   }
 }
+brand(MetaStoreError, "MetaStoreError");
 
 /**
  * The error for a write that failed in a way that leaves its outcome unknown, such as a timeout. The write may
@@ -174,10 +171,6 @@ export class MetaStoreError extends Error {
  * as for the revocation of a {@link Lease}. Read the current state before writing again.
  */
 export class OutcomeUnknownError extends MetaStoreError {
-  static {
-    brand(OutcomeUnknownError, "OutcomeUnknownError");
-  }
-
   /** Always `"OutcomeUnknownError"`. */
   override readonly name = "OutcomeUnknownError";
 
@@ -190,6 +183,7 @@ export class OutcomeUnknownError extends MetaStoreError {
     super({ ...fields, outcome: "unknown" });
   }
 }
+brand(OutcomeUnknownError, "OutcomeUnknownError");
 
 /** Returns an OutcomeUnknownError if the outcome is unknown, and a plain MetaStoreError otherwise. */
 export function createError(fields: MetaStoreErrorFields): MetaStoreError {
@@ -225,10 +219,6 @@ export function closedError(): MetaStoreError {
  * {@link MetaStoreError} with `etcdCode` `"compacted"`.
  */
 export class CompactedError extends MetaStoreError {
-  static {
-    brand(CompactedError, "CompactedError");
-  }
-
   /** Always `"CompactedError"`. */
   override readonly name = "CompactedError";
   /** The oldest revision that can still be watched. */
@@ -249,6 +239,7 @@ export class CompactedError extends MetaStoreError {
     this.compactRevision = compactRevision;
   }
 }
+brand(CompactedError, "CompactedError");
 
 /** The error with which MetaStore cancels a watch if the events of one revision do not fit in a response. */
 export class RevisionTooLargeError extends MetaStoreError {

@@ -235,13 +235,10 @@ export class StatusError extends Error {
 
 /** Thrown if external input cannot be decoded. The request or record that contained it is rejected. */
 export class DecodeError extends Error {
-  static {
-    brand(DecodeError, "DecodeError");
-  }
-
   /** Always `"DecodeError"`. */
   override readonly name = "DecodeError";
 }
+brand(DecodeError, "DecodeError");
 
 /**
  * A storage error such as a failed sync, a full disk or a corrupt file. If it stops a member or a command,
@@ -263,10 +260,6 @@ export class StorageFailure extends Error {
  * endpoint. The command-line tool reports it with exit code 2.
  */
 export class UsageError extends Error {
-  static {
-    brand(UsageError, "UsageError");
-  }
-
   /** Always `"UsageError"`. */
   override readonly name = "UsageError";
   /** Advice for the user on how to correct the invalid flag, setting or argument. */
@@ -283,6 +276,7 @@ export class UsageError extends Error {
     this.hint = hint;
   }
 }
+brand(UsageError, "UsageError");
 
 /**
  * Returns the `code` property of an error, such as ENOENT or EIO, or undefined if the error has no such

@@ -47,6 +47,7 @@ describe("two copies of the package in one process", function () {
     assert.notEqual(other.ExistsError.name, "ExistsError", "the second copy is not minified");
     assert.ok(ours.has("ExistsError"));
     for (const [name, type] of ours) {
+      assert.equal(type.name, name);
       const foreign = Object.create(theirs.get(name)!.prototype);
       for (const [testedName, tested] of ours) {
         const expected = type === tested || Object.prototype.isPrototypeOf.call(tested, type);

@@ -16,10 +16,6 @@ export interface Loss {
  * the lease's signal, and calls that need the lease reject with it.
  */
 export class LeaseLostError extends MetaStoreError {
-  static {
-    brand(LeaseLostError, "LeaseLostError");
-  }
-
   /** Always `"LeaseLostError"`. */
   override readonly name = "LeaseLostError";
 
@@ -28,16 +24,13 @@ export class LeaseLostError extends MetaStoreError {
     super({ grpc: grpcCode.failedPrecondition, message, endpoint: "", operation, key, cause });
   }
 }
+brand(LeaseLostError, "LeaseLostError");
 
 /**
  * The error that reports that a {@link Lock} or {@link Leadership} is no longer held. It is the `reason` of
  * the holder's signal, also during a shutdown. A fenced write that rejects with this error was not applied.
  */
 export class LockLostError extends MetaStoreError {
-  static {
-    brand(LockLostError, "LockLostError");
-  }
-
   /** Always `"LockLostError"`. */
   override readonly name = "LockLostError";
 
@@ -46,16 +39,13 @@ export class LockLostError extends MetaStoreError {
     super({ grpc: grpcCode.failedPrecondition, message, endpoint: "", operation, key, cause });
   }
 }
+brand(LockLostError, "LockLostError");
 
 /**
  * The error that reports that a lock or leadership was not acquired within {@link LockOptions.waitMs}. Its `cause`
  * is the last failure during the wait, if there was one.
  */
 export class LockTimeoutError extends MetaStoreError {
-  static {
-    brand(LockTimeoutError, "LockTimeoutError");
-  }
-
   /** Always `"LockTimeoutError"`. */
   override readonly name = "LockTimeoutError";
 
@@ -67,6 +57,7 @@ export class LockTimeoutError extends MetaStoreError {
     super({ grpc: grpcCode.deadlineExceeded, message, endpoint: "", operation, key, cause });
   }
 }
+brand(LockTimeoutError, "LockTimeoutError");
 
 /** Returns true if the server has reported that a lease does not exist. */
 export function isLeaseNotFound(error: unknown): boolean {

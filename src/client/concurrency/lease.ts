@@ -91,10 +91,6 @@ export async function grantLease(scope: Scope, options: LeaseOptions, cancel?: A
  * A lost lease stays lost. To have keys written again with a new lease, use a {@link Session}.
  */
 export class Lease implements AsyncDisposable {
-  static {
-    brand(Lease, "Lease");
-  }
-
   /** The id of the lease. */
   readonly id: bigint;
   /** The granted TTL in seconds, which can be longer than the requested one. */
@@ -282,6 +278,7 @@ export class Lease implements AsyncDisposable {
     this.#keepAlive.loseNotFound();
   }
 }
+brand(Lease, "Lease");
 
 /**
  * Names and tracks the keys of the locks and elections that share a lease which the application supplied.

@@ -24,10 +24,6 @@ export interface OldestRevision {
  * cluster did not record commit times yet. Its `etcdCode` is `"compacted"`.
  */
 export class TimeCompactedError extends MetaStoreError {
-  static {
-    brand(TimeCompactedError, "TimeCompactedError");
-  }
-
   /** Always `"TimeCompactedError"`. */
   override readonly name = "TimeCompactedError";
   /** Always `"compacted"`. */
@@ -48,6 +44,7 @@ export class TimeCompactedError extends MetaStoreError {
     this.oldestTime = oldestTime;
   }
 }
+brand(TimeCompactedError, "TimeCompactedError");
 
 /** Returns the latest revision that was committed at or before `time`. */
 export async function revisionAt(

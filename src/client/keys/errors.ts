@@ -6,10 +6,6 @@ import { MetaStoreError } from "../errors.ts";
 
 /** The error for a conditional write whose key is not at the expected revision. Nothing was written. */
 export class ConflictError extends MetaStoreError {
-  static {
-    brand(ConflictError, "ConflictError");
-  }
-
   /** The name of the error class. */
   override readonly name: string = "ConflictError";
   /** The revision of the key's latest change, or 0 if the key does not exist. */
@@ -21,13 +17,10 @@ export class ConflictError extends MetaStoreError {
     this.revision = revision;
   }
 }
+brand(ConflictError, "ConflictError");
 
 /** The error with which `create` fails if the key already exists. Nothing was written. */
 export class ExistsError extends ConflictError {
-  static {
-    brand(ExistsError, "ExistsError");
-  }
-
   /** Always `"ExistsError"`. */
   override readonly name = "ExistsError";
 
@@ -36,13 +29,10 @@ export class ExistsError extends ConflictError {
     super("create", key, "the key already exists", revision);
   }
 }
+brand(ExistsError, "ExistsError");
 
 /** The error with which {@link View.update} fails if the key does not exist. */
 export class NotFoundError extends MetaStoreError {
-  static {
-    brand(NotFoundError, "NotFoundError");
-  }
-
   /** Always `"NotFoundError"`. */
   override readonly name = "NotFoundError";
 
@@ -51,16 +41,13 @@ export class NotFoundError extends MetaStoreError {
     super({ grpc: grpcCode.notFound, message, endpoint: "", operation, key });
   }
 }
+brand(NotFoundError, "NotFoundError");
 
 /**
  * The error for a value that a {@link Codec} rejects, such as invalid JSON or an object that does not match
  * its schema. `key` names the key, and `cause` is the codec's error.
  */
 export class InvalidValueError extends MetaStoreError {
-  static {
-    brand(InvalidValueError, "InvalidValueError");
-  }
-
   /** Always `"InvalidValueError"`. */
   override readonly name = "InvalidValueError";
   /**
@@ -77,3 +64,4 @@ export class InvalidValueError extends MetaStoreError {
     this.revision = revision;
   }
 }
+brand(InvalidValueError, "InvalidValueError");

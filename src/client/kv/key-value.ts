@@ -18,10 +18,6 @@ import { parseJson } from "../../lib/json.ts";
  * ```
  */
 export class KeyValue {
-  static {
-    brand(KeyValue, "KeyValue");
-  }
-
   /** @internal The protobuf message, whose key and value are byte strings. */
   readonly message: KeyValueMessage;
 
@@ -116,6 +112,7 @@ export class KeyValue {
     };
   }
 }
+brand(KeyValue, "KeyValue");
 
 /** Returns the bytes as a string if they are valid UTF-8, and unchanged otherwise. */
 function toTextIfUtf8(bytes: Buffer): string | Buffer {

@@ -21,10 +21,6 @@ export type KeyTarget = Bytes | KeyRange;
  * {@link allKeys}.
  */
 export class KeyRange {
-  static {
-    brand(KeyRange, "KeyRange");
-  }
-
   /** The first key of the range. */
   readonly start: ByteString;
   /** The exclusive end of the range. As in etcd's API, `"\0"` means that the range has no end. */
@@ -36,6 +32,7 @@ export class KeyRange {
     this.end = end;
   }
 }
+brand(KeyRange, "KeyRange");
 
 /**
  * Selects every key that starts with a prefix.

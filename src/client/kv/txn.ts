@@ -153,10 +153,6 @@ const operation = {
  * transactions have lower limits.
  */
 export class TxnBuilder {
-  static {
-    brand(TxnBuilder, "TxnBuilder");
-  }
-
   readonly #compare: Compare[] = [];
   readonly #success: RequestOp[] = [];
   readonly #failure: RequestOp[] = [];
@@ -227,6 +223,7 @@ export class TxnBuilder {
     return this.#commit(this.request());
   }
 }
+brand(TxnBuilder, "TxnBuilder");
 
 /** Returns true if neither branch can change anything, so that the transaction is safe to retry. */
 export function isReadOnlyTxn(request: TxnRequest): boolean {

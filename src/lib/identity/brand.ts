@@ -7,6 +7,8 @@
  * Makes `instanceof type` true for the instances of every class that has been branded with the same name, and of their
  * subclasses. A subclass without a brand of its own keeps the usual behaviour of `instanceof`.
  *
+ * Call it after the class. In a static block, it would make esbuild rename the class, which shows in logged errors.
+ *
  * A branded object may come from another copy, so code must not read its `#private` fields from outside its methods.
  *
  * @param name - The name of the class, as a literal because minifiers rename classes. Other releases rely on it.

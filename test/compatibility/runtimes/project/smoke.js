@@ -2,6 +2,9 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 
+// Given a class, Deno's assert.rejects() does not use the instanceof operator.
+const isInstanceOf = (type) => (error) => error instanceof type;
+
 /** Runs the checks in a new namespace, and returns "passed". */
 export async function smoke(library, rootClient) {
   const { compare, json, op, prefix } = library;
@@ -16,7 +19,7 @@ export async function smoke(library, rootClient) {
     break;
   }
   for (const type of [library.ExistsError, library.ConflictError, library.MetaStoreError])
-    await assert.rejects(client.create("services/a", "2"), (error) => error instanceof type);
+    await assert.rejects(client.create("services/a", "2"), isInstanceOf(type));
 
   await client.txn().if(compare.version("services/a").equals(1)).do(op.put("services/b", "2")).commit();
   const keys = [];
@@ -32,7 +35,7 @@ export async function smoke(library, rootClient) {
 
   await client.withLock("job", async (lock) => {
     await lock.put("report", "done");
-    await assert.rejects(client.lock("job", { waitMs: 0 }), library.LockTimeoutError);
+    await assert.rejects(client.lock("job", { waitMs: 0 }), isInstanceOf(library.LockTimeoutError));
   });
 
   const session = client.session();
