@@ -35,6 +35,8 @@ export class ClientHost {
   readonly kind: AddressKind;
   /** The addresses to pass to `connect()`. */
   readonly endpoints: string[] = [];
+  /** The number of connections that the clients have opened. */
+  connectionCount = 0;
   readonly #prng: Prng;
   readonly #servers: Server[] = [];
   readonly #routes = new Map<Relay, Route>();
@@ -118,6 +120,7 @@ export class ClientHost {
   }
 
   #forward(socket: Socket, member: Member): void {
+    this.connectionCount += 1;
     const route: Route = { member, isForgotten: false };
     const fault = (): LinkFault | undefined =>
       route.isForgotten ? { kind: "drop" } : this.#faults.get(member);

@@ -81,7 +81,7 @@ export const faults: Record<string, Fault> = {
     }
   },
   async "clients cut off during a compaction"({ cluster, hosts, prng, loggedRevision, compact, log }) {
-    for (const host of shuffled(hosts, prng).slice(1)) {
+    for (const host of shuffled(hosts, prng).slice(0, 2)) {
       const cut = pickLinkCut(prng);
       log(`${host.kind}, ${cut.kind}`);
       host.disturb(cluster.members, cut);

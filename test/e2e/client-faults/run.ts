@@ -2,7 +2,8 @@
  * Entry point of `npm test -- client-faults`. Runs clients with each kind of address against three members of
  * MetaStore and three of etcd, under faults. README.md describes the faults and the checks.
  *
- * Options: `[--minutes 10] [--seed 1] [--server metastore|etcd|both] [--only paused,isolated] [--control]`.
+ * Options: `[--minutes 10] [--seed 1] [--server metastore|etcd|both] [--address list,balancer,dns]
+ * [--only paused,isolated] [--control]`.
  */
 
 import { fork } from "node:child_process";
@@ -15,7 +16,7 @@ import { parseArgs } from "node:util";
 import { checkBuild } from "../../support/harness/index.ts";
 import type { ClusterKind } from "../cluster/harness/index.ts";
 import { report } from "../cluster/report.ts";
-import { resolveClusterName } from "./client-host.ts";
+import { addressKinds as allAddressKinds, resolveClusterName } from "./client-host.ts";
 import { expectedViolations, hiddenOutage, injectBugs } from "./control.ts";
 import { faults } from "./faults.ts";
 import { Trial } from "./trial.ts";
@@ -25,6 +26,7 @@ const { values: flags } = parseArgs({
     minutes: { type: "string", default: "10" },
     seed: { type: "string", default: String(Date.now() % 1_000_000) },
     server: { type: "string", default: "both" },
+    address: { type: "string", default: allAddressKinds.join() },
     only: { type: "string", default: "" },
     control: { type: "boolean", default: false },
   },
@@ -35,6 +37,8 @@ if (!Number.isSafeInteger(seed) || !(durationMs > 0))
   throw new Error("--seed must be an integer, and --minutes must be a positive number");
 const kinds = (["metastore", "etcd"] as const).filter((kind) => [kind, "both"].includes(flags.server));
 if (kinds.length === 0) throw new Error("--server must be metastore, etcd or both");
+const addressKinds = allAddressKinds.filter((kind) => flags.address.split(",").includes(kind));
+if (addressKinds.length === 0) throw new Error(`--address must be one of ${allAddressKinds.join(", ")}`);
 const chosenFaults = Object.entries(faults).filter(([name]) =>
   flags.only.split(",").some((part) => name.includes(part)),
 );
@@ -67,6 +71,10 @@ function printOutages({ workloads, witness }: Trial): void {
       operation,
       columns.map((workload) => seconds(workload.meter(operation).longestMs)),
     );
+  printRow(
+    "connections opened",
+    [...workloads.keys()].map(({ connectionCount }) => String(connectionCount)),
+  );
   console.log(
     `  longest time in which no member served a write: ${seconds(witness.meter("write").longestMs)} s`,
   );
@@ -79,7 +87,7 @@ async function runOn(kind: ClusterKind): Promise<boolean> {
   const folder = mkdtempSync(join(tmpdir(), "metastore-client-faults-"));
   const loopDelay = monitorEventLoopDelay({ resolution: 50 });
   loopDelay.enable();
-  const trial = new Trial({ kind, folder, seed, ...plan });
+  const trial = new Trial({ kind, addressKinds, folder, seed, ...plan });
   const found = await trial.run();
   const violations = flags.control ? findUndetectedBugs(found) : found;
   console.log(`\n${kind}`);

@@ -20,7 +20,7 @@ import { findOverlaps, History, hostNowMs, queues } from "../locks/checks.ts";
 import { quorumMembers } from "./availability.ts";
 import { startCalls } from "./calls.ts";
 import { accounts, applyChange, findViolations, TOTAL_BALANCE } from "./checks.ts";
-import { addressKinds, ClientHost, clusterName } from "./client-host.ts";
+import { type AddressKind, ClientHost, clusterName } from "./client-host.ts";
 import type { Fault } from "./faults.ts";
 import { startRecipes } from "./recipes.ts";
 import { clockKey, startStreams, toChange } from "./streams.ts";
@@ -28,6 +28,7 @@ import { type Journal, Workload } from "./workload.ts";
 
 export interface TrialOptions {
   readonly kind: ClusterKind;
+  readonly addressKinds: readonly AddressKind[];
   readonly folder: string;
   readonly seed: number;
   readonly durationMs: number;
@@ -150,6 +151,7 @@ export class Trial {
         this.#startedPids.set(member, pid);
       });
     }
+    const { addressKinds } = this.#options;
     for (const [index, kind] of addressKinds.entries()) {
       const seed = this.#options.seed * addressKinds.length + index;
       const host = await ClientHost.start(kind, cluster.members, createPrng(seed));
