@@ -179,7 +179,7 @@ export const suites = {
   },
   cancellation: {
     summary: "Every asynchronous call of the client, aborted, closed and destroyed at each step",
-    time: "3 min",
+    time: "5 min",
     command: atFullSize(mocha("test/unit/client/cancellation/cancellation.test.ts")),
   },
   runtimes: {

@@ -1,6 +1,6 @@
 /**
- * Cancels every asynchronous call of the client at its successive steps. `npm test` draws a sample, and METASTORE_FULL=1
- * tries every step in every way.
+ * Cancels every asynchronous call of the client at its successive steps. `npm test` draws a sample of the calls and of
+ * their steps, and METASTORE_FULL=1 tries every step of every call in every way.
  */
 
 import assert from "node:assert/strict";
@@ -54,7 +54,22 @@ describe(`Cancelling a call of the client (seed ${seed})`, function () {
     assert.deepEqual({ missing, unknown }, { missing: [], unknown: [] });
   });
 
+  for (const [name, method] of [
+    ["Namespace.watch", "Watch"],
+    ["Namespace.put (ttl)", "LeaseGrant"],
+  ] as const) {
+    it(`leaves nothing on the server if ${name} is aborted just after its ${method} request`, async () => {
+      const scenario = scenarios.get(name)!;
+      const step = (await fixture.run(scenario)).steps.indexOf(`request ${method}`);
+      assert.notEqual(step, -1);
+      await fixture.run(scenario, { way: "abort", step, isResponseLost: false, microtasks: 0 });
+    });
+  }
+
+  const isDrawn = (index: number, name: string): boolean =>
+    isFull || (index + seed) % 12 === 0 || ["Namespace.withLock", "Session.register"].includes(name);
   for (const [index, [name, scenario]] of [...scenarios].entries()) {
+    if (!isDrawn(index, name)) continue;
     it(`settles ${name}, and leaves no call, timer, watch, key or lease behind`, async () => {
       const random = createPrng(seed + 1_000 * index);
       const { steps, isAbortable } = await fixture.run(scenario);
