@@ -294,6 +294,12 @@ export class Connection {
     });
   }
 
+  /** Closes an established channel that is not in use, so that the next call connects again. */
+  disconnectIfIdle(): void {
+    if (this.isReady && !this.isInUse)
+      this.#disconnect(new CallFailure(grpcCode.unavailable, "the connection was replaced", false));
+  }
+
   /** Fails all calls and closes the sockets. */
   close(): void {
     this.#closed = new CallFailure(grpcCode.canceled, closedText, false);

@@ -5,7 +5,7 @@ import type { Socket } from "node:net";
 import { type ChannelCredentials, credentials } from "@grpc/grpc-js";
 import { grpcCode } from "../../lib/errors.ts";
 import type { Timer } from "../clock.ts";
-import { isLearnerRejection } from "../errors.ts";
+import { isLearnerRejection, reasonOf } from "../errors.ts";
 import type { ResolvedOptions } from "../options.ts";
 import { abortWith, pause, unlessAborted } from "./abort.ts";
 import { AddressList } from "./address-list.ts";
@@ -110,6 +110,9 @@ export class EndpointPool {
    */
   failOver(connection: Connection, failure: CallFailure): void {
     if (this.current() === connection) this.#rotate();
+    // A firewall may have dropped the idle connections too, and detecting that would take seconds for each.
+    if (reasonOf(failure.grpc, failure.message) === "connectionSilent")
+      for (const other of this.#connections) other.disconnectIfIdle();
     if (!this.#connections.includes(connection) || !connection.isReady) return;
     if (failure.grpc === grpcCode.deadlineExceeded && !connection.isStalled) return;
     const { destination } = connection;

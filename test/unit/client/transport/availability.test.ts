@@ -167,6 +167,16 @@ describe("The client's availability", () => {
     });
   }
 
+  it("loses only one write if a firewall has dropped the connections to all members", async () => {
+    const member = await startMember("healthy");
+    const client = open({ endpoints: [await balance(member.port), await balance(member.port)] });
+    await client.maintenance.endpointStatus();
+    for (const socket of sockets) socket.unpipe().resume();
+    await assert.rejects(clock.advanceUntil(client.kv.put("a", "1")), { reason: "connectionSilent" });
+    await clock.advanceUntil(client.kv.put("a", "2"));
+    assert.equal(member.puts, 1);
+  });
+
   it("connects again in parallel if a load balancer passes a connection to a paused member", async () => {
     const put = open({ endpoints: await balance(undefined, (await startMember("healthy")).port) }).kv.put(
       "a",
