@@ -168,7 +168,8 @@ export class MetaStoreClient extends Namespace {
    *   {@link MetaStoreClient.destroy | destroyed}, so a lock that is still in use passes on only when its lease
    *   expires. By default, only step 3 is limited, by the client's `timeoutMs`.
    * @returns A promise that resolves when the connections have been closed. Inside one of the callbacks it
-   *   resolves after step 1, because the callback would otherwise wait for itself.
+   *   resolves after step 1, because the callback would otherwise wait for itself. That includes the timers and
+   *   signal handlers that a callback has created, so register a handler for SIGTERM outside the callbacks.
    */
   async close(options: Pick<CallOptions, "timeoutMs"> = {}): Promise<void> {
     checkOptions("close", options, { timeoutMs: kinds.above0 });

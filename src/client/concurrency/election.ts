@@ -153,7 +153,9 @@ export class Election extends Emitter<ElectionEvents> {
       await entry.runAndLeave(lead, options.signal);
       return undefined;
     } catch (error) {
-      if ((wasAborted || entry.isLost) && isAbortion(error)) return entry.isLost ? signal.reason : undefined;
+      // After a loss, any error may be its consequence, such as another system's rejection of the fencing token.
+      if (entry.isLost) return signal.reason;
+      if (wasAborted && isAbortion(error)) return undefined;
       if (error instanceof MetaStoreError && whileTemporary(error) && !stop.aborted) return error;
       throw error;
     }

@@ -62,11 +62,10 @@ export async function openLease(scope: Scope, options: LeaseOptions): Promise<Le
       grantLease(scope, options),
     );
     lease.signal.throwIfAborted();
-    if (options.marginMs !== undefined)
-      onAbort(
-        lease.lost,
-        lease.delayClose(scope, () => void lease.revoke()),
-      );
+    if (options.marginMs === undefined) return lease;
+    // The lease is revoked only after the last holder, because the callback of a lock may still be using it.
+    const endDelay = lease.delayClose(scope, () => endDelay());
+    onAbort(lease.lost, endDelay);
     return lease;
   });
 }

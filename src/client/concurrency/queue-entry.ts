@@ -185,6 +185,7 @@ export class QueueEntry {
       return await this.queue.scope.parts.inFlight.holders.runCallback(async () => {
         this.#endCloseDelay?.();
         const result = await callback();
+        if (this.signal.aborted && this.isHeld) await this.#checkQueued();
         if (!this.isHeld && this.isLost) throw this.#lostError(this.loss!);
         return result;
       });
@@ -250,6 +251,13 @@ export class QueueEntry {
     this.loss ??= { message: `${this.queue.title} is no longer held: ${why}`, cause };
     this.#abort.abort(this.#lostError(this.loss));
     this.#endCloseDelay?.();
+  }
+
+  /** Detects a deletion of the key after a request to stop, which has ended the watch. */
+  async #checkQueued(): Promise<void> {
+    const txn = this.queue.scope.kv.txn({ signal: this.lease.lost }).if(this.isQueued);
+    // As with a disconnected watch, the lock counts as held for as long as its lease is valid.
+    if ((await txn.commit().catch(() => undefined))?.succeeded === false) this.markDeleted();
   }
 
   /** Aborts the signal, but keeps the place in the queue. */

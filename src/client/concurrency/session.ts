@@ -52,10 +52,11 @@ interface Registration {
   readonly ended: AbortController;
 }
 
-/** A key as the session has read it, and the store's revision at that time. */
+/** A key as the session has read it, and the store's revision and Raft term at that time. */
 interface KeyState {
   readonly kv: KeyValue | undefined;
   readonly revision: number;
+  readonly raftTerm: number;
 }
 
 /** The events of a {@link Session}, with the arguments of their listeners. */
@@ -156,7 +157,9 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
           const overdue = await withAnySignal(stops, (signal) => this.#untilFree(name, state, signal));
           wait.signal.throwIfAborted();
           owned = await this.#call(write);
-          if (overdue !== undefined && owned?.kv?.lease === state.kv!.lease) throw overdue;
+          // A new leader of etcd starts the TTL of every lease again.
+          const isRenewed = owned?.kv?.lease === state.kv!.lease && owned.raftTerm === state.raftTerm;
+          if (overdue !== undefined && isRenewed) throw overdue;
         }
       });
     } finally {
@@ -279,7 +282,14 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
     const lease = this.#lease!;
     if (this.#formerLeases.size === 0 && !this.#isLeaseLost) return lease;
     // Moving the keys before the former lease is revoked keeps them from disappearing in between.
-    for (const name of this.#registrations.keys()) await this.#restoreKey(lease, name);
+    for (const [name, registration] of this.#registrations) {
+      await this.#restoreKey(lease, name).catch((error: MetaStoreError) => {
+        if (error.code !== "PERMISSION_DENIED") throw error;
+        // The key's own watch keeps trying, so that it does not hold up the other keys.
+        registration.isLost = true;
+        this.#reportFailure(error.with({ operation: "session", key: this.#scope.fullKey(toBytes(name)) }));
+      });
+    }
     for (const [id, former] of this.#formerLeases) {
       await this.#scope.leases.revoke(id, { signal }).catch((error) => {
         // A user may not revoke a lease with a key that it may not write. Such a lease is left to expire.
@@ -456,7 +466,7 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
   async #read(name: ByteString): Promise<KeyState> {
     // The value is read too, because etcd 3.7 omits the lease from the response to a keys-only read.
     const { kvs, header } = await this.#scope.kv.range(toBytes(name), { signal: this.#closed.signal });
-    return { kv: kvs[0], revision: header.revision };
+    return { kv: kvs[0], revision: header.revision, raftTerm: header.raftTerm };
   }
 
   /** Writes a key with `lease` if the key is still as in `seen`. Returns the revision, or undefined if it is not. */

@@ -44,11 +44,15 @@ forEachServer("The client's leader elections", (server) => {
         assert.equal(await election.leader(), undefined);
       },
       ({ key, signal }: Leadership) => Promise.all([other.delete(key), sleep(600_000, 0, { signal })]),
+      async ({ key, signal }: Leadership) => {
+        await Promise.all([other.delete(key), untilAborted(signal)]);
+        throw new Error("the database has rejected the fencing token");
+      },
       () => Promise.reject(unknownOutcome()),
       async () => steps.push(`${(await election.leader())?.value} leads`),
     ];
     await election.run((leadership) => terms.shift()!(leadership), { value: "a", ttl: 600 });
-    const retries = ["LockLostError", "LockLostError", "OutcomeUnknownError"];
+    const retries = ["LockLostError", "LockLostError", "LockLostError", "OutcomeUnknownError"];
     assert.deepEqual(steps, ["other leads: true", ...retries, "a leads"]);
     assert.equal(await election.leader(), undefined);
   });

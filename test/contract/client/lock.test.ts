@@ -399,6 +399,27 @@ forEachServer("The client's distributed locks", (server) => {
     assert.equal(await other.leases.timeToLive(lease.id), undefined);
   });
 
+  it("closing the client waits for the callback of withLock() beyond the margin of a shared lease", async () => {
+    const clock = new HurriedClock();
+    const client = server.connect({}, clock);
+    const lease = await client.lease({ ttl, marginMs: 100_001 });
+    const work = async (lock: Lock): Promise<void> => {
+      await client.close();
+      await clock.fire(100_001);
+      await lock.put("a", "last step");
+    };
+    await client.withLock("job", work, { lease });
+  });
+
+  it("withLock() rejects if its key is deleted after the client has begun to close", async () => {
+    const [client, other] = [server.connect(), server.connect()];
+    const work = async (lock: Lock): Promise<void> => {
+      await client.close();
+      await other.delete(lock.key);
+    };
+    await assert.rejects(client.withLock("job", work, { ttl }), LockLostError);
+  });
+
   it("a callback of withLock() can await the closing of its own client, and keeps the lock until it returns", async () => {
     const client = server.connect();
     await client.withLock("job", async (lock) => {

@@ -88,6 +88,23 @@ forEachServer("The client's lease objects and sessions", (server) => {
     assert.deepEqual(await contentsOf(client), {});
   });
 
+  it("a session restores its other keys if the user has lost the permission for one", async () => {
+    const clock = new HurriedClock();
+    const root = server.connectAsRoot();
+    await root.auth.roleGrantPermission(user.name, "readWrite", "denied");
+    const session = server.connect({ namespace: "" }, clock).session({ ttl: 600 });
+    const permitted = `${server.namespace}a`;
+    for (const key of ["denied", permitted]) await session.register(key, "1");
+    const failedKeys: unknown[] = [];
+    session.on("restoreFailed", ({ key }) => failedKeys.push(key));
+    await root.auth.roleRevokePermission(user.name, "denied");
+    const lost = once(session, "lost");
+    await Promise.all([root.leases.revoke(session.leaseId!), lost]);
+    skipTakeover(clock);
+    await until(async () => (await root.get(permitted)) !== undefined);
+    assert.ok(failedKeys.includes("denied"));
+  });
+
   it("a session moves its keys to a new lease and revokes the old one if it could not renew the lease in time", async () => {
     const clock = new HurriedClock();
     const client = server.connect({}, clock);
