@@ -56,60 +56,69 @@ export async function runAtomic<T>(
   const { destroyed } = scope.parts;
   if (options.signal?.aborted || destroyed.aborted) ended.abort();
   const removers = [options.signal, destroyed].map((source) => onAbort(source, () => ended.abort()));
-  const timer = scope.clock.after(timeoutMs, () => ended.abort());
+  // Without a reason, an aborted request has the failure of its previous try as its cause.
+  const timer = scope.clock.after(timeoutMs, () => ended.abort(null));
+  let lastFailure: unknown;
+  let hasConflicted = false;
   let attempts = 0;
   try {
     while (!signal.aborted) {
       attempts += 1;
       const startedAtMs = scope.clock.nowMs();
       const outcome = await attempt(scope, body, signal, options.note, guard);
-      if (outcome !== undefined) return outcome.result;
+      if (typeof outcome === "object") return outcome.result;
+      hasConflicted ||= outcome === "conflict";
       await pauseAfterConflict(scope, conflictBackoffMs(attempts, scope.clock.nowMs() - startedAtMs), signal);
     }
   } catch (error) {
     const isUnknown = error instanceof MetaStoreError && error.outcome === "unknown";
     if (isUnknown || !signal.aborted) throw error;
+    if (error instanceof MetaStoreError) lastFailure = error.code === "CANCELLED" ? error.cause : error;
   } finally {
     timer.cancel();
     for (const remove of removers) remove();
   }
   if (destroyed.aborted) throw closedError();
   const isCanceled = options.signal?.aborted === true;
+  const advice =
+    lastFailure instanceof Error
+      ? `the last failure was: ${lastFailure.message}`
+      : `raise timeoutMs${hasConflicted ? " or reduce contention on its keys" : ""}`;
   throw new MetaStoreError({
     grpc: isCanceled ? grpcCode.canceled : grpcCode.deadlineExceeded,
     message: isCanceled
       ? "the transaction was aborted and wrote nothing"
-      : `the transaction did not commit within ${timeoutMs} ms (attempts: ${attempts}) and wrote nothing; raise timeoutMs or reduce contention on its keys`,
+      : `the transaction did not commit within ${timeoutMs} ms (attempts: ${attempts}) and wrote nothing; ${advice}`,
     endpoint: "",
-    cause: options.signal?.reason,
+    cause: isCanceled ? options.signal?.reason : lastFailure,
   });
 }
 
-/** Runs `body` once and commits its writes. Returns undefined if it has to run again. */
+/** Runs `body` once and commits its writes. Returns the reason if it has to run again. */
 async function attempt<T>(
   scope: Scope,
   body: (tx: Transaction) => T | Promise<T>,
   signal: AbortSignal,
   note: string | undefined,
   guard: Guard | undefined,
-): Promise<{ readonly result: T } | undefined> {
+): Promise<{ readonly result: T } | "conflict" | "compacted"> {
   const snapshot = new Snapshot(scope, signal);
   const tx = new Transaction(scope, snapshot);
   let result: T;
   try {
     result = await unlessAborted(tx.run(body), signal);
   } catch (error) {
-    if (snapshot.isLost) return undefined;
-    throw error;
+    if (snapshot.isLost) return "compacted";
+    throw (signal.aborted && (await snapshot.lastFailure())) || error;
   } finally {
     tx.end();
   }
   // The function may have caught the error of a read, and then it has not seen the whole snapshot.
-  if (snapshot.isLost) return undefined;
+  if (snapshot.isLost) return "compacted";
   if (tx.hasWrites && (await tx.commit(guard?.conditions ?? [], { signal, note }))) return { result };
   if (guard !== undefined) await assertHolds(scope, guard, signal);
   // Without writes, the transaction takes effect at its snapshot and needs no commit.
-  return tx.hasWrites ? undefined : { result };
+  return tx.hasWrites ? "conflict" : { result };
 }
 
 async function assertHolds(scope: Scope, { conditions, error }: Guard, signal: AbortSignal): Promise<void> {

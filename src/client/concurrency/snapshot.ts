@@ -16,6 +16,8 @@ export class Snapshot {
   readonly #scope: Scope;
   readonly #signal: AbortSignal;
   readonly #reads = new Map<ByteString, Promise<KeyValue | undefined>>();
+  /** The reads of keys and ranges that were started. */
+  readonly #requests: Promise<unknown>[] = [];
   /** The keys that the transaction has seen, with undefined for a key that does not exist. */
   readonly #seen = new Map<ByteString, KeyValue | undefined>();
   /** The ranges whose existing keys are all in `#seen`. */
@@ -65,6 +67,7 @@ export class Snapshot {
     };
     try {
       const pending = this.#revision === undefined ? readAt(0) : this.#revision.then(readAt);
+      this.#requests.push(pending);
       this.#revision ??= pending.then(({ revision }) => revision);
       this.#revision.catch(() => undefined);
       return (await pending).kvs;
@@ -72,6 +75,11 @@ export class Snapshot {
       if (error instanceof MetaStoreError && error.etcdCode === "compacted") this.isLost = true;
       throw error;
     }
+  }
+
+  /** Waits for the reads to end, and returns the error of the last one that has failed. */
+  async lastFailure(): Promise<unknown> {
+    return (await Promise.allSettled(this.#requests)).findLast((each) => each.status === "rejected")?.reason;
   }
 
   /** Makes the commit depend on a range. `kvs` must include all pairs that the range has in the snapshot. */

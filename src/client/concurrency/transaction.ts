@@ -297,10 +297,14 @@ export class Transaction {
       const { succeeded, responses } = await this.#scope.kv
         .commit(request, options)
         .catch((error: unknown) => {
-          if (!(error instanceof MetaStoreError) || error.etcdCode !== "tooManyOps") throw error;
+          if (!(error instanceof MetaStoreError)) throw error;
+          const mayBeWriteOnly = error.etcdCode === "permissionDenied" && unread.length > 0;
+          if (!mayBeWriteOnly && error.etcdCode !== "tooManyOps") throw error;
           // The advice is appended afterwards, because `etcdCode` is derived from the server's exact text.
           const explained = error.with({ operation: "atomic", key: this.#scope.fullKey(allKeys) });
-          explained.message += `: the commit depends on ${request.compare.length} keys and writes ${success.length}, and each count must be within the server's --max-txn-ops (default 128); it depends on each key that was read or listed, or put without the lease option; split the transaction, list with a limit, or raise --max-txn-ops`;
+          explained.message += mayBeWriteOnly
+            ? ": a put needs read permission in order to keep the key's lease; if the user may only write the key, pass { lease: 0n }"
+            : `: the commit depends on ${request.compare.length} keys and writes ${success.length}, and each count must be within the server's --max-txn-ops (default 128); it depends on each key that was read or listed, or put without the lease option; split the transaction, list with a limit, or raise --max-txn-ops`;
           throw explained;
         });
       if (succeeded) return true;
@@ -329,8 +333,8 @@ export class Transaction {
         return Promise.all((await this.list(new KeyRange(key, rangeEnd), options)).map(decode));
       },
       put: (key, value, options = {}) =>
-        this.#put("view().put", outerKey("put", key), options, (readStored) => {
-          const encoding = encodeInput(destination(key), value, readStored).then(toByteString);
+        this.#put("view().put", outerKey("put", key), options, () => {
+          const encoding = encodeInput(destination(key), value).then(toByteString);
           // The error is reported when the function returns, or when it reads the key.
           encoding.catch(() => undefined);
           this.#encodings.push(encoding);
@@ -356,17 +360,17 @@ export class Transaction {
     };
   }
 
-  /** Buffers a put. `encode` can read the pair that the put replaces. */
+  /** Buffers a put. `encode` is called once the arguments are checked. */
   #put(
     method: string,
     key: Bytes,
     options: TransactionPutOptions,
-    encode: (readStored: () => Promise<KeyValue | undefined>) => ByteString | Promise<ByteString>,
+    encode: () => ByteString | Promise<ByteString>,
   ): void {
     const id = this.#checkKey(method, key);
     checkOptions(`tx.${method}`, options, { lease: kinds.id });
     const previous = this.#writes.get(id);
-    const value = encode(() => this.#visible(id, previous));
+    const value = encode();
     this.#writes.set(id, { value, lease: options.lease ?? previous?.lease });
   }
 

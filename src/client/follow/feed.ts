@@ -125,6 +125,7 @@ export class Feed {
     // The watch starts before the reads, so that it also reveals a restore between two pages.
     const watcher = this.#scope.watch(this.#target, { startRevision, signal });
     let watchFailure: MetaStoreError | undefined;
+    let denial: MetaStoreError | undefined;
     watcher.on("error", (error) => {
       watchFailure = error;
     });
@@ -136,7 +137,14 @@ export class Feed {
       else if (!(await this.#isUnchangedAt(this.#revision, signal))) throw replacedError();
       if (this.#revision === undefined) return;
       this.#failures = 0;
-      this.#freshness?.monitor(watcher, signal, this.#onRetry, () => {
+      const onProbeFailure = (error: MetaStoreError): void => {
+        if (error.etcdCode === "permissionDenied") {
+          // etcd checks permissions only when a watch is created, so the watch would continue.
+          denial = error;
+          connected.abort();
+        } else this.#onRetry(error);
+      };
+      this.#freshness?.monitor(watcher, signal, onProbeFailure, () => {
         this.#onRetry(replacedError());
         connected.abort();
       });
@@ -151,6 +159,8 @@ export class Feed {
     } finally {
       connected.abort();
     }
+    if (denial !== undefined)
+      throw inContext(denial, this.#operation, () => this.#scope.fullKey(this.#target));
   }
 
   /** Reads the whole key range, and yields how it differs from the keys and values delivered so far. */

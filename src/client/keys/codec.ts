@@ -1,12 +1,12 @@
 /** Codecs, which convert between the stored bytes of a value and the application's type. */
 
-import { sharedValue } from "../../lib/identity/brand.ts";
 import { parseJson } from "../../lib/json.ts";
 import type { Bytes } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import type { Scope } from "../scope.ts";
 import { checkArgument, describeValue, type Kind } from "../validate.ts";
 import { InvalidValueError } from "./errors.ts";
+import { rememberOutput } from "./outputs.ts";
 
 /**
  * Converts values to and from their stored bytes. Use {@link json} or {@link text}, or implement this
@@ -89,17 +89,9 @@ export const text: Codec<string> = { encode: (value) => value, decode: (bytes) =
 /** Marks a codec that has a validator. The symbol is registered, so that other copies of the package know it. */
 const schemaMark = Symbol.for("metastore-kv.schemaCodec");
 
-/** The objects that reads have returned from codecs with a validator, in any copy of the package. */
-const outputs = sharedValue("schemaOutputs", () => new WeakSet<object>());
-
 /** Returns true if the codec is from `json()` and has a validator, which may convert the stored values. */
 export function hasSchema(codec: object): boolean {
   return schemaMark in codec;
-}
-
-/** Returns true if a read has returned this very object as a validator's output. */
-export function isOutput(value: unknown): boolean {
-  return outputs.has(value as object);
 }
 
 /** Parses stored JSON without validating it. */
@@ -198,7 +190,13 @@ export async function decodeEntry<T>(
 ): Promise<Entry<T>> {
   try {
     const value = await codec.decode(kv.value);
-    if (hasSchema(codec) && typeof value === "object" && value !== null) outputs.add(value);
+    if (hasSchema(codec)) {
+      const convertAgain = async () => codec.decode(Buffer.from(codec.encode(value as never)));
+      // A cyclic output cannot be inspected, but it cannot be written back either.
+      await rememberOutput(scope.fullKey(kv.key), parseBytes(kv.value), value, convertAgain).catch(
+        () => undefined,
+      );
+    }
     return { key: kv.keyString(), value, revision: kv.modRevision };
   } catch (error) {
     throw new InvalidValueError(operation, scope.fullKey(kv.key), kv.modRevision, error);

@@ -6,13 +6,15 @@
  * apart, so every write decodes what it is about to store and compares the result with the given value.
  */
 
-import { isDeepStrictEqual } from "node:util";
+import { inspect, isDeepStrictEqual } from "node:util";
 import { toBytes } from "../../lib/bytes.ts";
 import { type Bytes, toByteString } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import type { Scope } from "../scope.ts";
-import { type Codec, hasSchema, isOutput, parseBytes } from "./codec.ts";
+import { type Codec, hasSchema, parseBytes } from "./codec.ts";
 import { InvalidValueError } from "./errors.ts";
+import { isOutput } from "./outputs.ts";
+import { isRecord, isSame, leavesOf, lostLeaves, type Path, partAt, plain } from "./plain.ts";
 
 /** The key that a value is encoded for, and the method to name in errors. */
 export interface Destination<T, Input> {
@@ -28,44 +30,39 @@ export interface Encoded<T> {
   readonly value: T;
 }
 
+/** A part of a value that an update function has changed. */
+interface Edit {
+  readonly path: Path;
+  /** What to store for the part. Undefined removes it. */
+  readonly input: unknown;
+  /** For an array, the unchanged items for which `input` has the stored form. */
+  readonly keptItems?: readonly unknown[];
+}
+
 /**
  * Encodes the argument of `put` or `create`. The value is serialized synchronously.
  *
- * @param readStored - Reads the pair that the write replaces. It is called only if the schema converts the value.
- * @throws InvalidValueError if the codec rejects the value. Also if the schema converts the value, and the value
- *   is an object that a read has returned, or has a converted field that is equal to the output of the stored value.
+ * @throws InvalidValueError if the codec rejects the value, or would convert a part that a read has returned.
  */
 export async function encodeInput<T, Input>(
   destination: Destination<T, Input>,
   input: Input,
-  readStored: () => Promise<KeyValue | undefined>,
 ): Promise<Buffer> {
-  const { codec } = destination;
   const { bytes, value } = await roundTrip(destination, input);
-  if (!hasSchema(codec)) return bytes;
-  const given = parseBytes(bytes);
-  const paths = changedPaths(given, value);
-  if (paths.length === 0) return bytes;
-  const stored = isOutput(input) ? undefined : await readStored();
-  // An invalid stored value has no output, and must remain replaceable.
-  const output = stored && (await (async () => codec.decode(stored.value))().catch(() => undefined));
-  const repeated = isOutput(input)
-    ? paths[0]
-    : paths.find((path) => isSame(fieldAt(given, path), fieldAt(output, path)));
+  if (!hasSchema(destination.codec)) return bytes;
+  const fullKey = destination.scope.fullKey(destination.key);
+  const repeated = lostLeaves(parseBytes(bytes), value).find((leaf) => isOutput(fullKey, input, leaf));
   if (repeated === undefined) return bytes;
-  throw invalid(
-    destination,
-    new Error(
-      `${nameOf(repeated)} equals what a read has returned, and the schema would convert it a second time; pass the schema's input or use update(), or use a view without the schema to store exactly this value`,
-    ),
-  );
+  const text = `${nameOf(repeated.path)} equals what a read has returned, and the schema would convert it a second time; pass the schema's input, or use a view without the schema to store exactly this value`;
+  throw invalid(destination, new Error(text));
 }
 
 /**
- * Encodes the result of an update function, so that a read returns that result.
+ * Encodes the result of an update function. Only the parts that the function has changed are replaced in the stored
+ * value, and each of them must be read back as it is, or merely normalized.
  *
  * @param stored - The pair whose decoded value the function received.
- * @throws InvalidValueError if the codec rejects the value, or if a read would return another value.
+ * @throws InvalidValueError if the codec rejects the value, or if a change cannot be stored safely.
  */
 export async function encodeOutput<T, Input>(
   destination: Destination<T, Input>,
@@ -73,23 +70,61 @@ export async function encodeOutput<T, Input>(
   stored: KeyValue | undefined,
 ): Promise<Encoded<T>> {
   const { codec } = destination;
-  try {
+  const refusal = (path: Path, problem: string) => {
+    const method = stored === undefined ? "create()" : "put()";
+    return invalid(
+      destination,
+      new Error(`${nameOf(path)} ${problem}; pass the codec's input to ${method} instead`),
+    );
+  };
+  const converted = "would be read back as something else, because the codec converts it";
+  if (!hasSchema(codec)) {
     const encoded = await roundTrip(destination, output);
-    const [path] = changedPaths(output, encoded.value);
-    if (path === undefined) return encoded;
     // A format may lose details, as JSON does with NaN. That is harmless if writing the value again changes nothing.
-    if (!hasSchema(codec) && encoded.bytes.equals((await roundTrip(destination, encoded.value)).bytes))
-      return encoded;
-    const text = `${nameOf(path)} would be read back as something else, because the codec converts it; use put() with the codec's input to change it`;
-    throw invalid(destination, new Error(text));
-  } catch (error) {
-    if (!hasSchema(codec) || stored === undefined) throw error;
-    // The stored value is decoded again, because the function may have modified its argument.
-    const input = withStoredInput(output, await codec.decode(stored.value), parseBytes(stored.value));
-    const encoded = await roundTrip(destination, input).catch(() => undefined);
-    if (encoded === undefined || !isSame(output, encoded.value)) throw error;
-    return encoded;
+    const again = await roundTrip(destination, encoded.value);
+    if (encoded.bytes.equals(again.bytes) || isSame(encoded.value, again.value)) return encoded;
+    throw refusal([], converted);
   }
+  const hidden = leavesOf(plain(output)).find(({ value }) => typeof value === "symbol");
+  if (hidden !== undefined)
+    throw refusal(
+      hidden.path,
+      "has private state and no toJSON() method, so a change to it cannot be detected",
+    );
+
+  // The stored value is decoded again, because the function may have modified its argument.
+  const old = stored && (await codec.decode(stored.value));
+  const oldInput = stored && parseBytes(stored.value);
+  const unclear = (path: Path) =>
+    refusal(
+      path,
+      "is an array whose items the schema converts, and it is unclear which stored item each item comes from",
+    );
+  const edits = editsOf(output, old, oldInput, [], unclear);
+  const input = edits.reduce((all, edit) => withPart(all, edit.path, edit.input), oldInput);
+  const encoded = await roundTrip(destination, input);
+  const isStable = (path: Path, part: unknown) =>
+    roundTrip(destination, withPart(input, path, part)).then(
+      ({ value }) => isSame(partAt(value, path), part),
+      () => false,
+    );
+  for (const { path, keptItems = [] } of edits) {
+    const [before, wanted, actual] = [old, output, encoded.value].map((value) => partAt(value, path));
+    if (isSame(wanted, actual)) continue;
+    if (!keptItems.every((item) => Array.isArray(actual) && actual.some((each) => isSame(each, item))))
+      throw unclear(path);
+    const lost = lostLeaves(wanted, actual);
+    const isIgnored = partAt(oldInput, path) === undefined && isSame(before, actual);
+    // A number that is scaled up to a limit looks normalized. Only the previous number can reveal the scaling.
+    const mayBeScaled = typeof before !== "number" && lost.some(({ value }) => typeof value === "number");
+    const isNormalized =
+      !isIgnored &&
+      !mayBeScaled &&
+      (await isStable(path, actual)) &&
+      (before === undefined || (await isStable(path, before)));
+    if (!isNormalized) throw refusal([...path, ...(lost[0]?.path ?? [])], converted);
+  }
+  return encoded;
 }
 
 /** Encodes a value, and decodes the result again to ensure that readers with the same codec accept it. */
@@ -109,56 +144,66 @@ function invalid<T, Input>(
   return new InvalidValueError(operation, scope.fullKey(key), undefined, cause);
 }
 
-/** Returns `next`, in which each part that is still equal to that of `output` is replaced by that of `input`. */
-function withStoredInput(next: unknown, output: unknown, input: unknown): unknown {
-  if (isSame(next, output)) return input;
-  if (!hasFields(next) || !hasFields(output) || !hasFields(input)) return next;
-  const merge = (name: string) =>
-    withStoredInput(fieldAt(next, [name]), fieldAt(output, [name]), fieldAt(input, [name]));
-  if (!Array.isArray(next))
-    return Object.fromEntries(Object.keys({ ...input, ...next }).map((name) => [name, merge(name)]));
-  if (!Array.isArray(output) || !Array.isArray(input)) return next;
-  return next.map((item, index) => {
-    // An unchanged item may have moved.
-    const from = isSame(item, output[index]) ? index : output.findIndex((each) => isSame(item, each));
-    return from === -1 ? merge(`${index}`) : input[from];
+/** Returns the parts in which `next` differs from `old`, which is the output for the stored `input`. */
+function editsOf(
+  next: unknown,
+  old: unknown,
+  input: unknown,
+  path: Path,
+  unclear: (path: Path) => Error,
+): Edit[] {
+  if (isSame(next, old) && old !== undefined) return [];
+  if (isRecord(next) && isRecord(old) && isRecord(input)) {
+    return Object.keys({ ...old, ...next }).flatMap((name) => {
+      const [after, before, stored] = [next, old, input].map((value) => partAt(value, [name]));
+      return after === before ? [] : editsOf(after, before, stored, [...path, name], unclear);
+    });
+  }
+  if (!Array.isArray(next) || !Array.isArray(old) || !Array.isArray(input)) return [{ path, input: next }];
+  const items = withStoredItems(next, old, input);
+  if (items === undefined) throw unclear(path);
+  return [{ path, ...items }];
+}
+
+/**
+ * Replaces the unchanged items of an array, which may have moved, by their stored form. Other items are stored as
+ * they are. Returns undefined if that could lose the stored form of a field, or give it to another item.
+ */
+function withStoredItems(next: unknown[], old: unknown[], input: unknown[]): Omit<Edit, "path"> | undefined {
+  const [nextIds, oldIds, inputIds] = [next.map(idOf), old.map(idOf), input.map(idOf)];
+  // If every item is stored as it is read, the schema at most sorts the array or removes duplicates.
+  if (isDeepStrictEqual(new Set(oldIds), new Set(inputIds))) return { input: next };
+  if (old.length !== input.length) return undefined;
+  const unused = new Set(old.keys());
+  const sources = nextIds.map((id) => {
+    let index = oldIds.indexOf(id);
+    while (index !== -1 && !unused.delete(index)) index = oldIds.indexOf(id, index + 1);
+    return index;
   });
+  const hasNewObject = next.some((item, index) => sources[index] === -1 && typeof item === "object");
+  for (const index of unused) {
+    const hasTwin = sources.some(
+      (from) => oldIds[from] === oldIds[index] && inputIds[from] !== inputIds[index],
+    );
+    if (hasTwin || (hasNewObject && lostLeaves(input[index], old[index]).length > 0)) return undefined;
+  }
+  return {
+    input: sources.map((from, index) => (from === -1 ? next[index] : input[from])),
+    keptItems: next.filter((_, index) => sources[index] !== -1),
+  };
 }
 
-/** Returns the paths of the parts of `before` that differ in `after`. Fields that only `after` has do not count. */
-function changedPaths(before: unknown, after: unknown): string[][] {
-  const [left, right] = [serialized(before), serialized(after)];
-  if (left === undefined || left === right) return [];
-  if (!hasFields(left) || !hasFields(right) || lengthOf(left) !== lengthOf(right))
-    return isDeepStrictEqual(left, right) ? [] : [[]];
-  return Object.entries(left).flatMap(([name, field]) =>
-    changedPaths(field, fieldAt(right, [name])).map((path) => [name, ...path]),
-  );
+/** Returns a text that is equal for items with the same state. */
+function idOf(item: unknown): string {
+  return inspect(plain(item), { sorted: true, depth: null, maxArrayLength: null, maxStringLength: null });
 }
 
-function isSame(left: unknown, right: unknown): boolean {
-  return changedPaths(left, right).length === 0 && changedPaths(right, left).length === 0;
+/** Returns a copy of a record in which the part at `path` is replaced. */
+function withPart(value: unknown, [name, ...rest]: Path, part: unknown): unknown {
+  if (name === undefined) return part;
+  return { ...(value as object), [name]: withPart(partAt(value, [name]), rest, part) };
 }
 
-/** Returns what JSON would store for an object such as a Date, whose state is not in its fields. */
-function serialized(value: unknown): unknown {
-  const toJson = (value as { toJSON?: unknown } | null | undefined)?.toJSON;
-  return typeof toJson === "function" ? toJson.call(value) : value;
-}
-
-/** Returns true for arrays and ordinary objects, and false for primitives and objects such as a Map. */
-function hasFields(value: unknown): value is Record<string, unknown> {
-  return Array.isArray(value) || Object.prototype.toString.call(value) === "[object Object]";
-}
-
-function lengthOf(value: unknown): number | undefined {
-  return Array.isArray(value) ? value.length : undefined;
-}
-
-function fieldAt(value: unknown, path: readonly string[]): unknown {
-  return path.reduce((at, name) => (hasFields(at) && Object.hasOwn(at, name) ? at[name] : undefined), value);
-}
-
-function nameOf(path: readonly string[]): string {
+function nameOf(path: Path): string {
   return path.length === 0 ? "the value" : `the field ${JSON.stringify(path.join("."))}`;
 }

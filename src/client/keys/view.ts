@@ -1,5 +1,6 @@
 /** Typed views, which encode and decode the values under one key prefix. */
 
+import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { grpcCode } from "../../lib/errors.ts";
 import { MetaStoreError } from "../errors.ts";
 import { followValues, type Synced, type ValueChange, type ViewFollowOptions } from "../follow/follow.ts";
@@ -19,6 +20,7 @@ import { type GetOptions, readKey } from "./read.ts";
 import {
   type ConditionOptions,
   type CreateOptions,
+  checkWriteOptions,
   commitIf,
   type Deleted,
   deleteKeys,
@@ -35,7 +37,8 @@ import {
  */
 export interface UpdateOptions<T> extends WriteCallOptions {
   /**
-   * The value to pass to the update function if the key does not exist.
+   * The value to pass to the update function if the key does not exist. The function's result is then stored as a
+   * whole, so a key with a field that the schema scales must be created with {@link View.create} instead.
    *
    * @defaultValue The update fails if the key does not exist
    */
@@ -85,8 +88,9 @@ export class View<T, Input = T> {
   /**
    * Encodes and stores a value, creating the key or replacing its value.
    *
-   * If a schema converts the value, the client first reads the key, to ensure that the value is not the converted
-   * result of an earlier read. To change a value that you have read, use {@link View.update | update}.
+   * The value is the schema's input. It is rejected if it has a field that a read of the key has returned in this
+   * process and that the schema would convert again. To change a value that you have read, use
+   * {@link View.update | update}.
    *
    * @param key - The key, without the view's prefix.
    * @param value - The value, before any defaults and conversions of a schema.
@@ -116,16 +120,16 @@ export class View<T, Input = T> {
    * Replaces a value with the result of a function, without overwriting concurrent changes. If another client
    * changes the key first, the function is called again with the newer value. The key keeps its lease.
    *
-   * The function receives and returns the value as reads return it. If a schema converts a field that the function
-   * leaves unchanged, that field keeps its stored form.
+   * The function receives and returns the value as reads return it. A field that the function leaves unchanged
+   * keeps its stored form.
    *
    * @param key - The key, without the view's prefix.
    * @param change - Computes the new value. It can run several times, so it should have no side effects.
    * @param options - The value to start from if the key does not exist, timeout and cancellation.
    * @returns The new value and its revision.
    * @throws {@link NotFoundError} if the key does not exist and `initial` is not given.
-   * @throws {@link InvalidValueError} if a read would not return the function's result, for example because the
-   *   function has changed a field that the schema converts. Use {@link View.put | put} for such a field.
+   * @throws {@link InvalidValueError} if the result is invalid, or if the schema would do more than normalize a
+   *   changed field. Use {@link View.put | put} for such a field.
    * @throws {@link ConflictError} if the key still changes concurrently when the timeout is about to expire.
    * @throws {@link OutcomeUnknownError} if the write may have been applied. Such a write is never retried.
    *
@@ -154,7 +158,7 @@ export class View<T, Input = T> {
         const old = kv ? (await decodeEntry(scope, codec, "update", kv)).value : options.initial!;
         return encodeOutput({ scope, codec, operation: "update", key }, await change(old), kv);
       };
-      const { bytes, value } = await withinLimits(scope, compute, callOptions());
+      const { bytes, value } = await withinLimits(scope, "the update function", compute, callOptions());
       const put = op.put(key, bytes, { ignoreLease: kv !== undefined });
       const writeOptions = { ...callOptions(), note: options.note };
       const { header } = await commitIf(scope, "update", key, kv?.modRevision ?? 0, put, writeOptions);
@@ -230,24 +234,12 @@ export class View<T, Input = T> {
   ): Promise<Written> {
     checkKey(operation, key);
     const scope = this.#scope;
-    const readStored = async () => {
-      if (operation === "create") return undefined;
-      checkArgument(operation, "the last argument", options, kinds.object);
-      const { timeoutMs, signal } = options;
-      const callOptions = sharedDeadline(options, scope.parts);
-      const kv = await scope.kv
-        .get(key, { timeoutMs, signal } as CallOptions)
-        .catch((error: MetaStoreError) => {
-          // A user who may only write the key has not read it either.
-          if (error.etcdCode === "permissionDenied") return undefined;
-          throw error;
-        });
-      options = { ...options, ...callOptions() };
-      return kv;
-    };
     return scope.run(operation, key, async () => {
-      const bytes = await encodeInput({ scope, codec: this.#codec, operation, key }, value, readStored);
-      return writeKey(scope, operation, key, bytes, options);
+      checkWriteOptions(operation, options);
+      const callOptions = sharedDeadline(options, scope.parts);
+      const encode = () => encodeInput({ scope, codec: this.#codec, operation, key }, value);
+      const bytes = await withinLimits(scope, "the codec", encode, callOptions());
+      return writeKey(scope, operation, key, bytes, { ...options, ...callOptions() });
     });
   }
 }
@@ -275,30 +267,34 @@ export async function pauseAfterConflict(
 const lastAttemptMs = 250;
 
 /**
- * Runs the callback that the application passed to `view.update()`. Stops waiting for it when the timeout
+ * Runs the application's update function or codec, which `subject` names in errors. Stops waiting for it when the timeout
  * expires, the signal is aborted or the client is destroyed.
  */
 function withinLimits<T>(
   { clock, parts: { destroyed } }: Scope,
-  change: () => Promise<T>,
+  subject: string,
+  run: () => Promise<T>,
   { timeoutMs, signal }: CallOptions & { readonly timeoutMs: number },
 ): Promise<T> {
   let cleanUp = (): void => undefined;
   return new Promise<T>((resolve, reject) => {
     const fail = (grpc: number, what: string) => () => {
-      const message = `${what} while the update function was still running; nothing was written`;
+      const message = `${what} while ${subject} was still running; nothing was written`;
       reject(new MetaStoreError({ grpc, message, endpoint: "" }));
     };
     const cancel = fail(grpcCode.canceled, "the call was aborted");
     const close = fail(grpcCode.canceled, "the client was closed");
     if (signal?.aborted) return cancel();
     if (destroyed.aborted) return close();
-    const timer = clock.after(timeoutMs, fail(grpcCode.deadlineExceeded, "the call timed out"));
+    const timer = clock.after(
+      Math.min(timeoutMs, TIMER_MS_MAX),
+      fail(grpcCode.deadlineExceeded, "the call timed out"),
+    );
     const removers = [onAbort(signal, cancel), onAbort(destroyed, close)];
     cleanUp = () => {
       timer.cancel();
       for (const remove of removers) remove();
     };
-    change().then(resolve, reject);
+    run().then(resolve, reject);
   }).finally(() => cleanUp());
 }

@@ -70,7 +70,7 @@ export async function writeKey(
   value: Bytes,
   options: WriteOptions,
 ): Promise<Written> {
-  checkOptions<CreateOptions>(operation, options, operation === "put" ? writeKinds : createKinds);
+  checkWriteOptions(operation, options);
   if (options.ttl !== undefined && options.lease !== undefined)
     throw new TypeError(`${operation}: the options ttl and lease cannot be combined`);
   const expected = operation === "create" ? 0 : expectedRevision(options);
@@ -146,4 +146,9 @@ export async function commitIf(
   const found = actual === 0 ? "does not exist" : `is at revision ${actual}`;
   const message = `expected the key ${wanted}, but it ${found}; read it again before retrying`;
   throw new ConflictError(operation, scope.fullKey(key), message, actual);
+}
+
+/** Throws a TypeError if an option of `put` or `create` is unknown or has the wrong type. */
+export function checkWriteOptions(operation: "put" | "create", options: WriteOptions): void {
+  checkOptions<CreateOptions>(operation, options, operation === "put" ? writeKinds : createKinds);
 }

@@ -287,7 +287,7 @@ class FailureLog {
 
   toError(signal: AbortSignal | undefined): MetaStoreError {
     const { failure, endpoint } = this.#reported!;
-    const cause = signal?.aborted ? signal.reason : this.#other?.failure.toError(this.#other.endpoint);
+    const cause = signal?.reason ?? this.#other?.failure.toError(this.#other.endpoint);
     return failure.toError(endpoint, !this.#isRead, cause);
   }
 }

@@ -101,6 +101,24 @@ describe("Listings, mirrors and follow() against a scripted server", () => {
     assert.deepEqual([count, sizes], [40, [32, 4, 5, 5, 5, 5, 5, 5, 5, 1]]);
   });
 
+  it("a mirror stops if its permission is revoked, although the server keeps its watch open", async () => {
+    const { grpc, text } = errorTable.permissionDenied;
+    const { client, clock } = await start(1, ({ countOnly }) => {
+      if (countOnly && isRevoked) throw new Rejection(grpc, text);
+    });
+    let isRevoked = false;
+    const mirror = await client.mirror("");
+    const codes: unknown[] = [];
+    mirror.on("error", (error) => codes.push((error as MetaStoreError).code));
+    mirror.on("retry", () => codes.push("retry"));
+    isRevoked = true;
+    await until(() => {
+      clock.advance(1_000);
+      return codes.length > 0;
+    }, "the denial is reported");
+    assert.deepEqual([codes, mirror.signal.aborted], [["PERMISSION_DENIED"], true]);
+  });
+
   it("list() fails if one key takes longer than the timeout, whereas a mirror waits longer and reports why", async () => {
     const { client } = await startSlow(1, 70_000);
     await assert.rejects(client.list(allKeys)[Symbol.asyncIterator]().next(), { code: "DEADLINE_EXCEEDED" });

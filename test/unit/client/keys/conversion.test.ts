@@ -4,21 +4,30 @@ import assert from "node:assert/strict";
 import * as v from "valibot";
 import { z } from "zod";
 import { type Codec, connect, json, KeyValue, type View } from "../../../../src/client/index.ts";
-import { encodeOutput } from "../../../../src/client/keys/conversion.ts";
-import { EMPTY, fromUtf8 } from "../../../../src/lib/bytes.ts";
+import { decodeEntry } from "../../../../src/client/keys/codec.ts";
+import { encodeInput, encodeOutput } from "../../../../src/client/keys/conversion.ts";
+import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 
 const client = connect("127.0.0.1:1");
 const milliseconds = z.number().transform((seconds) => seconds * 1000);
+const limited = milliseconds.transform((ms) => Math.min(ms, 60_000));
+const expanded = z.string().transform((text) => text.replace("$PW", "secret"));
+const sorted = z.array(z.string().toLowerCase()).transform((all) => all.toSorted());
+const derived = z.object({ n: z.number() }).transform(({ n }) => ({ n, isBig: n > 1 }));
 
-function pairOf(value: string): KeyValue {
+function pairOf(value: string, key = "a"): KeyValue {
   return new KeyValue({
-    key: EMPTY,
+    key: fromUtf8(key),
     value: fromUtf8(value),
     createRevision: 1,
     modRevision: 1,
     version: 1,
     lease: 0n,
   });
+}
+
+function destinationOf<T, Input>(codec: Codec<T, Input>, key: string) {
+  return { scope: client.view("", codec).parts.scope, codec, operation: "write", key };
 }
 
 /** Returns what an update stores if the key has the value `stored`. */
@@ -28,8 +37,7 @@ async function update<T, Input>(
   change: (value: T) => T,
 ): Promise<unknown> {
   const kv = pairOf(JSON.stringify(stored));
-  const destination = { scope: client.view("", codec).parts.scope, codec, operation: "update", key: "a" };
-  const { bytes } = await encodeOutput(destination, change(await codec.decode(kv.value)), kv);
+  const { bytes } = await encodeOutput(destinationOf(codec, "a"), change(await codec.decode(kv.value)), kv);
   return JSON.parse(bytes.toString());
 }
 
@@ -38,7 +46,11 @@ const increment = <T extends { n: number }>(value: T): T => ({ ...value, n: valu
 describe("The value that an update stores", () => {
   const fields: [title: string, schema: z.ZodType, stored: unknown][] = [
     ["scales a number", milliseconds, 30],
-    ["scales and limits a number", milliseconds.transform((ms) => Math.min(ms, 60_000)), 30],
+    ["scales and limits a number", limited, 30],
+    ["expands a variable", expanded, "pg://u:$PW@h"],
+    ["limits a number", z.number().transform((n) => Math.min(n, 10)), 50],
+    ["has a fallback", z.enum(["a"]).catch("a"), "newer"],
+    ["drops unknown fields", z.object({}), { newer: true }],
     ["splits a string", z.string().transform((text) => text.split(",")), "a,b"],
     ["returns a bigint", z.string().transform(BigInt), "12"],
     [
@@ -56,6 +68,8 @@ describe("The value that an update stores", () => {
     it(`keeps the stored form of an unchanged field whose schema ${title}`, async () => {
       const codec = json(z.object({ field, n: z.number() }));
       assert.deepEqual(await update(codec, { field: stored, n: 1 }, increment), { field: stored, n: 2 });
+      const inPlace = await update(codec, { field: stored, n: 1 }, (old) => Object.assign(old, { n: 2 }));
+      assert.deepEqual(inPlace, { field: stored, n: 2 });
     });
   }
 
@@ -73,6 +87,69 @@ describe("The value that an update stores", () => {
     assert.deepEqual(stored, { at: "1970-01-01T00:00:00.000Z" });
   });
 
+  it("has a change that the schema only normalizes", async () => {
+    assert.deepEqual(await update(json(sorted), ["c", "b"], (all) => [...all, "a"]), ["b", "c", "a"]);
+    assert.deepEqual(await update(json(derived), { n: 1 }, increment), { n: 2 });
+    const codec = json(z.object({ wait: milliseconds, name: z.string().toLowerCase() }));
+    for (const name of ["Bob", "A"]) {
+      const stored = await update(codec, { wait: 1, name: "a" }, (old) => ({ ...old, name }));
+      assert.deepEqual(stored, { wait: 1, name });
+    }
+  });
+
+  it("is rejected if the schema would ignore the change, or scale it up to a limit", async () => {
+    const renamed = json(z.object({ s: z.number() }).transform(({ s }) => ({ n: s })));
+    await assert.rejects(update(renamed, { s: 1 }, increment), /the field "n"/);
+    await assert.rejects(update(json(z.object({ n: limited })), { n: 30 }, increment), /the field "n"/);
+  });
+
+  it("is rejected if private fields could hide a change", async () => {
+    class Money {
+      readonly currency = "EUR";
+      #cents: number;
+      constructor(cents: number) {
+        this.#cents = cents;
+      }
+      add(cents: number): this {
+        this.#cents += cents;
+        return this;
+      }
+    }
+    const codec = json(z.object({ price: z.number().transform((cents) => new Money(cents)) }));
+    await assert.rejects(
+      update(codec, { price: 5 }, () => ({ price: new Money(6) })),
+      /toJSON/,
+    );
+    await assert.rejects(
+      update(codec, { price: 5 }, ({ price }) => ({ price: price.add(1) })),
+      /toJSON/,
+    );
+  });
+
+  it("is rejected if it is unclear which stored item an item of an array comes from", async () => {
+    const users = json(z.array(z.object({ name: expanded })));
+    const rename = (all: { name: string }[]) => all.slice(1).map(() => ({ name: "bobby" }));
+    const [alice, bob] = [{ name: "alice", admin: true }, { name: "bob" }];
+    await assert.rejects(update(users, [alice, bob], rename), /which stored item/);
+    await assert.rejects(
+      update(users, [alice, { name: "alice" }], (all) => all.slice(1)),
+      /which stored item/,
+    );
+    await assert.rejects(
+      update(json(sorted), ["B", "a"], (all) => all.slice(1)),
+      /which stored item/,
+    );
+    const edited = await update(users, [alice, bob], (all) => [all[0]!, ...rename(all)]);
+    assert.deepEqual(edited, [alice, { name: "bobby" }]);
+  });
+
+  it("is rejected with advice if the key is new and the schema would convert the initial value", async () => {
+    for (const n of [milliseconds, limited]) {
+      const destination = destinationOf(json(z.object({ n })), "new");
+      await assert.rejects(encodeOutput(destination, { n: 30_000 }, undefined), /the field "n".*create\(\)/);
+    }
+  });
+
   it("may lose details that the format cannot hold if there is no schema", async () => {
     assert.deepEqual(await update(json<number[]>(), [1], () => [Number.NaN]), [null]);
   });
@@ -85,6 +162,46 @@ describe("The value that an update stores", () => {
         update(codec, 30, (ms) => ms + 1),
         /the value would be read back as something else/,
       );
+  });
+});
+
+describe("A put after a read", () => {
+  let keys = 0;
+  /** Reads a new key that has the value `stored`, and encodes the result of `change` for that key. */
+  async function writeBack<T, Input>(codec: Codec<T, Input>, stored: unknown, change: (value: T) => Input) {
+    const destination = destinationOf(codec, `read-${keys++}`);
+    const kv = pairOf(JSON.stringify(stored), destination.key);
+    const { value } = await decodeEntry(destination.scope, codec, "get", kv);
+    return JSON.parse((await encodeInput(destination, change(value))).toString());
+  }
+
+  it("is rejected if it has a value that the schema would convert again, whatever the store has now", async () => {
+    for (const wait of [milliseconds, limited, milliseconds.prefault(2)]) {
+      const codec = json(z.object({ wait }));
+      await assert.rejects(
+        writeBack(codec, { wait: 2 }, (read) => ({ ...read })),
+        /"wait".*second time/,
+      );
+      await assert.rejects(
+        writeBack(json(z.array(wait)), [1, 2], (all) => all.slice(1)),
+        /second time/,
+      );
+    }
+  });
+
+  it("is accepted if it has new input, or if the schema only normalizes", async () => {
+    assert.equal(await writeBack(json(milliseconds), 1, () => 2), 2);
+    assert.deepEqual(await writeBack(json(sorted), ["C", "b"], (all) => [...all, "a"]), ["b", "c", "a"]);
+    assert.deepEqual(await writeBack(json(derived), { n: 1 }, increment), { n: 2, isBig: false });
+  });
+
+  it("ends when it is aborted while the validator is pending", async () => {
+    const controller = new AbortController();
+    const view = client.view(
+      "",
+      json(() => new Promise<number>(() => controller.abort())),
+    );
+    await assert.rejects(view.put("a", 1, { signal: controller.signal }), { outcome: "not-applied" });
   });
 });
 
