@@ -5,6 +5,7 @@ import { MetaStoreError } from "../errors.ts";
 import { type Codec, decodeEntry, type Entry, json } from "../keys/codec.ts";
 import { encodeInput, encodeOutput } from "../keys/conversion.ts";
 import { checkRange } from "../keys/list.ts";
+import { copyOf } from "../keys/plain.ts";
 import { missingKeyError, type UpdateOptions, type View } from "../keys/view.ts";
 import { allKeys, type Bytes, checkBytes, checkKey, KeyRange, toByteString, toInterval } from "../kv/key.ts";
 import { KeyPrefix } from "../kv/key-prefix.ts";
@@ -349,7 +350,7 @@ export class Transaction {
           const write = this.#writes.get(id);
           const kv = await this.#visible(id, write);
           if (kv === undefined && options.initial === undefined) throw missingKeyError("atomic", scope, key);
-          const next = await change(kv ? (await decode(kv)).value : options.initial!);
+          const next = await change(copyOf(kv ? (await decode(kv)).value : options.initial!));
           const { bytes, value } = await encodeOutput(destination(key), next, kv);
           if (this.#writes.get(id) !== write) continue;
           this.#put("view().update", toBytes(id), {}, () => toByteString(bytes));

@@ -14,7 +14,7 @@ import type { Scope } from "../scope.ts";
 import { type Codec, hasSchema, parseBytes } from "./codec.ts";
 import { InvalidValueError } from "./errors.ts";
 import { isOutput } from "./outputs.ts";
-import { isRecord, isSame, leavesOf, lostLeaves, type Path, partAt, plain } from "./plain.ts";
+import { copyOf, isRecord, isSame, leavesOf, lostLeaves, type Path, partAt, plain } from "./plain.ts";
 
 /** The key that a value is encoded for, and the method to name in errors. */
 export interface Destination<T, Input> {
@@ -59,7 +59,7 @@ export async function encodeInput<T, Input>(
 
 /**
  * Encodes the result of an update function. Only the parts that the function has changed are replaced in the stored
- * value, and each of them must be read back as it is, or merely normalized.
+ * value. Each of them must be read back as it is, or merely normalized, and the other parts must keep their values.
  *
  * @param stored - The pair whose decoded value the function received.
  * @throws InvalidValueError if the codec rejects the value, or if a change cannot be stored safely.
@@ -100,31 +100,101 @@ export async function encodeOutput<T, Input>(
       path,
       "is an array whose items the schema converts, and it is unclear which stored item each item comes from",
     );
-  const edits = editsOf(output, old, oldInput, [], unclear);
-  const input = edits.reduce((all, edit) => withPart(all, edit.path, edit.input), oldInput);
-  const encoded = await roundTrip(destination, input);
-  const isStable = (path: Path, part: unknown) =>
-    roundTrip(destination, withPart(input, path, part)).then(
-      ({ value }) => isSame(partAt(value, path), part),
-      () => false,
-    );
-  for (const { path, keptItems = [] } of edits) {
+  const changes = differences(output, old, oldInput).map(({ path, input: next }): Edit => {
+    const [before, input] = [partAt(old, path), partAt(oldInput, path)];
+    if (!Array.isArray(next) || !Array.isArray(before) || !Array.isArray(input)) return { path, input: next };
+    const items = withStoredItems(next, before, input);
+    if (items === undefined) throw unclear(path);
+    return { path, ...items };
+  });
+  const edits = [...changes, ...(await preservingEdits(destination, output, oldInput, changes))];
+  const encoded = await roundTrip(destination, withEdits(oldInput, edits));
+  const input = parseBytes(encoded.bytes);
+  const yields = async (edit: Edit, path: Path, part: unknown) => {
+    const result = await tryEdits(destination, input, [edit]);
+    return result !== undefined && isSame(partAt(result.value, path), part);
+  };
+  for (const { path, input: part, keptItems = [] } of edits) {
     const [before, wanted, actual] = [old, output, encoded.value].map((value) => partAt(value, path));
     if (isSame(wanted, actual)) continue;
-    if (!keptItems.every((item) => Array.isArray(actual) && actual.some((each) => isSame(each, item))))
-      throw unclear(path);
+    const actualIds = new Set(Array.isArray(actual) ? actual.map(idOf) : []);
+    if (!keptItems.every((item) => actualIds.has(idOf(item)))) throw unclear(path);
+    if (wanted === undefined && partAt(oldInput, path) === undefined && isSame(before, actual))
+      throw invalid(
+        destination,
+        new Error(
+          `${nameOf(path)} cannot be removed, because it is not stored and the schema supplies it; keep it in the result`,
+        ),
+      );
+    if (lostLeaves(part, partAt(input, path)).length > 0)
+      throw refusal(path, "has contents that JSON cannot represent");
     const lost = lostLeaves(wanted, actual);
-    const isIgnored = partAt(oldInput, path) === undefined && isSame(before, actual);
+    const lostPaths = lost.map((leaf) => [...path, ...leaf.path]);
+    // A fallback is as stable as a normalized value, but it is also the result if the changed part is missing or null.
+    for (const omitted of wanted === undefined ? [] : [...lostPaths, path])
+      for (const blank of [undefined, null])
+        if (await yields({ path: omitted, input: blank }, path, actual))
+          throw refusal(omitted, "would be read back as something else, because the schema ignores it");
     // A number that is scaled up to a limit looks normalized. Only the previous number can reveal the scaling.
     const mayBeScaled = typeof before !== "number" && lost.some(({ value }) => typeof value === "number");
+    const isStable = (value: unknown) => yields({ path, input: value }, path, value);
     const isNormalized =
-      !isIgnored &&
-      !mayBeScaled &&
-      (await isStable(path, actual)) &&
-      (before === undefined || (await isStable(path, before)));
-    if (!isNormalized) throw refusal([...path, ...(lost[0]?.path ?? [])], converted);
+      !mayBeScaled && (await isStable(actual)) && (before === undefined || (await isStable(before)));
+    if (!isNormalized) throw refusal(lostPaths[0] ?? path, converted);
+  }
+
+  // An unchanged field may get a new value only if the schema computes it, so that storing a value there has no effect.
+  const effects = outside(edits, differences(encoded.value, output, input)).filter(
+    ({ path }) => partAt(output, path) !== undefined,
+  );
+  if (effects.length === 0) return encoded;
+  const isStrict = (await tryEdits(destination, input, effects)) === undefined;
+  for (const probes of [effects, effects.map(({ path }) => ({ path, input: null }))]) {
+    const result = await tryEdits(destination, oldInput, probes);
+    // A strict schema refuses to store a computed field, with the old and with the new input.
+    const affected = effects.find(({ path }) =>
+      isStrict && result === undefined
+        ? partAt(input, path) !== undefined
+        : !isSame(partAt(result?.value, path), partAt(old, path)),
+    );
+    if (affected !== undefined)
+      throw refusal(affected.path, "would be read back as something else, because another field has changed");
   }
   return encoded;
+}
+
+/**
+ * Returns the edits that unchanged fields need to keep their values, as when `changes` select another branch of a union.
+ * It never replaces a stored field, whose output may contain an expanded secret.
+ */
+async function preservingEdits<T, Input>(
+  destination: Destination<T, Input>,
+  output: T,
+  oldInput: unknown,
+  changes: readonly Edit[],
+): Promise<Edit[]> {
+  const input = withEdits(oldInput, changes);
+  const merged = await tryEdits(destination, input, []);
+  // A default is added, and a stored field that only the new branch reads is removed.
+  let edits = outside(changes, differences(output, merged ? merged.value : input, input)).filter(
+    (edit) => partAt(input, edit.path) === undefined || (merged !== undefined && edit.input === undefined),
+  );
+  const preserved = edits.length > 0 && (await tryEdits(destination, input, edits));
+  if (!preserved || isSame(preserved.value, merged?.value)) return [];
+  for (const edit of edits) {
+    const others = edits.filter((other) => other !== edit);
+    if (isSame((await tryEdits(destination, input, others))?.value, preserved.value)) edits = others;
+  }
+  return edits;
+}
+
+/** Returns the result of storing an edited input, or undefined if the codec rejects it. */
+function tryEdits<T, Input>(
+  destination: Destination<T, Input>,
+  input: unknown,
+  edits: readonly Edit[],
+): Promise<Encoded<T> | undefined> {
+  return roundTrip(destination, withEdits(input, edits)).catch(() => undefined);
 }
 
 /** Encodes a value, and decodes the result again to ensure that readers with the same codec accept it. */
@@ -145,24 +215,21 @@ function invalid<T, Input>(
 }
 
 /** Returns the parts in which `next` differs from `old`, which is the output for the stored `input`. */
-function editsOf(
-  next: unknown,
-  old: unknown,
-  input: unknown,
-  path: Path,
-  unclear: (path: Path) => Error,
-): Edit[] {
+function differences(next: unknown, old: unknown, input: unknown, path: Path = []): Edit[] {
   if (isSame(next, old) && old !== undefined) return [];
-  if (isRecord(next) && isRecord(old) && isRecord(input)) {
-    return Object.keys({ ...old, ...next }).flatMap((name) => {
-      const [after, before, stored] = [next, old, input].map((value) => partAt(value, [name]));
-      return after === before ? [] : editsOf(after, before, stored, [...path, name], unclear);
-    });
-  }
-  if (!Array.isArray(next) || !Array.isArray(old) || !Array.isArray(input)) return [{ path, input: next }];
-  const items = withStoredItems(next, old, input);
-  if (items === undefined) throw unclear(path);
-  return [{ path, ...items }];
+  if (!isRecord(next) || !isRecord(old) || !isRecord(input)) return [{ path, input: next }];
+  return Object.keys({ ...old, ...next }).flatMap((name) => {
+    const [after, before, stored] = [next, old, input].map((value) => partAt(value, [name]));
+    return after === before ? [] : differences(after, before, stored, [...path, name]);
+  });
+}
+
+/** Returns the candidates that are not within a part that one of `edits` replaces. */
+function outside(edits: readonly Edit[], candidates: readonly Edit[]): Edit[] {
+  const edited = new Set(edits.map(({ path }) => JSON.stringify(path)));
+  const isEdited = (path: Path): boolean =>
+    edited.has(JSON.stringify(path)) || (path.length > 0 && isEdited(path.slice(0, -1)));
+  return candidates.filter(({ path }) => !isEdited(path));
 }
 
 /**
@@ -174,17 +241,15 @@ function withStoredItems(next: unknown[], old: unknown[], input: unknown[]): Omi
   // If every item is stored as it is read, the schema at most sorts the array or removes duplicates.
   if (isDeepStrictEqual(new Set(oldIds), new Set(inputIds))) return { input: next };
   if (old.length !== input.length) return undefined;
-  const unused = new Set(old.keys());
-  const sources = nextIds.map((id) => {
-    let index = oldIds.indexOf(id);
-    while (index !== -1 && !unused.delete(index)) index = oldIds.indexOf(id, index + 1);
-    return index;
-  });
+  const unused = new Map<string, number[]>(oldIds.map((id) => [id, []]));
+  for (const [index, id] of oldIds.entries()) unused.get(id)!.push(index);
+  const sources = nextIds.map((id) => unused.get(id)?.shift() ?? -1);
+  const keptForms = new Map<string | undefined, Set<string | undefined>>();
+  for (const from of sources)
+    keptForms.set(oldIds[from], (keptForms.get(oldIds[from]) ?? new Set()).add(inputIds[from]));
   const hasNewObject = next.some((item, index) => sources[index] === -1 && typeof item === "object");
-  for (const index of unused) {
-    const hasTwin = sources.some(
-      (from) => oldIds[from] === oldIds[index] && inputIds[from] !== inputIds[index],
-    );
+  for (const index of [...unused.values()].flat()) {
+    const hasTwin = [...(keptForms.get(oldIds[index]) ?? [])].some((form) => form !== inputIds[index]);
     if (hasTwin || (hasNewObject && lostLeaves(input[index], old[index]).length > 0)) return undefined;
   }
   return {
@@ -198,10 +263,15 @@ function idOf(item: unknown): string {
   return inspect(plain(item), { sorted: true, depth: null, maxArrayLength: null, maxStringLength: null });
 }
 
-/** Returns a copy of a record in which the part at `path` is replaced. */
-function withPart(value: unknown, [name, ...rest]: Path, part: unknown): unknown {
-  if (name === undefined) return part;
-  return { ...(value as object), [name]: withPart(partAt(value, [name]), rest, part) };
+/** Returns a copy of an input with the edits applied. */
+function withEdits(input: unknown, edits: readonly Edit[]): unknown {
+  const root = { input: copyOf(input) };
+  for (const { path, input: value } of edits) {
+    const parent = partAt(root, ["input", ...path].slice(0, -1));
+    // An assignment would not create a field named "__proto__".
+    Object.defineProperty(parent, path.at(-1) ?? "input", { value, enumerable: true, configurable: true });
+  }
+  return root.input;
 }
 
 function nameOf(path: Path): string {

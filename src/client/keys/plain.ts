@@ -26,6 +26,24 @@ export function plain(value: unknown): unknown {
   return Object.fromEntries(fields.map(([name, field]) => [name, plain(field)]));
 }
 
+/**
+ * Returns a deep copy that can be changed without affecting a schema's shared defaults. Instances of classes other than
+ * `Array`, `Date`, `Map` and `Set` are kept, because they cannot be copied faithfully.
+ */
+export function copyOf<T>(value: T, ancestors: readonly unknown[] = []): T {
+  if (typeof value !== "object" || value === null || ancestors.includes(value)) return value;
+  const copy = (part: unknown) => copyOf(part, [...ancestors, value]);
+  const prototype = Object.getPrototypeOf(value);
+  if (prototype === Array.prototype) return (value as unknown[]).map(copy) as T;
+  if (prototype === Date.prototype) return new Date(Number(value)) as T;
+  if (prototype === Set.prototype) return new Set(copy([...(value as unknown as Set<unknown>)]) as []) as T;
+  if (prototype === Map.prototype)
+    return new Map(copy([...(value as unknown as Map<unknown, unknown>)]) as []) as T;
+  if (prototype !== Object.prototype && prototype !== null) return value;
+  const fields = Object.fromEntries(Object.entries(value).map(([name, field]) => [name, copy(field)]));
+  return Object.setPrototypeOf({ ...value, ...fields }, prototype);
+}
+
 export function isSame(left: unknown, right: unknown): boolean {
   return isDeepStrictEqual(plain(left), plain(right));
 }

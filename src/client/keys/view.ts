@@ -16,6 +16,7 @@ import { checkAt } from "./commit-times.ts";
 import { encodeInput, encodeOutput } from "./conversion.ts";
 import { ConflictError, NotFoundError } from "./errors.ts";
 import { type ListOptions, listOptionKinds, readPages } from "./list.ts";
+import { copyOf } from "./plain.ts";
 import { type GetOptions, readKey } from "./read.ts";
 import {
   type ConditionOptions,
@@ -156,7 +157,7 @@ export class View<T, Input = T> {
       if (kv === undefined && options.initial === undefined) throw missingKeyError("update", scope, key);
       const compute = async () => {
         const old = kv ? (await decodeEntry(scope, codec, "update", kv)).value : options.initial!;
-        return encodeOutput({ scope, codec, operation: "update", key }, await change(old), kv);
+        return encodeOutput({ scope, codec, operation: "update", key }, await change(copyOf(old)), kv);
       };
       const { bytes, value } = await withinLimits(scope, "the update function", compute, callOptions());
       const put = op.put(key, bytes, { ignoreLease: kv !== undefined });

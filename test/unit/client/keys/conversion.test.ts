@@ -7,6 +7,7 @@ import { type Codec, connect, json, KeyValue, type View } from "../../../../src/
 import { decodeEntry } from "../../../../src/client/keys/codec.ts";
 import { encodeInput, encodeOutput } from "../../../../src/client/keys/conversion.ts";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
+import { openClients, startFakeServer } from "../fake-server.ts";
 
 const client = connect("127.0.0.1:1");
 const milliseconds = z.number().transform((seconds) => seconds * 1000);
@@ -103,6 +104,82 @@ describe("The value that an update stores", () => {
     await assert.rejects(update(json(z.object({ n: limited })), { n: 30 }, increment), /the field "n"/);
   });
 
+  const ignored: [title: string, schema: z.ZodType, stored: unknown, wanted: unknown][] = [
+    ["parses a boolean", z.preprocess((text) => text === "true", z.boolean()), "false", true],
+    ["has a fallback", z.unknown().transform((name) => (name === "debug" ? 2 : 0)), "off", 2],
+    ["replaces an empty array", z.array(z.string()).min(1).catch(["a"]), ["b"], []],
+    [
+      "renames a field of a new item",
+      z.array(z.object({ r: z.string().default("guest") }).transform(({ r }) => ({ role: r }))),
+      [],
+      [{ role: "admin" }],
+    ],
+    [
+      "returns a Map",
+      z.record(z.string(), z.string()).transform((all) => new Map(Object.entries(all))),
+      {},
+      new Map([["a", "b"]]),
+    ],
+  ];
+  for (const [title, field, stored, wanted] of ignored) {
+    it(`is rejected if the change is lost in a schema that ${title}`, async () => {
+      const updating = update(json(z.object({ field })), { field: stored }, () => ({ field: wanted }));
+      await assert.rejects(updating, /the field "field.*(ignores it|JSON cannot represent)/);
+    });
+  }
+
+  /** Switches a union from a branch with the field `from` to one with the field `to`. Both compute `url`. */
+  function switchBranch(from: z.ZodType, to: z.ZodType, field?: unknown) {
+    const branch = (kind: string, field: z.ZodType) =>
+      z.object({ kind: z.literal(kind), field, pw: expanded });
+    const schema = z
+      .union([branch("a", from), branch("b", to)])
+      .transform((all) => ({ ...all, url: all.pw }));
+    return update(json(schema), { kind: "a", field, pw: "$PW" }, (old) => ({ ...old, kind: "b" }));
+  }
+
+  it("has the default of the previous branch of a union, and no expanded secret", async () => {
+    for (const to of [z.number().default(443), z.number()])
+      assert.deepEqual(await switchBranch(z.number().default(80), to), { kind: "b", field: 80, pw: "$PW" });
+  });
+
+  it("is rejected if another branch of a union would change a field", async () => {
+    await assert.rejects(switchBranch(milliseconds, z.number(), 30), /the field "field"/);
+    await assert.rejects(switchBranch(z.number(), milliseconds, 30), /the field "field"/);
+    await assert.rejects(switchBranch(expanded, z.string(), "$PW"), /the field "field"/);
+    await assert.rejects(
+      switchBranch(z.number().default(80), z.number().min(443).default(443)),
+      /the field "field"/,
+    );
+  });
+
+  it("lets a computed field follow the change, if it is stored or the schema is strict", async () => {
+    assert.deepEqual(await update(json(derived), { n: 1, isBig: false }, increment), { n: 2, isBig: false });
+    const strict = z.strictObject({ n: z.number() }).transform(({ n }) => ({ n, isBig: n > 1 }));
+    assert.deepEqual(await update(json(strict), { n: 1 }, increment), { n: 2 });
+  });
+
+  it("lacks an omitted field that has a default, and is rejected if that field is not stored", async () => {
+    const codec = json<{ n?: number }, unknown>(z.object({ n: z.number().default(3) }));
+    assert.deepEqual(await update(codec, { n: 4 }, () => ({})), {});
+    await assert.rejects(
+      update(codec, {}, () => ({})),
+      /"n" cannot be removed, because it is not stored/,
+    );
+  });
+
+  it("has the changes to all entries of a large record, without decoding it for each of them", async () => {
+    const recordOf = (n: number) =>
+      Object.fromEntries(Array.from({ length: 3000 }, (_, index) => [`k${index}`, n]));
+    let decodings = 0;
+    const codec = json((value) => {
+      decodings++;
+      return value;
+    });
+    assert.deepEqual(await update(codec, recordOf(1), () => recordOf(2)), recordOf(2));
+    assert.ok(decodings < 10, `${decodings} decodings`);
+  });
+
   it("is rejected if private fields could hide a change", async () => {
     class Money {
       readonly currency = "EUR";
@@ -162,6 +239,39 @@ describe("The value that an update stores", () => {
         update(codec, 30, (ms) => ms + 1),
         /the value would be read back as something else/,
       );
+  });
+});
+
+describe("The argument of an update function", () => {
+  const open = openClients();
+
+  it("is a copy that shares nothing with the initial value or a default, also in a transaction", async () => {
+    const { endpoint } = await startFakeServer({
+      unary: { "KV/Range": () => Buffer.alloc(0), "KV/Txn": () => Buffer.alloc(0) },
+    });
+    const connected = open({ endpoints: endpoint, timeoutMs: 60_000 });
+    const create = () => ({
+      acl: { deny: ["a"] },
+      at: new Date(0),
+      ids: new Set([1]),
+      all: new Map([["a", [1]]]),
+    });
+    const initial = create();
+    const view = connected.view("", json<typeof initial>());
+    const change = (value: typeof initial) => {
+      assert.deepEqual(value, initial);
+      value.acl.deny.push("b");
+      value.at.setTime(1);
+      value.ids.add(2);
+      value.all.get("a")!.push(2);
+      throw new Error("changed");
+    };
+    await assert.rejects(view.update("a", change, { initial }), /changed/);
+    await assert.rejects(
+      connected.atomic((tx) => tx.view(view).update("a", change, { initial })),
+      /changed/,
+    );
+    assert.deepEqual(initial, create());
   });
 });
 
