@@ -154,7 +154,11 @@ export class Election extends Emitter<ElectionEvents> {
       return undefined;
     } catch (error) {
       // After a loss, any error may be its consequence, such as another system's rejection of the fencing token.
-      if (entry.isLost) return signal.reason;
+      if (entry.isLost && isAbortion(error)) return signal.reason;
+      if (entry.isLost) {
+        const { scope, name } = this.#queue;
+        return new LockLostError("election.run", scope.fullKey(name), { ...entry.loss!, cause: error });
+      }
       if (wasAborted && isAbortion(error)) return undefined;
       if (error instanceof MetaStoreError && whileTemporary(error) && !stop.aborted) return error;
       throw error;

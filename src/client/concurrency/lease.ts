@@ -239,6 +239,17 @@ export class Lease implements AsyncDisposable {
     };
   }
 
+  /**
+   * @internal Runs the callback of a lock. If the lease's client begins to close, calls `onClosing` and keeps the lease
+   * until the callback has returned. That client can be another one than the lock's.
+   */
+  runCallback<T>(callback: () => Promise<T>, onClosing: () => void): Promise<T> {
+    const { closing, parts } = this.#scope;
+    const stopListening = onAbort(closing, onClosing);
+    if (closing.aborted) onClosing();
+    return parts.inFlight.holders.runCallback(callback).finally(stopListening);
+  }
+
   /** @internal Aborts the signal and stops the renewals, so that the lease expires unless it is revoked. */
   abandon(why: string, cause?: unknown): void {
     if (this.loss !== undefined) return;

@@ -182,13 +182,15 @@ export class QueueEntry {
     const stopListening = onAbort(stop, askToStop);
     try {
       this.signal.throwIfAborted();
-      return await this.queue.scope.parts.inFlight.holders.runCallback(async () => {
+      const run = async (): Promise<T> => {
         this.#endCloseDelay?.();
         const result = await callback();
         if (this.signal.aborted && this.isHeld) await this.#checkQueued();
         if (!this.isHeld && this.isLost) throw this.#lostError(this.loss!);
         return result;
-      });
+      };
+      const { holders } = this.queue.scope.parts.inFlight;
+      return await holders.runCallback(() => this.lease.runCallback(run, () => this.#askToStop(closedText)));
     } catch (error) {
       const { aborted, reason } = this.signal;
       const { name, cause } = (error ?? {}) as Partial<Error>;

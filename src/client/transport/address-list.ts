@@ -50,6 +50,8 @@ experimental.registerResolver(unresolvedScheme, PassThroughResolver);
 export class AddressList {
   /** The target for the endpoint's gRPC channels. */
   readonly target: string;
+  /** Number of parallel attempts that a silent server has caused since the last established connection. */
+  silenceCount = 0;
   readonly #clock: ClientClock;
   /** The known addresses, starting with the one that was used longest ago. */
   #hosts: string[] = [];

@@ -19,7 +19,7 @@ import type { AddressList } from "./address-list.ts";
 import { CallFailure, toCallFailure } from "./call-failure.ts";
 import { bytesReadBy, toChannelOptions } from "./dialer.ts";
 import type { Endpoint } from "./endpoint.ts";
-import { healthPath } from "./methods.ts";
+import { healthPath, isLeaderRequiredBy } from "./methods.ts";
 import type { ObservedCredentials } from "./observed-credentials.ts";
 
 export type ReadCall = ClientReadableStream<Buffer>;
@@ -44,6 +44,8 @@ export interface Destination {
   readonly addresses: AddressList;
   /** The time at which the client last replaced its connection to this endpoint. */
   replacedMs: number;
+  /** Number of replacements since a call that needs a leader last succeeded at this endpoint. */
+  replacementCount: number;
 }
 
 const channelOptions = {
@@ -126,7 +128,7 @@ export class Connection {
   #holds = 0;
   /** True if the client uses another connection for new work. This one closes as soon as nothing uses it. */
   #isDraining = false;
-  /** The time of the first unary call since the last successful one. */
+  /** The time of the first unary call that needs a leader since the last successful one. */
   #unansweredSinceMs: number | undefined;
 
   /**
@@ -159,7 +161,7 @@ export class Connection {
     return this.#holds > 0 || this.isBusy;
   }
 
-  /** True if no unary call has succeeded for so long that a short timeout does not explain it. */
+  /** True if no call that needs a leader has succeeded for so long that a short timeout does not explain it. */
   get isStalled(): boolean {
     return this.#clock.nowMs() - (this.#unansweredSinceMs ?? Number.POSITIVE_INFINITY) >= stalledMsMin;
   }
@@ -221,6 +223,8 @@ export class Connection {
   ): Promise<Buffer> {
     if (signal?.aborted) throw abortedFailure(false);
     const client = this.#open();
+    // A member that cannot commit still serves the other calls.
+    const needsLeader = isLeaderRequiredBy(metadata);
     return new Promise((resolve, reject) => {
       const options = { deadline: wallMs(this.#clock, deadlineMs) };
       const end = (failure: CallFailure): void => {
@@ -235,12 +239,15 @@ export class Connection {
           reject(this.#toFailure(error));
           return;
         }
-        this.#unansweredSinceMs = undefined;
+        if (needsLeader) {
+          this.#unansweredSinceMs = undefined;
+          this.destination.replacementCount = 0;
+        }
         resolve(response!);
       };
       const call = client.makeUnaryRequest(path, identity, identity, request, metadata, options, onResponse);
       this.#calls.add(end);
-      this.#unansweredSinceMs ??= this.#clock.nowMs();
+      if (needsLeader) this.#unansweredSinceMs ??= this.#clock.nowMs();
       this.#livenessProbe.start();
     });
   }

@@ -47,10 +47,10 @@ const { connect: makeReady, tcpConnect } = connector;
 /** Time after which another address of the host is tried in parallel, in milliseconds, as in RFC 8305. */
 const nextAddressDelayMs = 250;
 /**
- * Time after which an address is tried again in parallel, in milliseconds. A load balancer may have passed the
- * earlier attempt to a member that is paused or unreachable.
+ * Successive times after which an address is tried again in parallel, in milliseconds. A load balancer may have passed
+ * the earlier attempt to a member that is paused. The times grow, because the server may also be overloaded.
  */
-const sameAddressDelayMs = 1_000;
+const sameAddressDelaysMs = [1_000, 3_000, 6_000];
 const parallelAttemptsMax = 5;
 
 connector.connect = function (address, secureConnector, options) {
@@ -104,18 +104,20 @@ function firstSession(
       try {
         const resolved = await addresses.next(address, tried);
         if (signal.aborted) return;
-        const delayMs = addresses.hasOtherThan(tried) ? nextAddressDelayMs : sameAddressDelayMs;
+        const sameAddressDelayMs = sameAddressDelaysMs[addresses.silenceCount] ?? sameAddressDelaysMs.at(-1)!;
+        const isNextAddressDue = addresses.hasOtherThan(tried) && addresses.silenceCount === 0;
+        const onSilence = (): void => {
+          if (!isNextAddressDue) addresses.silenceCount += 1;
+          void start();
+        };
         nextTimer?.cancel();
-        nextTimer = afterSilence(
-          clock,
-          delayMs,
-          () => bytesReadBy(sockets),
-          () => void start(),
-        );
+        const delayMs = isNextAddressDue ? nextAddressDelayMs : sameAddressDelayMs;
+        nextTimer = afterSilence(clock, delayMs, () => bytesReadBy(sockets), onSilence);
         const session = await open({ ...resolved, signal });
         if (signal.aborted) return;
         pending.delete(attempt);
         finish();
+        addresses.silenceCount = 0;
         if ("host" in resolved) addresses.markUsed(resolved.host!);
         resolve(session);
       } catch (error) {

@@ -27,6 +27,8 @@ const parallelDialDelayMsMax = 500;
  * every member rejects calls, and the clients must not flood the members with handshakes.
  */
 const replacementIntervalMs = 250;
+/** The interval grows to this multiple while no replacement helps. */
+const replacementSlowdownMax = 4;
 /** Number of rejections by a learner after which the client concludes that its only endpoint is that learner. */
 const learnerTriesMax = 6;
 
@@ -117,7 +119,9 @@ export class EndpointPool {
     if (failure.grpc === grpcCode.deadlineExceeded && !connection.isStalled) return;
     const { destination } = connection;
     const nowMs = this.#options.clock.nowMs();
-    if (nowMs - destination.replacedMs < replacementIntervalMs * this.size) return;
+    const slowdown = Math.min(Math.max(destination.replacementCount, 1), replacementSlowdownMax);
+    if (nowMs - destination.replacedMs < replacementIntervalMs * slowdown * this.size) return;
+    destination.replacementCount += 1;
     destination.replacedMs = nowMs;
     const successor = new Connection(destination, this.#options);
     const swap = (each: Connection): Connection => (each === connection ? successor : each);
@@ -226,6 +230,7 @@ export class EndpointPool {
       credentials: new ObservedCredentials(isSecure ? this.#secure! : credentials.createInsecure()),
       addresses: new AddressList(endpoint, options.clock),
       replacedMs: Number.NEGATIVE_INFINITY,
+      replacementCount: 0,
     };
     return new Connection(destination, options);
   }

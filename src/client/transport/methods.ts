@@ -59,6 +59,12 @@ export function needsLeader<Request>(method: UnaryMethod<Request, unknown>, requ
 /** The copies that {@link withLeaderRequired} has made. Nearly every call needs one, and the token rarely changes. */
 const leaderRequiredCopies = new WeakMap<Metadata, Metadata>();
 
+const leaderHeader = "hasleader";
+
+export function isLeaderRequiredBy(metadata: Metadata): boolean {
+  return metadata.get(leaderHeader).length > 0;
+}
+
 /**
  * Returns `metadata` with the header that makes a member without a leader reject a call or end a stream, instead
  * of leaving it pending.
@@ -67,7 +73,7 @@ export function withLeaderRequired(metadata: Metadata): Metadata {
   let copy = leaderRequiredCopies.get(metadata);
   if (copy === undefined) {
     copy = metadata.clone();
-    copy.set("hasleader", "true");
+    copy.set(leaderHeader, "true");
     leaderRequiredCopies.set(metadata, copy);
   }
   return copy;

@@ -411,6 +411,16 @@ forEachServer("The client's distributed locks", (server) => {
     await client.withLock("job", work, { lease });
   });
 
+  it("closing another client whose lease withLock() uses aborts the signal, and waits for the callback", async () => {
+    const [client, owner] = [server.connect(), server.connect()];
+    const work = async (lock: Lock): Promise<void> => {
+      await owner.close();
+      assert.ok(lock.signal.aborted);
+      await lock.put("a", "last step");
+    };
+    await client.withLock("job", work, { lease: await owner.lease({ ttl }) });
+  });
+
   it("withLock() rejects if its key is deleted after the client has begun to close", async () => {
     const [client, other] = [server.connect(), server.connect()];
     const work = async (lock: Lock): Promise<void> => {

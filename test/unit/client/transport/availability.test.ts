@@ -188,6 +188,16 @@ describe("The client's availability", () => {
     await until(() => sockets.size === 1, "the first connection is closed");
   });
 
+  it("connects less and less often to a server that stays silent, which may be overloaded", async () => {
+    let connections = 0;
+    const port = await listenOnLoopback(forwarder(() => void ++connections));
+    const { kv } = open({ endpoints: `127.0.0.1:${port}`, connectTimeoutMs: 600_000 });
+    kv.get("a").catch(() => undefined);
+    await until(() => connections === 1);
+    await clock.advanceInSteps(15_000, 500);
+    assert.ok(connections <= 4, `${connections} connections`);
+  });
+
   it("uses a host name's new address while connecting to the old one hangs", async function () {
     const records = [1];
     const endpoints = await name(this, [undefined, (await startMember("healthy")).port], records);
