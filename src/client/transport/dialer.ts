@@ -50,7 +50,7 @@ const nextAddressDelayMs = 250;
  * Successive times after which an address is tried again in parallel, in milliseconds. A load balancer may have passed
  * the earlier attempt to a member that is paused. The times grow, because the server may also be overloaded.
  */
-const sameAddressDelaysMs = [1_000, 3_000, 6_000];
+const sameAddressDelaysMs = [1_000, 3_000, 4_000];
 const parallelAttemptsMax = 5;
 
 connector.connect = function (address, secureConnector, options) {
@@ -105,7 +105,7 @@ function firstSession(
         const resolved = await addresses.next(address, tried);
         if (signal.aborted) return;
         const sameAddressDelayMs = sameAddressDelaysMs[addresses.silenceCount] ?? sameAddressDelaysMs.at(-1)!;
-        const isNextAddressDue = addresses.hasOtherThan(tried) && addresses.silenceCount === 0;
+        const isNextAddressDue = addresses.hasOtherThan(tried);
         const onSilence = (): void => {
           if (!isNextAddressDue) addresses.silenceCount += 1;
           void start();

@@ -139,7 +139,7 @@ export const suites = {
   },
   undo: {
     summary: "Imports, rollbacks and reverts against other clients and faults, on MetaStore and etcd",
-    time: "6 min with --seeds 500",
+    time: "10 min with --seeds 500",
     needs: "etcd, unless --server is metastore",
     command: tsx("test/e2e/undo/run.ts"),
   },

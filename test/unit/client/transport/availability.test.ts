@@ -195,7 +195,7 @@ describe("The client's availability", () => {
     kv.get("a").catch(() => undefined);
     await until(() => connections === 1);
     await clock.advanceInSteps(15_000, 500);
-    assert.ok(connections <= 4, `${connections} connections`);
+    assert.ok(connections <= 6, `${connections} connections`);
   });
 
   it("uses a host name's new address while connecting to the old one hangs", async function () {
