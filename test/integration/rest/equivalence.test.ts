@@ -1,6 +1,6 @@
 /**
  * Runs the same random operations on one store over REST and on another over gRPC. METASTORE_SEED selects the seed,
- * and METASTORE_FULL=1 runs twenty times as many operations.
+ * and METASTORE_FULL=1 runs twenty times as many operations, on a follower too.
  */
 
 import assert from "node:assert/strict";
@@ -51,10 +51,12 @@ async function clientHistory(client: MetaStoreClient, key: string) {
   return { changes, compactRevision: undefined };
 }
 
-for (const [subject, members, storage] of [
-  ["a follower with the memory engine", 2, "memory"],
+const setups = [
   ["a single member with RocksDB", 1, "rocksdb"],
-] as const) {
+  ["a follower with the memory engine", 2, "memory"],
+] as const;
+
+for (const [subject, members, storage] of isFull ? setups : setups.slice(0, 1)) {
   describe(`The REST API on ${subject}`, function () {
     this.timeout(isFull ? 600_000 : 120_000);
     let clusters: TestCluster[] = [];

@@ -32,7 +32,7 @@ export const runbookFiles = matching(/^test\/e2e\/docs\/troubleshooting\.test/);
 export const guideFiles = matching(/^test\/e2e\/docs\//).filter((file) => !runbookFiles.includes(file));
 /** The tests of commands and guides that `npm test` has no time for. They check tools around the store, not its guarantees. */
 export const extendedCommandFiles = matching(
-  /^test\/(e2e\/docs\/(alert-rules|operations)|integration\/(bench\/bench|bulk\/scale|commands\/(cert|playground)|test-runners))\.test/,
+  /^test\/(e2e\/docs\/(alert-rules|operations)|integration\/(bench\/bench|bulk\/scale|commands\/(cert|dashboard|playground)|test-runners))\.test/,
 );
 export const operatorFiles = matching(/^test\/e2e\/cluster\/operator\//);
 export const prometheusFiles = matching(/^test\/e2e\/cluster\/prometheus\.test/);
