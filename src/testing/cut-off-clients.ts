@@ -12,7 +12,7 @@ export class CutOffClients {
     else this.#clients.delete(client);
   }
 
-  /** Returns a function that tells whether an accepted connection comes from a client that is cut off. */
+  /** Returns a function that returns whether an accepted connection comes from a client that is cut off. */
   checkFor({ localPort, remotePort }: Socket): () => boolean {
     const isOtherEnd = (socket: Socket) => socket.remotePort === localPort && socket.localPort === remotePort;
     // The owner is remembered, so that the unsent data of a socket that the client has closed stays blocked.

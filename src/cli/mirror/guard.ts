@@ -29,7 +29,7 @@ export type Write = Pick<Step, "key" | "after">;
  */
 const UNCERTAIN_MAX = 16;
 
-/** Tells the mirror's writes at the destination from those of others. The mirror sends one write at a time. */
+/** Distinguishes the mirror's writes at the destination from those of others. The mirror sends one write at a time. */
 export class Guard {
   /**
    * The keys that have a lease at the destination, which the mirror skips. The value is true if the source has a

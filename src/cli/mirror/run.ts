@@ -187,7 +187,7 @@ async function copy(
     const signalled = await writeCopy(mirror, journal, signal, options);
     const { create: created, overwrite: overwritten, delete: deleted, ...others } = journal.counts();
     if (others.conflict + others.unknown + others.leased > plan.counts.leased) {
-      // A running mirror leaves it to its guard to tell another client's write from a late one of its own.
+      // The guard of a running mirror distinguishes another client's write from a late one of its own.
       if (!options.once || others.conflict === 0)
         throw new Interruption("a key was changed at the destination");
       throw foreignWriteError(keysWith(journal, "conflict"));

@@ -52,7 +52,7 @@ export async function readKeys(
  * deleted again looks untouched in every other way.
  *
  * @param items - The keys, in ascending order.
- * @returns A function that tells whether a key was deleted. It must be called with ascending keys.
+ * @returns A function that returns whether a key was deleted. It must be called with ascending keys.
  */
 export async function findDeletions(
   store: Namespace,

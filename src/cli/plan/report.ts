@@ -155,7 +155,7 @@ export function keysWith(journal: Journal, outcome: Outcome): string {
 }
 
 /**
- * Returns the error for a plan that has stopped early. It says what was written and how to go on.
+ * Returns the error for a plan that has stopped early. It says what was written and how to continue.
  * @param signalled - The reason of the stop, if it was a signal.
  */
 export function stoppedError(

@@ -249,8 +249,8 @@ function withStoredItems(next: unknown[], old: unknown[], input: unknown[]): Omi
     keptForms.set(oldIds[from], (keptForms.get(oldIds[from]) ?? new Set()).add(inputIds[from]));
   const hasNewObject = next.some((item, index) => sources[index] === -1 && typeof item === "object");
   for (const index of [...unused.values()].flat()) {
-    const hasTwin = [...(keptForms.get(oldIds[index]) ?? [])].some((form) => form !== inputIds[index]);
-    if (hasTwin || (hasNewObject && lostLeaves(input[index], old[index]).length > 0)) return undefined;
+    const isAmbiguous = [...(keptForms.get(oldIds[index]) ?? [])].some((form) => form !== inputIds[index]);
+    if (isAmbiguous || (hasNewObject && lostLeaves(input[index], old[index]).length > 0)) return undefined;
   }
   return {
     input: sources.map((from, index) => (from === -1 ? next[index] : input[from])),

@@ -25,7 +25,7 @@ export const keepAlivePath = "/etcdserverpb.Lease/LeaseKeepAlive";
 
 const always = (): boolean => true;
 
-/** For each method that a member without a leader may serve, a function that tells which of its requests qualify. */
+/** For each method that a member without a leader may serve, a function that returns whether a request qualifies. */
 const leaderlessRequests = new Map<object, (request: never) => boolean>([
   [methods.range, ({ serializable }: RangeRequest) => serializable],
   [methods.txn, isSerializable],

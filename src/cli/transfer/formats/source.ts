@@ -27,7 +27,7 @@ export interface Source {
    * `exportRevision`, in which the key may be absent.
    */
   readonly modRevision?: number | undefined;
-  /** The CRC-32 of the exported value. It tells two versions apart that a restore gave the same revision. */
+  /** The CRC-32 of the exported value. It distinguishes two versions to which a restore gave the same revision. */
   readonly valueHash?: number | undefined;
 }
 
