@@ -70,14 +70,16 @@ function breakCalls(client: MetaStoreClient): void {
     if (isMisreported()) throw new MetaStoreError({ grpc: 14, message: "misreported", endpoint: "" });
     return isRepeated() ? put(key, value) : result;
   });
-  // These transactions read without a snapshot, and commit without conditions.
+  // These transactions read without a snapshot, and commit without conditions. They also drop some writes, because
+  // two transfers do not overlap in every run.
+  const isDropped = every(3);
   replace(client, "atomic", async (_, body) => {
     const txn = client.txn();
     await body({
       getJson: async (key: string) => Number((await client.get(key))?.string()),
       list: async (range: string) => (await client.kv.range(range)).kvs,
       put: (key: string, value: string) => txn.do(op.put(key, value)),
-      putJson: (key: string, value: number) => txn.do(op.put(key, String(value))),
+      putJson: (key: string, value: number) => isDropped() || txn.do(op.put(key, String(value))),
       delete: (key: string) => txn.do(op.delete(key)),
     });
     await txn.commit();
