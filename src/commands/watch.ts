@@ -187,7 +187,7 @@ function accepted(watcher: Watcher, { client, timeoutMs }: Connected): Promise<n
   let failures = 0;
   return new Promise((resolve, reject) => {
     const onDisconnected = (error: MetaStoreError): void => {
-      // An election may be under way, or a new connection may reach a member that has a leader.
+      // An election may be in progress, or a new connection may reach a member that has a leader.
       if (error.etcdCode !== "noLeader") failures += 1;
       if (failures >= client.endpoints.length) reject(error);
     };

@@ -50,7 +50,7 @@ experimental.registerResolver(unresolvedScheme, PassThroughResolver);
 export class AddressList {
   /** The target for the endpoint's gRPC channels. */
   readonly target: string;
-  /** Number of parallel attempts that a silent server has caused since the last established connection. */
+  /** Number of repeated attempts at a silent address since the last established connection. It sets the backoff. */
   silenceCount = 0;
   readonly #clock: ClientClock;
   /** The known addresses, starting with the one that was used longest ago. */

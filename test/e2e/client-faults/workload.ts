@@ -87,7 +87,7 @@ export class Workload {
     this.journal.violations.push(`${this.name}: ${text}`);
   }
 
-  /** Returns the highest revision that any client had been told about at `timeMs`. */
+  /** Returns the highest revision that any client had received in a response by `timeMs`. */
   acknowledgedRevision(timeMs: number): number {
     return this.journal.acknowledgements.findLast(({ atMs }) => atMs <= timeMs)?.revision ?? 0;
   }

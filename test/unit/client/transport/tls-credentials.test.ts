@@ -38,8 +38,8 @@ describe("The client over TLS", () => {
   it("reports the error of the function in the option tls as the cause if the function has never succeeded", async () => {
     const cause = new Error("the file is missing");
     const endpoints = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-    const patience = { timeoutMs: 60_000, connectTimeoutMs: 60_000, retryRoundsMax: 1 };
-    const client = connect({ endpoints, tls: () => Promise.reject(cause), ...patience });
+    const longTimeouts = { timeoutMs: 60_000, connectTimeoutMs: 60_000, retryRoundsMax: 1 };
+    const client = connect({ endpoints, tls: () => Promise.reject(cause), ...longTimeouts });
     await assert.rejects(client.kv.put("a", "1"), { reason: "noCredentials", retryable: true, cause });
     client.destroy();
   });
