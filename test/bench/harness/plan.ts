@@ -3,7 +3,10 @@
 import type { Engine, Security } from "./server-under-test.ts";
 
 /** The report's tables of workloads. */
-export type Section = "kubernetes" | "small" | "large" | "security" | "gateway" | "during";
+export type Section = "kubernetes" | "small" | "large" | "security" | "gateway" | "during" | "bulk";
+
+/** Returns whether a section reports the time and CPU of one long operation instead of a throughput. */
+export const isLongOperation = (section: Section): boolean => section === "during" || section === "bulk";
 
 export interface Workload {
   readonly title: string;
@@ -32,6 +35,7 @@ const values1Mb = { ...large, keys: 50, valueBytes: 1_000_000, group: "1 MB" };
 const mutualTls = { section: "security", clients: [100], security: "mutual TLS", group: "TLS" } as const;
 const gateway = { section: "gateway", clients: [100], group: "gateway" } as const;
 const during = { section: "during", clients: [1], hasRocksDb: true, keys: 100_000, group: "during" } as const;
+const bulk = { section: "bulk", clients: [1], hasRocksDb: true } as const;
 
 // Within a group, reads come first, because puts add history to the store.
 const definitions = {
@@ -57,6 +61,9 @@ const definitions = {
   "during-list": { ...during, title: "gets during a large list" },
   "during-backup": { ...during, title: "gets during a backup" },
   "during-compaction": { ...during, title: "gets during a compaction" },
+  "filtered-scan": { ...bulk, title: "filtered scan in pages", keys: 30_000, valueBytes: 80 },
+  // The load generator writes the keys again before each delete.
+  "delete-prefix": { ...bulk, title: "delete of 50,000 keys", keys: 50_000, valueBytes: 16 },
 } satisfies Record<string, Workload>;
 
 export type WorkloadName = keyof typeof definitions;
@@ -75,7 +82,7 @@ export interface Point {
 export function titleOf({ workload, clients, members }: Point): string {
   const { title, section } = workloads[workload];
   const parts = members === 1 ? [title] : [title, `${members} members`];
-  if (section === "during") return parts.join(", ");
+  if (isLongOperation(section)) return parts.join(", ");
   const unit = `${workload === "watch" ? "watcher" : "client"}${clients === 1 ? "" : "s"}`;
   return [...parts, `${clients.toLocaleString("en-US")} ${unit}`].join(", ");
 }

@@ -83,6 +83,10 @@ func run(s settings) error {
 		return report(kubernetes(s, connections))
 	case "put-compacting":
 		return report(putAndCompact(s, connections))
+	case "delete-prefix":
+		return report(deletePrefix(s, connections))
+	case "filtered-scan":
+		return report(filteredScan(s, connections))
 	case "during-list", "during-backup", "during-compaction":
 		return report(readsDuring(s, connections))
 	}

@@ -1,7 +1,7 @@
 /** Generates the text of docs/reports/benchmarks.md from the results of one run. */
 
 import { ETCD_FLAGS, QUOTA_FLAGS } from "../harness/server-under-test.ts";
-import { runtimeTable, tableOf, targetTable, workloadTable } from "./report.ts";
+import { limitTable, runtimeTable, tableOf, targetTable, workloadTable } from "./report.ts";
 import type { Run } from "./results.ts";
 import { enginePairing, etcdRowsOf, type Row, rowsOf } from "./rows.ts";
 import { levelCoresOf, summaryLines } from "./summary.ts";
@@ -55,6 +55,12 @@ common name identifies a user whose role grants access to one prefix. Handshakes
 old versions. The latencies are those of the gets. Time and CPU are per long operation, and CPU includes the concurrent gets. A
 short compaction overlaps few gets, so its p99 is close to the maximum.`,
   ],
+  bulk: [
+    "Operations on many keys",
+    `The scan reads 30,000 keys with 80-byte values in serializable pages of 1,024, with a \`max_mod_revision\` that every key passes. The delete
+removes a prefix of 50,000 keys with 16-byte values in one request. Time and CPU are per scan or delete. The CPU time of a delete counts until
+one second after the next put, so it includes the work that a server defers.`,
+  ],
   store: [
     "Loading, startup and memory",
     `256-byte values, loaded once by 8 clients in transactions of 100 keys. The time of a restart ends with the first linearizable read. Memory
@@ -80,6 +86,11 @@ export function sectionLines(run: Run): string[] {
       "Cores at which etcd draws level",
       "An estimate, not a measurement: etcd's CPU time per request divided by MetaStore's main-thread time per request.",
       tableOf(rows, [["cores (estimate)", (row) => levelCoresOf(row)?.toFixed(1)]]),
+    ),
+    ...titled(
+      "Limits",
+      "The highest ratios to etcd that the project accepts for large data sets, compared with the median ratios.",
+      limitTable(rows),
     ),
     ...titled(
       "Targets",

@@ -7,7 +7,7 @@ import type { RuntimeStats } from "../harness/probe-client.ts";
 import { medianOf, sideOf, spreadText } from "../harness/statistics.ts";
 import { type Measure, type MeasureName, measureOf, pairText, type Row } from "./rows.ts";
 import { formatNumber, markdownTable } from "./table.ts";
-import { targetText, verdict } from "./targets.ts";
+import { missesOf, ratiosText, targetText, verdict } from "./targets.ts";
 
 /** A column's heading, and a function that returns a row's cell or undefined if the row has none. */
 export type Column = readonly [head: string, cell: (row: Row) => string | undefined];
@@ -49,11 +49,13 @@ export function workloadTable(rows: readonly Row[]): string[] {
       ...others.map((name) => valueColumn(part, name)),
     ]);
   const during = rows.filter(({ section }) => section === "during");
+  const bulk = rows.filter(({ section }) => section === "bulk");
   const store = rows.filter(({ section }) => section === "store");
-  const requests = rows.filter((row) => !during.includes(row) && !store.includes(row));
+  const requests = rows.filter((row) => ![...during, ...bulk, ...store].includes(row));
   return [
     ...table(requests, ["throughput", "CPU"], ["p50", "p99", "memory"]),
-    ...table(during, ["p99"], ["p50", "time", "CPU"]),
+    ...table(during, ["p99", "CPU"], ["p50", "time"]),
+    ...table(bulk, ["time", "CPU"], []),
     ...table(store, ["time", "memory"], []),
   ];
 }
@@ -78,6 +80,26 @@ export function targetTable(rows: readonly Row[]): string[] {
   return tableOf(rows, [
     ["target ratio", (row) => cellsOf(row)?.[0]],
     ["target met", (row) => cellsOf(row)?.[1]],
+  ]);
+}
+
+/** Returns the limit of each row that has one, the measured ratio, and whether the row is within the limit. */
+export function limitTable(rows: readonly Row[]): string[] {
+  const cellsOf = ({ workload, pairing }: Row): [string, string, string] | undefined => {
+    if (workload === undefined || workload.baseRuns.length === 0) return undefined;
+    const { point, runs, baseRuns } = workload;
+    const limit = pairing.limitOf?.(point);
+    if (limit === undefined) return undefined;
+    return [
+      targetText(limit),
+      ratiosText(limit, runs, baseRuns),
+      missesOf(limit, runs, baseRuns).length === 0 ? "yes" : "no",
+    ];
+  };
+  return tableOf(rows, [
+    ["limit", (row) => cellsOf(row)?.[0]],
+    ["ratio", (row) => cellsOf(row)?.[1]],
+    ["within the limit", (row) => cellsOf(row)?.[2]],
   ]);
 }
 

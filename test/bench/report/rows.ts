@@ -2,13 +2,20 @@
 
 import type { Result } from "../harness/comparison.ts";
 import type { Measurement } from "../harness/generator.ts";
-import { type Point, type Section, titleOf, workloads } from "../harness/plan.ts";
+import { isLongOperation, type Point, type Section, titleOf, workloads } from "../harness/plan.ts";
 import { serverTitles } from "../harness/server-under-test.ts";
 import { medianOf, ratioOf, type Spread } from "../harness/statistics.ts";
 import type { StoreCost, StoreResult } from "../harness/store.ts";
 import { type Outcome, type Run, titleOfOutcome, titleOfStore } from "./results.ts";
 import { formatNumber } from "./table.ts";
-import { engineTargetOf, etcdTargetOf, type PerformanceTarget, rocksDbTargetOf } from "./targets.ts";
+import {
+  engineTargetOf,
+  etcdTargetOf,
+  memoryLimitOf,
+  type PerformanceTarget,
+  rocksDbLimitOf,
+  rocksDbTargetOf,
+} from "./targets.ts";
 
 /** The titles of a server under test and of the baseline that it is compared with. */
 export interface Pairing {
@@ -17,11 +24,24 @@ export interface Pairing {
   readonly subject: string;
   readonly base: string;
   readonly targetOf?: (point: Point) => PerformanceTarget | undefined;
+  readonly limitOf?: (point: Point) => PerformanceTarget | undefined;
 }
 
 const etcdPairings: readonly Pairing[] = [
-  { label: "memory", subject: serverTitles.memory, base: serverTitles.etcd, targetOf: etcdTargetOf },
-  { label: "RocksDB", subject: serverTitles.rocksdb, base: serverTitles.etcd, targetOf: rocksDbTargetOf },
+  {
+    label: "memory",
+    subject: serverTitles.memory,
+    base: serverTitles.etcd,
+    targetOf: etcdTargetOf,
+    limitOf: memoryLimitOf,
+  },
+  {
+    label: "RocksDB",
+    subject: serverTitles.rocksdb,
+    base: serverTitles.etcd,
+    targetOf: rocksDbTargetOf,
+    limitOf: rocksDbLimitOf,
+  },
 ];
 
 export const enginePairing: Pairing = {
@@ -102,14 +122,14 @@ function workloadRows({ point, runs: all }: Result, pairing: Pairing): Row[] {
   if (runs === undefined) return [];
   const { section } = workloads[point.workload];
   const measure = measurer(runs, baseRuns);
-  const isDuring = section === "during";
+  const isLong = isLongOperation(section);
   const measures = [
     // At a fixed rate, both servers have the same throughput by design.
-    !isDuring && point.workload !== "put-paced" && measure("throughput", "ops/s", (run) => run.perSecond),
-    isDuring && measure("time", "ms", (run) => 1_000 / run.perSecond),
-    isDuring ? measure("CPU", "ms", (run) => run.cpuUs / 1_000) : measure("CPU", "µs", (run) => run.cpuUs),
-    measure("p50", "ms", (run) => run.p50Us / 1_000),
-    measure("p99", "ms", (run) => run.p99Us / 1_000),
+    !isLong && point.workload !== "put-paced" && measure("throughput", "ops/s", (run) => run.perSecond),
+    isLong && measure("time", "ms", (run) => 1_000 / run.perSecond),
+    isLong ? measure("CPU", "ms", (run) => run.cpuUs / 1_000) : measure("CPU", "µs", (run) => run.cpuUs),
+    section !== "bulk" && measure("p50", "ms", (run) => run.p50Us / 1_000),
+    section !== "bulk" && measure("p99", "ms", (run) => run.p99Us / 1_000),
     // In other workloads the faster server stores more, so memory use is not comparable.
     section === "kubernetes" && measure("memory", "MiB", (run) => run.residentBytes / 2 ** 20),
   ].filter((each) => each !== false);

@@ -1,10 +1,10 @@
 /**
- * The project's performance targets, as ratios to a baseline. A missed target is reported but never fails a
- * run.
+ * The project's performance targets and limits, as ratios to a baseline. A target is a goal, and a limit is
+ * the worst acceptable ratio. A miss of either is reported but never fails a run.
  */
 
 import type { Measurement } from "../harness/generator.ts";
-import type { Point } from "../harness/plan.ts";
+import type { Point, WorkloadName } from "../harness/plan.ts";
 import { ratioOf, spreadText } from "../harness/statistics.ts";
 
 /** Bounds on the ratio between the server under test and its baseline. */
@@ -47,6 +47,8 @@ export function etcdTargetOf({ workload, clients, members }: Point): Performance
     case "put-50kb":
     case "put-1mb":
       return { cpuMax: 1 };
+    case "during-list":
+      return { p99Max: 1 };
     case "watch":
       return { perSecondMin: clients >= 1_000 ? 1.1 : 1.8, cpuMax: 0.6 };
     default:
@@ -56,9 +58,37 @@ export function etcdTargetOf({ workload, clients, members }: Point): Performance
 
 /** Returns the RocksDB engine's target relative to etcd, or undefined if the point has none. */
 export function rocksDbTargetOf({ workload }: Point): PerformanceTarget | undefined {
-  if (workload === "kubernetes") return { cpuMax: 1.5 };
-  return workload === "put-50kb" || workload === "put-1mb" ? { cpuMax: 1 } : undefined;
+  switch (workload) {
+    case "kubernetes":
+      return { cpuMax: 1.5 };
+    case "put-50kb":
+    case "put-1mb":
+    case "during-list":
+    case "during-backup":
+    case "delete-prefix":
+      return { cpuMax: 1 };
+    case "filtered-scan":
+      return { cpuMax: 0.3 };
+    default:
+      return undefined;
+  }
 }
+
+/** Returns the memory engine's limit relative to etcd, or undefined if the point has none. */
+export function memoryLimitOf({ workload }: Point): PerformanceTarget | undefined {
+  return workload === "during-list" ? { p99Max: 1.5 } : undefined;
+}
+
+const rocksDbLimits: Partial<Record<WorkloadName, PerformanceTarget>> = {
+  "put-50kb": { cpuMax: 1.5 },
+  "during-list": { cpuMax: 2.5 },
+  "during-backup": { cpuMax: 3 },
+  "filtered-scan": { cpuMax: 1 },
+  "delete-prefix": { cpuMax: 2 },
+};
+
+/** Returns the RocksDB engine's limit relative to etcd, or undefined if the point has none. */
+export const rocksDbLimitOf = ({ workload }: Point): PerformanceTarget | undefined => rocksDbLimits[workload];
 
 /** Returns the RocksDB engine's target relative to the memory engine, which applies to small puts and gets. */
 export function engineTargetOf({ workload }: Point): PerformanceTarget | undefined {
@@ -77,24 +107,33 @@ export function targetText(target: PerformanceTarget): string {
     .join(", ");
 }
 
+type Runs = readonly Measurement[];
+
+/** Returns the ratios of the measures that a target bounds, as in "CPU 1.20 (1.10..1.31)". */
+export function ratiosText(target: PerformanceTarget, runs: Runs, baseRuns: Runs): string {
+  return measures
+    .filter(([key]) => target[key] !== undefined)
+    .map(([, , name, pick]) => `${name} ${spreadText(ratioOf(runs, baseRuns, pick))}`)
+    .join("; ");
+}
+
+/** Returns the names of the measures whose median ratio misses the target. */
+export function missesOf(target: PerformanceTarget, runs: Runs, baseRuns: Runs): string[] {
+  return measures.flatMap(([key, sign, name, pick]) => {
+    const bound = target[key];
+    if (bound === undefined) return [];
+    const { median } = ratioOf(runs, baseRuns, pick);
+    return (sign === "≥" ? median >= bound : median <= bound) ? [] : [name];
+  });
+}
+
 /**
  * Returns "yes" if the median ratios meet the target, or "no" and the missed measures. Appends the ratios of
  * any latency targets, because the table has no column for them.
  */
-export function verdict(
-  target: PerformanceTarget,
-  runs: readonly Measurement[],
-  baseRuns: readonly Measurement[],
-): string {
-  const missed: string[] = [];
-  const latencies: string[] = [];
-  for (const [key, sign, name, pick] of measures) {
-    const bound = target[key];
-    if (bound === undefined) continue;
-    const ratio = ratioOf(runs, baseRuns, pick);
-    const isMet = sign === "≥" ? ratio.median >= bound : ratio.median <= bound;
-    if (!isMet) missed.push(name);
-    if (key === "p50Max" || key === "p99Max") latencies.push(`; ${name} ${spreadText(ratio)}`);
-  }
-  return `${missed.length === 0 ? "yes" : `no: ${missed.join(", ")}`}${latencies.join("")}`;
+export function verdict(target: PerformanceTarget, runs: Runs, baseRuns: Runs): string {
+  const { perSecondMin: _perSecondMin, cpuMax: _cpuMax, ...latencyTarget } = target;
+  const missed = missesOf(target, runs, baseRuns);
+  const latencies = ratiosText(latencyTarget, runs, baseRuns);
+  return `${missed.length === 0 ? "yes" : `no: ${missed.join(", ")}`}${latencies && `; ${latencies}`}`;
 }

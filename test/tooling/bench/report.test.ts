@@ -80,6 +80,14 @@ describe("The benchmark report", () => {
     assert.deepEqual(lossesIn(run), ["- **put, 100 clients** (memory): CPU 110 / 100 µs †"]);
   });
 
+  it("shows the ratio of each row that has a limit, and whether it is within the limit", () => {
+    const point = { workload: "delete-prefix", clients: 1, members: 1 } as const;
+    const runs = { "MetaStore on RocksDB": [measurement({ cpuUs: 210 })], etcd: [measurement()] };
+    const report = reportOf(runOf({ point, runs }, resultOf({ workload: "during-list" }, { p99Us: 3_000 })));
+    assert.match(report, /delete of 50,000 keys +\| +RocksDB \| +CPU ≤ 2 \| +CPU 2\.10 \| +no \|/);
+    assert.match(report, /large list +\| +memory \| +p99 ≤ 1\.5 \| +p99 1\.50 \| +yes \|/);
+  });
+
   it("estimates how many cores etcd needs to match MetaStore only for workloads that saturate a single member", () => {
     const points: Partial<Point>[] = [{}, { clients: 1 }, { members: 3 }, { workload: "put-paced" }];
     const rows = etcdRowsOf(runOf(...points.map((point) => resultOf(point, {}))));
