@@ -21,16 +21,18 @@ import {
 import type { Steps } from "../../../../lib/async/time-slicing.ts";
 import type { ByteString } from "../../../../lib/bytes.ts";
 
-/**
- * Approximate number of bytes of a large response that are encoded before yielding to the event loop. This
- * takes a few milliseconds.
- */
+/** Approximate size up to which a response is encoded in one step, in bytes. This takes a few milliseconds. */
 export const BATCH_BYTES = 1 << 20;
 /**
- * Approximate number of bytes copied before yielding to the event loop when the encoded parts of a response
- * are joined.
+ * Approximate number of bytes of a longer response that are encoded before yielding to the event loop. A
+ * linearizable get needs several event-loop iterations, and waits for one time slice in each.
  */
-const COPIED_BYTES = 16 << 20;
+const SLICE_BYTES = 1 << 17;
+/**
+ * Approximate number of bytes copied before yielding to the event loop when the encoded parts of a response
+ * are joined. Most of the time goes into page faults in the new buffer.
+ */
+const COPIED_BYTES = 1 << 19;
 /** Estimated size that each key-value pair adds to a response beyond the bytes of its key and value. */
 const KEY_OVERHEAD_BYTES = 64;
 /** Size from which a response, or a part of one, is worth its own event-loop iteration, in bytes. */
@@ -107,7 +109,7 @@ export function* partsOfTxn({ header, succeeded, responses }: TxnResponse): Resp
 /** Returns whether a list of key-value pairs is large enough (over about 1 MiB) to be encoded in several batches. */
 export function isLong(kvs: readonly KeyValue[]): boolean {
   // A single pair cannot be split, so the size of the last pair never adds a batch.
-  return batchEnd(kvs, 0, bytesOf) < kvs.length;
+  return batchEnd(kvs, 0, bytesOf, BATCH_BYTES) < kvs.length;
 }
 
 /**
@@ -128,7 +130,7 @@ export function fitsMediumTxn(response: TxnResponse): boolean {
 
 /** Returns whether a list of keys is large enough (over about 1 MiB) to be encoded in several batches. */
 export function areLongKeys(keys: readonly ByteString[]): boolean {
-  return batchEnd(keys, 0, bytesOfKey) < keys.length;
+  return batchEnd(keys, 0, bytesOfKey, BATCH_BYTES) < keys.length;
 }
 
 /** Estimates the encoded size of key-value pairs, in bytes. */
@@ -188,7 +190,7 @@ function* inBatches<T>(
   take: (batch: T[]) => void,
 ): Steps<void> {
   for (let from = 0; from < items.length; ) {
-    const end = batchEnd(items, from, bytesOf);
+    const end = batchEnd(items, from, bytesOf, SLICE_BYTES);
     take(items.slice(from, end));
     if (from > 0 || end < items.length) yield;
     from = end;
@@ -197,12 +199,12 @@ function* inBatches<T>(
 
 /**
  * Returns the end index (exclusive) of a batch of items that starts at `from`. The batch ends with the item
- * that brings its size to 1 MiB or more, or at the end of the list.
+ * that brings its size to `batchBytes` or more, or at the end of the list.
  */
-function batchEnd<T>(items: readonly T[], from: number, bytesOf: (item: T) => number): number {
+function batchEnd<T>(items: readonly T[], from: number, bytesOf: (item: T) => number, batchBytes: number): number {
   let bytes = 0;
   for (let i = from; i < items.length; i++) {
-    if (bytes >= BATCH_BYTES) return i;
+    if (bytes >= batchBytes) return i;
     bytes += bytesOf(items[i] as T);
   }
   return items.length;
