@@ -359,7 +359,7 @@ export class Store implements KvReader, KvWriter {
       state.compactRevision <= state.currentRevision,
       "cannot restore the key-value store: the snapshot's compact revision is higher than its current revision",
     );
-    const replacement = this.#engine.beginReplacement();
+    const replacement = this.#engine.beginReplacement(state.clusterVersion);
     const attachments = new LeaseAttachments();
     return {
       append: (records) => {

@@ -103,7 +103,8 @@ export class DurableState {
       !this.#state.isTorn,
       "the storage engine tried to save the state machine while a Raft log entry was only partly applied",
     );
-    if (this.#state.appliedIndex === 0) return { meta: new Uint8Array(0), changes: [] };
+    const { clusterVersion } = this.#state;
+    if (this.#state.appliedIndex === 0) return { meta: new Uint8Array(0), changes: [], clusterVersion };
     const changes: SideChange[] = this.#state.lessor.takeChanges().map(({ id, record }) => ({
       name: leaseName(id),
       value: record === undefined ? undefined : encodeLease(record),
@@ -114,7 +115,11 @@ export class DurableState {
     if (users !== undefined) changes.push({ name: usersName, value: toBytes(users) });
     for (const { position, rows } of this.#state.commitTimes.takeChanges())
       changes.push({ name: Buffer.from(`${commitTimesPrefix}${position}`), value: rows });
-    return { meta: encodeMeta({ ...this.#state.meta(), auth: EMPTY }, this.#state.position), changes };
+    return {
+      meta: encodeMeta({ ...this.#state.meta(), auth: EMPTY }, this.#state.position),
+      changes,
+      clusterVersion,
+    };
   }
 }
 

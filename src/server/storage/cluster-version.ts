@@ -22,6 +22,9 @@ export const clusterVersionBaseline = 3;
  */
 export const clusterVersions: readonly string[] = ["3.7.0", "3.7.0", "3.7.0"];
 
+/** The first cluster version in which the RocksDB engine writes its packed format, which earlier builds cannot read. */
+export const clusterVersionPacked = 6;
+
 /** The first cluster version in which the members record commit times. */
 export const clusterVersionCommitTimes = 4;
 

@@ -323,8 +323,12 @@ export interface Engine extends EngineView {
    * engine reports the size of all stored key versions.
    */
   storedBytes(): number;
-  /** Starts loading a snapshot. The engine's contents stay unchanged until commit(). */
-  beginReplacement(): EngineReplacement;
+  /**
+   * Starts loading a snapshot. The engine's contents stay unchanged until commit().
+   *
+   * @param clusterVersion - The snapshot's cluster version, which selects the on-disk format. Default: the newest format.
+   */
+  beginReplacement(clusterVersion?: number): EngineReplacement;
 }
 
 /**

@@ -4,9 +4,10 @@
  * read that index.
  */
 
-import { RECORD_OVERHEAD_BYTES } from "../record-cost.ts";
-import type { DiskDatabase, DiskOperation } from "./database.ts";
+import { costOf, RECORD_OVERHEAD_BYTES } from "../record-cost.ts";
+import type { DiskDatabase, DiskOperation, DiskPair } from "./database.ts";
 import { type DiskLayout, decodeGarbage, garbageKind, space } from "./layout.ts";
+import { decodeBlock } from "./packed/deletion-block.ts";
 
 /** Appending this byte to a key gives the next possible key in byte order. */
 const NUL = Buffer.alloc(1);
@@ -27,7 +28,8 @@ export interface GarbageBatch {
 
 /**
  * Collects the next batch of old key versions that a compaction at `revision` must remove. It scans an index
- * of overwritten and deleted versions, and does not change the database.
+ * of overwritten and deleted versions, and does not change the database. A block of deletions is never divided, so
+ * it may take the batch beyond `recordsMax`.
  *
  * @param from - The index key at which the scan resumes, or undefined to start at the beginning.
  */
@@ -50,19 +52,43 @@ export async function collectGarbage(
     while (records < recordsMax && !isFinished) {
       const page = await iterator.next(recordsMax - records);
       isFinished = page.length === 0;
-      for (const { key, value } of page) {
-        const garbage = decodeGarbage(value);
-        operations.push({ key: layout.record(garbage), value: undefined });
-        operations.push({ key: layout.oldVersion(garbage.key, garbage), value: undefined });
-        operations.push({ key, value: undefined });
-        records++;
-        sizeBytes += garbage.key.length + garbage.valueBytes + RECORD_OVERHEAD_BYTES;
+      for (const entry of page) {
+        if (records >= recordsMax) break;
+        const sizes = remove(layout, entry, operations);
+        operations.push({ key: entry.key, value: undefined });
+        records += sizes.length;
+        for (const size of sizes) sizeBytes += size;
       }
     }
   } finally {
     void iterator.close();
   }
   return { operations, records, sizeBytes, isFinished };
+}
+
+/** Appends the deletes for the records that an entry of `G` lists to `into`, and returns the size of each record. */
+function remove(layout: DiskLayout, { key, value }: DiskPair, into: DiskOperation[]): number[] {
+  const drop = (removed: Buffer): void => void into.push({ key: removed, value: undefined });
+  const kind = key.at(-1);
+  if (kind === garbageKind.blockTombstones) {
+    const { modRevision, sub } = layout.positionOfRecord(key);
+    const position = { modRevision: modRevision - 1, sub };
+    drop(layout.record(position));
+    return decodeBlock(position, value).map(({ record, before }) => {
+      // The entry of the deleted version in `P` also stands for the tombstone, so it has stayed until now.
+      drop(layout.oldVersion(record.key, before));
+      return costOf(record);
+    });
+  }
+  const isBlock = kind === garbageKind.blockVersions;
+  const versions = isBlock
+    ? decodeBlock(layout.positionOfRecord(key), value).map(({ before }) => before)
+    : [decodeGarbage(value)];
+  return versions.map((version) => {
+    drop(layout.record(version));
+    if (!isBlock) drop(layout.oldVersion(version.key, version));
+    return version.key.length + version.valueBytes + RECORD_OVERHEAD_BYTES;
+  });
 }
 
 /**

@@ -6,6 +6,7 @@
 import { type ByteString, EMPTY } from "../../../lib/bytes.ts";
 import { isDiskFull } from "../../../lib/errors.ts";
 import type { Metrics } from "../../../lib/metrics/metrics.ts";
+import { clusterVersionPacked } from "../cluster-version.ts";
 import {
   type Engine,
   type EngineLoader,
@@ -22,18 +23,15 @@ import type { DiskDatabase, DiskOperation } from "./database.ts";
 import type { Checkpoint } from "./flush-encoding.ts";
 import {
   DiskLayout,
-  type DiskRoot,
-  decodeRoot,
   emptyTotals,
-  encodeRoot,
   generationStart,
-  rootFormat,
   rootKey,
   type Space,
   type StoreTotals,
   space,
 } from "./layout.ts";
 import { PART_BYTES_MAX, RecordStore } from "./record-store.ts";
+import { type DiskRoot, decodeRoot, encodeRoot, isPackedFormat, packedFormatOf, rootFormat } from "./root.ts";
 import { undoAfter } from "./undo.ts";
 
 /**
@@ -70,6 +68,8 @@ export interface SideChange {
  */
 export interface EngineCheckpoint {
   readonly meta: Uint8Array;
+  /** The state's cluster version, which selects the format of new entries. Default: the newest format. */
+  readonly clusterVersion?: number;
   /**
    * The puts and deletes that save the state machine's auxiliary data, such as its leases. Only changes since
    * the last save are listed.
@@ -174,7 +174,11 @@ export class DiskEngine implements Engine {
     const meta = root === undefined ? undefined : Buffer.from(root.side, "base64");
     this.recovered = { meta, ...found };
     this.#meta = meta ?? new Uint8Array(0);
-    this.#store = this.#createStore(root?.generation ?? FIRST_GENERATION, root ?? emptyTotals);
+    this.#store = this.#createStore(
+      root?.generation ?? FIRST_GENERATION,
+      root ?? emptyTotals,
+      isPackedFormat(root?.format),
+    );
     this.loader = {
       load: (readSet) => this.#store.load(readSet),
       view: (readSet, isForResponse, bytesMax) => this.#store.view(readSet, isForResponse, bytesMax),
@@ -322,10 +326,10 @@ export class DiskEngine implements Engine {
     }
   }
 
-  beginReplacement(): EngineReplacement {
+  beginReplacement(clusterVersion?: number): EngineReplacement {
     const { database } = this.#options;
     const generation = this.#store.layout.generation + 1;
-    const next = this.#createStore(generation, emptyTotals);
+    const next = this.#createStore(generation, emptyTotals, allowsPacking(clusterVersion));
     let cleared: Promise<void> | undefined;
     let unwritten = 0;
     let isCommitted = false;
@@ -364,20 +368,24 @@ export class DiskEngine implements Engine {
       .catch((error: unknown) => this.#fail(error as Error));
   }
 
-  #createStore(generation: number, totals: StoreTotals): RecordStore {
+  #createStore(generation: number, totals: StoreTotals, isPackedAtFirst: boolean): RecordStore {
     const { database, cacheSizeBytes, yieldControl } = this.#options;
     const { partBytesMax = PART_BYTES_MAX, readBytesMax = Number.POSITIVE_INFINITY } = this.#options;
     const layout = new DiskLayout(generation);
     const isInUse = (): boolean => this.#store === undefined || this.#store.layout === layout;
+    let hasPackedFormat = isPackedAtFirst;
     const checkpointOf = (operations: readonly DiskOperation[]): Checkpoint => {
       const side = Buffer.from(this.#meta).toString("base64");
       const isWritten = isInUse();
+      const isPacked = hasPackedFormat;
       return {
         operations,
-        root: (totals, format) =>
-          isWritten && isInUse()
-            ? { key: rootKey, value: encodeRoot({ ...totals, format, generation, side }) }
-            : undefined,
+        isPacked,
+        root: (totals, plainFormat) => {
+          if (!isWritten || !isInUse()) return undefined;
+          const format = isPacked ? packedFormatOf(plainFormat) : plainFormat;
+          return { key: rootKey, value: encodeRoot({ ...totals, format, generation, side }) };
+        },
       };
     };
     return new RecordStore({
@@ -389,8 +397,10 @@ export class DiskEngine implements Engine {
       readBytesMax,
       yieldControl,
       checkpoint: () => {
-        if (!isInUse() || this.#checkpointSource === undefined) return checkpointOf([]);
-        const { meta, changes } = this.#checkpointSource();
+        if (!isInUse()) return checkpointOf([]);
+        const state: EngineCheckpoint = this.#checkpointSource?.() ?? { meta: this.#meta, changes: [] };
+        const { meta, changes, clusterVersion } = state;
+        hasPackedFormat ||= allowsPacking(clusterVersion);
         this.#meta = meta;
         return checkpointOf(changes.map(({ name, value }) => ({ key: layout.side(name), value })));
       },
@@ -435,15 +445,22 @@ export class DiskEngine implements Engine {
   }
 }
 
+/** Returns whether a member at this cluster version can no longer be rolled back to a build without the packed format. */
+function allowsPacking(clusterVersion = clusterVersionPacked): boolean {
+  return clusterVersion >= clusterVersionPacked;
+}
+
 /** Removes the incomplete data that a crash has left. */
 async function repair(database: DiskDatabase, root: DiskRoot | undefined, layout: DiskLayout): Promise<void> {
   const { generation } = layout;
   // Delete all copies of the data except the current one. An interrupted snapshot restore may have left one behind.
   await clearAll(database, generationStart(0), generationStart(root === undefined ? 0 : generation));
   await clearAll(database, generationStart(root === undefined ? 0 : generation + 1), rootKey);
-  if (root === undefined || root.format === rootFormat.whole) return;
-  await undoAfter(database, layout, root.last);
-  await database.write([{ key: rootKey, value: encodeRoot({ ...root, format: rootFormat.whole }) }], {
+  const isPacked = isPackedFormat(root?.format);
+  const format = isPacked ? rootFormat.packed : rootFormat.whole;
+  if (root === undefined || root.format === format) return;
+  await undoAfter(database, layout, root.last, isPacked);
+  await database.write([{ key: rootKey, value: encodeRoot({ ...root, format }) }], {
     isSynced: true,
   });
 }

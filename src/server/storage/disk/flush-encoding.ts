@@ -7,14 +7,8 @@ import { type ByteString, EMPTY, OPEN_END } from "../../../lib/bytes.ts";
 import type { DiskDatabase, DiskOperation } from "./database.ts";
 import type { KeyCounts } from "./key-counts.ts";
 import type { DiskLayer } from "./layer.ts";
-import {
-  type DiskLayout,
-  decodeCount,
-  encodeCount,
-  type RootFormat,
-  type StoreTotals,
-  space,
-} from "./layout.ts";
+import { type DiskLayout, decodeCount, encodeCount, type StoreTotals, space } from "./layout.ts";
+import type { RootFormat } from "./root.ts";
 import { type ReadPoint, scanKeys } from "./scan.ts";
 
 /** Number of records or keys to encode for the database before yielding to the event loop. */
@@ -26,6 +20,8 @@ const ENCODE_RECORDS = 256;
  */
 export interface Checkpoint {
   readonly operations: readonly DiskOperation[];
+  /** Whether the records that are written with this metadata may use the packed format. */
+  readonly isPacked: boolean;
   /**
    * Returns the database write that stores the state machine's metadata and marks this copy of the data as
    * the current one. Returns undefined while the copy is not the current one, for example while it is still
@@ -41,15 +37,16 @@ export interface Checkpoint {
 export async function encodeLayer(
   layer: DiskLayer,
   layout: DiskLayout,
+  isPacked: boolean,
   operations: DiskOperation[],
   yieldControl: () => Promise<void>,
 ): Promise<void> {
-  for (let at = 0; at < layer.records.length; at += ENCODE_RECORDS) {
-    layer.encodeRecords(layout, at, ENCODE_RECORDS, operations);
+  for (let at = 0; at < layer.records.length; ) {
+    at = layer.encodeRecords(layout, isPacked, at, ENCODE_RECORDS, operations);
     await yieldControl();
   }
   let encoded = 0;
-  for (const operation of layer.encodeKeys(layout)) {
+  for (const operation of layer.encodeKeys(layout, isPacked)) {
     operations.push(operation);
     if (++encoded % ENCODE_RECORDS === 0) await yieldControl();
   }

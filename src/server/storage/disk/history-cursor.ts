@@ -7,9 +7,10 @@ import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import type { RecordCursor, VersionedRecord } from "../engine.ts";
 import { costOf } from "../record-cost.ts";
-import type { DiskDatabase, DiskIterator } from "./database.ts";
+import type { DiskDatabase, DiskIterator, DiskPair } from "./database.ts";
 import type { DiskLayer } from "./layer.ts";
 import { type DiskLayout, decodeRecord, type RecordPosition } from "./layout.ts";
+import { decodeBlock, isBlock } from "./packed/deletion-block.ts";
 import { isBefore } from "./scan.ts";
 
 const PAGE_BYTES = 1_048_576;
@@ -61,9 +62,11 @@ export class HistoryCursor implements RecordCursor {
   #after: RecordPosition;
   /**
    * The open RocksDB iterator. `upTo` identifies the newest key change that was in the database when the
-   * iterator was created.
+   * iterator was created. `ahead` holds the pairs that it has returned and that the cursor has not passed yet.
    */
-  #open: { readonly iterator: DiskIterator; readonly upTo: RecordPosition } | undefined;
+  #open:
+    | { readonly iterator: DiskIterator; readonly upTo: RecordPosition; readonly ahead: DiskPair[] }
+    | undefined;
   #reading: Promise<unknown> = Promise.resolve();
 
   constructor(history: History, fromRevision: number, toRevision: number) {
@@ -106,17 +109,16 @@ export class HistoryCursor implements RecordCursor {
   }
 
   async #fromDatabase(countMax: number): Promise<readonly VersionedRecord[]> {
-    const { layout } = this.#history;
     // Check again after every await, because records may have moved from a layer to the database meanwhile.
     while (this.#history.end() === undefined && (this.#isInDatabase || this.#open !== undefined)) {
       if (!this.#isInDatabase) {
         await this.#closeIterator();
         continue;
       }
-      this.#open ??= { iterator: this.#iterate(), upTo: this.#history.written() };
-      const { iterator, upTo } = this.#open;
-      const page = await iterator.next(countMax, PAGE_BYTES);
-      const found = page.map(({ key, value }) => decodeRecord(layout.positionOfRecord(key), value));
+      this.#open ??= { iterator: this.#iterate(), upTo: this.#history.written(), ahead: [] };
+      const { iterator, upTo, ahead } = this.#open;
+      if (ahead.length === 0) for (const pair of await iterator.next(countMax, PAGE_BYTES)) ahead.push(pair);
+      const found = this.#decode(ahead, countMax);
       if (found.length > 0) {
         this.#advanceTo(found.at(-1));
         return found;
@@ -128,6 +130,22 @@ export class HistoryCursor implements RecordCursor {
     if (this.#history.end() === undefined) return this.#fromLayers(countMax);
     await this.#closeIterator();
     return this.#endOfHistory();
+  }
+
+  /** Decodes up to `countMax` records that follow the cursor, and removes the pairs that hold no further ones. */
+  #decode(pairs: DiskPair[], countMax: number): VersionedRecord[] {
+    const found: VersionedRecord[] = [];
+    let passed = 0;
+    for (; passed < pairs.length && found.length < countMax; passed++) {
+      const { key, value } = pairs[passed] as DiskPair;
+      const position = this.#history.layout.positionOfRecord(key);
+      if (!isBlock(value)) found.push(decodeRecord(position, value));
+      else
+        for (const { record } of decodeBlock(position, value))
+          if (isBefore(this.#after, record)) found.push(record);
+    }
+    pairs.splice(0, found.length > countMax ? passed - 1 : passed);
+    return found.length > countMax ? found.slice(0, countMax) : found;
   }
 
   get #isInDatabase(): boolean {

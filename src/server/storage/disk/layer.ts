@@ -16,6 +16,7 @@ import {
   encodeRecord,
   garbageKind,
 } from "./layout.ts";
+import { BLOCK_DELETIONS, BLOCK_KEY_BYTES_MAX, encodeBlock } from "./packed/deletion-block.ts";
 
 /** The changes to one key within a layer (an in-memory batch of records). */
 interface LayerKey {
@@ -129,12 +130,40 @@ export class DiskLayer {
   }
 
   /**
-   * Encodes up to `count` of the buffered key versions, starting at index `from`, as RocksDB write
-   * operations. Appends the operations to the array `into`.
+   * Encodes about `count` of the buffered key versions, starting at index `from`, as RocksDB write
+   * operations. Appends the operations to the array `into`, and returns the index at which to continue.
    */
-  encodeRecords(layout: DiskLayout, from: number, count: number, into: DiskOperation[]): void {
+  encodeRecords(
+    layout: DiskLayout,
+    isPacked: boolean,
+    from: number,
+    count: number,
+    into: DiskOperation[],
+  ): number {
     const end = Math.min(this.#records.length, from + count);
-    for (let i = from; i < end; i++) this.#encodeRecord(layout, i, into);
+    let at = from;
+    while (at < end) {
+      if (isPacked && this.#isBlockAt(at)) {
+        const deleted = this.#superseded.slice(at, at + BLOCK_DELETIONS) as VersionedRecord[];
+        at += BLOCK_DELETIONS;
+        encodeBlock(layout, this.#records[at - 1] as VersionedRecord, deleted, into);
+      } else this.#encodeRecord(layout, at++, into);
+    }
+    return at;
+  }
+
+  /** Returns whether the records from the index `from` can be stored as a block of deletions. */
+  #isBlockAt(from: number): boolean {
+    const { modRevision, sub, stamp } = this.#records[from] as VersionedRecord;
+    if (sub % BLOCK_DELETIONS !== 0) return false;
+    for (let i = 0; i < BLOCK_DELETIONS; i++) {
+      const record = this.#records[from + i];
+      if (record?.tombstone !== true || record.modRevision !== modRevision || record.sub !== sub + i)
+        return false;
+      if (record.stamp !== stamp || record.key.length > BLOCK_KEY_BYTES_MAX) return false;
+      if (this.#superseded[from + i] === undefined || this.#supersededTombstones.has(record)) return false;
+    }
+    return true;
   }
 
   #encodeRecord(layout: DiskLayout, index: number, into: DiskOperation[]): void {
@@ -158,13 +187,13 @@ export class DiskLayer {
    * Yields the RocksDB write operations that update the latest value and the attached lease of each key in
    * this write buffer. Call this only once.
    */
-  *encodeKeys(layout: DiskLayout): Generator<DiskOperation> {
+  *encodeKeys(layout: DiskLayout, isPacked: boolean): Generator<DiskOperation> {
     const cursor = this.#keys.seek("" as ByteString);
     for (; !cursor.isDone; cursor.advance()) {
       const { key } = cursor;
       const { base, history } = cursor.value;
       const newest = history.at(-1) as VersionedRecord;
-      yield { key: layout.newest(key), value: newest.tombstone ? undefined : encodeNewest(newest) };
+      yield { key: layout.newest(key), value: newest.tombstone ? undefined : encodeNewest(newest, isPacked) };
       const before = base?.lease ?? 0n;
       const after = newest.tombstone ? 0n : newest.lease;
       if (before === after) continue;

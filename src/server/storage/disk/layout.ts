@@ -3,6 +3,7 @@
  * so changes affect existing data directories.
  */
 
+import { assert } from "../../../lib/assert.ts";
 import { type ByteString, EMPTY, sliceOf, writeInto } from "../../../lib/bytes.ts";
 import { StorageFailure } from "../../../lib/errors.ts";
 import { type RecordStamp, recordOf, type VersionedRecord } from "../engine.ts";
@@ -17,8 +18,8 @@ import { recoveryHint } from "../recovery-hint.ts";
  * lets an incoming snapshot be stored alongside the data that it will replace. The letter and these fields
  * follow:
  *
- * - `N key`: the newest record of each live key, with its value
- * - `R modRevision sub`: every record, with its key and value
+ * - `N key`: the newest record of each live key, with its value unless that is large (packed/large-values.ts)
+ * - `R modRevision sub`: every record, with its key and value, or a block of deletions (packed/deletion-block.ts)
  * - `P key modRevision sub`: an index of superseded records and tombstones, for reads at past revisions
  * - `G modRevision sub kind`: records that become removable when the compact revision reaches modRevision
  * - `A lease key`: the live keys attached to each lease
@@ -47,12 +48,18 @@ export const rootKey = Buffer.from("\xff\xff\xff\xffroot", "latin1");
 
 /**
  * The reasons why compaction may remove a stored version of a key: a newer version superseded it, or it is a
- * tombstone older than the compact revision.
+ * tombstone older than the compact revision. The last two are the same reasons for a whole block of deletions.
  */
-export const garbageKind = { superseded: 0, removal: 1 } as const;
+export const garbageKind = { superseded: 0, removal: 1, blockVersions: 2, blockTombstones: 3 } as const;
+
+/** The first byte of a value in `R` or `P`. */
+export const entryKind = { put: 0, tombstone: 1, block: 2 } as const;
+
+/** Size from which a value is stored only in `R`, in bytes. Reading it by its key then takes a second lookup. */
+export const LARGE_VALUE_BYTES = 8_192;
 
 const PREFIX_BYTES = 5;
-const POSITION_BYTES = 12;
+export const POSITION_BYTES = 12;
 const TWO_32 = 0x1_0000_0000;
 
 /** The position of a record in the history: its revision and its index within that revision. */
@@ -194,12 +201,12 @@ function unescaped(name: string): ByteString {
   return (key.includes("\0") ? key.replaceAll("\0\x01", "\0") : key) as ByteString;
 }
 
-function writePosition(bytes: Buffer, at: number, modRevision: number, sub: number): void {
+export function writePosition(bytes: Buffer, at: number, modRevision: number, sub: number): void {
   writeNumber(bytes, at, modRevision);
   writeUint32(bytes, at + 8, sub);
 }
 
-function readPosition(bytes: Buffer, at: number): RecordPosition {
+export function readPosition(bytes: Buffer, at: number): RecordPosition {
   if (at < 0 || at + POSITION_BYTES > bytes.length) throw corruptDatabase("a revision cannot be read");
   return { modRevision: readNumber(bytes, at), sub: readUint32(bytes, at + 8) };
 }
@@ -236,10 +243,12 @@ function readUint32(bytes: Buffer, at: number): number {
 }
 
 const NEWEST_HEADER_BYTES = 36;
+/** Offset of the byte that marks a reference in `N`. It is the first byte of createRevision, which no revision reaches. */
+const REFERENCE_AT = 12;
 const RECORD_HEADER_BYTES = 29;
 const STAMP_HEADER_BYTES = 10;
 
-function stampBytesOf(stamp: RecordStamp | undefined): number {
+export function stampBytesOf(stamp: RecordStamp | undefined): number {
   return stamp === undefined ? 0 : STAMP_HEADER_BYTES + stamp.author.length + stamp.note.length;
 }
 
@@ -248,7 +257,7 @@ function stampBytesOf(stamp: RecordStamp | undefined): number {
  * reaches, holds the kind of author, or 0 without a stamp. The stamp's fields, with sizes in bytes, are the time (8),
  * the author's length (1), the note's length (1), then the author and the note.
  */
-function writeVersionAndStamp(
+export function writeVersionAndStamp(
   bytes: Buffer,
   versionAt: number,
   stampAt: number,
@@ -265,13 +274,14 @@ function writeVersionAndStamp(
   if (note !== EMPTY) writeInto(bytes, note, stampAt + STAMP_HEADER_BYTES + author.length);
 }
 
-function readVersion(bytes: Buffer, at: number): number {
+/** Reads a number whose first byte is used for something else. */
+function readFlaggedNumber(bytes: Buffer, at: number): number {
   const high = readUint32(bytes, at) & 0xff_ffff;
   const low = readUint32(bytes, at + 4);
   return high === 0 ? low : high * TWO_32 + low;
 }
 
-function readStamp(bytes: Buffer, versionAt: number, stampAt: number): RecordStamp | undefined {
+export function readStamp(bytes: Buffer, versionAt: number, stampAt: number): RecordStamp | undefined {
   const authorKind = bytes[versionAt]!;
   if (authorKind === 0) return undefined;
   const authorAt = stampAt + STAMP_HEADER_BYTES;
@@ -288,23 +298,54 @@ function readStamp(bytes: Buffer, versionAt: number, stampAt: number): RecordSta
 
 /**
  * Encodes the current version of a key as a RocksDB value. The fields, with sizes in bytes, are modRevision
- * (8), sub-revision (4), createRevision (8), version (8), lease id (8), then the stamp and the key's value.
+ * (8), sub-revision (4), createRevision (8), version (8), lease id (8), then the stamp and the key's value. In the
+ * packed format, a large value is replaced by its length (4).
  */
-export function encodeNewest(record: VersionedRecord): Buffer {
+export function encodeNewest(record: VersionedRecord, isPacked: boolean): Buffer {
+  const { value } = record;
+  const isReference = isPacked && value.length >= LARGE_VALUE_BYTES;
   const valueAt = NEWEST_HEADER_BYTES + stampBytesOf(record.stamp);
-  const bytes = Buffer.allocUnsafe(valueAt + record.value.length);
+  const bytes = Buffer.allocUnsafe(valueAt + (isReference ? 4 : value.length));
   writePosition(bytes, 0, record.modRevision, record.sub);
   writeNumber(bytes, 12, record.createRevision);
   writeVersionAndStamp(bytes, 20, NEWEST_HEADER_BYTES, record);
   bytes.writeBigInt64BE(record.lease, 28);
-  writeInto(bytes, record.value, valueAt);
+  if (isReference) {
+    bytes[REFERENCE_AT] = 1;
+    writeUint32(bytes, valueAt, value.length);
+  } else writeInto(bytes, value, valueAt);
   return bytes;
+}
+
+/** Returns the length of the large value that a value from `N` refers to, or 0 if it contains the key's value. */
+export function referencedBytesOf(bytes: Buffer): number {
+  return bytes[REFERENCE_AT] === 1 ? readUint32(bytes, bytes.length - 4) : 0;
 }
 
 /**
  * Decodes the current version of a key from its RocksDB value. Throws StorageFailure if the value is corrupt.
+ *
+ * @param referenced - The value from `R` that `bytes` refers to, if any (see packed/large-values.ts).
  */
-export function decodeNewest(key: ByteString, bytes: Buffer): VersionedRecord {
+export function decodeNewest(
+  key: ByteString,
+  bytes: Buffer,
+  referenced: Buffer | undefined,
+): VersionedRecord {
+  const valueBytes = referencedBytesOf(bytes);
+  if (valueBytes === 0) return decodeNewestFields(key, bytes, true);
+  const position = decodeNewestPosition(bytes);
+  const record = referenced && decodeRecord(position, referenced);
+  if (record?.key !== key || record.value.length !== valueBytes) throw missingRecord(position);
+  return record;
+}
+
+/** Decodes the current version of a key with an empty value, which needs no lookup in `R`. */
+export function decodeNewestWithoutValue(key: ByteString, bytes: Buffer): VersionedRecord {
+  return decodeNewestFields(key, bytes, false);
+}
+
+function decodeNewestFields(key: ByteString, bytes: Buffer, hasValue: boolean): VersionedRecord {
   if (bytes.length < NEWEST_HEADER_BYTES)
     throw corruptDatabase("the stored current version of a key is truncated");
   const stamp = readStamp(bytes, 20, NEWEST_HEADER_BYTES);
@@ -313,9 +354,9 @@ export function decodeNewest(key: ByteString, bytes: Buffer): VersionedRecord {
       key,
       modRevision: readNumber(bytes, 0),
       sub: readUint32(bytes, 8),
-      createRevision: readNumber(bytes, 12),
-      version: readVersion(bytes, 20),
-      value: sliceOf(bytes, NEWEST_HEADER_BYTES + stampBytesOf(stamp), bytes.length),
+      createRevision: readFlaggedNumber(bytes, 12),
+      version: readFlaggedNumber(bytes, 20),
+      value: hasValue ? sliceOf(bytes, NEWEST_HEADER_BYTES + stampBytesOf(stamp), bytes.length) : EMPTY,
       lease: readLease(bytes, 28),
     },
     false,
@@ -341,7 +382,7 @@ export function encodeRecord(record: VersionedRecord): Buffer {
   const { key, value } = record;
   const keyAt = RECORD_HEADER_BYTES + stampBytesOf(record.stamp);
   const bytes = Buffer.allocUnsafe(keyAt + key.length + value.length);
-  bytes[0] = record.tombstone ? 1 : 0;
+  bytes[0] = record.tombstone ? entryKind.tombstone : entryKind.put;
   writeNumber(bytes, 1, record.createRevision);
   writeVersionAndStamp(bytes, 9, RECORD_HEADER_BYTES, record);
   bytes.writeBigInt64BE(record.lease, 17);
@@ -356,6 +397,7 @@ export function encodeRecord(record: VersionedRecord): Buffer {
  * corrupt.
  */
 export function decodeRecord({ modRevision, sub }: RecordPosition, bytes: Buffer): VersionedRecord {
+  assert(bytes[0] !== entryKind.block, "a block of deletions must be decoded with decodeBlock()");
   const hasHeader = bytes.length >= RECORD_HEADER_BYTES;
   const stamp = hasHeader ? readStamp(bytes, 9, RECORD_HEADER_BYTES) : undefined;
   const keyAt = RECORD_HEADER_BYTES + stampBytesOf(stamp);
@@ -368,11 +410,11 @@ export function decodeRecord({ modRevision, sub }: RecordPosition, bytes: Buffer
       modRevision,
       sub,
       createRevision: readNumber(bytes, 1),
-      version: readVersion(bytes, 9),
+      version: readFlaggedNumber(bytes, 9),
       value: valueAt === bytes.length ? EMPTY : sliceOf(bytes, valueAt, bytes.length),
       lease: readLease(bytes, 17),
     },
-    bytes[0] === 1,
+    bytes[0] === entryKind.tombstone,
     stamp,
   );
 }
@@ -385,11 +427,13 @@ export function encodeOldVersion(isTombstone: boolean): Buffer {
   return isTombstone ? oldTombstone : oldPut;
 }
 
-const oldTombstone = Buffer.from([1]);
-const oldPut = Buffer.from([0]);
+const oldTombstone = Buffer.from([entryKind.tombstone]);
+const oldPut = Buffer.from([entryKind.put]);
 
-export function isOldVersionTombstone(bytes: Buffer): boolean {
-  return bytes[0] === 1;
+/** Returns whether a value from `P` says that its key is deleted at `revision`, unless a later version follows. */
+export function isOldVersionTombstone(bytes: Buffer, revision: number): boolean {
+  if (bytes[0] === entryKind.block) return readPosition(bytes, 1).modRevision <= revision;
+  return bytes[0] === entryKind.tombstone;
 }
 
 /**
@@ -438,16 +482,6 @@ export function decodeCount(bytes: Buffer): number {
 }
 
 /**
- * The format numbers that are stored in the database's metadata. `whole` is the normal value. `inParts` is
- * stored while a large Raft command is only partly written, and makes crash recovery roll that command back.
- *
- * Builds without stamps know only `inPartsWithoutStamps`. They must not roll back records with stamps, and would do so
- * before they check the cluster version.
- */
-export const rootFormat = { whole: 1, inPartsWithoutStamps: 2, inParts: 3 } as const;
-export type RootFormat = (typeof rootFormat)[keyof typeof rootFormat];
-
-/**
  * Statistics of the MVCC history on disk: the number of stored key versions, the total bytes, the bytes still
  * in use, and the position of the newest version.
  */
@@ -465,74 +499,8 @@ export const emptyTotals: StoreTotals = {
   last: { modRevision: 0, sub: 0 },
 };
 
-/**
- * The database's root entry: metadata that describes the database as a whole. It is stored as JSON under a
- * fixed key.
- */
-export interface DiskRoot {
-  readonly format: RootFormat;
-  readonly generation: number;
-  readonly records: number;
-  readonly sizeBytes: number;
-  readonly sizeInUseBytes: number;
-  /**
-   * Revision and sub-revision of the newest key change in the database. Changes from a Raft log entry that is
-   * only partly written do not count.
-   */
-  readonly last: RecordPosition;
-  /** Metadata that the state machine saves in the database along with the key-value data, in base64. */
-  readonly side: string;
-}
-
-/**
- * The database's metadata as it is stored in JSON. It differs from `DiskRoot` only in one field name:
- * `last.modRevision` is stored as `last.main`.
- */
-interface StoredRoot extends Omit<DiskRoot, "last"> {
-  readonly last: { readonly main: number; readonly sub: number };
-}
-
-export function encodeRoot(root: DiskRoot): Buffer {
-  const { modRevision, sub } = root.last;
-  const stored: StoredRoot = { ...root, last: { main: modRevision, sub } };
-  return Buffer.from(JSON.stringify(stored), "utf8");
-}
-
-/**
- * Decodes the database's top-level metadata entry. Throws StorageFailure if it is corrupt or has an unknown
- * format.
- */
-export function decodeRoot(bytes: Buffer): DiskRoot {
-  const root = parsedRoot(bytes);
-  if (root.format !== undefined && !isFormat(root.format)) {
-    throw new StorageFailure(
-      `the database has format ${String(root.format)}, but this version of MetaStore reads only formats 1 to 3`,
-      "Start the member with the version of MetaStore that wrote the database, or a later one.",
-    );
-  }
-  if (!isComplete(root))
-    throw corruptDatabase("the database's main metadata record has missing or invalid fields");
-  const { main, sub } = root.last;
-  return { ...root, last: { modRevision: main, sub } };
-}
-
-function parsedRoot(bytes: Buffer): Partial<StoredRoot> {
-  try {
-    // Valid JSON may be null or a primitive. Object() makes it safe to read properties from the result.
-    return Object(JSON.parse(bytes.toString("utf8"))) as Partial<StoredRoot>;
-  } catch {
-    throw corruptDatabase("the database's main metadata record is not valid JSON");
-  }
-}
-
-function isFormat(format: unknown): format is RootFormat {
-  return Object.values<unknown>(rootFormat).includes(format);
-}
-
-function isComplete(root: Partial<StoredRoot>): root is StoredRoot {
-  const { format, generation, records, sizeBytes, sizeInUseBytes, last, side } = root;
-  const numbers = [generation, records, sizeBytes, sizeInUseBytes, last?.main, last?.sub];
-  return isFormat(format) && numbers.every(Number.isSafeInteger) && typeof side === "string";
+export function missingRecord({ modRevision, sub }: RecordPosition): StorageFailure {
+  return corruptDatabase(`the key version at revision ${modRevision} (sub-revision ${sub}) is missing`);
 }
 
 export function corruptDatabase(problem: string): StorageFailure {

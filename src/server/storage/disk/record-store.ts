@@ -32,15 +32,10 @@ import {
 import { HistoryCache, HistoryCursor } from "./history-cursor.ts";
 import { KeyCounts } from "./key-counts.ts";
 import { DiskLayer } from "./layer.ts";
-import {
-  type DiskLayout,
-  type RecordPosition,
-  type RootFormat,
-  rootFormat,
-  type StoreTotals,
-} from "./layout.ts";
+import type { DiskLayout, RecordPosition, StoreTotals } from "./layout.ts";
 import { alive, LoadedReads } from "./loaded-reads.ts";
 import { RecordCache } from "./record-cache.ts";
+import { type RootFormat, rootFormat } from "./root.ts";
 import { isBefore, type ReadPoint } from "./scan.ts";
 import { ReadBudget, ViewReader } from "./view-reader.ts";
 
@@ -468,7 +463,7 @@ export class RecordStore {
     const checkpoint = this.#options.checkpoint();
     const operations: DiskOperation[] = [...checkpoint.operations];
     encodeCountChanges(this.counts, layout, operations);
-    await this.#closeLayer(operations);
+    await this.#closeLayer(checkpoint, operations);
     const root = checkpoint.root(totals, rootFormat.whole);
     if (root !== undefined) operations.push(root);
     if (operations.length > 0 || isSynced) await database.write(operations, { isSynced });
@@ -487,7 +482,7 @@ export class RecordStore {
   async #writePart(): Promise<void> {
     const { last } = this.#totals;
     const operations: DiskOperation[] = [];
-    await this.#closeLayer(operations);
+    await this.#closeLayer(this.#storedCheckpoint, operations);
     const root = this.#storedCheckpoint.root(this.#stored, this.#partFormat);
     await this.#options.database.write(root === undefined ? operations : [...operations, root], {
       isSynced: false,
@@ -500,11 +495,11 @@ export class RecordStore {
    * Replaces the in-memory write buffer with an empty one. Converts the key-value records of the old buffer
    * into database writes, and appends those to the `operations` list.
    */
-  #closeLayer(operations: DiskOperation[]): Promise<void> {
+  #closeLayer({ isPacked }: Checkpoint, operations: DiskOperation[]): Promise<void> {
     const { layout, yieldControl } = this.#options;
     const layer = this.#active;
     this.#layers.push(new DiskLayer(this.#totals.last.modRevision));
-    return encodeLayer(layer, layout, operations, yieldControl);
+    return encodeLayer(layer, layout, isPacked, operations, yieldControl);
   }
 
   /**

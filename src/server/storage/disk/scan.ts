@@ -10,15 +10,17 @@ import type { KeyInterval, VersionedRecord } from "../engine.ts";
 import type { DiskDatabase, DiskIterator, DiskPair, DiskRange } from "./database.ts";
 import type { DiskLayer, LayerEntry } from "./layer.ts";
 import {
-  corruptDatabase,
   type DiskLayout,
   decodeNewest,
   decodeNewestPosition,
   decodeRecord,
   isOldVersionTombstone,
+  missingRecord,
   type RecordPosition,
   space,
 } from "./layout.ts";
+import { blockGarbageKeys, decodeBlock, deletingBlockOf } from "./packed/deletion-block.ts";
+import { type NewestPair, withLargeValues } from "./packed/large-values.ts";
 
 /**
  * Maximum number of records in the first database read of a range scan that has no limit.
@@ -94,16 +96,21 @@ export async function newestOldVersion(
     await iterator.close();
   }
   if (found === undefined) return undefined;
-  const position = layout.positionOfOldVersion(found.key);
+  const block = deletingBlockOf(found.value);
+  const isInBlock = block !== undefined && block.modRevision <= revision;
+  const position = isInBlock ? block : layout.positionOfOldVersion(found.key);
   const [bytes] = await database.getMany([layout.record(position)]);
-  if (bytes !== undefined) return decodeRecord(position, bytes);
+  if (bytes !== undefined && !isInBlock) return decodeRecord(position, bytes);
+  const deletion = bytes && decodeBlock(position, bytes).find(({ record }) => record.key === key);
+  if (deletion !== undefined) return deletion.record;
   // A compaction may have removed both the record and its index entry since the iterator was opened. That
-  // happens only to a key that was deleted before the compact revision.
-  const [entry] = await database.getMany([found.key]);
+  // happens only to a key that was deleted before the compact revision. A version that a block has deleted is removed
+  // with the block's entry in `G` instead.
+  const [entry] = await database.getMany([
+    block === undefined || isInBlock ? found.key : blockGarbageKeys(layout, block).versions,
+  ]);
   if (entry === undefined) return undefined;
-  throw corruptDatabase(
-    `the key version at revision ${position.modRevision} (sub-revision ${position.sub}) is missing`,
-  );
+  throw missingRecord(position);
 }
 
 /**
@@ -223,15 +230,15 @@ async function scanNewest(point: ReadPoint, options: ScanOptions, visit: VisitRe
   const { interval, revision, limit } = options;
   const { database, layout } = point;
   const fromLayers = layerEntries(point, interval, revision, limit);
-  const newest = new Pages(database, boundsOf(layout, interval), firstPageSize(limit));
+  const newest = new Pages(database, boundsOf(layout, interval), firstPageSize(limit), layout);
   let visited = 0;
   let changedKey: ByteString | undefined;
   const count: VisitRecord = (key, record) => {
     visited++;
     return visit(key, record);
   };
-  const take = (key: ByteString, value: Buffer): boolean => {
-    const record = decodeNewest(key, value);
+  const take = (key: ByteString, { value, referenced }: NewestPair): boolean => {
+    const record = decodeNewest(key, value, referenced);
     if (record.modRevision <= revision) return count(key, record);
     changedKey = key;
     return false;
@@ -265,7 +272,7 @@ async function merge(
   nextPage: () => Promise<DiskPair[]>,
   fromLayers: readonly LayerEntry[],
   visit: VisitRecord,
-  take: (key: ByteString, value: Buffer) => boolean,
+  take: (key: ByteString, pair: NewestPair) => boolean,
 ): Promise<void> {
   let at = 0;
   /**
@@ -280,12 +287,12 @@ async function merge(
     }
     return true;
   };
-  const visitPair = ({ key: bytes, value }: DiskPair): boolean => {
-    const key = layout.keyOfNewest(bytes);
-    if (at === fromLayers.length) return take(key, value);
+  const visitPair = (pair: NewestPair): boolean => {
+    const key = layout.keyOfNewest(pair.key);
+    if (at === fromLayers.length) return take(key, pair);
     if (!visitLayers(key)) return false;
     const layer = fromLayers[at];
-    if (layer?.key !== key) return take(key, value);
+    if (layer?.key !== key) return take(key, pair);
     at++;
     return layer.record === undefined || visit(key, layer.record);
   };
@@ -332,7 +339,7 @@ function scanHistorical(
   const fromLayers = layerEntries(point, interval, revision, limit);
   // The merge looks one pair ahead of the keys that it visits.
   const firstSize = firstPageSize(limit && limit + 1);
-  const newest = new Pages(database, boundsOf(layout, interval), firstSize);
+  const newest = new Pages(database, boundsOf(layout, interval), firstSize, isCountOnly ? undefined : layout);
   const oldVersions = new Pages(database, oldVersionBoundsOf(layout, interval), firstSize);
   return mergeHistorical(point, { newest, oldVersions, fromLayers }, options, isCountOnly, visit).finally(
     () => {
@@ -367,14 +374,14 @@ async function mergeHistorical(
     if (key === undefined) break;
     let best: Candidate | undefined;
     if (newestKey === key && newestPair !== undefined) {
-      best = candidateOfNewest(key, newestPair.value, revision, isCountOnly);
+      best = candidateOfNewest(key, newestPair, revision, isCountOnly);
       newest.take();
       newestPair = newest.peekNow() ?? (await newest.peek());
     }
     for (let seen = 1; oldPair !== undefined && layout.keyOfOldVersion(oldPair.key) === key; seen++) {
       const position = layout.positionOfOldVersion(oldPair.key);
       if (position.modRevision <= revision && (best === undefined || isBefore(best.position, position)))
-        best = { position, isTombstone: isOldVersionTombstone(oldPair.value), record: undefined };
+        best = { position, isTombstone: isOldVersionTombstone(oldPair.value, revision), record: undefined };
       oldVersions.take();
       if (seen >= SCANNED_VERSIONS_MAX && oldVersions.peekNow() === undefined) {
         oldVersions.skipTo(layout.oldVersionsStart(keyAfter(key)));
@@ -411,13 +418,17 @@ function candidateOf(record: VersionedRecord | undefined): Candidate | undefined
  */
 function candidateOfNewest(
   key: ByteString,
-  value: Buffer,
+  { value, referenced }: NewestPair,
   revision: number,
   isCountOnly: boolean,
 ): Candidate | undefined {
   const position = decodeNewestPosition(value);
   if (position.modRevision > revision) return undefined;
-  return { position, isTombstone: false, record: isCountOnly ? undefined : decodeNewest(key, value) };
+  return {
+    position,
+    isTombstone: false,
+    record: isCountOnly ? undefined : decodeNewest(key, value, referenced),
+  };
 }
 
 /**
@@ -453,10 +464,7 @@ async function visitWaiting(
         at = 0;
       }
       const bytes = fetched[at++];
-      if (bytes === undefined)
-        throw corruptDatabase(
-          `the key version at revision ${candidate.position.modRevision} (sub-revision ${candidate.position.sub}) is missing`,
-        );
+      if (bytes === undefined) throw missingRecord(candidate.position);
       record = decodeRecord(candidate.position, bytes);
     }
     if (!visit(key, record)) return false;
@@ -524,10 +532,12 @@ class Pages {
   #page: DiskPair[] = [];
   #at = 0;
 
-  constructor(database: DiskDatabase, range: DiskRange, firstSize: number) {
+  /** With `layout`, the range is in `N` and its large values are read too. skipTo() must not be called then. */
+  constructor(database: DiskDatabase, range: DiskRange, firstSize: number, layout?: DiskLayout) {
     this.#database = database;
     this.#range = range;
-    this.#iterator = database.iterate(range);
+    const iterator = database.iterate(range);
+    this.#iterator = layout === undefined ? iterator : withLargeValues(database, layout, iterator);
     this.#size = firstSize;
   }
 

@@ -7,16 +7,17 @@
 import type { VersionedRecord } from "../engine.ts";
 import type { DiskDatabase, DiskOperation } from "./database.ts";
 import {
-  corruptDatabase,
   type DiskLayout,
   decodeGarbage,
-  decodeNewest,
+  decodeNewestWithoutValue,
   decodeRecord,
   encodeNewest,
   type Garbage,
   garbageKind,
+  missingRecord,
   type RecordPosition,
 } from "./layout.ts";
+import { blockGarbageKeys, decodeBlock, isBlock } from "./packed/deletion-block.ts";
 import { isBefore } from "./scan.ts";
 
 const PAGE_RECORDS = 256;
@@ -29,6 +30,8 @@ const PAGE_BYTES = 1_048_576;
 interface Step {
   readonly record: VersionedRecord;
   readonly before: Garbage | undefined;
+  /** True for the last deletion of a block. The block is removed with it. */
+  readonly isBlockEnd?: boolean;
 }
 
 /**
@@ -40,6 +43,7 @@ export async function undoAfter(
   database: DiskDatabase,
   layout: DiskLayout,
   last: RecordPosition,
+  isPacked: boolean,
 ): Promise<void> {
   const start = layout.record({ modRevision: last.modRevision, sub: last.sub + 1 });
   const end = layout.record({ modRevision: Number.MAX_SAFE_INTEGER, sub: 0 });
@@ -48,15 +52,20 @@ export async function undoAfter(
     for (;;) {
       const page = await iterator.next(PAGE_RECORDS, PAGE_BYTES);
       if (page.length === 0) return;
-      const records = page.map(({ key, value }) => decodeRecord(layout.positionOfRecord(key), value));
+      const positions = page.map(({ key }) => layout.positionOfRecord(key));
       const reasons = await database.getMany(
-        records.map((record) => layout.garbage(record, garbageKind.superseded)),
+        positions.map((at) => layout.garbage(at, garbageKind.superseded)),
       );
-      const steps = records.map((record, i) => {
-        const reason = reasons[i];
-        return { record, before: reason === undefined ? undefined : decodeGarbage(reason) };
+      const steps = page.flatMap(({ value }, i): Step[] => {
+        const position = positions[i] as RecordPosition;
+        if (!isBlock(value))
+          return [{ record: decodeRecord(position, value), before: reasons[i] && decodeGarbage(reasons[i]) }];
+        return decodeBlock(position, value).map((step) => ({
+          ...step,
+          isBlockEnd: step.record.sub === position.sub,
+        }));
       });
-      for (const batch of batchesOf(steps)) await undo(database, layout, last, batch);
+      for (const batch of batchesOf(steps)) await undo(database, layout, last, isPacked, batch);
     }
   } finally {
     await iterator.close();
@@ -89,6 +98,7 @@ async function undo(
   database: DiskDatabase,
   layout: DiskLayout,
   last: RecordPosition,
+  isPacked: boolean,
   steps: readonly Step[],
 ): Promise<void> {
   const found = await database.getMany(steps.map(({ record }) => layout.newest(record.key)));
@@ -100,24 +110,21 @@ async function undo(
   /** The keys that crash recovery has already rolled back in this batch, each with its restored version. */
   const settled = new Map<string, VersionedRecord | undefined>();
   let next = 0;
-  for (const [i, { record, before }] of steps.entries()) {
+  for (const [i, { record, before, isBlockEnd }] of steps.entries()) {
     const { key, modRevision, sub, lease } = record;
     const bytes = existedAt(before, last) ? earlier[next++] : undefined;
-    const newest = found[i] && decodeNewest(key, found[i]);
+    const newest = found[i] && decodeNewestWithoutValue(key, found[i]);
     if (newest !== undefined && existedAt(newest, last)) settled.set(key, newest);
     if (!settled.has(key)) {
       let restored: VersionedRecord | undefined;
       if (existedAt(before, last)) {
-        if (bytes === undefined)
-          throw corruptDatabase(
-            `the key version at revision ${before.modRevision} (sub-revision ${before.sub}) is missing`,
-          );
+        if (bytes === undefined) throw missingRecord(before);
         restored = decodeRecord(before, bytes);
         remove(layout.oldVersion(key, before));
         if (restored.lease !== 0n)
           operations.push({ key: layout.attachment(restored.lease, key), value: Buffer.alloc(0) });
       }
-      operations.push({ key: layout.newest(key), value: restored && encodeNewest(restored) });
+      operations.push({ key: layout.newest(key), value: restored && encodeNewest(restored, isPacked) });
       settled.set(key, restored);
     }
     if (lease !== 0n && settled.get(key)?.lease !== lease) remove(layout.attachment(lease, key));
@@ -125,6 +132,7 @@ async function undo(
     remove(layout.oldVersion(key, record));
     remove(layout.garbage(record, garbageKind.superseded));
     remove(layout.garbage({ modRevision: modRevision + 1, sub }, garbageKind.removal));
+    if (isBlockEnd === true) Object.values(blockGarbageKeys(layout, record)).forEach(remove);
   }
   await database.write(operations, { isSynced: false });
 }

@@ -28,6 +28,8 @@ import {
   type StoreTotals,
 } from "./layout.ts";
 import type { LoadedReads } from "./loaded-reads.ts";
+import { readDeletions } from "./packed/deletion-block.ts";
+import { readReferenced } from "./packed/large-values.ts";
 import { CACHED_KEYS_MAX, cachedCount, cachedRange, type RecordCache } from "./record-cache.ts";
 import {
   isBefore,
@@ -186,10 +188,17 @@ export class ViewReader {
       if (budget?.isSpent === true && next >= keysLoadedMin) return next;
       const batch = missing.slice(at, at + (at === 0 ? keysLoadedMin : LOOKUP_KEYS_MAX));
       const values = await database.getMany(batch.map(({ prefetch }) => layout.newest(prefetch.key)));
+      const referenced = await readReferenced(database, layout, values);
       for (let i = 0; i < batch.length; i++) {
         const { prefetch, index } = batch[i] as MissingKey;
         if (budget?.isSpent === true && index >= keysLoadedMin) return index;
-        const found = this.#recordOf(point, prefetch, values[i], appends === this.#appendCount());
+        const found = this.#recordOf(
+          point,
+          prefetch,
+          values[i],
+          referenced[i],
+          appends === this.#appendCount(),
+        );
         const record = found instanceof Promise ? await found : found;
         loaded.addKey(prefetch.key, prefetch.revision, record);
         if (record !== undefined) budget?.spend(costOf(record));
@@ -253,9 +262,10 @@ export class ViewReader {
     point: ReadPoint,
     { key, revision }: KeyPrefetchRequest,
     value: Buffer | undefined,
+    referenced: Buffer | undefined,
     isCurrent: boolean,
   ): MaybePromise<VersionedRecord | undefined> {
-    const record = value === undefined ? undefined : decodeNewest(key, value);
+    const record = value === undefined ? undefined : decodeNewest(key, value, referenced);
     if (record !== undefined && record.modRevision <= (revision ?? point.revision)) {
       if (isCurrent && revision === undefined) this.#cache.set(record);
       return record;
@@ -485,14 +495,21 @@ async function readSuperseded(
   readSet: readonly KeyPrefetchRequest[],
   admit: (index: number, version: Garbage) => boolean,
 ): Promise<(VersionedRecord | undefined)[]> {
-  const entries = await getSome(readSet, ({ revision, nextSub: sub }) =>
-    revision === undefined || sub === undefined
-      ? undefined
-      : layout.garbage({ modRevision: revision + 1, sub }, garbageKind.superseded),
+  const changes = readSet.map(({ revision, nextSub: sub }) =>
+    revision === undefined || sub === undefined ? undefined : { modRevision: revision + 1, sub },
+  );
+  const entries = await getSome(
+    changes,
+    (change) => change && layout.garbage(change, garbageKind.superseded),
+  );
+  const deletions = await readDeletions(
+    database,
+    layout,
+    changes.map((change, index) => (entries[index] === undefined ? change : undefined)),
   );
   const versions = entries.map((entry, index) => {
-    if (entry === undefined) return undefined;
-    const version = decodeGarbage(entry);
+    const version = entry === undefined ? deletions[index]?.before : decodeGarbage(entry);
+    if (version === undefined) return undefined;
     const { key, revision = 0 } = readSet[index] as KeyPrefetchRequest;
     // If one revision changes a key twice, the second change supersedes a record that is too new.
     return version.key === key && version.modRevision <= revision && admit(index, version)

@@ -119,14 +119,14 @@ describe("DiskEngine", () => {
     await engine.close();
   });
 
-  it("stores its own metadata in the database as JSON with format version 1", async () => {
+  it("stores its own metadata in the database as JSON with format version 4", async () => {
     const database = new PlainDiskDatabase();
     const engine = await openWith(database, put("k", 5, 1, "v"));
     const [bytes] = await database.getMany([rootKey]);
     const { side, ...root } = JSON.parse(String(bytes));
     const { sizeBytes, sizeInUseBytes } = engine.stats();
     const last = { main: 5, sub: 1 };
-    assert.deepEqual(root, { format: 1, generation: 1, records: 1, sizeBytes, sizeInUseBytes, last });
+    assert.deepEqual(root, { format: 4, generation: 1, records: 1, sizeBytes, sizeInUseBytes, last });
     assert.equal(typeof side, "string");
     await engine.close();
   });

@@ -84,7 +84,8 @@ describe("A key range scan in the disk engine", () => {
     await driver.txn(putsOf(0, 200, "v".repeat(30_000)));
     await flush();
     const request = rangeOf("k", { rangeEnd: "l", limit: 50 });
-    assert.equal(await visitsOf(() => driver.store.range(request, false)), 52);
+    // A large value takes a second entry.
+    assert.equal(await visitsOf(() => driver.store.range(request, false)), 2 * 52);
   });
 
   it("returns the correct keys for any limit if some writes are on disk and others are still buffered in memory", async () => {
@@ -108,7 +109,7 @@ describe("A key range scan in the disk engine", () => {
         }
         if (part > 0) layers.push(layer);
         else {
-          const operations: DiskOperation[] = [...layer.encodeKeys(layout)];
+          const operations: DiskOperation[] = [...layer.encodeKeys(layout, true)];
           await database.write(operations);
         }
       }

@@ -2,12 +2,8 @@ import assert from "node:assert/strict";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { EMPTY } from "../../../../../src/lib/bytes.ts";
 import { DiskEngine } from "../../../../../src/server/storage/disk/engine.ts";
-import {
-  DiskLayout,
-  decodeRoot,
-  rootFormat,
-  rootKey,
-} from "../../../../../src/server/storage/disk/layout.ts";
+import { DiskLayout, LARGE_VALUE_BYTES, rootKey } from "../../../../../src/server/storage/disk/layout.ts";
+import { decodeRoot, rootFormat } from "../../../../../src/server/storage/disk/root.ts";
 import { undoAfter } from "../../../../../src/server/storage/disk/undo.ts";
 import type { VersionedRecord } from "../../../../../src/server/storage/engine.ts";
 import { put, tombstone } from "../../../../contract/engine-fixture.ts";
@@ -42,7 +38,12 @@ async function openFilled(seed: number): Promise<{ database: SimDiskDatabase; en
   const engine = await open(database);
   const records: VersionedRecord[] = [];
   for (let i = 0; i < 2 * KEYS; i++)
-    records.push(leased(put(keyOf(i % KEYS), 2 + i, 0, `value ${i}`), i % 3 === 0 ? 7n : 0n));
+    records.push(
+      leased(
+        put(keyOf(i % KEYS), 2 + i, 0, `value ${i}`.padEnd(i % 99 === 0 ? LARGE_VALUE_BYTES : 0)),
+        i % 3 === 0 ? 7n : 0n,
+      ),
+    );
   for (let i = 0; i < KEYS; i += 10) records.push(tombstone(keyOf(i), 2 * KEYS + 2 + i / 10, 0));
   await engine.loader.load(records.map(({ key }) => ({ kind: "key", key, revision: undefined })));
   engine.append(records);
@@ -60,7 +61,9 @@ function changeOf(): VersionedRecord[] {
     void records.push(make(CHANGE_REVISION, records.length));
   for (let i = 0; i < KEYS; i++) {
     if (i % 10 === 0) continue;
-    if (i % 4 === 0) add((revision, sub) => leased(put(keyOf(i), revision, sub, "moved"), 9n));
+    // The first half has no puts, so that it is stored in blocks of deletions.
+    if (i % 4 === 0 && i > KEYS / 2)
+      add((revision, sub) => leased(put(keyOf(i), revision, sub, "moved"), 9n));
     else add((revision, sub) => tombstone(keyOf(i), revision, sub));
   }
   for (let i = 0; i < KEYS; i += 3)
@@ -97,8 +100,11 @@ describe("Rolling back a revision that was only partly written to disk", () => {
       [changeOf().map((record) => ({ ...record, stamp: undefined })), rootFormat.inPartsWithoutStamps],
       [changeOf().map((record) => ({ ...record, stamp })), rootFormat.inParts],
     ] as const) {
-      const database = (await openFilled(1)).database.reboot("dropped", { seed: 1 });
-      await changeInParts(await open(database), records);
+      const database = new SimDiskDatabase({ seed: 1 });
+      await changeInParts(
+        await open(database),
+        records.filter(({ tombstone }) => !tombstone),
+      );
       const [root] = await database.getMany([rootKey]);
       assert.equal(decodeRoot(root!).format, format);
     }
@@ -112,7 +118,7 @@ describe("Rolling back a revision that was only partly written to disk", () => {
       await changeInParts(engine);
       const crashed = database.reboot("torn", { seed });
       const [root] = await crashed.getMany([rootKey]);
-      if (root !== undefined && decodeRoot(root).format === rootFormat.inParts) {
+      if (root !== undefined && decodeRoot(root).format === rootFormat.packedInParts) {
         inParts++;
         assert.notDeepEqual(await pairsOf(crashed), before);
       }
@@ -136,11 +142,11 @@ describe("Rolling back a revision that was only partly written to disk", () => {
     let crashes = 0;
     for (let isFinished = false; !isFinished; ) {
       const first = database.reboot("dropped", { seed: crashes, crashAt: crashes + 1 });
-      const undone = undoAfter(first, layout, last).then(() => true);
+      const undone = undoAfter(first, layout, last, true).then(() => true);
       isFinished = await Promise.race([undone, first.crashed.then(() => false)]);
       if (!isFinished) crashes++;
       const second = first.reboot("torn", { seed: crashes });
-      await undoAfter(second, layout, last);
+      await undoAfter(second, layout, last, true);
       assert.deepEqual(await records(second), before, `${crashes} crashes`);
     }
     assert.ok(crashes >= 4, `${crashes} crashes`);
