@@ -155,6 +155,13 @@ export const limits = {
    * messages can be smaller.
    */
   backupMessageBytes: 32_768,
+  /** Longest time for which a write waits near the storage quota for a compaction to free space, in milliseconds. */
+  throttledWriteMsMax: 30_000,
+  /**
+   * Longest time for which a member near its storage quota waits for one compaction, in milliseconds. After that, it
+   * stops throttling writes, and raises NOSPACE when the quota is full.
+   */
+  compactionBacklogMsMax: 300_000,
   /** Maximum number of backups that one member streams concurrently. */
   backupsMax: 8,
   /**

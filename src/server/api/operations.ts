@@ -165,9 +165,12 @@ export class Operations {
   /** Checks a Put request and proposes it. */
   put(request: PutRequest, call: CallContext): ProposalResult<PutResponse> {
     const command = { kind: "put", request } as const;
-    const rejection = this.rejectIfOverQuota(command, putCost(request, noteOf(call).length), call);
-    if (rejection !== undefined) return rejection;
-    assertValidPut(request);
+    const waiting = this.waitForQuota(command, putCost(request, noteOf(call).length), call);
+    return waiting?.then(() => this.#put(command, call)) ?? this.#put(command, call);
+  }
+
+  #put(command: Extract<Command, { kind: "put" }>, call: CallContext): ProposalResult<PutResponse> {
+    assertValidPut(command.request);
     return this.propose<"put">(command, call);
   }
 
@@ -187,8 +190,18 @@ export class Operations {
     convert: (response: TxnResponse) => MaybePromise<T>,
   ): Pending<MaybePromise<T>> | MaybePromise<T> {
     const command = { kind: "txn", request } as const;
-    const rejection = this.rejectIfOverQuota(command, txnCost(request, noteOf(call).length), call);
-    if (rejection !== undefined) return rejection;
+    const waiting = this.waitForQuota(command, txnCost(request, noteOf(call).length), call);
+    const execute = () => this.#txn(command, call, read, convert);
+    return waiting === undefined ? execute() : (waiting.then(execute) as Promise<T>);
+  }
+
+  #txn<T>(
+    command: Extract<Command, { kind: "txn" }>,
+    call: CallContext,
+    read: () => MaybePromise<T>,
+    convert: (response: TxnResponse) => MaybePromise<T>,
+  ): Pending<MaybePromise<T>> | MaybePromise<T> {
+    const { request } = command;
     assertValidTxn(request, this.#config.txnOpsMax);
     if (!isReadOnlyTxn(request)) {
       const assertAffordable = () => this.node.kv.assertAffordable(request);
@@ -275,11 +288,11 @@ export class Operations {
   }
 
   /**
-   * Returns undefined if a command of `costBytes` bytes fits in the storage quota, and otherwise a promise that
-   * rejects. The NOSPACE alarm is raised only if the caller may run the command.
+   * Returns undefined if a command that adds `costBytes` bytes may proceed immediately, and otherwise a promise that
+   * the caller must await. See `RequestGuard.waitForQuota`.
    */
-  rejectIfOverQuota(command: Command, costBytes: number, call: CallContext): Promise<never> | undefined {
-    return this.guard.rejectIfOverQuota(costBytes, () =>
+  waitForQuota(command: Command, costBytes: number, call: CallContext): Promise<void> | undefined {
+    return this.guard.waitForQuota(costBytes, call, () =>
       this.credentials.authorize(
         call,
         (caller) => this.node.authorizer.assertCommand(command, caller),
@@ -294,7 +307,7 @@ export class Operations {
    */
   async leaseGrant({ id, ttl }: LeaseGrantRequest, call: CallContext): Promise<LeaseGrantResponse> {
     const check = (caller: Caller | undefined): void => this.#assertMayGrant(caller);
-    await this.guard.rejectIfOverQuota(leaseCostBytes, () =>
+    await this.guard.waitForQuota(leaseCostBytes, call, () =>
       this.credentials.authorize(call, check, () => undefined),
     );
     if (ttl > limits.leaseTtlSecondsMax) throw new RequestError("leaseTtlTooLarge");

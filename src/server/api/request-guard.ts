@@ -114,22 +114,33 @@ export class RequestGuard {
   }
 
   /**
-   * Returns undefined if a write of `costBytes` bytes fits in the storage quota. Otherwise, raises the
-   * NOSPACE alarm and returns a promise that rejects with a "no space" error.
+   * Returns undefined if a write of `costBytes` bytes may proceed immediately. Otherwise returns a promise, which
+   * resolves once a compaction has made room for the write. If no compaction can, raises the NOSPACE alarm and
+   * rejects with a "no space" error. `WriteThrottle.wait` lists the other errors.
    *
-   * The alarm affects the whole cluster, so the callback `assertPermitted` first checks that the client may
-   * write. If the callback throws, no alarm is raised and the promise rejects with the thrown error.
+   * The alarm and the queue of waiting writes affect other clients, so the callback `assertPermitted` first checks
+   * that the client may write. If the callback throws, the promise rejects with the thrown error.
    */
-  rejectIfOverQuota(
+  waitForQuota(
     costBytes: number,
+    call: CallContext,
     assertPermitted: () => MaybePromise<void>,
-  ): Promise<never> | undefined {
-    if (costBytes === 0 || this.#node.fitsQuota(costBytes)) return undefined;
-    return this.#rejectWithNoSpace(assertPermitted);
+  ): Promise<void> | undefined {
+    if (costBytes === 0) return undefined;
+    const mustWait = this.#node.writeThrottle.mustWait(costBytes);
+    if (!mustWait && this.#node.fitsQuota(costBytes)) return undefined;
+    return this.#waitOrReject(costBytes, call, assertPermitted);
   }
 
-  async #rejectWithNoSpace(assertPermitted: () => MaybePromise<void>): Promise<never> {
+  async #waitOrReject(
+    costBytes: number,
+    call: CallContext,
+    assertPermitted: () => MaybePromise<void>,
+  ): Promise<void> {
+    const { writeThrottle } = this.#node;
     await assertPermitted();
+    if (writeThrottle.mustWait(costBytes)) await writeThrottle.wait(costBytes, call, call.timeoutMs);
+    if (this.#node.fitsQuota(costBytes)) return;
     // Concurrent rejected writes share one alarm proposal.
     this.#raisingAlarm ??= this.#raiseNoSpace().finally(() => {
       this.#raisingAlarm = undefined;

@@ -6,7 +6,7 @@ import { doublingBounds, type Histogram, type Metrics, noMetrics } from "../../l
 import type { Config } from "../config/index.ts";
 import { Lessor } from "../lease/index.ts";
 import { type CompactionObserver, Store } from "../mvcc/index.ts";
-import { DurableState } from "../node/index.ts";
+import { DurableState, isCompactionUrgent } from "../node/index.ts";
 import { StateMachine } from "../state/index.ts";
 import {
   assertRocksModule,
@@ -207,6 +207,7 @@ function createStateMachine(engine: Engine, options: MemberStateOptions): StateM
   const lessor = new Lessor(metrics);
   const pause = (ms: number): Promise<void> => new Promise((resolve) => clock.after(ms, resolve));
   const pauseCompaction = (batchMs: number, isBehind: boolean): Promise<void> => {
+    if (config !== undefined && isCompactionUrgent(state, config.quotaBytes)) return pause(pauseMsMin);
     const factor = isBehind ? COMPACTION_PAUSE_FACTOR_BEHIND : COMPACTION_PAUSE_FACTOR;
     return pause(Math.max(pauseMsMin, Math.min(PAUSE_MS_MAX, factor * batchMs)));
   };
@@ -221,5 +222,6 @@ function createStateMachine(engine: Engine, options: MemberStateOptions): StateM
     metrics,
     ...(deletesPerSliceMax === undefined ? {} : { deletesPerSliceMax }),
   });
-  return new StateMachine(store, lessor, metrics);
+  const state = new StateMachine(store, lessor, metrics);
+  return state;
 }

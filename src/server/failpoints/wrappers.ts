@@ -119,11 +119,11 @@ function failingLog(log: MemberWal, activity: DiskActivity, failpoints: Failpoin
 
 function failingSnapshots(snapshots: SnapshotStore, failpoints: Failpoints): SnapshotStore {
   return {
-    async write(metadata, chunks, contentBytes) {
+    async write(metadata, chunks, contentBytes, isUrgent) {
       // `contentBytes` is known in advance only for a snapshot that is received from a peer.
       const isReceived = contentBytes !== undefined;
       if (!isReceived) await failpoints.trigger("raftBeforeSaveSnap");
-      const sizeBytes = await snapshots.write(metadata, chunks, contentBytes);
+      const sizeBytes = await snapshots.write(metadata, chunks, contentBytes, isUrgent);
       const after: readonly FailpointName[] = isReceived
         ? ["snapDBRenameBeforeDirSync", "snapDBDirSyncError"]
         : ["raftAfterSaveSnap"];

@@ -30,6 +30,7 @@ import { NoQuorumWarning } from "./leader/no-quorum-warning.ts";
 import { PeerRpc } from "./leader/peer-rpc.ts";
 import { Defragmenter } from "./maintenance/defragmenter.ts";
 import type { QuotaMonitor } from "./maintenance/quota-monitor.ts";
+import { WriteThrottle } from "./maintenance/write-throttle.ts";
 import { ClusterVersionUpgrade } from "./membership/cluster-version-upgrade.ts";
 import { removedError } from "./membership/fatal-errors.ts";
 import { IdentityChecks } from "./membership/identity-checks.ts";
@@ -111,6 +112,7 @@ export class MemberNode {
   readonly snapshotter: Snapshotter;
   readonly snapshotTransfer: SnapshotTransfer;
   readonly defragmenter: Defragmenter;
+  readonly writeThrottle: WriteThrottle;
   readonly diskProgress: DiskProgress;
   readonly diskFailover: DiskFailover;
   readonly #autoPromotion: LearnerAutoPromotion;
@@ -198,6 +200,7 @@ export class MemberNode {
     this.diskFailover = new DiskFailover(this);
     this.#autoPromotion = new LearnerAutoPromotion(this);
     this.defragmenter = new Defragmenter(this);
+    this.writeThrottle = new WriteThrottle(this);
     this.#leaderChanges = this.metrics.counter(
       "etcd_server_leader_changes_seen_total",
       "Number of leader changes that this member has observed.",

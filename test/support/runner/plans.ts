@@ -225,6 +225,12 @@ export const extendedSteps = (seed: string): readonly Step[] => [
     command: suite("robustness", `--runs 60 --jobs 2 --seed ${seed}`),
   },
   { name: "etcd's robustness suite detects injected bugs", command: suite("robustness", "--controls") },
+  {
+    name: "Overwrites near a quota of 1 GiB",
+    command: suite("capacity", "--quota 1024 --minutes 1 --restore"),
+    requires: ["go"],
+    isOneTest: true,
+  },
   { name: "Memory limits, memory engine", command: suite("memory", "--engine memory") },
   {
     name: "Memory limits, RocksDB",

@@ -239,6 +239,12 @@ export const suites = {
     needs: "Linux cgroups, usually root",
     command: tsx("test/e2e/memory/run.ts"),
   },
+  capacity: {
+    summary: "One member with a quota of 8 GiB under overwrites and compactions, then a restart and a backup",
+    time: "20 min; set by --quota and --minutes",
+    needs: "Linux, Go, 24 GiB of memory",
+    command: tsx("test/e2e/memory/capacity.ts"),
+  },
   conformance: {
     summary: "Go's clientv3, etcdctl and npm's etcd3",
     time: "5 min",

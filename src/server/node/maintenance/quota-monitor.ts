@@ -89,7 +89,7 @@ export class QuotaMonitor {
 
   /** Call this after applying entries that made the store larger. */
   onGrown(): void {
-    if (this.#node.quotaUsedRatio >= 1) void this.#raise();
+    if (this.#node.quotaUsedRatio >= 1 && !this.#node.writeThrottle.isOvershootTolerated) void this.#raise();
   }
 
   #check(): void {

@@ -126,6 +126,11 @@ export class PendingProposals {
     return this.#bySequence.size;
   }
 
+  /** Total encoded size of the pending proposals. */
+  get sizeBytes(): number {
+    return this.#sizeBytes;
+  }
+
   get hasQueued(): boolean {
     return this.#queued.length > 0;
   }
@@ -140,12 +145,14 @@ export class PendingProposals {
 
   /**
    * Throws `tooManyRequests` if a proposal of this size would exceed the limits on pending proposals. The
-   * size limit does not apply while no proposal is pending.
+   * size limit does not apply while no proposal is pending. `aheadCount` further proposals, with `aheadBytes` in
+   * total, count as pending.
    */
-  assertCapacity(sizeBytes: number): void {
+  assertCapacity(sizeBytes: number, aheadCount = 0, aheadBytes = 0): void {
+    const pendingBytes = this.#sizeBytes + aheadBytes;
     if (
-      this.#bySequence.size >= this.#limits.countMax ||
-      (this.#sizeBytes > 0 && this.#sizeBytes + sizeBytes > this.#limits.sizeBytesMax)
+      this.#bySequence.size + aheadCount >= this.#limits.countMax ||
+      (pendingBytes > 0 && pendingBytes + sizeBytes > this.#limits.sizeBytesMax)
     ) {
       this.failedTotal.value++;
       throw new RequestError("tooManyRequests");

@@ -20,12 +20,13 @@ export interface SnapshotStore {
   /**
    * Writes a snapshot file and resolves with its size in bytes once it is durable. Rejects with
    * StorageFailure on a disk error. If the expected size, `contentBytes`, does not fit on the disk, it
-   * rejects before consuming any of the data.
+   * rejects before consuming any of the data. While `isUrgent` returns true, it writes larger blocks.
    */
   write(
     metadata: SnapshotMetadata,
     chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
     contentBytes?: number,
+    isUrgent?: () => boolean,
   ): Promise<number>;
   /**
    * Opens a snapshot file for reading. Its data is checked for corruption as it is read. Opening and reading
@@ -134,7 +135,11 @@ export class Snapshotter {
     this.#logBytesMax = node.settings.memory.storeBytes / 2;
     this.#throttle = {
       clock: node.clock,
-      isUrgent: () => this.#isStopped || this.#isPaused || this.#logBytesSince >= this.#logBytesMax / 2,
+      isUrgent: () =>
+        this.#isStopped ||
+        this.#isPaused ||
+        this.#logBytesSince >= this.#logBytesMax / 2 ||
+        node.writeThrottle.isCompactionUrgent,
     };
   }
 
@@ -293,7 +298,12 @@ export class Snapshotter {
         : undefined;
     const chunks = earlier?.continuedBy(state.chunks, extent.headChunks) ?? state.chunks;
     try {
-      this.#lastSizeBytes = await this.#node.snapshots.write(metadata, this.#throttled(chunks));
+      this.#lastSizeBytes = await this.#node.snapshots.write(
+        metadata,
+        this.#throttled(chunks),
+        0,
+        this.#throttle.isUrgent,
+      );
     } catch (error) {
       if (earlier?.failure === undefined) throw error;
     } finally {
@@ -315,7 +325,8 @@ export class Snapshotter {
 
   /**
    * Yields a snapshot's chunks with a pause after each, to leave time for client requests. There is no pause
-   * if the member is stopping, another snapshot must be installed, or the log has grown too large.
+   * if the member is stopping, another snapshot must be installed, the log has grown too large, or the snapshot
+   * may be delaying a compaction near the quota.
    */
   async *#throttled(chunks: MaybeAsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     let fromMs = this.#node.clock.nowMs();

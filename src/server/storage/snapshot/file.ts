@@ -13,6 +13,11 @@ import { encodeSnapshot, readSnapshot, type SnapshotContent } from "./stream.ts"
  * log for tens of milliseconds or more.
  */
 const WRITE_BYTES = 1 << 18;
+/**
+ * Replaces `WRITE_BYTES` for an urgent snapshot. Each write takes an event-loop iteration, in which clients can write
+ * megabytes, so small writes would let the store grow faster than it is saved.
+ */
+const URGENT_WRITE_BYTES = 4 << 20;
 const READ_BYTES = 1 << 20;
 /** While a snapshot is written, free disk space is checked at intervals of about this many bytes. */
 const SPACE_CHECK_BYTES = 4 << 20;
@@ -45,6 +50,7 @@ export async function writeSnapshotFile(
   target: SnapshotTarget,
   header: SnapshotHeader,
   chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+  isUrgent: () => boolean,
 ): Promise<number> {
   const { path, tempPath } = target;
   const file = await fs.open(tempPath, { access: "create", durable: true });
@@ -52,7 +58,7 @@ export async function writeSnapshotFile(
     let sizeBytes: number;
     try {
       const pieces = encodeSnapshot(header, chunks);
-      sizeBytes = await writePieces(file, pieces, () => assertFreeSpace(fs, dirname(path)));
+      sizeBytes = await writePieces(file, pieces, isUrgent, () => assertFreeSpace(fs, dirname(path)));
     } finally {
       await file.close();
     }
@@ -144,6 +150,7 @@ async function readBlock(file: Pick<FsFile, "read">, at: number, sizeBytes: numb
 async function writePieces(
   file: FsFile,
   pieces: AsyncIterable<Uint8Array>,
+  isUrgent: () => boolean,
   assertFreeSpace: () => Promise<void>,
 ): Promise<number> {
   let buffers: Uint8Array[] = [];
@@ -163,7 +170,7 @@ async function writePieces(
   for await (const piece of pieces) {
     buffers.push(piece);
     gathered += piece.length;
-    if (gathered >= WRITE_BYTES) await flush();
+    if (gathered >= (isUrgent() ? URGENT_WRITE_BYTES : WRITE_BYTES)) await flush();
   }
   if (gathered > 0) await flush();
   return position;

@@ -49,6 +49,7 @@ export class FileSnapshotStore {
    *
    * @param contentBytes - A lower bound on the size. If the disk lacks that much space, the write fails
    *   before it starts.
+   * @param isUrgent - Returns true while the speed of this write matters more than the latency of requests.
    * @throws StorageFailure on an I/O error or if disk space is short. Also rejects if a later write for the
    *   same entry has started, because the log may refer to that write's file.
    */
@@ -56,6 +57,7 @@ export class FileSnapshotStore {
     metadata: SnapshotMetadata,
     chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
     contentBytes = 0,
+    isUrgent = (): boolean => false,
   ): Promise<number> {
     const { fs, directory, clusterId, memberId } = this.#options;
     const target = { path: this.#path(metadata), tempPath: this.#tempPath(metadata), isSuperseded: false };
@@ -63,7 +65,7 @@ export class FileSnapshotStore {
     this.#inFlight.add(target);
     try {
       if (contentBytes > 0) await assertFreeSpace(fs, directory, contentBytes);
-      return await writeSnapshotFile(fs, target, { clusterId, memberId, metadata }, chunks);
+      return await writeSnapshotFile(fs, target, { clusterId, memberId, metadata }, chunks, isUrgent);
     } catch (error) {
       throw asFailure(error, `cannot write the snapshot ${target.path}`);
     } finally {

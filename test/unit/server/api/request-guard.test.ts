@@ -102,7 +102,7 @@ describe("RequestGuard", () => {
   it("skips the storage quota check for a request that adds no data", () => {
     stub(node, { quotaBytes: 0 });
     assert.equal(
-      guard.rejectIfOverQuota(0, () => assert.fail("the permission check must not run")),
+      guard.waitForQuota(0, new FakeContext(), () => assert.fail("the permission check must not run")),
       undefined,
     );
   });

@@ -1,7 +1,7 @@
 /** Decouples the reading of the store for a backup from a client that downloads it slowly. */
 
 import { createDeferred, type Deferred } from "../../../../lib/async/deferred.ts";
-import { pauseAfterWork } from "../../../../lib/async/throttle.ts";
+import { pauseAfterWork, type Throttle } from "../../../../lib/async/throttle.ts";
 import type { Clock } from "../../../../lib/clock.ts";
 import { writeFully } from "../../../../lib/fs/file-operations.ts";
 import type { FsFile } from "../../../../lib/fs/fs.ts";
@@ -36,6 +36,7 @@ export class BackupBuffer {
 
   readonly #openFile: () => Promise<FsFile | undefined>;
   readonly #clock: Clock;
+  readonly #throttle: Throttle;
   #pieces: Uint8Array[] = [];
   #piecesBytes = 0;
   #file: FsFile | undefined;
@@ -54,10 +55,12 @@ export class BackupBuffer {
    *
    * @param openFile - Opens a temporary file for data that the client is too slow to read. Called at most
    *   once. If it returns undefined, the backup proceeds at the client's speed.
+   * @param throttle - Controls the pauses between writes to that file.
    */
-  constructor(openFile: () => Promise<FsFile | undefined>, clock: Clock) {
+  constructor(openFile: () => Promise<FsFile | undefined>, { clock, isUrgent }: Throttle) {
     this.#openFile = openFile;
     this.#clock = clock;
+    this.#throttle = { clock, isUrgent: () => this.#isClosed || isUrgent() };
   }
 
   /**
@@ -75,12 +78,7 @@ export class BackupBuffer {
         if (this.#file === undefined) this.#notify();
         else if (this.#piecesBytes >= WRITE_BYTES) {
           await this.#write(this.#file);
-          await pauseAfterWork(
-            { clock: this.#clock, isUrgent: () => this.#isClosed },
-            fromMs,
-            PAUSE_FACTOR,
-            PAUSE_MS_MAX,
-          );
+          await pauseAfterWork(this.#throttle, fromMs, PAUSE_FACTOR, PAUSE_MS_MAX);
           fromMs = this.#clock.nowMs();
         }
       }

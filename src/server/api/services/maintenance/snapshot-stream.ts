@@ -69,7 +69,8 @@ async function sendSnapshot(stream: ServerStream, context: ServiceContext): Prom
   const header = { clusterId, memberId, metadata };
   // The backup's total size is known before any data is read.
   const { sizeBytes, pieces } = encodeBackup({ header, state, note }, () => yieldToEventLoop(clock));
-  const buffer = new BackupBuffer(async () => spillFiles?.open(sizeBytes), clock);
+  const isUrgent = (): boolean => node.writeThrottle.isCompactionUrgent;
+  const buffer = new BackupBuffer(async () => spillFiles?.open(sizeBytes), { clock, isUrgent });
   const filled = buffer.fill(pieces).finally(() => state.close());
   stream.context.onCancel(() => buffer.close());
   try {

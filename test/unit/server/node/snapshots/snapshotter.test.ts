@@ -30,6 +30,7 @@ function entries(count: number, bytes: number): Entry[] {
 function setUp(
   options: {
     writeFails?: boolean;
+    isCompactionUrgent?: boolean;
     logBytesMax?: number;
     /** Returns whether the disk currently has free space. */
     hasSpace?: () => boolean;
@@ -95,6 +96,7 @@ function setUp(
         close: () => events.push("close"),
       }),
     },
+    writeThrottle: { isCompactionUrgent: options.isCompactionUrgent ?? false },
     fail: (error) => failures.push(error),
   });
   const snapshotter = new Snapshotter(node);
@@ -283,6 +285,14 @@ describe("Snapshotter", () => {
     assert.equal(other.events[0], "write 42 2");
   });
 
+  it("writes a snapshot without pauses while a compaction near the quota may be waiting for it", async () => {
+    const chunkWritten = async (clock: SimClock): Promise<void> => clock.advance(7);
+    const { snapshotter, events, settle } = setUp({ chunkWritten, isCompactionUrgent: true });
+    snapshotter.onEntriesApplied(entries(10, 500));
+    await settle();
+    assert.equal(events[0], "write 42 2");
+  });
+
   it("takes no snapshot after stop()", async () => {
     const { snapshotter, events, settle } = setUp();
     await snapshotter.stop();
@@ -348,6 +358,7 @@ async function setUpFiles() {
     clock,
     log: { ...silentLogger, error: (text) => errors.push(text) },
     settings: { snapshotCount: 1, snapshotLogBytesMin: 1 },
+    writeThrottle: { isCompactionUrgent: false },
     snapshots: store,
     wal: { appendSnapshotRecord: async () => {}, release() {} },
     state: {
