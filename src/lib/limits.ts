@@ -39,6 +39,8 @@ export const limits = {
    * if it would return more. Watchers read the events of a revision that exceeds the limit from the history.
    */
   previousBytesMax: 33_554_432,
+  /** Maximum size of the keys and values in one gRPC response, in bytes. Neither etcd nor its clients handle more. */
+  responseBytesMax: 2_147_483_647,
   /**
    * Maximum depth to which transactions may be nested. It is the deepest nesting possible within the default
    * limit of 128 operations: 128 levels of one operation each, plus an empty innermost transaction. etcd has

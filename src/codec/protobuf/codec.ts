@@ -18,6 +18,18 @@ export function encoder<T>(write: (writer: Writer, message: T) => void): (messag
   };
 }
 
+/** Encodes one message at `offset` in `target`, which must have room for it. Returns the offset after the message. */
+export function encodeInto<T>(
+  target: Buffer,
+  offset: number,
+  write: (writer: Writer, message: T) => void,
+  message: T,
+): number {
+  sharedWriter.begin();
+  write(sharedWriter, message);
+  return sharedWriter.finishInto(target, offset);
+}
+
 /**
  * Returns a function that decodes one message and throws DecodeError if the bytes are malformed.
  * @param adjustLimits - Converts the caller's limits to those for this type of message.

@@ -78,8 +78,20 @@ export class Writer {
     if (this.#buffer === this.#slab) return this.#slab.subarray(this.#position, this.#end);
     const message = Buffer.allocUnsafeSlow(this.byteLength);
     this.#buffer.copy(message, 0, this.#position, this.#end);
-    if (this.#scratch.length > SCRATCH_KEPT_BYTES_MAX) this.#scratch = Buffer.allocUnsafeSlow(0);
+    this.#releaseLargeScratch();
     return message;
+  }
+
+  /** Copies the message written since `begin()` to `offset` in `target`, and returns the offset after it. */
+  finishInto(target: Buffer, offset: number): number {
+    assert(offset + this.byteLength <= target.length, "an encoded message does not fit in its target buffer");
+    const end = offset + this.#buffer.copy(target, offset, this.#position, this.#end);
+    this.#releaseLargeScratch();
+    return end;
+  }
+
+  #releaseLargeScratch(): void {
+    if (this.#scratch.length > SCRATCH_KEPT_BYTES_MAX) this.#scratch = Buffer.allocUnsafeSlow(0);
   }
 
   /** Number of bytes written since `begin()`. */

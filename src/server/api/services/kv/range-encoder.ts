@@ -14,12 +14,15 @@ import {
 } from "../../../../codec/index.ts";
 import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
 import type { Steps } from "../../../../lib/async/time-slicing.ts";
+import { RequestError } from "../../../../lib/errors.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
 import type { ResponsePool, Sized } from "../../memory/response-pool.ts";
 import {
   BATCH_BYTES,
   bytesOfKvs,
   bytesOfTxn,
+  encodeRangeInSteps,
+  encodeTxnInSteps,
   fitsMedium,
   fitsMediumTxn,
   isLong,
@@ -27,8 +30,6 @@ import {
   MEDIUM_BYTES_MAX,
   partsOfChunk,
   partsOfDeleteRange,
-  partsOfRange,
-  partsOfTxn,
 } from "../shared/chunked-encoder.ts";
 import { type Call, LargeResponseQueue } from "../shared/large-response-queue.ts";
 
@@ -41,7 +42,7 @@ export interface TxnForm<T extends Sized> {
 
 export const protobufTxn: TxnForm<Buffer> = {
   convert: encodeTxnResponse,
-  convertInSteps: (response) => joinParts(partsOfTxn(response)),
+  convertInSteps: encodeTxnInSteps,
 };
 
 /**
@@ -69,9 +70,7 @@ export class RangeEncoder {
   tryEncode(response: RangeResponse, call: Call): MaybePromise<Buffer> | undefined {
     const bytes = bytesOfKvs(response.kvs);
     if (!isLong(response.kvs)) return this.#tryNow(bytes, response, encodeRangeResponse, call);
-    return fitsMedium(response.kvs)
-      ? this.#tryBuild(bytes, joinParts(partsOfRange(response)), call)
-      : undefined;
+    return fitsMedium(response.kvs) ? this.#tryBuild(bytes, encodeRangeInSteps(response), call) : undefined;
   }
 
   /** Like `tryEncode`, for one message of KV.RangeStream. */
@@ -106,7 +105,9 @@ export class RangeEncoder {
   encodeTxn<T extends Sized>(response: TxnResponse, call: Call, form: TxnForm<T>): MaybePromise<T | Buffer> {
     return (
       this.tryEncodeTxn(response, call, form) ??
-      this.#queueFor(fitsMediumTxn(response)).enqueueSteps(() => form.convertInSteps(response), call)
+      this.#queueFor(fitsMediumTxn(response))
+        .enqueueSteps(() => form.convertInSteps(response), call)
+        .catch(reportAsApplied)
     );
   }
 
@@ -132,7 +133,7 @@ export class RangeEncoder {
    * request reaches the front of the queue, so that large results do not pile up in memory.
    */
   readAndEncode(read: () => MaybePromise<RangeResponse>, call: Call): Promise<Buffer> {
-    return this.#queue.enqueue(async () => partsOfRange(await read()), call);
+    return this.#queue.enqueueSteps(async () => encodeRangeInSteps(await read()), call);
   }
 
   /**
@@ -142,7 +143,7 @@ export class RangeEncoder {
    * @param read - Reads the range. Must throw if the result exceeds 16 MiB or 10,000 keys.
    */
   readAndEncodeMedium(read: () => MaybePromise<RangeResponse>, call: Call): Promise<Buffer> {
-    return this.#mediumQueue.enqueue(async () => partsOfRange(await read()), call);
+    return this.#mediumQueue.enqueueSteps(async () => encodeRangeInSteps(await read()), call);
   }
 
   /**
@@ -161,4 +162,11 @@ export class RangeEncoder {
   #queueFor(isMedium: boolean): LargeResponseQueue {
     return isMedium ? this.#mediumQueue : this.#queue;
   }
+}
+
+/** Rethrows an error. If it is about the size of the response, tells the client that the transaction was applied. */
+function reportAsApplied(error: unknown): never {
+  throw error instanceof RequestError && error.code === "responseTooLarge"
+    ? new RequestError("responseLost")
+    : error;
 }

@@ -6,6 +6,7 @@
 import {
   type DeleteRangeResponse,
   encodeDeleteRangeResponse,
+  encodeInto,
   encodeLeaseTimeToLiveResponse,
   encodeRangeResponse,
   encodeTxnResponse,
@@ -17,9 +18,12 @@ import {
   responseOpTags,
   type TxnResponse,
   txnResponseTags,
+  writeRangeResponse,
 } from "../../../../codec/index.ts";
 import type { Steps } from "../../../../lib/async/time-slicing.ts";
 import type { ByteString } from "../../../../lib/bytes.ts";
+import { RequestError } from "../../../../lib/errors.ts";
+import { limits } from "../../../../lib/limits.ts";
 
 /** Approximate size up to which a response is encoded in one step, in bytes. This takes a few milliseconds. */
 export const BATCH_BYTES = 1 << 20;
@@ -33,7 +37,9 @@ const SLICE_BYTES = 1 << 17;
  * are joined. Most of the time goes into page faults in the new buffer.
  */
 const COPIED_BYTES = 1 << 19;
-/** Estimated size that each key-value pair adds to a response beyond the bytes of its key and value. */
+/** Number of key-value pairs that are measured before yielding to the event loop. */
+const MEASURED_KEYS = 2_048;
+/** Upper bound on the bytes that a key-value pair adds to a response beyond its key and value. */
 const KEY_OVERHEAD_BYTES = 64;
 /** Size from which a response, or a part of one, is worth its own event-loop iteration, in bytes. */
 export const LARGE_BYTES = 1 << 16;
@@ -55,7 +61,36 @@ export const MEDIUM_KEYS_MAX = 10_000;
  */
 export type ResponseParts = Steps<Buffer[]>;
 
-export function* partsOfRange({ header, kvs, more, count }: RangeResponse): ResponseParts {
+/**
+ * Encodes a range response directly into one buffer. Joining parts would allocate twice the memory, and V8 starts a
+ * full garbage collection for every 64 MiB of buffers.
+ *
+ * @throws RequestError `responseTooLarge`.
+ */
+export function* encodeRangeInSteps({ header, kvs, more, count }: RangeResponse): Steps<Buffer> {
+  const bytesMax = yield* measureKvs(kvs);
+  assertSendable(bytesMax);
+  const head = encodeRangeResponse({ header, kvs: [], more: false, count: 0 });
+  const tail = encodeRangeResponse({ header: undefined, kvs: [], more, count });
+  const whole = Buffer.allocUnsafeSlow(head.length + bytesMax + tail.length);
+  let at = head.copy(whole);
+  yield* inBatches(kvs, bytesOf, (batch) => {
+    at = encodeInto(whole, at, writeRangeResponse, { header: undefined, kvs: batch, more: false, count: 0 });
+  });
+  return whole.subarray(0, at + tail.copy(whole, at));
+}
+
+/** Encodes the response to a transaction. Throws the RequestError `responseTooLarge`. */
+export function* encodeTxnInSteps(response: TxnResponse): Steps<Buffer> {
+  assertSendable(yield* measureTxn(response));
+  return yield* joinParts(partsOfTxn(response));
+}
+
+function assertSendable(sizeBytes: number): void {
+  if (sizeBytes > limits.responseBytesMax) throw new RequestError("responseTooLarge");
+}
+
+function* partsOfRange({ header, kvs, more, count }: RangeResponse): ResponseParts {
   const parts = [encodeRangeResponse({ header, kvs: [], more: false, count: 0 })];
   yield* inBatches(kvs, bytesOf, (batch) => {
     parts.push(encodeRangeResponse({ header: undefined, kvs: batch, more: false, count: 0 }));
@@ -87,7 +122,7 @@ export function* partsOfTimeToLive(response: LeaseTimeToLiveResponse): ResponseP
   return parts;
 }
 
-export function* partsOfTxn({ header, succeeded, responses }: TxnResponse): ResponseParts {
+function* partsOfTxn({ header, succeeded, responses }: TxnResponse): ResponseParts {
   const parts = [encodeTxnResponse({ header, succeeded, responses: [] })];
   for (const operation of responses) {
     if (operation.case === "put") {
@@ -163,10 +198,17 @@ export function* measureTxn({ responses }: TxnResponse): Steps<number> {
   let bytes = 0;
   for (const operation of responses) {
     if (operation.case === "txn") bytes += yield* measureTxn(operation.response);
-    else
-      yield* inBatches(keysOf(operation), bytesOf, (batch) => {
-        bytes += bytesOfKvs(batch);
-      });
+    else bytes += yield* measureKvs(keysOf(operation));
+  }
+  return bytes;
+}
+
+/** Like `bytesOfKvs`. Yields regularly so that the event loop can run. */
+function* measureKvs(kvs: readonly KeyValue[]): Steps<number> {
+  let bytes = 0;
+  for (let from = 0; from < kvs.length; from += MEASURED_KEYS) {
+    bytes += bytesOfKvs(kvs.slice(from, from + MEASURED_KEYS));
+    if (kvs.length > MEASURED_KEYS) yield;
   }
   return bytes;
 }
@@ -201,7 +243,12 @@ function* inBatches<T>(
  * Returns the end index (exclusive) of a batch of items that starts at `from`. The batch ends with the item
  * that brings its size to `batchBytes` or more, or at the end of the list.
  */
-function batchEnd<T>(items: readonly T[], from: number, bytesOf: (item: T) => number, batchBytes: number): number {
+function batchEnd<T>(
+  items: readonly T[],
+  from: number,
+  bytesOf: (item: T) => number,
+  batchBytes: number,
+): number {
   let bytes = 0;
   for (let i = from; i < items.length; i++) {
     if (bytes >= batchBytes) return i;

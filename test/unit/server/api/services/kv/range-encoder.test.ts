@@ -12,6 +12,8 @@ import {
   type TxnResponse,
 } from "../../../../../../src/codec/index.ts";
 import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
+import { SystemClock } from "../../../../../../src/lib/clock.ts";
+import { limits } from "../../../../../../src/lib/limits.ts";
 import { protobufTxn, RangeEncoder } from "../../../../../../src/server/api/services/kv/range-encoder.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { createMemory, fillResponses } from "../../../../../support/client-memory.ts";
@@ -74,7 +76,7 @@ describe("RangeEncoder (encodes large responses in batches)", () => {
     );
   });
 
-  it("yields to the event loop about once per mebibyte, and finishes responses in request order", async () => {
+  it("yields to the event loop about once per 128 KiB, and finishes responses in request order", async () => {
     const clock = new SimClock();
     const encoder = new RangeEncoder(createMemory(clock));
     const first = encoder.readAndEncode(() => responseOf(40_000, 200), activeCall);
@@ -86,12 +88,40 @@ describe("RangeEncoder (encodes large responses in batches)", () => {
     assert.deepEqual(order, ["first"]);
     const secondIterations = await iterationsUntil(clock, second);
     assert.ok(
-      firstIterations >= 9 && firstIterations <= 12,
+      firstIterations >= 80 && firstIterations <= 110,
       `${firstIterations} event-loop iterations for 10.5 MiB`,
     );
     assert.ok(
       Math.abs(secondIterations - firstIterations) <= 2,
       `${secondIterations} event-loop iterations for the same size`,
+    );
+  });
+
+  it("rejects a response above limits.responseBytesMax, and says so if its transaction was applied", async () => {
+    const encoder = new RangeEncoder(createMemory(new SystemClock()));
+    const kvs = new Array<KeyValue>(Math.ceil(limits.responseBytesMax / 1e6)).fill(keyValue(1, 1e6));
+    const response = { header, kvs, more: false, count: kvs.length };
+    const txn: TxnResponse = { header, succeeded: true, responses: [{ case: "range", response }] };
+    await assert.rejects(
+      encoder.readAndEncode(() => response, activeCall),
+      { code: "responseTooLarge" },
+    );
+    await assert.rejects(
+      encoder.readAndEncodeTxn(false, () => txn, activeCall, protobufTxn),
+      { code: "responseTooLarge" },
+    );
+    await assert.rejects(async () => encoder.encodeTxn(txn, activeCall, protobufTxn), {
+      code: "responseLost",
+    });
+  });
+
+  it("has room for a list in which every number has its longest encoding", async () => {
+    const encoder = new RangeEncoder(createMemory(new SystemClock()));
+    const most = Number.MAX_SAFE_INTEGER;
+    const kv = { ...keyValue(1, 3e6), createRevision: most, modRevision: most, version: most, lease: -1n };
+    const response = { header, kvs: [kv, kv], more: true, count: most };
+    assert.ok(
+      (await encoder.readAndEncode(() => response, activeCall)).equals(encodeRangeResponse(response)),
     );
   });
 
