@@ -16,8 +16,8 @@ const { pathToFileURL } = require("node:url");
 const vm = require("node:vm");
 
 /**
- * Loads the program like `require(path)`, reusing the code that an earlier process compiled. `kind` is
- * "server" or "command"; each has its own cache because they run different functions.
+ * Loads the program like `require(path)`, reusing the code that an earlier process compiled. Each `kind`, such as
+ * "server" or "command", has its own cache because they run different functions.
  */
 exports.loadProgram = function loadProgram(path, kind) {
   const source = readFileSync(path, "latin1");

@@ -41,4 +41,4 @@ if (isEtcd) {
   }
 }
 const { runProgram } = loadProgram(path, words[0] === "serve" ? "server" : "command");
-runProgram(words, { root }).then((code) => process.exit(code));
+runProgram(words, { root, workerPath: join(__dirname, "worker.js") }).then((code) => process.exit(code));

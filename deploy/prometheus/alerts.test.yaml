@@ -263,7 +263,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: metastore, instance: n1 }
             exp_annotations:
-              summary: "n1 is close to its heap limit. Raise --max-old-space-size."
+              summary: "n1 is close to its heap limit. Give it more memory."
               runbook_url: docs/operations/troubleshooting.md#a-member-runs-out-of-memory
 
   - name: MetaStoreMemoryFilling fires after five minutes above 90%

@@ -101,7 +101,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} is close to its heap limit. Raise --max-old-space-size."
+          summary: "{{ $labels.instance }} is close to its heap limit. Give it more memory."
           runbook_url: docs/operations/troubleshooting.md#a-member-runs-out-of-memory
       - alert: MetaStoreMemoryFilling
         expr: metastore_memory_used_ratio{job="metastore"} > 0.9

@@ -8,6 +8,7 @@ import { handleTopLevelArgs } from "./dispatch/top-level-args.ts";
 import { formatErrorReport, toErrorJson, toErrorReport } from "./errors/error-report.ts";
 import { ExitWith, exitCode, exitSignals, outputError } from "./errors/exit-codes.ts";
 import { connectionFlags, formatOf, outputFlags } from "./flags.ts";
+import { LargerHeapNeeded, runInWorker } from "./heap-limit.ts";
 import { openedStdin } from "./input/stdin.ts";
 
 export type { CommandTable } from "./dispatch/command-table.ts";
@@ -29,6 +30,7 @@ export async function main(
   // stderr cannot be reported.
   for (const stream of [process.stdout, process.stderr]) stream.on("error", () => undefined);
   const code = await runLine(argv, options, commands);
+  if (options.isWorker) return code;
   const [signal] = exitSignals.find((each) => each[1] === code) ?? [];
   if (signal !== undefined && signal !== "SIGINT") process.once("exit", () => exitWithSignal(signal));
   return code;
@@ -68,7 +70,10 @@ async function runLine(
     command = await loadCommand(argv, options, commands);
     await command?.start();
   } catch (error) {
-    code = report(error, argv, command);
+    code =
+      error instanceof LargerHeapNeeded
+        ? await runInWorker(argv, error).catch((failure) => report(failure, argv))
+        : report(error, argv, command);
   }
   await Promise.all([flushed(process.stdout), flushed(process.stderr)]);
   const lost = code === exitCode.ok ? stdoutError() : undefined;

@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { Flags, type Interfaces } from "@oclif/core";
-import { BaseCommand, notifySystemdReady, stopRequested } from "../cli/index.ts";
+import { BaseCommand, notifySystemdReady, restartWithHeap, stopRequested } from "../cli/index.ts";
 import { containUncaughtExceptions } from "../lib/exceptions/uncaught-exceptions.ts";
 import {
   collectNearLimit,
@@ -12,6 +12,7 @@ import {
 } from "../lib/gc-tuning.ts";
 import {
   ETCD_API_VERSION,
+  largerHeapBytes,
   loadConfig,
   type RunningServer,
   readGoFlags,
@@ -64,6 +65,8 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
     version: Flags.boolean({ description: "Print version information and exit.", helpGroup: "MEMBER" }),
   };
 
+  #isGcTuned = false;
+
   protected override async execute(): Promise<void> {
     const given = readGoFlags(this.argv, [...serveFlags, { name: "version", type: "boolean" }]);
     const { flags: others } = await this.parse(Serve, [...given.rest]);
@@ -78,6 +81,8 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
       readFile: (path) => readFileSync(path, "utf8"),
       isTerminal: process.stderr.isTTY === true,
     });
+    if (config.engine === "memory") restartWithHeap(this.config, largerHeapBytes());
+    this.#isGcTuned = true;
     disableMarkingTasks(process.execArgv);
     // SIGHUP from log rotation must not kill a member that has not opened its audit log yet.
     if (config.auditOutputs.length > 0) process.on("SIGHUP", () => {});
@@ -109,7 +114,7 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
   }
 
   protected override async dispose(): Promise<void> {
-    restoreGcDefaults(process.execArgv);
+    if (this.#isGcTuned) restoreGcDefaults(process.execArgv);
   }
 }
 

@@ -7,6 +7,7 @@
 import { rmdirSync, rmSync } from "node:fs";
 import { Socket } from "node:net";
 import { dirname } from "node:path";
+import { isMainThread } from "node:worker_threads";
 
 const lifelineDescriptor = 3;
 const stopMs = 5_000;
@@ -15,12 +16,15 @@ const dataDirFlag = "--data-dir=";
 const dataDir = process.argv.find((word) => word.startsWith(dataDirFlag))?.slice(dataDirFlag.length);
 let isOrphan = false;
 
-const lifeline = new Socket({ fd: lifelineDescriptor, readable: true, writable: false });
-// Nothing is ever sent, but the socket must be read to detect that it has closed.
-lifeline.resume();
-lifeline.unref();
-lifeline.on("error", onGone);
-lifeline.on("close", onGone);
+// Node preloads this module into worker threads too.
+if (isMainThread) {
+  const lifeline = new Socket({ fd: lifelineDescriptor, readable: true, writable: false });
+  // Nothing is ever sent, but the socket must be read to detect that it has closed.
+  lifeline.resume();
+  lifeline.unref();
+  lifeline.on("error", onGone);
+  lifeline.on("close", onGone);
+}
 
 function onGone(): void {
   if (isOrphan) return;

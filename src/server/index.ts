@@ -23,7 +23,14 @@ export {
   saveBackup,
 } from "./backup/index.ts";
 export type { ConfigInput, FlagSpec } from "./config/index.ts";
-export { type Config, defaultQuotaBytes, loadConfig, readGoFlags, serveFlags } from "./config/index.ts";
+export {
+  type Config,
+  defaultQuotaBytes,
+  largerHeapBytes,
+  loadConfig,
+  readGoFlags,
+  serveFlags,
+} from "./config/index.ts";
 export { FROM_HEADER } from "./peer/index.ts";
 export { type RunningServer, startServer } from "./server.ts";
 export { type DumpedEntry, dumpWal, type WalDump } from "./wal-dump.ts";

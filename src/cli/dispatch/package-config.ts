@@ -11,6 +11,10 @@ import { Config, type Interfaces, Plugin } from "@oclif/core";
 export interface PackageOptions {
   readonly root: string;
   readonly pjson?: Interfaces.PJSON;
+  /** The script that runs the program in a worker thread. Without it, every command keeps Node's heap limit. */
+  readonly workerPath?: string;
+  /** True in that worker thread. */
+  readonly isWorker?: boolean;
 }
 
 /** Maps a command name to a function that imports the module whose default export is the command's class. */
@@ -52,9 +56,12 @@ export class PackageConfig extends Config {
   /** Loads oclif's full configuration, for commands that describe other commands. */
   readonly loadFull: () => Promise<Config>;
 
+  readonly workerPath: string | undefined;
+
   constructor(options: PackageOptions, commands: CommandLoaders, runLine: PackageConfig["runLine"]) {
     super({ ...options });
     this.runLine = runLine;
+    this.workerPath = options.workerPath;
     this.loadFull = () => loadFullConfig(options, commands);
     const { version, oclif } = options.pjson ?? readPackageJson(options.root);
     this.root = options.root;

@@ -37,7 +37,7 @@ export function checkHeap(examination: Examination): Promise<Outcome[]> {
     }
     if (usedBytes <= heapLimitBytes * heapRatioMax) return [];
     const message = `Member ${label} uses ${formatSize(usedBytes)} of its JavaScript heap of ${formatSize(heapLimitBytes)} (${percentText(usedBytes / heapLimitBytes)}). It crashes if the heap fills up.`;
-    const text = `Restart ${label} with NODE_OPTIONS=--max-old-space-size=${Math.ceil(heapLimitBytes / 2 ** 19)}, on a host with enough memory for that many MiB.`;
+    const text = `Give ${label} more memory and restart it. If Node is started with a heap limit of your own, remove that limit.`;
     return [{ id: "heap-high", member: label, message, fix: [{ text }] }];
   });
 }

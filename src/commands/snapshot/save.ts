@@ -7,6 +7,7 @@ import {
   ConnectedCommand,
   formatSize,
   type Output,
+  restartWithHeap,
   snapshotLine,
   snapshotRecord,
   snapshotRows,
@@ -83,6 +84,7 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
     const server = await import("../../server/index.ts");
     const { signal } = this.#abort;
     const dataDir = flags["data-dir"];
+    if (dataDir !== undefined) restartWithHeap(this.config, server.largerHeapBytes());
     const fs = new NodeFs();
     let source: Source;
     if (dataDir === undefined) {

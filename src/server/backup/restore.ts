@@ -20,8 +20,7 @@ import {
   type InitialMember,
   type InitialMembers,
   initialMembersOf,
-  memoryAdvice,
-  memoryBudgetOf,
+  largerHeapBytes,
   type StorageLimits,
   storageLimitsOf,
   withResolvedHosts,
@@ -119,7 +118,12 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
   const named = await withResolvedHosts(initialMembersOf(values));
   if (named.mismatch !== undefined) throw named.mismatch.error;
   const configFile = configFileOf(values, named.self.name);
-  const storage = storageLimitsOf(values, memoryBudgetOf(options.input.memory ?? availableMemory()));
+  const memory = options.input.memory ?? availableMemory();
+  // The member will choose its own heap limit.
+  const storage = storageLimitsOf(values, {
+    ...memory,
+    heapBytes: largerHeapBytes(memory) ?? memory.heapBytes,
+  });
   const reader = await BackupReader.open(options.backup, skipsHashCheck);
   const plan = planOf(reader, values, named, bumpRevision);
   const backup = await makeDirectory(fs, dataDir, plan, reader);
@@ -147,7 +151,8 @@ function quotaWarnings(
   { memory, quotaBytes }: StorageLimits,
 ): string[] {
   if (storeBytes <= quotaBytes) return [];
-  const advice = engine === "memory" && storeBytes > memory.storeBytes ? ` ${memoryAdvice(storeBytes)}` : "";
+  const advice =
+    engine === "memory" && storeBytes > memory.storeBytes ? ` ${memory.adviceFor(storeBytes)}` : "";
   return [
     `the restored data (${storeBytes} bytes, history included) exceeds the storage quota of ${quotaBytes} bytes, so the ` +
       `member may reject writes with NOSPACE. Start it with a larger --quota-backend-bytes.${advice}`,

@@ -83,7 +83,7 @@ export function createNode(
     prng,
     catchUp: watchCatchUpLimits,
     progressIntervalMs: config.watchProgressIntervalMs,
-    watcherBytesMax: config.memory.storeBytes / 2,
+    watcherBytesMax: config.memory.watcherBytes,
   });
   if (failpointHooks !== undefined) store.onCommit(() => failpointHooks.revisionWritten());
   store.onCommit((revision, records) => watchHub.notify(revision, records));

@@ -8,7 +8,7 @@ import { limits } from "../../lib/limits.ts";
 import { flags, type Settings } from "./flags/flags.ts";
 import type { LogLevel } from "./flags/logging.ts";
 import { atLeastMs } from "./flags/parsers.ts";
-import { availableMemory, memoryBudgetOf } from "./memory-budget.ts";
+import { availableMemory } from "./memory-budget.ts";
 import { FlagValues } from "./parse/flag-values.ts";
 import type { ConfigInput } from "./parse/sources.ts";
 import { type Discovery, discoveryOf, type SrvDiscovery, srvDiscoveryOf } from "./sections/discovery.ts";
@@ -120,7 +120,7 @@ export function loadConfig(input: ConfigInput): Config {
     dataDir,
     discovery: discoveryOf(values),
     srvDiscovery: srvDiscoveryOf(values),
-    ...storageLimitsOf(values, memoryBudgetOf(input.memory ?? availableMemory())),
+    ...storageLimitsOf(values, input.memory ?? availableMemory()),
     autoCompaction: autoCompactionOf(values),
     corruptionChecks: corruptionChecksOf(values),
     messageBytesMax: settings.requestSizeBytesMax + limits.grpcOverheadBytes,

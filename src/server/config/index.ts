@@ -16,9 +16,8 @@ export type { NamedFile } from "./flags/tls.ts";
 export {
   availableMemory,
   defaultQuotaBytes,
+  largerHeapBytes,
   type MemoryBudget,
-  memoryAdvice,
-  memoryBudgetOf,
 } from "./memory-budget.ts";
 export { FlagValues } from "./parse/flag-values.ts";
 export { readGoFlags } from "./parse/go-flags.ts";

@@ -5,6 +5,7 @@
 
 import { totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
+import { resourceLimits } from "node:worker_threads";
 import { limits } from "../../lib/limits.ts";
 import type { EngineKind } from "../storage/index.ts";
 
@@ -17,18 +18,27 @@ const PROCESS_RESERVE_BYTES = 144 * MIB;
 /** JavaScript heap that a member needs even with an empty store, in bytes. */
 const HEAP_RESERVE_BYTES = 32 * MIB;
 /**
- * Bytes of JavaScript heap needed per byte of stored data. The factor allows for heap fragmentation,
- * tombstones, and a second copy of the data during the installation of a Raft snapshot.
+ * Bytes of JavaScript heap and of process memory that each byte of `storeBytes` needs. With the memory engine, the
+ * factors cover tombstones, fragmentation, garbage and the Raft log, and the memory for clients is set aside first. With
+ * RocksDB, they cover the caches, the reads, the write buffers and the clients.
  */
-const HEAP_PER_STORED_BYTE = 3.5;
+const PER_STORED_BYTE = {
+  memory: { heap: 1.75, total: 2.1 },
+  rocksdb: { heap: 3.5, total: 6 },
+} as const;
+/** Share of the spare memory that is set aside for clients with the memory engine. */
+const CLIENT_SHARE = 1 / 8;
+/** Maximum memory for clients with the memory engine, as a share of the spare heap. */
+const CLIENT_HEAP_SHARE_MAX = 1 / 6;
+/** Share of the memory for clients that is expected on the heap. The remainder is in buffers and sockets. */
+const CLIENT_BYTES_ON_HEAP_SHARE = 1 / 2;
 /**
- * Bytes of process memory needed per byte of stored data. The factor covers the JavaScript heap, uncollected
- * garbage and the Raft log.
+ * Share of the spare memory that a member chooses as its heap limit. V8 collects garbage more often as it nears the limit,
+ * which keeps the remainder free for buffers.
  */
-const MEMORY_PER_STORED_BYTE = 6;
+const HEAP_SHARE = 0.8;
 /**
- * Bytes of JavaScript heap needed per byte of stored data when only one copy of the data is in memory, as at
- * startup.
+ * Bytes of JavaScript heap needed per byte of stored data while the member serves no requests, as at startup.
  */
 const HEAP_PER_LOADED_BYTE = 1.4;
 /**
@@ -46,8 +56,10 @@ export interface AvailableMemory {
    * less.
    */
   readonly totalBytes: number;
-  /** Maximum size of the V8 heap for long-lived objects, in bytes (`node --max-old-space-size`). */
+  /** Maximum size of the V8 heap for long-lived objects, in bytes. */
   readonly heapBytes: number;
+  /** True if Node was started with a heap limit, which the member then keeps. */
+  readonly isHeapLimitSet?: boolean;
 }
 
 /**
@@ -83,16 +95,25 @@ export interface MemoryBudget extends AvailableMemory {
   readonly proposalBytes: number;
   /** Memory for the connections, requests and responses of all clients, in bytes. */
   readonly clientBytes: number;
-  readonly adviceFor: typeof memoryAdvice;
+  /** Memory for the watchers of all clients, in bytes. */
+  readonly watcherBytes: number;
+  /** Returns advice on how to give the member enough memory for a `storeBytes` of the given size. */
+  readonly adviceFor: (storeBytes: number) => string;
 }
 
 /** Returns the memory that this process may use. */
 export function availableMemory(): AvailableMemory {
   const nodeOptions = [process.env["NODE_OPTIONS"] ?? "", ...process.execArgv].join(" ");
+  const isHeapLimitSet = /--max[-_](?:old[-_]space|heap)[-_]size/.test(nodeOptions);
+  const workerHeapMib = resourceLimits.maxOldGenerationSizeMb;
   return {
     // Without a limit, Node returns undefined, 0 or a huge number, depending on its version and the system.
     totalBytes: Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY),
-    heapBytes: oldGenerationBytes(getHeapStatistics().heap_size_limit, nodeOptions),
+    heapBytes:
+      workerHeapMib === undefined || isHeapLimitSet
+        ? oldGenerationBytes(getHeapStatistics().heap_size_limit, nodeOptions)
+        : workerHeapMib * MIB,
+    isHeapLimitSet,
   };
 }
 
@@ -114,28 +135,60 @@ export function oldGenerationBytes(heapLimitBytes: number, nodeOptions: string):
  * Divides the available memory into size limits for the stored data, the Raft log and pending proposals.
  * DESIGN.md explains the proportions.
  */
-export function memoryBudgetOf(memory: AvailableMemory): MemoryBudget {
+export function memoryBudgetOf(engine: EngineKind, memory: AvailableMemory): MemoryBudget {
   const spareBytes = memory.totalBytes - PROCESS_RESERVE_BYTES;
   const spareHeapBytes = memory.heapBytes - HEAP_RESERVE_BYTES;
-  const storeBytes = smallest(spareBytes / MEMORY_PER_STORED_BYTE, spareHeapBytes / HEAP_PER_STORED_BYTE);
+  const isInMemory = engine === "memory";
+  const setAsideBytes = isInMemory
+    ? Math.max(
+        limits.clientBytesMin,
+        smallest(spareBytes * CLIENT_SHARE, spareHeapBytes * CLIENT_HEAP_SHARE_MAX),
+      )
+    : 0;
+  const storeBytes = smallest(
+    (spareBytes - setAsideBytes) / PER_STORED_BYTE[engine].total,
+    (spareHeapBytes - setAsideBytes * CLIENT_BYTES_ON_HEAP_SHARE) / PER_STORED_BYTE[engine].heap,
+  );
+  const clientBytes = isInMemory ? setAsideBytes : Math.max(limits.clientBytesMin, 2 * storeBytes);
+  const trafficBytes = Math.min(storeBytes, clientBytes / 2);
   return {
     ...memory,
     storeBytes,
     loadableBytes: Math.max(
-      2 * storeBytes,
+      2 * BUDGET_BYTES_MIN,
       smallest(spareBytes / HEAP_PER_LOADED_BYTE, spareHeapBytes / HEAP_PER_LOADED_BYTE),
     ),
-    appliedLogBytes: smallest(limits.appliedLogBytesMax, storeBytes / 4),
-    catchUpLogBytes: Math.max(2 * BUDGET_BYTES_MIN, smallest(spareBytes / 3, spareHeapBytes / 2)),
-    proposalBytes: smallest(limits.proposalBytesInFlightMax, storeBytes / 4),
-    clientBytes: Math.max(limits.clientBytesMin, 2 * storeBytes),
-    adviceFor: memoryAdvice,
+    appliedLogBytes: smallest(limits.appliedLogBytesMax, trafficBytes / 4),
+    catchUpLogBytes: Math.max(
+      2 * BUDGET_BYTES_MIN,
+      smallest(spareBytes / (isInMemory ? 6 : 3), spareHeapBytes / 2),
+    ),
+    proposalBytes: smallest(limits.proposalBytesInFlightMax, trafficBytes / 4),
+    clientBytes,
+    watcherBytes: trafficBytes / 2,
+    adviceFor: (wantedBytes) => memoryAdvice(engine, memory, wantedBytes),
   };
+}
+
+/**
+ * Returns the heap limit that lets the memory engine use all of the available memory. Returns undefined if the current
+ * limit does so too, or if it was set explicitly.
+ */
+export function largerHeapBytes(memory = availableMemory()): number | undefined {
+  if (memory.isHeapLimitSet) return undefined;
+  const chosen = withChosenHeap(memory.totalBytes);
+  const isLarger = memoryBudgetOf("memory", chosen).storeBytes > memoryBudgetOf("memory", memory).storeBytes;
+  return isLarger ? chosen.heapBytes : undefined;
+}
+
+function withChosenHeap(totalBytes: number): AvailableMemory {
+  const heapBytes = HEAP_RESERVE_BYTES + (totalBytes - PROCESS_RESERVE_BYTES) * HEAP_SHARE;
+  return { totalBytes, heapBytes };
 }
 
 /** Returns the storage quota of a member that runs with `memory` and without `--quota-backend-bytes`. */
 export function defaultQuotaBytes(engine: EngineKind, memory = availableMemory()): number {
-  return Math.min(limits.quotaBytes, quotaBytesMax(engine, memoryBudgetOf(memory)));
+  return Math.min(limits.quotaBytes, quotaBytesMax(engine, memoryBudgetOf(engine, memory)));
 }
 
 /** Returns the largest storage quota that fits in memory. RocksDB keeps its records on disk, so any quota fits. */
@@ -143,14 +196,16 @@ export function quotaBytesMax(engine: EngineKind, budget: MemoryBudget): number 
   return engine === "memory" ? budget.storeBytes : Number.MAX_SAFE_INTEGER;
 }
 
-/** Returns advice on how to give a member enough memory for `storeBytes` of data. */
-export function memoryAdvice(storeBytes: number): string {
-  const heapMib = Math.ceil((storeBytes * HEAP_PER_STORED_BYTE + HEAP_RESERVE_BYTES) / MIB);
-  const totalMib = Math.ceil((storeBytes * MEMORY_PER_STORED_BYTE + PROCESS_RESERVE_BYTES) / MIB);
-  return (
-    `To keep ${Math.ceil(storeBytes / MIB)} MiB in memory, give the server at least ${totalMib} MiB of memory and set ` +
-    `NODE_OPTIONS=--max-old-space-size=${heapMib}.`
-  );
+function memoryAdvice(engine: EngineKind, memory: AvailableMemory, storeBytes: number): string {
+  const storeMib = Math.ceil(storeBytes / MIB);
+  const dataBytes = storeMib * MIB * PER_STORED_BYTE[engine].total;
+  const spareBytes =
+    engine === "memory"
+      ? Math.max(dataBytes + limits.clientBytesMin, dataBytes / (1 - CLIENT_SHARE))
+      : dataBytes;
+  const totalMib = Math.ceil((spareBytes + PROCESS_RESERVE_BYTES) / MIB);
+  const heapAdvice = memory.isHeapLimitSet ? ", and start Node without a heap limit of your own" : "";
+  return `To keep ${storeMib} MiB in memory, give the server at least ${totalMib} MiB of memory${heapAdvice}.`;
 }
 
 /**

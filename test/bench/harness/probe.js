@@ -6,7 +6,7 @@
 //
 // The probe listens on DIR/PID.sock. It responds to each command line ("begin", "begin profile", "end",
 // "collect") with a line of JSON.
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { Session } from "node:inspector/promises";
 import { createServer } from "node:net";
 import { join } from "node:path";
@@ -31,7 +31,7 @@ const collections = new PerformanceObserver((list) => recordPauses(list.getEntri
 let session;
 let beganMs = 0;
 
-/** Returns the user and system time of the main thread, which are fields 14 and 15 of its stat file. */
+/** Returns the user and system time of the thread that runs the server, which are fields 14 and 15 of its stat file. */
 function mainThreadMs() {
   const stat = readFileSync("/proc/thread-self/stat", "utf8");
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
@@ -92,6 +92,9 @@ function toLagMs(intervalNs) {
   return Number.isFinite(ms) && ms > 0 ? ms : 0;
 }
 
+// Node loads the probe into the main thread first. If the server then starts in a worker thread, that one takes over.
+const socketPath = join(folder, `${process.pid}.sock`);
+rmSync(socketPath, { force: true });
 createServer((socket) => {
   socket.unref();
   socket.on("error", () => {});
@@ -104,5 +107,5 @@ createServer((socket) => {
     socket.write(`${JSON.stringify(response)}\n`);
   });
 })
-  .listen(join(folder, `${process.pid}.sock`))
+  .listen(socketPath)
   .unref();

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { chownSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { largerHeapBytes } from "../../../src/server/index.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { buildCli } from "../support/cli-build.ts";
 import { metastore, startTestServer, temporaryFolder } from "../support/cli-process.ts";
@@ -37,7 +38,8 @@ describe("V8 code cache", () => {
     };
     await run();
     const first = cacheFiles(folder);
-    assert.equal(first.size, 2);
+    // On most hosts, the server runs in a worker thread, which has a cache of its own.
+    assert.equal(first.size, largerHeapBytes() === undefined ? 2 : 3);
     await run();
     assert.deepEqual(cacheFiles(folder), first, "a cache that V8 rejected would have been rewritten");
   });

@@ -18,7 +18,8 @@ describe("Passwords sent to a server", function () {
     server = await ServerProcess.start({
       kind: "metastore",
       folder,
-      nodeFlags: ["--heapsnapshot-signal=SIGUSR2"],
+      // The signal dumps the heap of the main thread. An explicit heap limit keeps the server in that thread.
+      nodeFlags: ["--heapsnapshot-signal=SIGUSR2", "--max-old-space-size=512"],
       flags: ["--bcrypt-cost=4", "--log-level=debug", "--audit-log=audit.log"],
     });
   });

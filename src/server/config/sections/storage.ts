@@ -4,7 +4,13 @@ import { UsageError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { EngineKind } from "../../storage/index.ts";
 import { flags } from "../flags/flags.ts";
-import { defaultQuotaBytes, type MemoryBudget, memoryAdvice, quotaBytesMax } from "../memory-budget.ts";
+import {
+  type AvailableMemory,
+  defaultQuotaBytes,
+  type MemoryBudget,
+  memoryBudgetOf,
+  quotaBytesMax,
+} from "../memory-budget.ts";
 import type { FlagValues } from "../parse/flag-values.ts";
 import { parseDurationMs } from "../parse/values.ts";
 
@@ -68,8 +74,10 @@ export function dataDirOf(values: FlagValues, name: string): string {
   return `${name}.metastore`;
 }
 
-export function storageLimitsOf(values: FlagValues, memory: MemoryBudget): StorageLimits {
-  const quotaBytes = quotaOf(values, values.get(flags.engine), memory);
+export function storageLimitsOf(values: FlagValues, available: AvailableMemory): StorageLimits {
+  const engine = values.get(flags.engine);
+  const memory = memoryBudgetOf(engine, available);
+  const quotaBytes = quotaOf(values, engine, memory);
   return { memory, quotaBytes, cacheSizeBytes: cacheSizeOf(values, memory) };
 }
 
@@ -85,7 +93,7 @@ function quotaOf(values: FlagValues, engine: EngineKind, memory: MemoryBudget): 
   if (requestedBytes <= bytesMax) return requestedBytes;
   values.warnings.push(
     `--quota-backend-bytes=${given} does not fit in memory, so the quota is ${bytesMax} bytes. ` +
-      `${memoryAdvice(given < 0 ? 2 * bytesMax : given)} Alternatively, use --storage rocksdb.`,
+      `${memory.adviceFor(given < 0 ? 2 * bytesMax : given)} Alternatively, use --storage rocksdb.`,
   );
   return bytesMax;
 }
@@ -95,7 +103,7 @@ function cacheSizeOf(values: FlagValues, memory: MemoryBudget): number {
   const cacheBytes = Math.min(requestedBytes, Math.max(limits.storageCacheBytesMin, memory.storeBytes));
   if (cacheBytes < requestedBytes && values.isSet(flags.storageCacheBytes)) {
     values.warnings.push(
-      `--storage-cache-bytes=${requestedBytes} does not fit in memory, so the cache is limited to ${cacheBytes} bytes. ${memoryAdvice(requestedBytes)}`,
+      `--storage-cache-bytes=${requestedBytes} does not fit in memory, so the cache is limited to ${cacheBytes} bytes.`,
     );
   }
   return cacheBytes;

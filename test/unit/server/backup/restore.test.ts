@@ -229,7 +229,7 @@ describe("Restoring a backup into a data directory", function () {
     const memory = { totalBytes: 1 << 27, heapBytes: 1 << 26 };
     const warningsWith = async (storage: string) =>
       (await restore(new SimFs({ seed: 1 }), large, { flags: { storage }, memory })).warnings.join();
-    assert.match(await warningsWith("memory"), /exceeds the storage quota.*--max-old-space-size/);
+    assert.match(await warningsWith("memory"), /exceeds the storage quota.*give the server at least \d+ MiB/);
     assert.equal(await warningsWith("rocksdb"), "");
   });
 
