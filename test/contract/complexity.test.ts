@@ -155,6 +155,10 @@ for (const engine of ["memory", "rocksdb"] as const) {
       stepsOfReads(subject, { limit: PAGE_KEYS }, true),
     );
 
+    scales("for a page with a revision filter, during writes", (subject) =>
+      stepsOfReads(subject, { limit: PAGE_KEYS, maxModRevision: subject.hotRevision }),
+    );
+
     scales("for the first key of a range, without its value", (subject) =>
       stepsOfReads(subject, { limit: 1, keysOnly: true }),
     );

@@ -46,10 +46,7 @@ interface RangeShape extends Omit<RangeRequest, "key" | "rangeEnd" | "revision">
   back: number | undefined;
 }
 
-/**
- * Revision filters. Most requests have none, because a filter keeps the limit from being passed down to the
- * engine.
- */
+/** Revision filters. Most requests have none, because the engines serve filtered reads in another way. */
 const filters = fc.oneof(
   {
     weight: 3,

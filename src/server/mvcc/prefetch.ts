@@ -17,7 +17,7 @@ import {
 import { unreachable } from "../../lib/assert.ts";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import type { KeyInterval, PrefetchRequest } from "../storage/index.ts";
-import { fetchLimit } from "./range/range-read.ts";
+import { fetchLimit, selectionOf } from "./range/range-read.ts";
 
 /** Returns what the disk engine must prefetch for a put: the current record of its key. */
 
@@ -185,7 +185,8 @@ class TxnReadSet {
 
   #addOnce(prefetch: Exclude<PrefetchRequest, { kind: "key" }>): void {
     const { kind, revision, interval } = prefetch;
-    const shape = kind === "range" ? `${prefetch.limit} ${prefetch.isKeysOnly}` : "";
+    const shape =
+      kind === "range" ? `${prefetch.limit} ${prefetch.isKeysOnly} ${prefetch.selection?.name}` : "";
     const name = `${kind} ${revision} ${shape} ${interval.start.length} ${interval.start}${interval.end}`;
     if (this.#intervals.has(name)) return;
     this.#intervals.add(name);
@@ -219,5 +220,7 @@ function rangePrefetch(
   if (end === EMPTY) return keyPrefetch(start, revision);
   if (request.countOnly) return { kind: "count", interval: { start, end }, revision };
   const isKeysOnly = mayLackValues && request.keysOnly && request.sortTarget !== sortTarget.value;
-  return { kind: "range", interval: { start, end }, revision, limit: fetchLimit(request), isKeysOnly };
+  const selection = selectionOf(request);
+  const limit = selection?.limit ?? fetchLimit(request);
+  return { kind: "range", interval: { start, end }, revision, limit, isKeysOnly, selection };
 }

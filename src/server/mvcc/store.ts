@@ -235,10 +235,10 @@ export class Store implements KvReader, KvWriter {
     if (request.revision > 0) assertReadable(request.revision, this);
     this.operations.ranges.value++;
     const { loader } = this;
-    return this.#remainingCounts.read(request, this.#currentRevision, isCounted, (mustCount) =>
+    return this.#remainingCounts.read(request, this.#currentRevision, isCounted, (mustCount, onSelected) =>
       loader === undefined
-        ? this.#readSliced(readRange(this.#engine, request, this.#currentRevision, mustCount))
-        : this.#rangeAsync(loader, request, mustCount, loadedBytesMax),
+        ? this.#readSliced(readRange(this.#engine, request, this.#currentRevision, mustCount, onSelected))
+        : this.#rangeAsync(loader, request, mustCount, loadedBytesMax, onSelected),
     );
   }
 
@@ -422,11 +422,12 @@ export class Store implements KvReader, KvWriter {
     request: RangeRequest,
     isCounted: boolean,
     loadedBytesMax: number | undefined,
+    onSelected?: (coveredCount: number) => void,
   ): Promise<RangeResponse> {
     const revision = this.#currentRevision;
     const readSet = readSetOfRange(request, this.#now, isCounted);
     const view = await loader.view(readSet, loadedBytesMax !== undefined, loadedBytesMax);
-    return await runSliced(readRange(view, request, revision), this.#yieldControl);
+    return await runSliced(readRange(view, request, revision, isCounted, onSelected), this.#yieldControl);
   }
 
   async #readTxnAsync(

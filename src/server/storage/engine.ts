@@ -63,6 +63,34 @@ export interface RangeRead {
   readonly count: number;
 }
 
+/** Returns a negative number if `left` comes first, and a positive one otherwise. No two keys are equal in an order. */
+export type RecordOrder = (left: VersionedRecord, right: VersionedRecord) => number;
+
+/** Describes which records of a range a filtered or sorted read needs: the first `limit` that pass a filter. */
+export interface RangeSelection {
+  /** A text that is equal for two selections only if they load the same data from any range. */
+  readonly name: string;
+  readonly accepts: (record: VersionedRecord) => boolean;
+  /** The order in which the limit applies, or undefined for key order. */
+  readonly order: RecordOrder | undefined;
+  /** Maximum number of records, or 0 for all. */
+  readonly limit: number;
+}
+
+/**
+ * Result of a read with a `RangeSelection`. `count` includes the keys that the filter rejects. If the selection has an
+ * order, the caller must sort the records.
+ */
+export interface SelectedRead extends RangeRead {
+  /** True if the limit excluded a record that passes the filter. */
+  readonly hasMore: boolean;
+  /**
+   * Number of keys in the range up to and including the last record. Valid only for a selection in key order, outside
+   * a write.
+   */
+  readonly coveredCount: number;
+}
+
 /**
  * A page with the first live keys of a key range at the current revision. It is empty only if the range has
  * no keys.
@@ -110,6 +138,16 @@ export interface EngineView {
    * `count` is the total number regardless of the limit.
    */
   range(interval: KeyInterval, revision: number, limit: number): RangeRead;
+  /**
+   * Returns the selected records of a range at `revision`, without holding the others in memory. The range must not be
+   * a single key. Otherwise the conditions of `rangeSliced` apply.
+   */
+  select(
+    interval: KeyInterval,
+    revision: number,
+    selection: RangeSelection,
+    isCounted?: boolean,
+  ): Steps<SelectedRead>;
   /** Returns the number of keys that existed in the key range at `revision`. */
   count(interval: KeyInterval, revision: number): number;
   /**
@@ -155,6 +193,8 @@ export type PrefetchRequest =
        * `limit`. Set it to false only for read-only requests.
        */
       readonly isCounted?: boolean;
+      /** If set, the range is loaded for `select` instead of `range`. `limit` must be that of the selection. */
+      readonly selection?: RangeSelection | undefined;
     }
   | { readonly kind: "count"; readonly interval: KeyInterval; readonly revision: number | undefined }
   /** Requests the first `limit` live keys of a range, or fewer if their values are large. */
@@ -199,7 +239,8 @@ export interface EngineLoader {
    * Loads the keys and ranges in `readSet` from disk, and returns a synchronous reader for that data.
    *
    * @param isForResponse - If true, the size limit also covers single keys read from disk, not just ranges.
-   * @param bytesMax - The size limit. Its default and maximum is `responseBytesMax`.
+   * @param bytesMax - The size limit. Its default and maximum is `responseBytesMax`. An explicit limit also covers
+   *   the records that a selection discards, so that it limits the duration of the read too.
    * @throws RequestError if the data exceeds the size limit.
    */
   view(readSet: readonly PrefetchRequest[], isForResponse?: boolean, bytesMax?: number): Promise<EngineView>;

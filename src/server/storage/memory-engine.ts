@@ -19,13 +19,16 @@ import {
   type KeyPage,
   keysPerSliceMax,
   type RangeRead,
+  type RangeSelection,
   type RecordCursor,
+  type SelectedRead,
   type VersionedRecord,
 } from "./engine.ts";
 import { KeyHistory } from "./key-history.ts";
 import { KeyOrder } from "./key-order.ts";
 import { costOf } from "./record-cost.ts";
 import { RecordLog } from "./record-log.ts";
+import { RecordSelector } from "./record-selector.ts";
 
 /**
  * Number of keys after which a range read switches to a faster method. Instead of comparing each key with the
@@ -137,6 +140,21 @@ export class MemoryEngine implements Engine {
       return isWanted || (isCounted && knownCount === undefined);
     });
     return { records, count: knownCount ?? rest };
+  }
+
+  *select(
+    interval: KeyInterval,
+    revision: number,
+    selection: RangeSelection,
+    isCounted = true,
+  ): Steps<SelectedRead> {
+    const selector = new RecordSelector(selection);
+    yield* this.#visit(interval, revision, (record) => {
+      selector.add(record);
+      return !selector.isComplete;
+    });
+    const needsCount = isCounted && selector.isComplete;
+    return selector.finish(needsCount ? yield* this.countSliced(interval, revision) : selector.addedCount);
   }
 
   page(interval: KeyInterval, limit: number): KeyPage {

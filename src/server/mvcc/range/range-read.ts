@@ -5,13 +5,20 @@
 
 import { type RangeRequest, type RangeResponse, sortOrder, sortTarget } from "../../../codec/index.ts";
 import type { Steps } from "../../../lib/async/time-slicing.ts";
-import type { EngineView, KeyInterval, RangeRead, VersionedRecord } from "../../storage/index.ts";
+import { EMPTY } from "../../../lib/bytes.ts";
+import type {
+  EngineView,
+  KeyInterval,
+  RangeRead,
+  RangeSelection,
+  VersionedRecord,
+} from "../../storage/index.ts";
 import { blankRecord } from "../record.ts";
 import { headerAt } from "../revision.ts";
-import { isReordered, sortRecords } from "./sort.ts";
+import { isReordered, orderOf, sortRecords } from "./sort.ts";
 
 /**
- * Executes a Range request in the same steps as etcd: fetch, filter, sort, apply the limit, and drop values for
+ * Executes a Range request with the result of etcd's steps: fetch, filter, sort, apply the limit, and drop values for
  * keys_only.
  *
  * The caller must have checked that the requested revision is readable, and must keep it from being compacted during
@@ -19,12 +26,14 @@ import { isReordered, sortRecords } from "./sort.ts";
  *
  * @param currentRevision - The revision to read if the request specifies none. It also goes into the response header.
  * @param isCounted - False if the caller does not need the total number of keys in the range.
+ * @param onSelected - For a filtered page in key order, receives the number of keys in the range up to its last key.
  */
 export function* readRange(
   engine: EngineView,
   request: RangeRequest,
   currentRevision: number,
   isCounted = true,
+  onSelected?: (coveredCount: number) => void,
 ): Steps<RangeResponse> {
   const interval: KeyInterval = { start: request.key, end: request.rangeEnd };
   const revision = request.revision <= 0 ? currentRevision : request.revision;
@@ -32,10 +41,13 @@ export function* readRange(
   if (request.countOnly) {
     return { header, kvs: [], more: false, count: yield* count(engine, interval, revision) };
   }
-  const fetched = yield* fetch(engine, interval, revision, fetchLimit(request), isCounted);
+  const selection = selectionOf(request);
+  const selected = selection && (yield* engine.select(interval, revision, selection, isCounted));
+  if (selected !== undefined) onSelected?.(selected.coveredCount);
+  const fetched = selected ?? (yield* fetch(engine, interval, revision, fetchLimit(request), isCounted));
   let records = fetched.records;
-  if (hasFilter(request)) records = yield* filter(records, request, engine.keysPerSlice);
-  const more = request.limit > 0 && records.length > request.limit;
+  if (interval.end === EMPTY && records[0] !== undefined && !passesFilters(records[0], request)) records = [];
+  const more = selected?.hasMore ?? (request.limit > 0 && records.length > request.limit);
   if (isReordered(request)) records = yield* sortRecords(records, request, engine.keysPerSlice);
   if (request.limit > 0 && records.length > request.limit) records = records.slice(0, request.limit);
   if (request.keysOnly) records = yield* withoutValues(records, engine.keysPerSlice);
@@ -64,7 +76,7 @@ function* count(engine: EngineView, interval: KeyInterval, revision: number): St
 }
 
 /**
- * Returns how many records to fetch for a Range request, or 0 for all. One record beyond the limit is
+ * Returns how many records a Range request may have to examine, or 0 for all. One record beyond the limit is
  * fetched, to detect whether there are more. As in etcd, a sort target without a sort order does not cause
  * all records to be fetched, so only the fetched records are sorted.
  */
@@ -84,17 +96,22 @@ function hasFilter(request: RangeRequest): boolean {
   );
 }
 
-function* filter(
-  records: readonly VersionedRecord[],
-  request: RangeRequest,
-  perSliceMax: number,
-): Steps<VersionedRecord[]> {
-  const found: VersionedRecord[] = [];
-  for (const [i, record] of records.entries()) {
-    if (i > 0 && i % perSliceMax === 0) yield;
-    if (passesFilters(record, request)) found.push(record);
-  }
-  return found;
+/**
+ * Returns the selection that a storage engine applies while it scans the range of a request. Returns undefined if the
+ * request needs a single key, all keys or the first keys.
+ */
+export function selectionOf(request: RangeRequest): RangeSelection | undefined {
+  if (request.rangeEnd === EMPTY || fetchLimit(request) > 0) return undefined;
+  const limit = Math.max(0, request.limit);
+  if (limit === 0 && !hasFilter(request)) return undefined;
+  const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision, keysOnly } = request;
+  const bounds = `${minModRevision} ${maxModRevision} ${minCreateRevision} ${maxCreateRevision}`;
+  return {
+    name: `${bounds} ${request.sortTarget} ${request.sortOrder} ${limit} ${keysOnly}`,
+    accepts: (record) => passesFilters(record, request),
+    order: isReordered(request) ? orderOf(request) : undefined,
+    limit,
+  };
 }
 
 function passesFilters(record: VersionedRecord, request: RangeRequest): boolean {

@@ -36,17 +36,25 @@ export class RemainingCounts {
     request: RangeRequest,
     currentRevision: number,
     isCounted: boolean,
-    read: (isCounted: boolean) => MaybePromise<RangeResponse>,
+    read: (isCounted: boolean, onSelected?: (coveredCount: number) => void) => MaybePromise<RangeResponse>,
   ): MaybePromise<RangeResponse> {
-    if (!isCounted || !isPage(request)) return read(isCounted);
+    if (!isCounted || !isLimitedInKeyOrder(request)) return read(isCounted);
     const revision = request.revision > 0 ? request.revision : currentRevision;
     const known = this.#counts.get(nameOf(request.key, request.rangeEnd, revision));
-    return andThen(read(known === undefined), (response) => {
+    // A filtered page also covers the keys that its filter rejected.
+    let coveredCount: number | undefined;
+    const reading = read(known === undefined, (count) => {
+      coveredCount = count;
+    });
+    return andThen(reading, (response) => {
       const { kvs, more } = response;
       const count = known ?? response.count;
       const last = kvs.at(-1);
       if (more && last !== undefined)
-        this.#remember(nameOf(keyAfter(last.key), request.rangeEnd, revision), count - kvs.length);
+        this.#remember(
+          nameOf(keyAfter(last.key), request.rangeEnd, revision),
+          count - (coveredCount ?? kvs.length),
+        );
       return { ...response, count };
     });
   }
@@ -60,7 +68,11 @@ export class RemainingCounts {
 
 /** Returns whether a request asks for the first keys of a range, in key order and without a filter. */
 export function isPage(request: RangeRequest): boolean {
-  return request.rangeEnd !== EMPTY && !request.countOnly && fetchLimit(request) > 0 && !isReordered(request);
+  return isLimitedInKeyOrder(request) && fetchLimit(request) > 0;
+}
+
+function isLimitedInKeyOrder(request: RangeRequest): boolean {
+  return request.rangeEnd !== EMPTY && !request.countOnly && request.limit > 0 && !isReordered(request);
 }
 
 function nameOf(start: ByteString, end: ByteString, revision: number): string {

@@ -6,9 +6,7 @@
 import { type RangeRequest, sortOrder, sortTarget } from "../../../codec/index.ts";
 import type { Steps } from "../../../lib/async/time-slicing.ts";
 import { compare } from "../../../lib/bytes.ts";
-import type { VersionedRecord } from "../../storage/index.ts";
-
-type RecordOrder = (left: VersionedRecord, right: VersionedRecord) => number;
+import type { RecordOrder, VersionedRecord } from "../../storage/index.ts";
 
 /** The estimated cost of sorting one record, as a multiple of the cost of copying one record. */
 const COPIES_PER_SORT = 2;
@@ -26,9 +24,15 @@ export function isReordered(request: RangeRequest): boolean {
   return request.sortTarget !== sortTarget.key || request.sortOrder === sortOrder.descend;
 }
 
+/** Returns the order that a request specifies. Records with equal sort fields are in ascending key order. */
+export function orderOf(request: RangeRequest): RecordOrder {
+  const ascending = orders.get(request.sortTarget) as RecordOrder;
+  const sign = request.sortOrder === sortOrder.descend ? -1 : 1;
+  return (left, right) => sign * ascending(left, right) || compare(left.key, right.key);
+}
+
 /**
- * Sorts the records of a Range result in the order that the request specifies. The input must be in key
- * order, and the sort is stable. Records beyond the request's limit may be omitted.
+ * Sorts the records of a Range result in the order that the request specifies.
  *
  * @param copiedMax - The sort yields to the event loop after about the time needed to copy this many records.
  */
@@ -38,41 +42,33 @@ export function* sortRecords(
   copiedMax: number,
 ): Steps<VersionedRecord[]> {
   const perSliceMax = Math.ceil(copiedMax / COPIES_PER_SORT);
-  const isDescending = request.sortOrder === sortOrder.descend;
-  const ascending = orders.get(request.sortTarget) as RecordOrder;
-  const order: RecordOrder = isDescending ? (left, right) => ascending(right, left) : ascending;
+  const order = orderOf(request);
   if (records.length <= perSliceMax) return records.sort(order);
-  const countMax = request.limit > 0 ? request.limit : records.length;
   let parts: VersionedRecord[][] = [];
   for (let from = 0; from < records.length; from += perSliceMax) {
     if (from > 0) yield;
-    const part = records.slice(from, from + perSliceMax).sort(order);
-    parts.push(countMax < part.length ? part.slice(0, countMax) : part);
+    parts.push(records.slice(from, from + perSliceMax).sort(order));
   }
   while (parts.length > 1) {
     const merged: VersionedRecord[][] = [];
     for (let i = 0; i < parts.length; i += 2) {
       const [left, right] = [parts[i] as VersionedRecord[], parts[i + 1]];
-      merged.push(right === undefined ? left : yield* merge(left, right, order, countMax, perSliceMax));
+      merged.push(right === undefined ? left : yield* merge(left, right, order, perSliceMax));
     }
     parts = merged;
   }
   return parts[0] as VersionedRecord[];
 }
 
-/**
- * Merges two sorted lists and returns the first `countMax` records. Among equal records, those of `left` come
- * first.
- */
+/** Merges two sorted lists. */
 function* merge(
   left: readonly VersionedRecord[],
   right: readonly VersionedRecord[],
   order: RecordOrder,
-  countMax: number,
   perSliceMax: number,
 ): Steps<VersionedRecord[]> {
   const merged: VersionedRecord[] = [];
-  const count = Math.min(countMax, left.length + right.length);
+  const count = left.length + right.length;
   for (let i = 0, j = 0; merged.length < count; ) {
     const isLeft =
       j === right.length ||

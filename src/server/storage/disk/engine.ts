@@ -3,6 +3,7 @@
  * fits in memory. The alternative is memory-engine.ts.
  */
 
+import type { Steps } from "../../../lib/async/time-slicing.ts";
 import { type ByteString, EMPTY } from "../../../lib/bytes.ts";
 import { isDiskFull } from "../../../lib/errors.ts";
 import type { Metrics } from "../../../lib/metrics/metrics.ts";
@@ -16,7 +17,9 @@ import {
   type KeyPage,
   keysPerSliceMax,
   type RangeRead,
+  type RangeSelection,
   type RecordCursor,
+  type SelectedRead,
   type VersionedRecord,
 } from "../engine.ts";
 import type { DiskDatabase, DiskOperation } from "./database.ts";
@@ -228,6 +231,10 @@ export class DiskEngine implements Engine {
 
   range(interval: KeyInterval, revision: number, limit: number): RangeRead {
     return this.#store.range(interval, revision, limit);
+  }
+
+  select(interval: KeyInterval, revision: number, selection: RangeSelection): Steps<SelectedRead> {
+    return this.#store.loadedReads().select(interval, revision, selection);
   }
 
   page(interval: KeyInterval): KeyPage {

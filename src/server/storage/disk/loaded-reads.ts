@@ -4,7 +4,8 @@
  */
 
 import { assert } from "../../../lib/assert.ts";
-import { type ByteString, EMPTY } from "../../../lib/bytes.ts";
+import type { Steps } from "../../../lib/async/time-slicing.ts";
+import { type ByteString, compare, EMPTY } from "../../../lib/bytes.ts";
 import { SortedMap } from "../../../lib/collections/sorted-map.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import {
@@ -14,8 +15,11 @@ import {
   type KeyPage,
   keysPerSliceMax,
   type RangeRead,
+  type RangeSelection,
+  type SelectedRead,
   type VersionedRecord,
 } from "../engine.ts";
+import { RecordSelector } from "../record-selector.ts";
 
 /**
  * The writes to one key since data was last prefetched from disk, oldest first. Also records whether the key
@@ -44,6 +48,8 @@ export class LoadedReads implements EngineView {
   readonly #historical = new Map<string, VersionedRecord | undefined>();
   readonly #ranges = new Map<string, RangeRead>();
   readonly #keyRanges = new Map<string, RangeRead>();
+  /** The results of filtered or sorted reads. A result is undefined if it was too large to load. */
+  readonly #selections = new Map<string, SelectedRead | undefined>();
   readonly #counts = new Map<string, number>();
   readonly #pages = new Map<string, KeyPage>();
   /**
@@ -52,8 +58,12 @@ export class LoadedReads implements EngineView {
    */
   #changes: SortedMap<Change> | undefined;
 
-  constructor(revision: number) {
+  readonly #isForCommands: boolean;
+
+  /** @param isForCommands - True if writes may follow. They look up the keys of the loaded ranges one by one. */
+  constructor(revision: number, isForCommands: boolean) {
     this.revision = revision;
+    this.#isForCommands = isForCommands;
   }
 
   /**
@@ -82,8 +92,23 @@ export class LoadedReads implements EngineView {
     const name = rangeName(interval, this.#isCurrent(revision) ? undefined : revision);
     const known = this.#ranges.get(name);
     if (known === undefined || known.records.length < read.records.length) this.#ranges.set(name, read);
-    if (this.#isCurrent(revision)) for (const record of read.records) this.#newest.set(record.key, record);
+    if (this.#isForCommands && this.#isCurrent(revision))
+      for (const record of read.records) this.#newest.set(record.key, record);
     this.#counts.set(name, read.count);
+    this.#changes ??= new SortedMap();
+  }
+
+  /**
+   * Stores the result of a filtered or sorted read, or undefined if it was too large to load. `read` must have one record
+   * beyond the limit for each key that may change before the result is used.
+   */
+  addSelection(
+    interval: KeyInterval,
+    revision: number | undefined,
+    selection: RangeSelection,
+    read: SelectedRead | undefined,
+  ): void {
+    this.#selections.set(this.#selectionName(interval, revision, selection), read);
     this.#changes ??= new SortedMap();
   }
 
@@ -154,6 +179,30 @@ export class LoadedReads implements EngineView {
       return { records: read.records.slice(0, limit > 0 ? limit : undefined), count: read.count };
     }
     return this.#mergeChanges(interval, revision, read, limit, isComplete);
+  }
+
+  *select(interval: KeyInterval, revision: number, selection: RangeSelection): Steps<SelectedRead> {
+    const name = this.#selectionName(interval, revision, selection);
+    assert(this.#selections.has(name), "a filtered or sorted range had not been prefetched from disk");
+    const read = this.#selections.get(name);
+    if (read === undefined) throw new RequestError("responseTooLarge");
+    // Return a copy, because the caller may sort it in place.
+    if (!this.#isForCommands) return { ...read, records: read.records.slice() };
+    const changed = new Map<ByteString, VersionedRecord>();
+    this.#visitChanges(interval, revision, (key, newest) => changed.set(key, newest));
+    const unchanged = read.records.filter(({ key }) => !changed.has(key));
+    const records = [...unchanged, ...changed.values()].sort((left, right) => compare(left.key, right.key));
+    const selector = new RecordSelector(selection);
+    for (const [i, record] of records.entries()) {
+      if (i > 0 && i % this.keysPerSlice === 0) yield;
+      if (!record.tombstone) selector.add(record);
+    }
+    const selected = selector.finish(read.count + this.#countChange(interval, revision));
+    return { ...selected, hasMore: selected.hasMore || read.hasMore };
+  }
+
+  #selectionName(interval: KeyInterval, revision: number | undefined, { name }: RangeSelection): string {
+    return `${name} ${rangeName(interval, this.#isCurrent(revision) ? undefined : revision)}`;
   }
 
   /**

@@ -10,8 +10,8 @@ import type { KeyCounts, Uncounted } from "./key-counts.ts";
 const OVERHEAD_BYTES = 256;
 /** Memory of a stamp apart from its texts, in bytes. A record that was read from the database has its own copy. */
 const STAMP_BYTES = 88;
-/** Maximum number of keys that a range read takes from the cache. Such a read does not yield to the event loop. */
-export const CACHED_KEYS_MAX = 4_096;
+/** Number of keys that a range read takes from the cache before it yields to the event loop. */
+export const CACHED_KEYS_MAX = 2_048;
 
 /** One of the cache's two generations, young or old. `keys` lists the keys of `records` in order. */
 class Half {
@@ -61,6 +61,11 @@ export class RecordCache {
     const old = this.#old.records.get(key);
     if (old !== undefined) this.#add(old);
     return old;
+  }
+
+  /** Like `get`, but does not mark the record as recently used. */
+  peek(key: ByteString): VersionedRecord | undefined {
+    return this.#young.records.get(key) ?? this.#old.records.get(key);
   }
 
   /** Returns the number of cached keys in [start, end). An empty `end` means no upper bound. */
@@ -132,38 +137,49 @@ export class RecordCache {
   }
 }
 
+/** The key at which a scan of the cache stopped. `isMiss` is false if only the time slice has ended. */
+export interface CacheStop {
+  readonly key: ByteString;
+  readonly isMiss: boolean;
+}
+
 /**
- * Returns the first `countMax` records of a range at `revision`, or undefined if the caches lack any of them.
- * No key of the range may have been deleted since that revision.
+ * Calls `visit` for the records of a range at `revision`, in key order, as far as the caches hold them and for at most
+ * one time slice. Returns undefined if the range has ended or `visit` returned false. No key of the range may have been
+ * deleted since that revision.
  *
  * The cache holds only live keys, and `counts` has the exact number of live keys in each bucket of adjacent keys.
  * If the two numbers are equal for a bucket, the cache holds all of its keys.
+ *
+ * @param marksUsed - Whether the records count as recently used. A long list would displace the working set.
  */
-export function cachedRange(
-  cache: RecordCache,
-  history: HistoryCache,
-  counts: KeyCounts,
+export function visitCached(
+  {
+    records,
+    history,
+    counts,
+  }: { readonly records: RecordCache; readonly history: HistoryCache; readonly counts: KeyCounts },
   interval: KeyInterval,
   revision: number,
-  countMax: number,
-): VersionedRecord[] | undefined {
-  const records: VersionedRecord[] = [];
+  marksUsed: boolean,
+  visit: (record: VersionedRecord) => boolean,
+): CacheStop | undefined {
   const isOpen = interval.end === OPEN_END;
   let keysLeft = CACHED_KEYS_MAX;
   for (let start: ByteString = interval.start; isOpen || start < interval.end; ) {
     const bucket = counts.bucketOf(start);
-    if (cache.count(bucket.start, bucket.end) !== bucket.count) return undefined;
+    if (records.count(bucket.start, bucket.end) !== bucket.count) return { key: start, isMiss: true };
     const isLast = bucket.end === EMPTY || (!isOpen && interval.end <= bucket.end);
-    const keys = cache.keys(start, isLast && !isOpen ? interval.end : bucket.end, keysLeft + 1);
-    for (const key of keys) {
-      const record = history.rewind(cache.get(key), revision);
-      if (record === undefined || keysLeft-- === 0) return undefined;
-      if (record.modRevision <= revision && records.push(record) === countMax) return records;
+    for (const key of records.keys(start, isLast && !isOpen ? interval.end : bucket.end, keysLeft + 1)) {
+      if (keysLeft-- === 0) return { key, isMiss: false };
+      const record = history.rewind(marksUsed ? records.get(key) : records.peek(key), revision);
+      if (record === undefined) return { key, isMiss: true };
+      if (record.modRevision <= revision && !visit(record)) return undefined;
     }
     if (isLast) break;
     start = bucket.end;
   }
-  return records;
+  return undefined;
 }
 
 /**

@@ -111,6 +111,7 @@ export class RecordStore {
   readonly #cache: RecordCache;
   readonly historyCache: HistoryCache;
   readonly counts = new KeyCounts();
+  readonly yieldControl = (): Promise<void> => this.#options.yieldControl();
   /** Number and total size of the records that this instance has removed in compactions. */
   removed = { records: 0, sizeBytes: 0 };
   readonly #countHistory: CountHistory;
@@ -281,7 +282,7 @@ export class RecordStore {
   }
 
   #newestNow(key: ByteString): VersionedRecord | undefined {
-    const loaded = this.#loadedReads();
+    const loaded = this.loadedReads();
     assert(loaded.has(key), "a key must be prefetched from disk before it is read");
     for (let i = this.#layers.length - 1; i >= 0; i--) {
       const found = (this.#layers[i] as DiskLayer).newest(key, Number.MAX_SAFE_INTEGER);
@@ -296,7 +297,7 @@ export class RecordStore {
   }
 
   newest(key: ByteString, revision: number): VersionedRecord | undefined {
-    const loaded = this.#loadedReads();
+    const loaded = this.loadedReads();
     if (!loaded.has(key)) return loaded.newest(key, revision);
     for (let i = this.#layers.length - 1; i >= 0; i--) {
       const found = (this.#layers[i] as DiskLayer).newest(key, revision);
@@ -312,21 +313,21 @@ export class RecordStore {
       const record = this.at(interval.start, revision);
       return record === undefined ? { records: [], count: 0 } : { records: [record], count: 1 };
     }
-    return this.#loadedReads().range(interval, revision, limit);
+    return this.loadedReads().range(interval, revision, limit);
   }
 
   page(interval: KeyInterval): KeyPage {
-    if (interval.end !== EMPTY) return this.#loadedReads().page(interval);
+    if (interval.end !== EMPTY) return this.loadedReads().page(interval);
     const record = this.latest(interval.start);
     return { records: record === undefined ? [] : [record], isLast: true };
   }
 
   count(interval: KeyInterval, revision: number): number {
     if (interval.end === EMPTY) return this.at(interval.start, revision) === undefined ? 0 : 1;
-    return this.#loadedReads().count(interval, revision);
+    return this.loadedReads().count(interval, revision);
   }
 
-  #loadedReads(): LoadedReads {
+  loadedReads(): LoadedReads {
     assert(
       this.#loaded !== undefined,
       "a request read from the disk storage engine without first prefetching the data that it needs",
@@ -341,7 +342,7 @@ export class RecordStore {
     isForResponse = false,
     bytesMax = Number.POSITIVE_INFINITY,
   ): Promise<EngineView> {
-    const budget = new ReadBudget(Math.min(bytesMax, this.#options.readBytesMax));
+    const budget = new ReadBudget(Math.min(bytesMax, this.#options.readBytesMax), Number.isFinite(bytesMax));
     const { loaded } = await this.#read(readSet, budget, false, isForResponse);
     if (budget.isSpent) throw new RequestError("responseTooLarge");
     return loaded;
@@ -358,7 +359,7 @@ export class RecordStore {
    * Captures the current revision and the records not yet written to the database, so that an asynchronous
    * read sees a consistent state. Call this before the read first awaits anything.
    */
-  #readPoint(): ReadPoint {
+  readPoint(): ReadPoint {
     const { database, layout } = this.#options;
     return { database, layout, layers: [...this.#layers], revision: this.#totals.last.modRevision };
   }
@@ -373,8 +374,8 @@ export class RecordStore {
     isForCommands: boolean,
     areKeysBounded = true,
   ): Promise<{ readonly loaded: LoadedReads; readonly count: number }> {
-    const point = this.#readPoint();
-    const loaded = new LoadedReads(point.revision);
+    const point = this.readPoint();
+    const loaded = new LoadedReads(point.revision, isForCommands);
     const oldestRevision = readSet.reduce(
       (min, { revision }) => Math.min(min, revision ?? point.revision),
       point.revision,
@@ -472,7 +473,7 @@ export class RecordStore {
     this.#storedCheckpoint = checkpoint;
     this.#written = totals.last;
     this.#layers.shift();
-    await splitFullBuckets(this.counts, () => this.#readPoint());
+    await splitFullBuckets(this.counts, () => this.readPoint());
   }
 
   /**

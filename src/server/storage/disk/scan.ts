@@ -156,6 +156,8 @@ export interface ScanOptions {
   readonly revision: number;
   /** Maximum number of keys that the caller needs from the range scan, or 0 for no limit. */
   readonly limit: number;
+  /** Number of keys after which the caller is likely to stop, if that is known. Defaults to `limit`. */
+  readonly expectedKeys?: number;
   /** True if no key in the range has been deleted since `revision`. The scan can then read less. */
   readonly hasNoDeletions?: boolean;
 }
@@ -227,10 +229,10 @@ function newestKeys(point: ReadPoint, interval: KeyInterval): KeyScan {
  * revision.
  */
 async function scanNewest(point: ReadPoint, options: ScanOptions, visit: VisitRecord): Promise<void> {
-  const { interval, revision, limit } = options;
+  const { interval, revision, limit, expectedKeys = limit } = options;
   const { database, layout } = point;
   const fromLayers = layerEntries(point, interval, revision, limit);
-  const newest = new Pages(database, boundsOf(layout, interval), firstPageSize(limit), layout);
+  const newest = new Pages(database, boundsOf(layout, interval), expectedPairs(expectedKeys), layout);
   let visited = 0;
   let changedKey: ByteString | undefined;
   const count: VisitRecord = (key, record) => {
@@ -253,8 +255,13 @@ async function scanNewest(point: ReadPoint, options: ScanOptions, visit: VisitRe
       "the database iterator returned a record that was written after the iterator was created",
     );
     while (layout.keyOfNewest((newest.peekNow() as DiskPair).key) < start) newest.take();
-    const rest = { interval: { ...interval, start }, revision, limit: limit && Math.max(1, limit - visited) };
-    oldVersions = new Pages(database, oldVersionBoundsOf(layout, rest.interval), firstPageSize(rest.limit));
+    const remaining = (keys: number): number => keys && Math.max(1, keys - visited);
+    const rest = { interval: { ...interval, start }, revision, limit: remaining(limit) };
+    oldVersions = new Pages(
+      database,
+      oldVersionBoundsOf(layout, rest.interval),
+      expectedPairs(remaining(expectedKeys)),
+    );
     const sources = { newest, oldVersions, fromLayers: fromLayers.filter(({ key }) => key >= start) };
     await mergeHistorical(point, sources, rest, false, visit as VisitFound);
   } finally {
@@ -335,10 +342,10 @@ function scanHistorical(
   visit: VisitFound,
 ): Promise<void> {
   const { database, layout } = point;
-  const { interval, revision, limit } = options;
+  const { interval, revision, limit, expectedKeys = limit } = options;
   const fromLayers = layerEntries(point, interval, revision, limit);
   // The merge looks one pair ahead of the keys that it visits.
-  const firstSize = firstPageSize(limit && limit + 1);
+  const firstSize = expectedPairs(expectedKeys && expectedKeys + 1);
   const newest = new Pages(database, boundsOf(layout, interval), firstSize, isCountOnly ? undefined : layout);
   const oldVersions = new Pages(database, oldVersionBoundsOf(layout, interval), firstSize);
   return mergeHistorical(point, { newest, oldVersions, fromLayers }, options, isCountOnly, visit).finally(
@@ -486,16 +493,8 @@ function fittingCount(last: readonly (Buffer | undefined)[]): number {
  * Returns how many key-value pairs a range scan should request first. It requests one beyond the limit to learn
  * whether more follow.
  */
-function firstPageSize(limit: number): number {
-  return limit === 0 ? PAGE_KEYS : Math.min(PAGE_KEYS_MAX, limit + 1);
-}
-
-/**
- * Returns how many key-value pairs a range scan should request next, after it requested `size` and received `page`.
- * After a short page it requests only the missing pairs, because it may need no more.
- */
-function nextPageSize(size: number, page: readonly DiskPair[]): number {
-  return page.length < size ? size - page.length : Math.min(PAGE_KEYS_MAX, 2 * size);
+function expectedPairs(keys: number): number {
+  return keys === 0 ? PAGE_KEYS : keys + 1;
 }
 
 function least(left: ByteString | undefined, right: ByteString | undefined): ByteString | undefined {
@@ -528,7 +527,9 @@ class Pages {
   readonly #database: DiskDatabase;
   readonly #range: DiskRange;
   #iterator: DiskIterator;
+  /** Number of pairs that the scan is expected to need from here on. */
   #size: number;
+  #fetched = 0;
   #page: DiskPair[] = [];
   #at = 0;
 
@@ -550,6 +551,7 @@ class Pages {
     this.#iterator = this.#database.iterate({ ...this.#range, start });
     this.#page = [];
     this.#size = SCANNED_VERSIONS_MAX;
+    this.#fetched = 0;
   }
 
   peekNow(): DiskPair | undefined {
@@ -563,8 +565,10 @@ class Pages {
 
   /** Fetches and returns the next page of key-value pairs, and moves the cursor to the first of them. */
   async nextPage(): Promise<DiskPair[]> {
-    this.#page = await this.#iterator.next(this.#size, PAGE_BYTES);
-    this.#size = nextPageSize(this.#size, this.#page);
+    this.#page = await this.#iterator.next(Math.min(PAGE_KEYS_MAX, this.#size), PAGE_BYTES);
+    this.#fetched += this.#page.length;
+    // After a short page, request only the missing pairs, because the scan may need no more.
+    this.#size = this.#size - this.#page.length || Math.min(PAGE_KEYS_MAX, 2 * this.#fetched);
     this.#at = 0;
     return this.#page;
   }

@@ -16,6 +16,7 @@ import {
   type VersionedRecord,
 } from "../engine.ts";
 import { costOf, RECORD_OVERHEAD_BYTES } from "../record-cost.ts";
+import { RecordSelector } from "../record-selector.ts";
 import type { HistoryCache } from "./history-cursor.ts";
 import { BUCKET_KEYS_MAX, type KeyCounts } from "./key-counts.ts";
 import {
@@ -30,7 +31,7 @@ import {
 import type { LoadedReads } from "./loaded-reads.ts";
 import { readDeletions } from "./packed/deletion-block.ts";
 import { readReferenced } from "./packed/large-values.ts";
-import { CACHED_KEYS_MAX, cachedCount, cachedRange, type RecordCache } from "./record-cache.ts";
+import { cachedCount, type RecordCache, visitCached } from "./record-cache.ts";
 import {
   isBefore,
   newestInLayers,
@@ -73,6 +74,8 @@ interface StoredHistory {
   readonly totals: StoreTotals;
   readonly historyCache: HistoryCache;
   records(fromRevision: number, toRevision: number): RecordCursor;
+  readPoint(): ReadPoint;
+  yieldControl(): Promise<void>;
 }
 
 /** A requested key that must be read from the database, and its index in the list of requested keys. */
@@ -278,81 +281,115 @@ export class ViewReader {
 
   async #readRange(
     point: ReadPoint,
-    { interval, revision, limit, isKeysOnly = false, isCounted = true }: PrefetchRequest & { kind: "range" },
+    prefetch: PrefetchRequest & { kind: "range" },
     extra: number,
     loaded: LoadedReads,
     /** Tracks how much more memory this read from disk may use, in total for all of its keys and ranges. */
     budget: ReadBudget,
   ): Promise<number> {
-    const records: VersionedRecord[] = [];
-    const countMax = limit === 0 ? Number.POSITIVE_INFINITY : limit + extra;
-    let isTruncated = false;
+    const { interval, revision, limit, selection, isKeysOnly = false, isCounted = true } = prefetch;
+    const selector = new RecordSelector(selection ?? { accepts: () => true, order: undefined, limit }, extra);
+    const { records } = selector;
     const at = revision ?? point.revision;
-    const options = { interval, revision: at, limit: limit === 0 ? 0 : countMax };
-    let counting = limit === 0 || !isCounted ? undefined : this.#beginCount(point, interval, at);
+    const expectedKeys = limit === 0 || selection?.order !== undefined ? 0 : limit + extra;
+    const options = {
+      interval,
+      revision: at,
+      limit: selection === undefined ? expectedKeys : 0,
+      expectedKeys,
+    };
+    let counting = expectedKeys > 0 && isCounted ? this.#beginCount(point, interval, at) : undefined;
     let count: number | undefined;
     try {
       await this.#scan(point, options, (_key, found) => {
-        isTruncated = records.length >= countMax;
-        if (isTruncated) return false;
         const record = isKeysOnly ? { ...found, value: EMPTY } : found;
-        records.push(record);
-        budget.spend(costOf(record));
+        const discarded = selector.add(record);
+        if (selector.isComplete) return false;
+        budget.spend(costOf(record), discarded === undefined ? 0 : costOf(discarded));
         return !budget.isSpent;
       });
       if (budget.isSpent) {
-        loaded.markRangeTooLarge(interval, revision);
+        if (selection === undefined) loaded.markRangeTooLarge(interval, revision);
+        else loaded.addSelection(interval, revision, selection, undefined);
         return 0;
       }
-      if (isTruncated) {
-        const ending = counting?.end(records);
+      if (selector.isComplete) {
+        const hasGaps = selector.addedCount > records.length + 1;
+        const ending = counting?.end(hasGaps ? [] : records);
         counting = undefined;
-        count = await ending;
+        count = (await ending) ?? records.length;
       }
     } finally {
       counting?.drop();
     }
-    const read = { records, count: count ?? records.length };
-    if (isKeysOnly) loaded.addKeysOfRange(interval, revision, read);
+    const read = selector.finish(count ?? selector.addedCount);
+    if (selection !== undefined) loaded.addSelection(interval, revision, selection, read);
+    else if (isKeysOnly) loaded.addKeysOfRange(interval, revision, read);
     else loaded.addRange(interval, revision, read);
     return records.length;
   }
 
+  /** Scans a key range, from the cache as far as it holds all the records, and from there on from the database. */
+  async #scan(firstPoint: ReadPoint, options: ScanOptions, visit: VisitRecord): Promise<void> {
+    const { historyCache } = this.#history;
+    const revision = Math.min(options.revision, firstPoint.revision);
+    let { interval } = options;
+    let visited = 0;
+    const visitOne = (record: VersionedRecord): boolean => {
+      visited++;
+      return visit(record.key, record);
+    };
+    const remaining = (keys: number): number => keys && Math.max(1, keys - visited);
+    // Writes continue between two slices, so each slice needs a new read point.
+    for (let point = firstPoint; ; point = this.#history.readPoint()) {
+      const hasNoDeletions = revision === point.revision || this.#hasNoDeletionsSince(options, revision);
+      const caches = { records: this.#cache, history: historyCache, counts: this.#counts };
+      const stop = hasNoDeletions
+        ? visitCached(caches, interval, revision, point === firstPoint, visitOne)
+        : { key: interval.start, isMiss: true };
+      if (stop === undefined) return;
+      interval = { start: stop.key, end: interval.end };
+      if (stop.isMiss) {
+        const [limit, expectedKeys] = [remaining(options.limit), remaining(options.expectedKeys ?? 0)];
+        return await this.#scanDatabase(
+          point,
+          { interval, revision, limit, expectedKeys, hasNoDeletions },
+          visit,
+        );
+      }
+      await this.#history.yieldControl();
+    }
+  }
+
+  #hasNoDeletionsSince({ interval, expectedKeys = 0 }: ScanOptions, revision: number): boolean {
+    const changesMax = CHANGES_PER_KEY * (expectedKeys + BUCKET_KEYS_MAX);
+    return this.#countHistory.hasNoDeletionsSince(interval, revision, changesMax);
+  }
+
   /**
-   * Scans a key range, from the cache if it holds all the records and otherwise from the database. Records from the
-   * database are cached only if the whole store fits in the cache, so that lists do not evict frequently used keys.
+   * Scans a key range in the database. The records are cached only if the whole store fits in the cache, so that lists do
+   * not evict frequently used keys.
    */
-  async #scan(point: ReadPoint, options: ScanOptions, visit: VisitRecord): Promise<void> {
-    const { interval, limit } = options;
-    const revision = Math.min(options.revision, point.revision);
-    const hasNoDeletionsSince = (since: number): boolean =>
-      this.#countHistory.hasNoDeletionsSince(interval, since, CHANGES_PER_KEY * (limit + BUCKET_KEYS_MAX));
-    const hasNoDeletions = revision === point.revision || hasNoDeletionsSince(revision);
-    const countMax = limit === 0 ? Number.POSITIVE_INFINITY : limit + 1;
-    const cached =
-      hasNoDeletions &&
-      cachedRange(this.#cache, this.#history.historyCache, this.#counts, interval, revision, countMax);
-    if (cached) return void cached.every((record) => visit(record.key, record));
+  async #scanDatabase(point: ReadPoint, options: ScanOptions, visit: VisitRecord): Promise<void> {
+    const { revision } = options;
     const isFilling = this.#cache.canHold(this.#counts.total, this.#history.totals.sizeInUseBytes);
+    if (!isFilling) return await scan(point, options, visit);
     const appends = this.#appendCount();
-    let keysLeft = isFilling ? CACHED_KEYS_MAX : 0;
     let read: VersionedRecord[] = [];
     let readBytes = 0;
     const fill = (): void => {
       // A large command may have added more changes to `revision` itself during the scan.
       const isComplete = revision < point.revision || appends === this.#appendCount();
       const unchangedUpTo = isComplete ? revision : revision - 1;
-      if (read.length > 0 && hasNoDeletionsSince(unchangedUpTo))
+      if (read.length > 0 && this.#hasNoDeletionsSince(options, unchangedUpTo))
         for (const record of read) this.#cache.fill(record, unchangedUpTo);
       read = [];
       readBytes = 0;
     };
-    await scan(point, { ...options, hasNoDeletions }, (key, record) => {
-      if (keysLeft-- > 0) {
-        read.push(record);
-        readBytes += costOf(record);
-        if (readBytes >= FILL_BYTES_MAX) fill();
-      }
+    await scan(point, options, (key, record) => {
+      read.push(record);
+      readBytes += costOf(record);
+      if (readBytes >= FILL_BYTES_MAX) fill();
       return visit(key, record);
     });
     fill();
@@ -465,17 +502,21 @@ export class ViewReader {
 /** Tracks how many more bytes a read may load into memory. */
 export class ReadBudget {
   #sizeBytesLeft: number;
+  readonly #countsDiscarded: boolean;
 
-  constructor(sizeBytes: number) {
+  /** @param countsDiscarded - True if records count towards the limit even after the read has discarded them. */
+  constructor(sizeBytes: number, countsDiscarded = false) {
     this.#sizeBytesLeft = sizeBytes;
+    this.#countsDiscarded = countsDiscarded;
   }
 
   get isSpent(): boolean {
     return this.#sizeBytesLeft < 0;
   }
 
-  spend(sizeBytes: number): void {
-    this.#sizeBytesLeft -= sizeBytes;
+  /** Counts a loaded record, and one that was discarded for it. A spent budget stays spent. */
+  spend(sizeBytes: number, discardedBytes = 0): void {
+    if (!this.isSpent) this.#sizeBytesLeft -= this.#countsDiscarded ? sizeBytes : sizeBytes - discardedBytes;
   }
 }
 

@@ -1,4 +1,5 @@
 import { assert } from "../../../../src/lib/assert.ts";
+import { runSync, type Steps } from "../../../../src/lib/async/time-slicing.ts";
 import { type ByteString, EMPTY } from "../../../../src/lib/bytes.ts";
 import { createPrng, type Prng } from "../../../../src/lib/prng.ts";
 import {
@@ -13,7 +14,9 @@ import {
   MemoryEngine,
   type PrefetchRequest,
   type RangeRead,
+  type RangeSelection,
   type RecordCursor,
+  type SelectedRead,
   type VersionedRecord,
 } from "../../../../src/server/storage/index.ts";
 import type { EngineUnderTest } from "../../../contract/engine-fixture.ts";
@@ -104,6 +107,14 @@ export class LoadingEngine implements Engine {
   range(interval: KeyInterval, revision: number, limit: number): RangeRead {
     assert(this.#scope.hasRange(interval, revision, limit), `E5: ${nameOf(interval)} was not loaded`);
     return this.#memory.range(interval, revision, limit);
+  }
+
+  select(interval: KeyInterval, revision: number, selection: RangeSelection): Steps<SelectedRead> {
+    assert(
+      this.#scope.hasRange(interval, revision, selection.limit, selection.name),
+      `E5: a selection of ${nameOf(interval)} was not loaded`,
+    );
+    return this.#memory.select(interval, revision, selection);
   }
 
   page(interval: KeyInterval, limit: number): KeyPage {
@@ -282,7 +293,7 @@ class Scope {
     if (this.#keysNow.has(key)) return true;
     return this.#others.some((prefetch) => {
       if (prefetch.kind !== "range" || prefetch.revision !== undefined || prefetch.limit !== 0) return false;
-      return inRange(key, prefetch.interval.start, prefetch.interval.end);
+      return prefetch.selection === undefined && inRange(key, prefetch.interval.start, prefetch.interval.end);
     });
   }
 
@@ -295,11 +306,14 @@ class Scope {
     return revision >= this.#newestRevision && this.hasKeyNow(key);
   }
 
-  hasRange(interval: KeyInterval, revision: number, limit: number): boolean {
+  hasRange(interval: KeyInterval, revision: number, limit: number, selectionName?: string): boolean {
     if (interval.end === EMPTY) return this.hasKey(interval.start, revision);
     return this.#others.some(
       (prefetch) =>
-        prefetch.kind === "range" && prefetch.limit === limit && this.#isAt(prefetch, interval, revision),
+        prefetch.kind === "range" &&
+        prefetch.limit === limit &&
+        prefetch.selection?.name === selectionName &&
+        this.#isAt(prefetch, interval, revision),
     );
   }
 
@@ -338,6 +352,7 @@ class FrozenView implements EngineView {
   readonly #newestRevision: number;
   readonly #keys = new Map<string, VersionedRecord | undefined>();
   readonly #ranges = new Map<string, RangeRead>();
+  readonly #selections = new Map<string, SelectedRead>();
   readonly #counts = new Map<string, number>();
 
   constructor(engine: MemoryEngine, readSet: readonly PrefetchRequest[], newestRevision: number) {
@@ -346,6 +361,9 @@ class FrozenView implements EngineView {
       const revision = prefetch.revision ?? Number.MAX_SAFE_INTEGER;
       if (prefetch.kind === "key") {
         this.#keys.set(`${prefetch.revision} ${prefetch.key}`, engine.newest(prefetch.key, revision));
+      } else if (prefetch.kind === "range" && prefetch.selection !== undefined) {
+        const name = `${prefetch.revision} ${prefetch.selection.name} ${nameOf(prefetch.interval)}`;
+        this.#selections.set(name, runSync(engine.select(prefetch.interval, revision, prefetch.selection)));
       } else if (prefetch.kind === "range") {
         const name = `${prefetch.revision} ${prefetch.limit} ${nameOf(prefetch.interval)}`;
         this.#ranges.set(name, engine.range(prefetch.interval, revision, prefetch.limit));
@@ -377,6 +395,12 @@ class FrozenView implements EngineView {
     }
     const { records, count } = this.#find(this.#ranges, revision, `${limit} ${nameOf(interval)}`);
     return { records: [...records], count };
+  }
+
+  *select(interval: KeyInterval, revision: number, { name }: RangeSelection): Steps<SelectedRead> {
+    yield;
+    const read = this.#find(this.#selections, revision, `${name} ${nameOf(interval)}`);
+    return { ...read, records: [...read.records] };
   }
 
   count(interval: KeyInterval, revision: number): number {

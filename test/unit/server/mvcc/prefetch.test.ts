@@ -41,8 +41,10 @@ describe("The list of keys to load from disk before a request runs", () => {
     assert.deepEqual(names("a", { rangeEnd: "c" }), ["[a, c)"]);
     assert.deepEqual(names("a", { rangeEnd: "c", revision: 5, limit: 3 }), ["[a, c)@5 limit 4"]);
     assert.deepEqual(names("a", { rangeEnd: "c", countOnly: true, limit: 3 }), ["count [a, c)"]);
-    assert.deepEqual(names("a", { rangeEnd: "c", limit: 3, sortOrder: sortOrder.descend }), ["[a, c)"]);
-    assert.deepEqual(names("a", { rangeEnd: "c", limit: 3, minModRevision: 2 }), ["[a, c)"]);
+    assert.deepEqual(names("a", { rangeEnd: "c", limit: 3, sortOrder: sortOrder.descend }), [
+      "[a, c) limit 3",
+    ]);
+    assert.deepEqual(names("a", { rangeEnd: "c", limit: 3, minModRevision: 2 }), ["[a, c) limit 3"]);
   });
 
   it("covers a transaction's compares and both of its branches, including nested transactions", () => {

@@ -1,12 +1,13 @@
 import assert from "node:assert/strict";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
+import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { createPrng } from "../../../../../src/lib/prng.ts";
-import type { DiskEngine } from "../../../../../src/server/storage/disk/engine.ts";
+import { DiskEngine } from "../../../../../src/server/storage/disk/engine.ts";
 import { CACHED_KEYS_MAX } from "../../../../../src/server/storage/disk/record-cache.ts";
 import { type Engine, MemoryEngine } from "../../../../../src/server/storage/index.ts";
 import { keyOf, MeteredDatabase, putsOf } from "../../mvcc/history-fixture.ts";
-import { bytes, op, StoreDriver, txnOf } from "../../mvcc/store-fixture.ts";
+import { bytes, op, StoreDriver, txnOf, yieldControl } from "../../mvcc/store-fixture.ts";
 import { open } from "./disk-engine-fixture.ts";
 
 /** Reads up to `limit` of the keys with the numbers from `from` up to but excluding `to`, and counts them all. */
@@ -45,13 +46,43 @@ describe("Range reads from the disk engine's cache", function () {
     assert.deepEqual([database.iterators, database.lookups], [iterators, lookups]);
   });
 
-  it("leave a range of more than 4,096 keys to the database, which yields to the event loop", async () => {
-    const { database, engine } = await openFilled(CACHED_KEYS_MAX + 1);
+  it("serve a long range in time slices without the database", async () => {
+    const keyCount = 2 * CACHED_KEYS_MAX + 1;
+    const { database, engine } = await openFilled(keyCount);
     const { iterators } = database;
-    assert.equal((await list(engine, 0, CACHED_KEYS_MAX, 2, 0)).count, CACHED_KEYS_MAX);
+    let isDone = false;
+    const reading = list(engine, 0, keyCount, 2, 0).finally(() => (isDone = true));
+    await yieldControl();
+    assert.equal(isDone, false);
+    assert.equal((await reading).records.length, keyCount);
     assert.equal(database.iterators, iterators);
-    assert.equal((await list(engine, 0, CACHED_KEYS_MAX + 1, 2, 0)).count, CACHED_KEYS_MAX + 1);
-    assert.ok(database.iterators > iterators);
+  });
+
+  it("ignore the puts and deletes that happen between two time slices", async () => {
+    const keyCount = 2 * CACHED_KEYS_MAX + 1;
+    let paused: Promise<void> | undefined;
+    const engine = await DiskEngine.open({
+      database: new MeteredDatabase({ seed: 1 }),
+      cacheSizeBytes: 8 << 20,
+      yieldControl: () => paused ?? yieldControl(),
+      onFailure: assert.fail,
+    });
+    const driver = new StoreDriver(engine);
+    await driver.txn(putsOf(0, keyCount));
+    await engine.sync();
+    const last = keyOf(keyCount - 2);
+    for (const change of [op.put(last, "changed"), op.put(`${last}-new`, "v"), op.del(last)]) {
+      const revision = driver.store.currentRevision;
+      const expected = await list(engine, 0, keyCount, revision, 0);
+      const resume = createDeferred<void>();
+      paused = resume.promise;
+      const reading = list(engine, 0, keyCount, revision, 0);
+      paused = undefined;
+      await driver.txn(txnOf({ success: [change] }));
+      await engine.sync();
+      resume.resolve();
+      assert.deepEqual(await reading, expected);
+    }
   });
 
   it("serve a repeated list after a restart, but only if all keys fit in the cache", async () => {
