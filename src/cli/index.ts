@@ -36,6 +36,7 @@ export { noteFlag, toConnectOptions, toConnectOptionsFor } from "./flags.ts";
 export { restartWithHeap } from "./heap-limit.ts";
 export { parseTime, pointFlags, resolveRevision, timeFlag, timeHelp } from "./history/points.ts";
 export {
+  parseSize,
   parseWholeNumber,
   type TargetFlags,
   targetFlags,

@@ -24,6 +24,7 @@ import {
   type TlsOptions,
   type User,
 } from "./options.ts";
+import { QuotaClient } from "./quotas.ts";
 import { Scope } from "./scope.ts";
 import { Authenticator } from "./transport/authenticator.ts";
 import { parseEndpoints } from "./transport/endpoint.ts";
@@ -49,6 +50,8 @@ export class MetaStoreClient extends Namespace {
   readonly cluster: ClusterClient;
   /** Status, health, alarms, backups and other operations on members. */
   readonly maintenance: MaintenanceClient;
+  /** Limits on what may be stored under a prefix. Only MetaStore supports them. */
+  readonly quotas: QuotaClient;
   readonly #scope: Scope;
   readonly #pool: EndpointPool;
   readonly #destroyed: AbortController;
@@ -94,6 +97,7 @@ export class MetaStoreClient extends Namespace {
     this.leases = new LeaseClient(caller, keepAliveStream, pool, resolved);
     this.auth = new AuthClient(caller);
     this.cluster = new ClusterClient(caller);
+    this.quotas = new QuotaClient(caller);
     this.maintenance = new MaintenanceClient(caller, pool, authenticator, resolved);
   }
 

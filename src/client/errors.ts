@@ -255,11 +255,16 @@ const namesByText = new Map<string, ErrorName>(
   (Object.keys(errorTable) as ErrorName[]).map((name) => [errorTable[name].text, name]),
 );
 
+/** The errors whose text is followed by details. */
+const detailedNames: readonly ErrorName[] = ["quotaExceeded", "quotaInvalid", "quotaOverlap"];
+
 /**
  * Returns the name of the server error with this text. As in etcd's clients, the text identifies the error.
  */
 function errorNameOf(message: string): ErrorName | undefined {
-  return namesByText.get(message);
+  return (
+    namesByText.get(message) ?? detailedNames.find((name) => message.startsWith(`${errorTable[name].text}: `))
+  );
 }
 
 /** The texts with which Node, grpc-js and the client's transport report a failed connection. */
@@ -319,6 +324,7 @@ export function isTokenRejection(message: string): boolean {
  */
 const rejectedBeforeProposal = new Set<ErrorName>([
   "tooManyRequests",
+  "quotaExceeded",
   "notLeader",
   "memberNotEnoughStarted",
   "unhealthy",

@@ -99,6 +99,7 @@ export type {
   User,
   WriteCallOptions,
 } from "./options.ts";
+export type { Quota, QuotaClient, QuotaLimits, QuotaList, QuotaUsage } from "./quotas.ts";
 export type { SnapshotDownload } from "./snapshot-download.ts";
 export { type Endpoint, parseEndpoints } from "./transport/endpoint.ts";
 export type { WatchEvent } from "./watch/watch-event.ts";

@@ -555,6 +555,167 @@ export type UnlockResponse = HeaderOnlyResponse;
 export const encodeUnlockResponse = encodeHeaderOnlyResponse;
 export const decodeUnlockResponse = decodeHeaderOnlyResponse;
 
+/**
+ * The limits of one prefix. A limit of 0 does not apply. A version of a key counts as the size of its key, value and
+ * note, plus 256 bytes.
+ */
+export interface QuotaRule {
+  readonly prefix: ByteString;
+  readonly keysMax: number;
+  /** The limit on the current versions of the keys. */
+  readonly liveBytesMax: number;
+  /** The limit on the versions that were put after the compact revision. */
+  readonly historyBytesMax: number;
+}
+
+export function writeQuotaRule(writer: Writer, message: QuotaRule): void {
+  writer.int64(32, message.historyBytesMax);
+  writer.int64(24, message.liveBytesMax);
+  writer.int64(16, message.keysMax);
+  writer.bytes(10, message.prefix);
+}
+
+export function readQuotaRule(reader: Reader): QuotaRule {
+  let prefix = EMPTY;
+  let keysMax = 0;
+  let liveBytesMax = 0;
+  let historyBytesMax = 0;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) prefix = reader.bytes();
+    else if (tag === 16) keysMax = reader.uint64();
+    else if (tag === 24) liveBytesMax = reader.uint64();
+    else if (tag === 32) historyBytesMax = reader.uint64();
+    else reader.skip(tag);
+  }
+  return { prefix, keysMax, liveBytesMax, historyBytesMax };
+}
+
+export const encodeQuotaRule = /* @__PURE__ */ encoder(writeQuotaRule);
+export const decodeQuotaRule = /* @__PURE__ */ decoder(readQuotaRule);
+
+export interface QuotaRemoveRequest {
+  readonly prefix: ByteString;
+}
+
+export function writeQuotaRemoveRequest(writer: Writer, message: QuotaRemoveRequest): void {
+  writer.bytes(10, message.prefix);
+}
+
+export function readQuotaRemoveRequest(reader: Reader): QuotaRemoveRequest {
+  let prefix = EMPTY;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) prefix = reader.bytes();
+    else reader.skip(tag);
+  }
+  return { prefix };
+}
+
+export const encodeQuotaRemoveRequest = /* @__PURE__ */ encoder(writeQuotaRemoveRequest);
+export const decodeQuotaRemoveRequest = /* @__PURE__ */ decoder(readQuotaRemoveRequest);
+
+export interface QuotaChangeResponse {
+  readonly header: ResponseHeader | undefined;
+  /** The rule that was replaced or removed, if any. */
+  readonly previous: QuotaRule | undefined;
+}
+
+export function writeQuotaChangeResponse(writer: Writer, message: QuotaChangeResponse): void {
+  writer.message(18, message.previous, writeQuotaRule);
+  writer.message(10, message.header, writeResponseHeader);
+}
+
+export function readQuotaChangeResponse(reader: Reader): QuotaChangeResponse {
+  let header: ResponseHeader | undefined;
+  let previous: QuotaRule | undefined;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) header = reader.message(readResponseHeader);
+    else if (tag === 18) previous = reader.message(readQuotaRule);
+    else reader.skip(tag);
+  }
+  return { header, previous };
+}
+
+export const encodeQuotaChangeResponse = /* @__PURE__ */ encoder(writeQuotaChangeResponse);
+export const decodeQuotaChangeResponse = /* @__PURE__ */ decoder(readQuotaChangeResponse);
+
+export interface QuotaListResponse {
+  readonly header: ResponseHeader | undefined;
+  /** In ascending order of prefix. */
+  readonly quotas: readonly QuotaStatus[];
+  /** Whether the member compacts the history automatically. */
+  readonly isCompactionAutomatic: boolean;
+}
+
+export function writeQuotaListResponse(writer: Writer, message: QuotaListResponse): void {
+  writer.bool(24, message.isCompactionAutomatic);
+  writer.messages(18, message.quotas, writeQuotaStatus);
+  writer.message(10, message.header, writeResponseHeader);
+}
+
+export function readQuotaListResponse(reader: Reader): QuotaListResponse {
+  let header: ResponseHeader | undefined;
+  const quotas: QuotaStatus[] = [];
+  let isCompactionAutomatic = false;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) header = reader.message(readResponseHeader);
+    else if (tag === 18) quotas.push(reader.message(readQuotaStatus));
+    else if (tag === 24) isCompactionAutomatic = reader.bool();
+    else reader.skip(tag);
+  }
+  return { header, quotas, isCompactionAutomatic };
+}
+
+export const encodeQuotaListResponse = /* @__PURE__ */ encoder(writeQuotaListResponse);
+export const decodeQuotaListResponse = /* @__PURE__ */ decoder(readQuotaListResponse);
+
+export interface QuotaStatus {
+  readonly rule: QuotaRule;
+  /** True while the member is counting the usage. The fields below are then 0. */
+  readonly isCounting: boolean;
+  readonly keys: number;
+  readonly liveBytes: number;
+  readonly historyBytes: number;
+}
+
+export function writeQuotaStatus(writer: Writer, message: QuotaStatus): void {
+  writer.int64(40, message.historyBytes);
+  writer.int64(32, message.liveBytes);
+  writer.int64(24, message.keys);
+  writer.bool(16, message.isCounting);
+  writer.message(10, message.rule, writeQuotaRule);
+}
+
+export function readQuotaStatus(reader: Reader): QuotaStatus {
+  let rule: QuotaRule | undefined;
+  let isCounting = false;
+  let keys = 0;
+  let liveBytes = 0;
+  let historyBytes = 0;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) rule = reader.message(readQuotaRule);
+    else if (tag === 16) isCounting = reader.bool();
+    else if (tag === 24) keys = reader.uint64();
+    else if (tag === 32) liveBytes = reader.uint64();
+    else if (tag === 40) historyBytes = reader.uint64();
+    else reader.skip(tag);
+  }
+  return {
+    rule: rule ?? { prefix: EMPTY, keysMax: 0, liveBytesMax: 0, historyBytesMax: 0 },
+    isCounting,
+    keys,
+    liveBytes,
+    historyBytes,
+  };
+}
+
+export const encodeQuotaStatus = /* @__PURE__ */ encoder(writeQuotaStatus);
+export const decodeQuotaStatus = /* @__PURE__ */ decoder(readQuotaStatus);
+
 export interface StampsRequest {
   /** At most 1,000 versions. */
   readonly versions: readonly KeyVersion[];
@@ -776,6 +937,14 @@ export type Command =
       readonly kind: "commitTime";
       /** Milliseconds since the Unix epoch. */
       readonly timeMs: number;
+    }
+  | { readonly kind: "quotaSet"; readonly request: QuotaRule }
+  | { readonly kind: "quotaRemove"; readonly request: QuotaRemoveRequest }
+  | {
+      readonly kind: "restrictedTxn";
+      readonly request: TxnRequest;
+      /** The transaction is rejected if the branches that it takes put a key under one of these prefixes. */
+      readonly fullPrefixes: readonly ByteString[];
     };
 
 /**
@@ -822,6 +991,10 @@ export function writeProposedCommand(writer: Writer, message: ProposedCommand): 
     writer.message(114, message.command, writeClusterVersion);
   else if (message.command.kind === "auth") writer.message(122, message.command.change, writeAuthChange);
   else if (message.command.kind === "commitTime") writer.message(138, message.command, writeCommitTime);
+  else if (message.command.kind === "quotaSet") writer.message(154, message.command.request, writeQuotaRule);
+  else if (message.command.kind === "quotaRemove")
+    writer.message(162, message.command.request, writeQuotaRemoveRequest);
+  else if (message.command.kind === "restrictedTxn") writer.message(170, message.command, writeRestrictedTxn);
   writer.int64(24, message.id.sequence);
   writer.int64(16, message.id.incarnationId);
   writer.bigUint64(8, message.id.proposer);
@@ -852,6 +1025,9 @@ export function readProposedCommand(reader: Reader): ProposedCommand {
     else if (tag === 114) command = { kind: "clusterVersion", ...reader.message(readClusterVersion) };
     else if (tag === 122) command = { kind: "auth", change: reader.message(readAuthChange) };
     else if (tag === 138) command = { kind: "commitTime", ...reader.message(readCommitTime) };
+    else if (tag === 154) command = { kind: "quotaSet", request: reader.message(readQuotaRule) };
+    else if (tag === 162) command = { kind: "quotaRemove", request: reader.message(readQuotaRemoveRequest) };
+    else if (tag === 170) command = { kind: "restrictedTxn", ...reader.message(readRestrictedTxn) };
     else if (tag === 130) caller = reader.message(readCaller);
     else if (tag === 146) origin = reader.message(readOrigin);
     else throw new UnknownFieldError("a command", tag >>> 3);
@@ -887,6 +1063,9 @@ export const proposedCommandTags = {
   clusterVersion: 114,
   auth: 122,
   commitTime: 138,
+  quotaSet: 154,
+  quotaRemove: 162,
+  restrictedTxn: 170,
   caller: 130,
   origin: 146,
 } as const;
@@ -1199,6 +1378,33 @@ export function readCommitTime(reader: Reader): CommitTime {
 export const encodeCommitTime = /* @__PURE__ */ encoder(writeCommitTime);
 export const decodeCommitTime = /* @__PURE__ */ decoder(readCommitTime);
 
+/** A transaction of which only some branches fit in the quotas, as counted by the proposing member. */
+export interface RestrictedTxn {
+  readonly request: TxnRequest;
+  /** The transaction is rejected if the branches that it takes put a key under one of these prefixes. */
+  readonly fullPrefixes: readonly ByteString[];
+}
+
+export function writeRestrictedTxn(writer: Writer, message: RestrictedTxn): void {
+  writer.bytesList(18, message.fullPrefixes);
+  writer.message(10, message.request, writeTxnRequest);
+}
+
+export function readRestrictedTxn(reader: Reader): RestrictedTxn {
+  let request: TxnRequest | undefined;
+  const fullPrefixes: ByteString[] = [];
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) request = reader.message(readTxnRequest);
+    else if (tag === 18) fullPrefixes.push(reader.bytes());
+    else throw new UnknownFieldError("a restricted transaction", tag >>> 3);
+  }
+  return { request: request ?? { compare: [], success: [], failure: [] }, fullPrefixes };
+}
+
+export const encodeRestrictedTxn = /* @__PURE__ */ encoder(writeRestrictedTxn);
+export const decodeRestrictedTxn = /* @__PURE__ */ decoder(readRestrictedTxn);
+
 /**
  * The details of a membership change, which Raft carries as the context of a ConfChange. Its id is that of the
  * proposal, as in ProposedCommand. It is all zeros for the changes that add a cluster's initial members.
@@ -1315,9 +1521,12 @@ export interface StateMeta {
    * as little-endian 64-bit floats.
    */
   readonly commitTimes?: ByteString;
+  /** Not set if there are no quotas, or if they are saved separately. */
+  readonly quotas?: QuotaRules | undefined;
 }
 
 export function writeStateMeta(writer: Writer, message: StateMeta): void {
+  writer.message(114, message.quotas, writeQuotaRules);
   writer.bytes(106, message.commitTimes ?? EMPTY);
   writer.bytes(98, message.auth);
   writer.packedBigUint64(90, message.pendingVoters);
@@ -1347,6 +1556,7 @@ export function readStateMeta(reader: Reader): StateMeta {
   const pendingVoters: bigint[] = [];
   let auth = EMPTY;
   let commitTimes = EMPTY;
+  let quotas: QuotaRules | undefined;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 8) currentRevision = reader.int64();
@@ -1364,42 +1574,98 @@ export function readStateMeta(reader: Reader): StateMeta {
     else if (tag === 88) pendingVoters.push(reader.bigUint64());
     else if (tag === 98) auth = reader.bytes();
     else if (tag === 106) commitTimes = reader.bytes();
+    else if (tag === 114) quotas = reader.message(readQuotaRules);
     else reader.skip(tag);
   }
   return commitTimes === EMPTY
-    ? {
-        currentRevision,
-        compactRevision,
-        finishedCompactRevision,
-        leaseTimeMs,
-        alarms,
-        members,
-        removed,
-        clusterVersion,
-        appliedSequences,
-        clusterFingerprint,
-        pendingVoters,
-        auth,
-      }
-    : {
-        currentRevision,
-        compactRevision,
-        finishedCompactRevision,
-        leaseTimeMs,
-        alarms,
-        members,
-        removed,
-        clusterVersion,
-        appliedSequences,
-        clusterFingerprint,
-        pendingVoters,
-        auth,
-        commitTimes,
-      };
+    ? quotas === undefined
+      ? {
+          currentRevision,
+          compactRevision,
+          finishedCompactRevision,
+          leaseTimeMs,
+          alarms,
+          members,
+          removed,
+          clusterVersion,
+          appliedSequences,
+          clusterFingerprint,
+          pendingVoters,
+          auth,
+        }
+      : {
+          currentRevision,
+          compactRevision,
+          finishedCompactRevision,
+          leaseTimeMs,
+          alarms,
+          members,
+          removed,
+          clusterVersion,
+          appliedSequences,
+          clusterFingerprint,
+          pendingVoters,
+          auth,
+          quotas,
+        }
+    : quotas === undefined
+      ? {
+          currentRevision,
+          compactRevision,
+          finishedCompactRevision,
+          leaseTimeMs,
+          alarms,
+          members,
+          removed,
+          clusterVersion,
+          appliedSequences,
+          clusterFingerprint,
+          pendingVoters,
+          auth,
+          commitTimes,
+        }
+      : {
+          currentRevision,
+          compactRevision,
+          finishedCompactRevision,
+          leaseTimeMs,
+          alarms,
+          members,
+          removed,
+          clusterVersion,
+          appliedSequences,
+          clusterFingerprint,
+          pendingVoters,
+          auth,
+          commitTimes,
+          quotas,
+        };
 }
 
 export const encodeStateMeta = /* @__PURE__ */ encoder(writeStateMeta);
 export const decodeStateMeta = /* @__PURE__ */ decoder(readStateMeta);
+
+export interface QuotaRules {
+  /** In ascending order of prefix. */
+  readonly rules: readonly QuotaRule[];
+}
+
+export function writeQuotaRules(writer: Writer, message: QuotaRules): void {
+  writer.messages(10, message.rules, writeQuotaRule);
+}
+
+export function readQuotaRules(reader: Reader): QuotaRules {
+  const rules: QuotaRule[] = [];
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) rules.push(reader.message(readQuotaRule));
+    else reader.skip(tag);
+  }
+  return { rules };
+}
+
+export const encodeQuotaRules = /* @__PURE__ */ encoder(writeQuotaRules);
+export const decodeQuotaRules = /* @__PURE__ */ decoder(readQuotaRules);
 
 /**
  * Records which proposals of a member's current incarnation have been applied, so that duplicates can be skipped.
@@ -3975,6 +4241,24 @@ export const unaryMethods = {
     isRead: true,
     encode: encodeStampsRequest,
     decode: decodeStampsResponse,
+  },
+  quotaSet: {
+    path: "/metastorepb.Quota/QuotaSet",
+    isRead: false,
+    encode: encodeQuotaRule,
+    decode: decodeQuotaChangeResponse,
+  },
+  quotaRemove: {
+    path: "/metastorepb.Quota/QuotaRemove",
+    isRead: false,
+    encode: encodeQuotaRemoveRequest,
+    decode: decodeQuotaChangeResponse,
+  },
+  quotaList: {
+    path: "/metastorepb.Quota/QuotaList",
+    isRead: true,
+    encode: encodeEmptyMessage,
+    decode: decodeQuotaListResponse,
   },
   range: {
     path: "/etcdserverpb.KV/Range",

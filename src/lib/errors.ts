@@ -157,6 +157,16 @@ export const errorTable = {
     grpcCode.resourceExhausted,
     "etcdserver: too many users, roles and permissions",
   ),
+  // The errors about quotas per prefix are specific to MetaStore. Tools take noSpace to concern the whole cluster.
+  quotaExceeded: request(grpcCode.resourceExhausted, "etcdserver: prefix quota exceeded"),
+  quotaInvalid: request(grpcCode.invalidArgument, "etcdserver: invalid quota"),
+  quotaOverlap: request(grpcCode.failedPrecondition, "etcdserver: quotas must not overlap"),
+  quotaNotFound: request(grpcCode.notFound, "etcdserver: the prefix has no quota"),
+  quotasTooMany: request(grpcCode.failedPrecondition, "etcdserver: too many quotas"),
+  quotasUnsupported: request(
+    grpcCode.unimplemented,
+    "etcdserver: the cluster does not support quotas until every member is upgraded and running",
+  ),
   // etcd's server also sends the "too many requests" error with the status code Unknown.
   tooManyRequests: unavailable(grpcCode.unknown, "etcdserver: too many requests"),
   noLeader: unavailable(grpcCode.unavailable, "etcdserver: no leader"),
@@ -206,8 +216,9 @@ export class RequestError extends Error {
   override readonly name = "RequestError";
   readonly code: ErrorName;
 
-  constructor(code: ErrorName) {
-    super(errorTable[code].text);
+  /** @param detail - Follows the text after a colon. etcd's own errors must have none, because clients match on them. */
+  constructor(code: ErrorName, detail?: string) {
+    super(detail === undefined ? errorTable[code].text : `${errorTable[code].text}: ${detail}`);
     this.code = code;
   }
 

@@ -27,6 +27,10 @@ export const limits = {
    * fields of its operations in addition.
    */
   requestFieldsMax: 16_384,
+  /** Maximum number of prefixes that have a quota. It must be the same on all members, as must the next limit. */
+  quotasMax: 1_000,
+  /** Maximum length of a prefix that has a quota, in bytes. */
+  quotaPrefixBytesMax: 256,
   /** Maximum number of comparisons in a transaction, and of operations in each branch (--max-txn-ops). */
   txnOpsMax: 128,
   /**

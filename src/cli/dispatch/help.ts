@@ -89,6 +89,7 @@ export const commandGroups: Readonly<Record<string, readonly string[]>> = {
     "compact",
     "defrag",
     "alarm",
+    "quota",
     "bench",
     "wal",
   ],

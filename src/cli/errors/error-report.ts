@@ -4,7 +4,7 @@
  */
 
 import type { FailureReason, MetaStoreError } from "../../client/index.ts";
-import type { ErrorName } from "../../lib/errors.ts";
+import { type ErrorName, errorTable } from "../../lib/errors.ts";
 import { escapeControls, escapeJsonControls } from "../output/escape.ts";
 import { withProgramName } from "../program-name.ts";
 import { CommandError, type ExitCode, exitCode } from "./exit-codes.ts";
@@ -150,7 +150,8 @@ function knownCallReport(error: MetaStoreError): CallText {
   const text = code === undefined ? undefined : requestErrorTexts[code];
   // Known errors get the CLI's own wording. A gRPC size error is kept as the cause, because only it states
   // the sizes.
-  if (text !== undefined) return { ...text, why: error.etcdCode === undefined ? error.message : undefined };
+  if (text !== undefined)
+    return { ...text, why: error.etcdCode === undefined ? error.message : detailOf(error.etcdCode, error) };
   if (error.etcdCode === "tooManyRequests") {
     return {
       exitCode: exitCode.unavailable,
@@ -160,6 +161,12 @@ function knownCallReport(error: MetaStoreError): CallText {
     };
   }
   return memberReport(error) ?? codeReport(error, at);
+}
+
+/** Returns what the server has added to the constant text of an error, such as the usage of a quota. */
+function detailOf(name: ErrorName, { message }: MetaStoreError): string | undefined {
+  const start = `${errorTable[name].text}: `;
+  return message.includes(start) ? message.slice(message.indexOf(start) + start.length) : undefined;
 }
 
 function memberReport(error: MetaStoreError): CallText | undefined {

@@ -35,7 +35,7 @@ export const exitCodeMeanings: readonly (readonly [ExitCode, string])[] = [
     exitCode.conditionFailed,
     "a condition failed or a conflict occurred, for example: an --if-* flag did not hold, a lock was not acquired within --wait, another client changed the keys, or a transaction without an else block failed",
   ],
-  [exitCode.noSpace, "the storage quota is exceeded or an alarm is active"],
+  [exitCode.noSpace, "the storage quota or the quota of a prefix is exceeded, or an alarm is active"],
   [exitCode.compacted, "the requested revision has been compacted"],
   [exitCode.partial, "partial failure: some members are unreachable or unhealthy, or doctor found a problem"],
   [exitCode.expiring, "a certificate has expired or expires soon"],

@@ -34,6 +34,36 @@ export const requestErrorTexts: Partial<Readonly<Record<ErrorName, RequestErrorT
       "the storage quota is exceeded: writes that add data are rejected while the NOSPACE alarm is active",
     hint: 'delete unneeded keys, then run "metastore compact now". The alarm clears a few seconds after 10% of the quota is free; if the servers run with --quota-auto-clear=false, run "metastore alarm disarm". To raise the quota, start the servers with a larger --quota-backend-bytes',
   },
+  quotaExceeded: {
+    exitCode: exitCode.noSpace,
+    message: "the write would exceed the quota of a prefix",
+    hint: 'delete keys under the prefix, or free its history with "metastore compact now". "metastore quota list" shows the usage, and "metastore quota set" changes the limits',
+  },
+  quotaInvalid: {
+    exitCode: exitCode.usage,
+    message: "the quota is invalid",
+    hint: "metastore quota set --help",
+  },
+  quotaOverlap: {
+    exitCode: runtime,
+    message: "the prefix overlaps another one, and a key can have only one quota",
+    hint: 'choose another prefix, or remove the other quota with "metastore quota remove"',
+  },
+  quotaNotFound: {
+    exitCode: exitCode.notFound,
+    message: "the prefix has no quota",
+    hint: "metastore quota list",
+  },
+  quotasTooMany: {
+    exitCode: runtime,
+    message: `at most ${limits.quotasMax} prefixes can have a quota`,
+    hint: "replace several quotas with one for their common prefix",
+  },
+  quotasUnsupported: {
+    exitCode: runtime,
+    message: "the cluster does not support quotas yet, because it is not fully upgraded",
+    hint: 'upgrade and start every member; "metastore cluster status" shows them',
+  },
   corrupt: {
     exitCode: exitCode.noSpace,
     message: "the cluster has raised a CORRUPT alarm",

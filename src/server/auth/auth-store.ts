@@ -115,8 +115,13 @@ export class AuthStore {
    * "permissionDenied".
    */
   assertReads(caller: Caller | undefined, range: KeyRange): void {
+    if (!this.mayRead(caller, range)) throw new RequestError("permissionDenied");
+  }
+
+  /** Returns whether the caller may read the whole range. Throws the same errors as `assertKnown`. */
+  mayRead(caller: Caller | undefined, range: KeyRange): boolean {
     const { isRoot, read } = this.#grantsOf(this.#authenticatedUser(caller));
-    if (!isRoot && !read.covers(range)) throw new RequestError("permissionDenied");
+    return isRoot || read.covers(range);
   }
 
   /**

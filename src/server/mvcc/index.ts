@@ -8,7 +8,8 @@ export {
   readSetOfPut,
   readSetOfTxn,
 } from "./prefetch.ts";
-export * from "./quota-cost.ts";
+export type { PrefixUsage, UsageCounter } from "./quota/prefix-usage.ts";
+export * from "./quota/quota-cost.ts";
 export { PageReader, type PageView, type RecordPage, viewOf } from "./range/pagination.ts";
 export { isPage } from "./range/remaining-counts.ts";
 export { putRecord, tombstoneRecord } from "./record.ts";

@@ -17,9 +17,8 @@ import type {
 import { assert } from "../../lib/assert.ts";
 import { andThen, type MaybePromise } from "../../lib/async/maybe-promise.ts";
 import { runSliced, type Steps } from "../../lib/async/time-slicing.ts";
-import { type ByteString, compare, EMPTY } from "../../lib/bytes.ts";
+import { type ByteString, compare } from "../../lib/bytes.ts";
 import type { Clock } from "../../lib/clock.ts";
-import { SortedMap } from "../../lib/collections/sorted-map.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 import { type Metrics, noMetrics } from "../../lib/metrics/metrics.ts";
@@ -44,6 +43,7 @@ import {
 import { LeaseAttachments } from "./lease-attachments.ts";
 import { OperationCounts } from "./operation-counts.ts";
 import { readSetOfRange, readSetOfTxn } from "./prefetch.ts";
+import { UsageCounter } from "./quota/prefix-usage.ts";
 import { lastChangeAt } from "./range/last-change.ts";
 import { readRange } from "./range/range-read.ts";
 import { RemainingCounts } from "./range/remaining-counts.ts";
@@ -55,7 +55,8 @@ import {
   type StoreSnapshot,
   type StoreState,
 } from "./store-snapshot.ts";
-import { assertRunnable, chooseTxn, runReadTxn, runTxn, TxnTimeSlice } from "./txn/txn.ts";
+import { ascending } from "./txn/ascending.ts";
+import { assertNoPutUnder, assertRunnable, chooseTxn, runReadTxn, runTxn, TxnTimeSlice } from "./txn/txn.ts";
 import { isAffordable } from "./txn/txn-budget.ts";
 import { TxnPrefetcher } from "./txn/txn-prefetch.ts";
 import { assertPuttable, type WriteSteps, WriteTransaction } from "./txn/write-transaction.ts";
@@ -63,6 +64,8 @@ import type { CommitListener, ContentHash, KvReader, KvWriter, LastChange, Lease
 import { type WatchSource, watchSourceOf } from "./watch-events.ts";
 
 const DELETES_PER_SLICE_MAX = 1_000;
+
+type Prefixes = readonly ByteString[];
 
 export interface StoreOptions {
   /** The storage engine, for this store's exclusive use. If it is not empty, call recover() first. */
@@ -104,6 +107,7 @@ export interface StoreOptions {
 export class Store implements KvReader, KvWriter {
   readonly loader: EngineLoader | undefined;
   readonly operations: OperationCounts;
+  readonly usage: UsageCounter;
   /** The stamp of the next write. The state machine sets it before each command. */
   stamp: RecordStamp | undefined = undefined;
   readonly #engine: Engine;
@@ -137,6 +141,7 @@ export class Store implements KvReader, KvWriter {
     const { pauseCompaction: pause = yieldControl, compactionBatchRecordsMax: batchRecordsMax } = options;
     this.loader = engine.loader;
     this.operations = new OperationCounts(metrics);
+    this.usage = new UsageCounter(this, engine, yieldControl);
     this.#engine = engine;
     this.#leases = leases;
     this.#yieldControl = yieldControl;
@@ -281,8 +286,9 @@ export class Store implements KvReader, KvWriter {
     return this.#runWrite(this.#deleteRange(request, previousBytesMax));
   }
 
-  txn(request: TxnRequest, isAwaited = true, isLoaded = true): MaybePromise<TxnResponse> {
-    return this.#runWrite(this.#txn(request, isAwaited, isLoaded));
+  /** @param full - Prefixes under which the chosen branches must not put a key. */
+  txn(request: TxnRequest, isAwaited = true, isLoaded = true, full?: Prefixes): MaybePromise<TxnResponse> {
+    return this.#runWrite(this.#txn(request, isAwaited, isLoaded, full));
   }
 
   deleteKeys(keys: Iterable<ByteString>, onCommit?: () => void): MaybePromise<boolean> {
@@ -496,7 +502,12 @@ export class Store implements KvReader, KvWriter {
       : Math.min(keysLoadedMin, this.deletesPerSliceMax);
   }
 
-  *#txn(request: TxnRequest, isAwaited: boolean, isLoaded: boolean): WriteSteps<TxnResponse> {
+  *#txn(
+    request: TxnRequest,
+    isAwaited: boolean,
+    isLoaded: boolean,
+    full?: Prefixes,
+  ): WriteSteps<TxnResponse> {
     const { loader, deletesPerSliceMax: keysPerPageMax } = this;
     // Begin the write before the first yield.
     const writes = this.#begin(loader === undefined || !isLoaded ? keysPerPageMax : 0);
@@ -511,6 +522,7 @@ export class Store implements KvReader, KvWriter {
         });
     const timeSlice = new TxnTimeSlice(this.#engine.keysPerSlice);
     const chosen = yield* chooseTxn(request, this.#engine, this.#currentRevision, timeSlice, prefetcher);
+    if (full !== undefined) assertNoPutUnder(full, chosen);
     yield* assertRunnable(chosen, this.#engine, this.#leases, this, prefetcher);
     const response = yield* runTxn(chosen, writes, timeSlice, isAwaited, prefetcher);
     this.operations.txn(chosen);
@@ -565,6 +577,7 @@ export class Store implements KvReader, KvWriter {
       this.#currentRevision,
       deletesPerSliceMax,
       this.stamp,
+      this.usage,
     );
   }
 
@@ -574,20 +587,4 @@ export class Store implements KvReader, KvWriter {
     this.#recordsWritten += writes.count;
     for (const listener of this.#commitListeners) listener(this.#currentRevision, writes.records);
   }
-}
-
-/**
- * Sorts the keys in ascending order and removes duplicates. Pauses periodically so that other work can run.
- */
-function* ascending(keys: readonly ByteString[], perSliceMax: number): WriteSteps<Iterable<ByteString>> {
-  const sorted = new SortedMap<true>();
-  for (const [i, key] of keys.entries()) {
-    if (i > 0 && i % perSliceMax === 0) yield [];
-    sorted.set(key, true);
-  }
-  return keysOf(sorted);
-}
-
-function* keysOf(sorted: SortedMap<true>): Generator<ByteString> {
-  for (const cursor = sorted.seek(EMPTY); !cursor.isDone; cursor.advance()) yield cursor.key;
 }

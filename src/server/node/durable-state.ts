@@ -3,6 +3,7 @@
  * database after a restart.
  */
 
+import { decodeQuotaRules, encodeQuotaRules, type QuotaRules } from "../../codec/index.ts";
 import { assert } from "../../lib/assert.ts";
 import { EMPTY, fromBytes, toBytes } from "../../lib/bytes.ts";
 import { DecodeError, StorageFailure } from "../../lib/errors.ts";
@@ -22,6 +23,7 @@ import type { DiskEngine, EngineCheckpoint, SideChange } from "../storage/index.
  * names, so this shorter name cannot collide with a lease.
  */
 const usersName = Buffer.from("users");
+const quotasName = Buffer.from("quotas");
 /**
  * Prefix of the RocksDB keys under which the timestamps of revisions are stored, in numbered blocks. The block's
  * number follows the prefix in decimal.
@@ -42,6 +44,8 @@ export class DurableState {
    * into a string so that they are easy to compare.
    */
   #recordedVoters: string | undefined;
+  /** The quotas in the database. Like the users, they are written only when they change. */
+  #writtenQuotas: QuotaRules | undefined;
 
   constructor(state: StateMachine, engine: DiskEngine) {
     this.#state = state;
@@ -58,12 +62,18 @@ export class DurableState {
     if (meta !== undefined && meta.length > 0) {
       const found = decodeMeta(meta);
       const users = side.find(({ name }) => name.equals(usersName));
+      const quotas = side.find(({ name }) => name.equals(quotasName));
       const leases = side
-        .filter((each) => each !== users && !isCommitTimes(each))
+        .filter((each) => each !== users && each !== quotas && !isCommitTimes(each))
         .map(({ value }) => decodeLease(value));
-      const whole = users === undefined ? found.meta : { ...found.meta, auth: fromBytes(users.value) };
+      const whole = {
+        ...found.meta,
+        ...(users && { auth: fromBytes(users.value) }),
+        ...(quotas && { quotas: decoded(() => decodeQuotaRules(quotas.value)) }),
+      };
       this.#recordedVoters = votersOf(found.position);
       this.#state.recover(found.position, whole, leases, attachments);
+      this.#writtenQuotas = this.#state.quotas.stored;
       this.#state.commitTimes.recover(side.filter(isCommitTimes).map(decodeCommitTimes));
     }
     this.#state.lessor.trackChanges();
@@ -115,11 +125,11 @@ export class DurableState {
     if (users !== undefined) changes.push({ name: usersName, value: toBytes(users) });
     for (const { position, rows } of this.#state.commitTimes.takeChanges())
       changes.push({ name: Buffer.from(`${commitTimesPrefix}${position}`), value: rows });
-    return {
-      meta: encodeMeta({ ...this.#state.meta(), auth: EMPTY }, this.#state.position),
-      changes,
-      clusterVersion,
-    };
+    const { quotas, ...meta } = this.#state.meta();
+    if (quotas !== this.#writtenQuotas)
+      changes.push({ name: quotasName, value: quotas && encodeQuotaRules(quotas) });
+    this.#writtenQuotas = quotas;
+    return { meta: encodeMeta({ ...meta, auth: EMPTY }, this.#state.position), changes, clusterVersion };
   }
 }
 

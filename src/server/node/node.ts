@@ -42,6 +42,7 @@ import { ForwardedProposals } from "./proposals/forwarded-proposals.ts";
 import { incarnationIdAt } from "./proposals/incarnation-id.ts";
 import { PendingProposals } from "./proposals/pending-proposals.ts";
 import { Proposer } from "./proposals/proposer.ts";
+import { PrefixQuotas } from "./quotas/prefix-quotas.ts";
 import { RaftLoop } from "./raft-loop.ts";
 import { ReadIndexQueue } from "./read-index.ts";
 import { SnapshotTransfer } from "./snapshots/snapshot-transfer.ts";
@@ -97,6 +98,7 @@ export class MemberNode {
   readonly raftLoop: RaftLoop;
   readonly proposer: Proposer;
   readonly proposals: PendingProposals;
+  readonly prefixQuotas: PrefixQuotas;
   readonly forwarded: ForwardedProposals;
   readonly applier: Applier;
   readonly reads: ReadIndexQueue;
@@ -183,6 +185,7 @@ export class MemberNode {
       },
       this.metrics,
     );
+    this.prefixQuotas = new PrefixQuotas(this);
     this.applier = new Applier(this);
     this.leases = new LeaseManager(this);
     this.snapshotter = new Snapshotter(this);
@@ -382,6 +385,7 @@ export class MemberNode {
     this.fastElection.stop();
     this.leases.stop();
     this.reads.stop();
+    this.prefixQuotas.tick();
     this.proposals.rejectAll(new RequestError("stopped"));
     this.raftLoop.stop();
     this.applier.stop();
@@ -445,6 +449,7 @@ export class MemberNode {
     this.#noQuorumWarning.tick();
     this.#autoPromotion.promoteCaughtUp();
     this.commitTimeProposer.tick();
+    this.prefixQuotas.tick();
     if (this.proposals.hasQueued) this.raftLoop.wake();
     if (this.isEnded) return;
     this.diskProgress.tick();

@@ -120,6 +120,11 @@ export class Authorizer {
     if (this.users.isEnabled) this.users.assertReads(caller, range);
   }
 
+  /** Returns whether a known caller may read the whole range. */
+  mayRead(range: KeyRange, caller: Caller | undefined): boolean {
+    return !this.users.isEnabled || this.users.mayRead(caller, range);
+  }
+
   /** Checks read permission for each key. Yields periodically, because there may be a million keys. */
   *assertReadKeys(keys: Iterable<ByteString>, caller: Caller | undefined): Steps<void> {
     yield* this.#assertReadLists([keys], caller);

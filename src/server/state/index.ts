@@ -13,6 +13,7 @@ export * from "./commit-times.ts";
 export * from "./decode-entry.ts";
 export * from "./member-change.ts";
 export { hasStarted, type Membership, type MembershipState } from "./membership.ts";
+export { assertStorableQuotas, assertValidQuota } from "./quotas.ts";
 export * from "./recovered-membership.ts";
 export { authorKind, isStorable, type Origin, serverOrigin, toAuthor } from "./stamps.ts";
 export * from "./state-chunk.ts";

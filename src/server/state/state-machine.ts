@@ -39,6 +39,7 @@ import { CommandDedup, type DedupVerdict } from "./command-dedup.ts";
 import { specOf } from "./commands/command-table.ts";
 import { CommitTimes } from "./commit-times.ts";
 import { Membership } from "./membership.ts";
+import { Quotas } from "./quotas.ts";
 import { type Origin, Stamper } from "./stamps.ts";
 import { ChunkWriter, decodeStateChunk, type StateChunk, type StateMeta } from "./state-chunk.ts";
 
@@ -157,6 +158,7 @@ export class StateMachine {
   readonly lessor: Lessor;
   readonly authorizer: Authorizer;
   readonly commitTimes: CommitTimes;
+  readonly quotas: Quotas;
   readonly alarms = new Alarms();
   readonly membership = new Membership();
   readonly #dedup = new CommandDedup();
@@ -181,6 +183,7 @@ export class StateMachine {
     this.lessor = lessor;
     this.authorizer = new Authorizer(lessor);
     this.commitTimes = new CommitTimes(store);
+    this.quotas = new Quotas(store.usage);
     this.#declareGauges(metrics);
   }
 
@@ -433,6 +436,7 @@ export class StateMachine {
       appliedSequences: this.#dedup.list(this.store.isWriting ? this.#lastRecordedId : undefined),
       clusterFingerprint: this.#fingerprint.text,
       auth: this.authorizer.users.encoded(),
+      ...(this.quotas.stored && { quotas: this.quotas.stored }),
     };
   }
 
@@ -455,6 +459,7 @@ export class StateMachine {
     this.#dedup.restore(meta.appliedSequences);
     this.#fingerprint.restore(meta.clusterFingerprint);
     this.authorizer.users.restore(meta.auth);
+    this.quotas.restore(meta.quotas);
     this.#lastEntry = position;
     this.store.recover(meta);
   }
@@ -535,6 +540,7 @@ export class StateMachine {
         this.#dedup.restore(meta.appliedSequences);
         this.#fingerprint.restore(meta.clusterFingerprint);
         this.authorizer.users.restore(meta.auth);
+        this.quotas.restore(meta.quotas);
         this.commitTimes.restore(toBytes(meta.commitTimes ?? EMPTY));
         this.#lastEntry = position;
         records.finish();

@@ -23,7 +23,7 @@ const TEXT_LENGTH_MAX = 256;
  * `union` is the field of a transaction's condition that holds the value to compare with.
  */
 const SECRET_FIELDS: ReadonlySet<string> = new Set(["value", "union", "password", "hashedPassword"]);
-const KEY_FIELDS: ReadonlySet<string> = new Set(["key", "rangeEnd"]);
+const KEY_FIELDS: ReadonlySet<string> = new Set(["key", "rangeEnd", "prefix"]);
 
 /** A decoded request as the audit log shows it. */
 export interface RequestDescription {

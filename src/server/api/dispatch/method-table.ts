@@ -17,6 +17,7 @@ import { createHistoryService } from "../services/history-service.ts";
 import { createKvService } from "../services/kv/kv-service.ts";
 import { createLeaseService } from "../services/lease/lease-service.ts";
 import { createMaintenanceService } from "../services/maintenance/maintenance-service.ts";
+import { createQuotaService } from "../services/quota-service.ts";
 import type { ServiceContext } from "../services/shared/service-context.ts";
 import { createWatchService } from "../services/watch/watch-service.ts";
 import type { CallContext, MethodHandler, MethodTable } from "../transport/transport.ts";
@@ -61,6 +62,7 @@ export function createMethodTable(operations: Operations, options: MethodTableOp
     "v3lockpb.Lock": createLockService(context),
     "v3electionpb.Election": createElectionService(context),
     "metastorepb.History": createHistoryService(context),
+    "metastorepb.Quota": createQuotaService(context),
     "grpc.health.v1.Health": createHealthService(),
   };
   const { auditLog, tracer } = options;

@@ -110,6 +110,11 @@ const services = {
     CommitTimes: unary("user", codec.decodeCommitTimesRequest),
     Stamps: unary("user", codec.decodeStampsRequest),
   },
+  "metastorepb.Quota": {
+    QuotaSet: unary("root", codec.decodeQuotaRule),
+    QuotaRemove: unary("root", codec.decodeQuotaRemoveRequest),
+    QuotaList: unary("user", noFields),
+  },
   "grpc.health.v1.Health": {
     Check: unary("anyone", codec.decodeHealthCheckRequest, "always"),
     List: unary("anyone", noFields, "always"),

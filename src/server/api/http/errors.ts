@@ -87,6 +87,8 @@ const hints: Partial<Record<RequestError["code"], string>> = {
   futureRevision: "the requested revision does not exist yet; omit ?revision= to read the latest revision",
   noSpace:
     'delete unneeded keys and run "metastore compact now", or restart the members with a larger --quota-backend-bytes',
+  quotaExceeded:
+    'delete keys under the prefix, compact the history, or raise the limit with "metastore quota set"; GET /v1/quotas shows the usage',
   requestTooLarge: "store a smaller value, or restart the server with a larger --max-request-bytes",
   timeout:
     "a read can be retried; a write may or may not have been applied, so read the key before retrying it",

@@ -24,11 +24,8 @@ export interface CallStatus {
   readonly isUnapplied?: true;
 }
 
-/**
- * The errors that an active NOSPACE or CORRUPT alarm causes. A write that fails with one of them has changed
- * nothing.
- */
-const alarmErrors: ReadonlySet<ErrorName> = new Set(["noSpace", "corrupt"]);
+/** The errors that an alarm or the quota of a prefix causes. A write that fails with one of them has changed nothing. */
+const unappliedErrors: ReadonlySet<ErrorName> = new Set(["noSpace", "corrupt", "quotaExceeded"]);
 
 export const okStatus: CallStatus = { code: grpcCode.ok, text: "" };
 
@@ -47,7 +44,7 @@ export const deadlineExceeded: CallStatus = {
 export function toStatus(error: unknown, log: Logger): CallStatus {
   if (error instanceof RequestError) {
     const status = { code: error.grpc, text: error.message };
-    return alarmErrors.has(error.code) ? { ...status, isUnapplied: true } : status;
+    return unappliedErrors.has(error.code) ? { ...status, isUnapplied: true } : status;
   }
   if (error instanceof StatusError) return { code: error.grpc, text: error.message };
   if (error instanceof DecodeError) {

@@ -1,12 +1,19 @@
 /** Decodes the buckets of an etcd database into MetaStore's state metadata, leases and records. */
 
-import { type AlarmMember, decodeAlarmMember, decodeKeyValue, type Member } from "../../../codec/index.ts";
+import {
+  type AlarmMember,
+  decodeAlarmMember,
+  decodeKeyValue,
+  decodeQuotaRules,
+  type Member,
+} from "../../../codec/index.ts";
 import { DecodeError } from "../../../lib/errors.ts";
 import type { FsFile } from "../../../lib/fs/fs.ts";
 import type { LeaseRecord } from "../../lease/index.ts";
 import { FIRST_REVISION, NEVER_COMPACTED, putRecord, tombstoneRecord } from "../../mvcc/index.ts";
 import { emptyConfState } from "../../raft/index.ts";
 import {
+  assertStorableQuotas,
   clusterVersionBaseline,
   clusterVersionKnown,
   clusterVersions,
@@ -106,6 +113,8 @@ async function readMetadata(bolt: BoltReader): Promise<EtcdMetadata> {
   const currentRevision = Math.max(lastRevision, compactRevision);
   const index = numberAt(metaKey.index);
   const origin = originOf(found.get(metaKey.origin), index, currentRevision);
+  const quotas = found.has(metaKey.quotas) ? decodeQuotaRules(found.get(metaKey.quotas)!) : undefined;
+  if (quotas !== undefined) assertStorableQuotas(quotas);
   const members = await membersIn(bolt);
   const voters = members.filter(({ isLearner }) => !isLearner).map(({ id }) => id);
   return {
@@ -131,6 +140,7 @@ async function readMetadata(bolt: BoltReader): Promise<EtcdMetadata> {
       clusterVersion: await clusterVersionIn(bolt),
       appliedSequences: [],
       clusterFingerprint: "",
+      ...(quotas && { quotas }),
       auth: authRecordsOf({
         auth: await pairsIn(bolt, bucketName.auth),
         authRoles: await pairsIn(bolt, bucketName.authRoles),

@@ -37,6 +37,8 @@ export const metaKey = {
    * but ignores it.
    */
   origin: "metastore",
+  /** The key of the quotas per prefix, an encoded `QuotaRules`. etcd keeps this key too, and does not enforce them. */
+  quotas: "metastoreQuotas",
 } as const;
 
 /** The key under which etcd stores the cluster version in the "cluster" bucket of its bbolt database. */

@@ -3,7 +3,7 @@
  * backup does not block the event loop.
  */
 
-import { encodeAlarmMember } from "../../../codec/index.ts";
+import { encodeAlarmMember, encodeQuotaRules } from "../../../codec/index.ts";
 import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
 import { SortedMap } from "../../../lib/collections/sorted-map.ts";
 import { createDigest, digestBytes } from "../../../lib/hash/sha256.ts";
@@ -138,6 +138,7 @@ function metaPairs(
       }),
     ],
   ];
+  if (meta.quotas !== undefined) pairs.push([metaKey.quotas, encodeQuotaRules(meta.quotas)]);
   if (compactRevision > 0) pairs.push([metaKey.scheduledCompaction, encodeRevision(compactRevision)]);
   if (finishedCompactRevision > 0)
     pairs.push([metaKey.finishedCompaction, encodeRevision(finishedCompactRevision)]);

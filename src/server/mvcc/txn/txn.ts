@@ -6,6 +6,8 @@
 import type { RequestOp, ResponseOp, TxnRequest, TxnResponse } from "../../../codec/index.ts";
 import { assert, unreachable } from "../../../lib/assert.ts";
 import type { Steps } from "../../../lib/async/time-slicing.ts";
+import type { ByteString } from "../../../lib/bytes.ts";
+import { RequestError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { EngineView } from "../../storage/index.ts";
 import { fetch, readRange } from "../range/range-read.ts";
@@ -132,6 +134,15 @@ function* choose(
     }
   }
   return { succeeded, comparesDone, operations };
+}
+
+/** Throws the RequestError quotaExceeded if a chosen operation puts a key under one of the prefixes. */
+export function assertNoPutUnder(prefixes: readonly ByteString[], chosen: ChosenTxn): void {
+  for (const operation of chosen.operations) {
+    if (operation.case === "txn") assertNoPutUnder(prefixes, operation.chosen);
+    else if (operation.case === "put" && prefixes.some((prefix) => operation.request.key.startsWith(prefix)))
+      throw new RequestError("quotaExceeded");
+  }
 }
 
 /**

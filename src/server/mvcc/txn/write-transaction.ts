@@ -25,6 +25,7 @@ import type {
   VersionedRecord,
 } from "../../storage/index.ts";
 import { readSetOfKeys, readSetOfPage } from "../prefetch.ts";
+import type { UsageCounter } from "../quota/prefix-usage.ts";
 import { readRange } from "../range/range-read.ts";
 import { putRecord, tombstoneRecord } from "../record.ts";
 import { headerAt } from "../revision.ts";
@@ -57,6 +58,7 @@ export class WriteTransaction {
   readonly #beginRevision: number;
   readonly #deletesPerSliceMax: number;
   readonly #stamp: RecordStamp | undefined;
+  readonly #usage: UsageCounter | undefined;
   /**
    * The key versions that this transaction has written so far. Undefined once a long write to the disk engine
    * has stopped collecting them in memory.
@@ -77,7 +79,9 @@ export class WriteTransaction {
     beginRevision: number,
     deletesPerSliceMax: number,
     stamp?: RecordStamp,
+    usage?: UsageCounter,
   ) {
+    this.#usage = usage;
     this.#stamp = stamp;
     this.#engine = engine;
     this.#leases = leases;
@@ -135,7 +139,7 @@ export class WriteTransaction {
       },
       this.#stamp,
     );
-    this.#append(record);
+    this.#append(record, previous);
     const previousLease = previous?.lease ?? 0n;
     if (previousLease !== lease) {
       if (previousLease !== 0n) this.#leases.detach(previousLease, record.key);
@@ -244,11 +248,12 @@ export class WriteTransaction {
   }
 
   #delete(record: VersionedRecord): void {
-    this.#append(tombstoneRecord(record.key, this.#beginRevision + 1, this.#count, this.#stamp));
+    this.#append(tombstoneRecord(record.key, this.#beginRevision + 1, this.#count, this.#stamp), record);
     if (record.lease !== 0n) this.#leases.detach(record.lease, record.key);
   }
 
-  #append(record: VersionedRecord): void {
+  #append(record: VersionedRecord, previous: VersionedRecord | undefined): void {
+    this.#usage?.recordChange(record, previous);
     this.#records?.push(record);
     this.#count++;
     this.#engine.append([record]);

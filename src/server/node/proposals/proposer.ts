@@ -54,7 +54,7 @@ export class Proposer {
   /**
    * Proposes a command and returns its pending result. That is the apply result or an error, such as the
    * state machine's rejection or a timeout if the outcome is unknown. If there is no leader, a command that
-   * may be forwarded is queued until there is one.
+   * may be forwarded is queued until there is one. The quotas per prefix can delay or reject any command that puts keys.
    * @param caller - The user whose permissions are checked when the command is applied.
    * @param isForLeaderOnly - Whether the command must not be forwarded to another member.
    * @param origin - The author and the note of a client's write. It is dropped until the cluster records stamps.
@@ -67,6 +67,21 @@ export class Proposer {
     call?: ClientCall,
     isForLeaderOnly = false,
     origin?: Origin,
+  ): Pending<ApplyResults[K]> {
+    const { state, prefixQuotas } = this.#node;
+    if (state.quotas.stored === undefined)
+      return this.#submit<K>(command, caller, call, isForLeaderOnly, origin);
+    return prefixQuotas.submit(command, origin?.note.length ?? 0, call, (admitted) =>
+      this.#submit<Command["kind"]>(admitted, caller, call, isForLeaderOnly, origin),
+    ) as Pending<ApplyResults[K]>;
+  }
+
+  #submit<K extends Command["kind"]>(
+    command: Extract<Command, { kind: K }>,
+    caller: Caller | undefined,
+    call: ClientCall | undefined,
+    isForLeaderOnly: boolean,
+    origin: Origin | undefined,
   ): Pending<ApplyResults[K]> {
     const { raft, proposals, state, settings } = this.#node;
     const incarnation = this.#incarnation;

@@ -6,6 +6,7 @@
 import type { ByteString } from "../../../lib/bytes.ts";
 import { DecodeError } from "../../../lib/errors.ts";
 import {
+  assertStorableQuotas,
   clusterVersionKnown,
   commitTimeRowBytes,
   decodeStateChunk,
@@ -86,6 +87,7 @@ function checkMeta(meta: StateMeta): void {
   if ((meta.commitTimes?.length ?? 0) % commitTimeRowBytes !== 0) {
     throw new DecodeError("snapshot has a truncated table of the times at which revisions were committed");
   }
+  if (meta.quotas !== undefined) assertStorableQuotas(meta.quotas);
   if (finishedCompactRevision > compactRevision || compactRevision > currentRevision) {
     throw new DecodeError(
       `snapshot has inconsistent revisions: expected finished compaction (${finishedCompactRevision}) <= requested compaction (${compactRevision}) <= current revision (${currentRevision})`,

@@ -14,6 +14,7 @@ export const auth: CommandSpec<"auth", HeaderOnlyResponse> = {
   authorize: (_command, authorizer, caller) => authorizer.assertRoot(caller),
   hasId: true,
   mayCreateRevision: false,
+  keyOperations: () => [],
   isCachedByProposer: false,
   forNextLeader: () => undefined,
   readSet: () => [],

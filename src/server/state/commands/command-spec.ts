@@ -3,6 +3,7 @@
  * forgotten permission check or read set is a compile error. command-table.ts collects the rows.
  */
 
+import type { RequestOp } from "../../../codec/index.ts";
 import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import type { Caller } from "../../auth/index.ts";
 import type { PrefetchRequest } from "../../storage/index.ts";
@@ -41,6 +42,8 @@ export interface CommandSpec<K extends CommandKind, Result> {
   readonly hasId: boolean;
   /** Whether the leader must record a commit time before the command, and the command needs a stamp. */
   readonly mayCreateRevision: boolean;
+  /** Returns the command as operations of a transaction. The quotas per prefix apply to the puts among them. */
+  readonly keyOperations: (command: CommandOf<K>) => readonly RequestOp[];
   /**
    * Whether the proposer applies the object that it proposed instead of decoding the log entry. This requires
    * that nothing modifies the object, and that decoding would give an equal one.

@@ -10,8 +10,9 @@ import * as cluster from "./cluster-commands.ts";
 import type { CommandSpec } from "./command-spec.ts";
 import * as kv from "./kv-commands.ts";
 import * as lease from "./lease-commands.ts";
+import * as quota from "./quota-commands.ts";
 
-const rows = { ...kv, ...lease, ...cluster, ...auth };
+const rows = { ...kv, ...lease, ...cluster, ...auth, ...quota };
 
 /** Maps each kind of command to the result of applying it. */
 export type ApplyResults = {

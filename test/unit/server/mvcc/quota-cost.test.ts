@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { limits } from "../../../../src/lib/limits.ts";
-import { putCost, txnCost } from "../../../../src/server/mvcc/quota-cost.ts";
+import { putCost, txnCost } from "../../../../src/server/mvcc/quota/quota-cost.ts";
 import { op, putOf, txnOf } from "./store-fixture.ts";
 
 describe("The storage quota cost of a request", () => {

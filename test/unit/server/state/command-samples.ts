@@ -1,17 +1,18 @@
 /** One command of every kind. A new kind does not compile until it has a sample here. */
 
-import { alarmAction, alarmType } from "../../../../src/codec/index.ts";
+import { alarmAction, alarmType, type TxnRequest } from "../../../../src/codec/index.ts";
 import { EMPTY, fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { authChange } from "../../../../src/server/auth/index.ts";
 import type { CommandKind, CommandOf } from "../../../../src/server/state/index.ts";
 
 const key = fromUtf8("k");
 const put = { key, value: fromUtf8("v"), lease: 0n, prevKv: true, ignoreValue: false, ignoreLease: false };
+const txn: TxnRequest = { compare: [], success: [{ case: "put", request: put }], failure: [] };
 
 export const commandSamples: { readonly [K in CommandKind]: CommandOf<K> } = {
   put: { kind: "put", request: put },
   deleteRange: { kind: "deleteRange", request: { key, rangeEnd: EMPTY, prevKv: true } },
-  txn: { kind: "txn", request: { compare: [], success: [{ case: "put", request: put }], failure: [] } },
+  txn: { kind: "txn", request: txn },
   compaction: { kind: "compaction", request: { revision: 1, physical: true } },
   leaseGrant: { kind: "leaseGrant", id: 8n, ttl: 60, leaseTimeMs: 1_000 },
   leaseRevoke: { kind: "leaseRevoke", request: { id: 7n } },
@@ -22,4 +23,7 @@ export const commandSamples: { readonly [K in CommandKind]: CommandOf<K> } = {
   auth: { kind: "auth", change: authChange("userAdd", { name: "u", passwordHash: "h" }) },
   clusterVersion: { kind: "clusterVersion", version: 4 },
   commitTime: { kind: "commitTime", timeMs: 3_000 },
+  quotaSet: { kind: "quotaSet", request: { prefix: key, keysMax: 1, liveBytesMax: 2, historyBytesMax: 3 } },
+  quotaRemove: { kind: "quotaRemove", request: { prefix: key } },
+  restrictedTxn: { kind: "restrictedTxn", request: txn, fullPrefixes: [fromUtf8("p")] },
 };

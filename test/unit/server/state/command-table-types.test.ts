@@ -105,7 +105,7 @@ describe("The compiler", () => {
   it("rejects a transaction operation without authorization, read set, cost or apply function", () => {
     assertReported("src/server/state/authorizer.ts", /"increment"/);
     assertReported("src/server/mvcc/prefetch.ts", /"increment"/);
-    assertReported("src/server/mvcc/quota-cost.ts", /function operationCost/);
+    assertReported("src/server/mvcc/quota/quota-cost.ts", /function operationCost/);
     assertReported("src/server/mvcc/txn/txn.ts", /"increment"/);
   });
 });

@@ -3,6 +3,7 @@ import { type AuthChangeKind, alarmAction, alarmType, authChangeKinds } from "..
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
 import { authChange, type Caller } from "../../../../src/server/auth/index.ts";
+import { putsOf } from "../../../../src/server/node/quotas/growth.ts";
 import {
   type Command,
   type CommandKind,
@@ -33,6 +34,9 @@ const encodings: Record<CommandKind, string> = {
   auth: "0801100218037a0808031201752201688201050a01751004",
   clusterVersion: "080110021803720208048201050a01751004",
   commitTime: "0801100218038a010308b8178201050a01751004",
+  quotaSet: "0801100218039a01090a016b1001180220038201050a01751004",
+  quotaRemove: "080110021803a201030a016b8201050a01751004",
+  restrictedTxn: "080110021803aa01110a0c120a12080a016b12017620011201708201050a01751004",
 };
 
 function rejectionOf(run: () => unknown): string | undefined {
@@ -50,6 +54,7 @@ function stateWithAuth(): StateMachine {
   const state = createState();
   state.apply({ ...commandSamples.leaseGrant, id: 7n });
   state.apply({ kind: "put", request: { ...commandSamples.put.request, lease: 7n } });
+  state.apply(commandSamples.quotaSet);
   for (const change of [
     authChange("userAdd", { name: "root" }),
     authChange("userGrantRole", { name: "root", role: "root" }),
@@ -126,8 +131,8 @@ describe("The table of commands", () => {
   });
 
   for (const [alarm, expected] of [
-    ["noSpace", ["put", "txn", "leaseGrant"]],
-    ["corrupt", ["put", "deleteRange", "txn", "compaction", "leaseGrant", "leaseRevoke"]],
+    ["noSpace", ["put", "txn", "leaseGrant", "restrictedTxn"]],
+    ["corrupt", ["put", "deleteRange", "txn", "compaction", "leaseGrant", "leaseRevoke", "restrictedTxn"]],
   ] as const) {
     it(`rejects exactly ${expected.join(", ")} while the ${alarm} alarm is active`, () => {
       const rejected = samples.filter((command) => {
@@ -141,6 +146,18 @@ describe("The table of commands", () => {
       );
     });
   }
+
+  it("declares a put for exactly the kinds that store a value, so that none escapes the quotas per prefix", () => {
+    for (const command of samples) {
+      const state = stateWithAuth();
+      state.store.onCommit((_revision, records) => {
+        hasStored = records?.some(({ tombstone }) => !tombstone) ?? false;
+      });
+      let hasStored = false;
+      state.apply(command, true, true, userNamed("root"));
+      assert.equal(putsOf(specOf(command).keyOperations(command)).length > 0, hasStored, command.kind);
+    }
+  });
 
   it("declares exactly the kinds that create a revision, so that each revision gets a commit time", () => {
     for (const command of samples) {

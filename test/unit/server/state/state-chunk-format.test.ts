@@ -36,6 +36,12 @@ const chunks = record<StateChunk>({
       pendingVoters: fc.array(uint64, { maxLength: 3 }),
       clusterVersion: number,
       commitTimes: fc.uint8Array({ minLength: 1 }).map(fromBytes),
+      quotas: record({
+        rules: fc.array(
+          record({ prefix: bytes, keysMax: number, liveBytesMax: number, historyBytesMax: number }),
+          { maxLength: 3 },
+        ),
+      }),
       clusterFingerprint: fc.string(),
       auth: bytes,
       appliedSequences: fc.array(
@@ -111,6 +117,14 @@ function toWire({ meta, leases, records }: StateChunk): object {
             removed: meta.removed.map(String),
             cluster_version: String(meta.clusterVersion),
             commit_times: Buffer.from(meta.commitTimes ?? "", "latin1"),
+            quotas: {
+              rules: meta.quotas?.rules.map((rule) => ({
+                prefix: Buffer.from(rule.prefix, "latin1"),
+                keys_max: String(rule.keysMax),
+                live_bytes_max: String(rule.liveBytesMax),
+                history_bytes_max: String(rule.historyBytesMax),
+              })),
+            },
             applied_sequences: meta.appliedSequences.map((session) => ({
               proposer: String(session.proposer),
               incarnation_id: String(session.incarnationId),

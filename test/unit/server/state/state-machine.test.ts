@@ -108,7 +108,7 @@ describe("StateMachine", () => {
   for (const command of Object.values(commandSamples)) {
     it(`applies ${command.kind} on the disk engine with only its read set loaded`, async () => {
       const { state, apply, close } = createLoadingState();
-      const commands = [grant(7n), put("k", "old", 7n), put("other"), command];
+      const commands = [grant(7n), put("k", "old", 7n), put("other"), commandSamples.quotaSet, command];
       const expected = createState();
       for (const each of commands) expected.apply(each);
       await apply(commands, false);

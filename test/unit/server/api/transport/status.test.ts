@@ -19,11 +19,11 @@ describe("toStatus (converts an error to a gRPC status)", () => {
     }
   });
 
-  it("marks only the NOSPACE and CORRUPT errors as guaranteeing that the request was not applied", () => {
+  it("marks only the errors of alarms and quotas as guaranteeing that the request was not applied", () => {
     const unapplied = (Object.keys(errorTable) as ErrorName[]).filter(
       (name) => toStatus(new RequestError(name), silentLogger).isUnapplied,
     );
-    assert.deepEqual(unapplied.sort(), ["corrupt", "noSpace"]);
+    assert.deepEqual(unapplied.sort(), ["corrupt", "noSpace", "quotaExceeded"]);
   });
 
   it("keeps the code and text of a StatusError", () => {

@@ -2,8 +2,8 @@
  * Estimates how many bytes a request adds to the store. The estimate is checked against the storage quota.
  */
 
-import type { PutRequest, RequestOp, TxnRequest } from "../../codec/index.ts";
-import { limits } from "../../lib/limits.ts";
+import type { PutRequest, RequestOp, TxnRequest } from "../../../codec/index.ts";
+import { limits } from "../../../lib/limits.ts";
 
 /** Bytes that a record counts against the quota in addition to its key and value. */
 const RECORD_COST_BYTES = 256;
