@@ -161,6 +161,11 @@ export const limits = {
    * messages can be smaller.
    */
   backupMessageBytes: 32_768,
+  /**
+   * Maximum memory for leases and their attached keys, in bytes, however large the quota is. Beyond it, the member
+   * raises NOSPACE. It keeps their number below 2^23, from which a Map whose entries come and go can fail to grow.
+   */
+  leaseBytesMax: 750_000_000,
   /** Longest time for which a write waits near the storage quota for a compaction to free space, in milliseconds. */
   throttledWriteMsMax: 30_000,
   /**

@@ -265,10 +265,14 @@ export class MemberNode {
     return this.state.sizeBytes;
   }
 
-  /** The used fraction of the storage quota, or that of the memory budget that leases take if it is larger. */
+  /** The used fraction of the storage quota, or `leaseUsedRatio` if that is larger. */
   get quotaUsedRatio(): number {
-    const { storeBytes } = this.settings.memory;
-    return Math.max(this.chargedBytes / this.quotaBytes, this.state.leaseBytes / storeBytes);
+    return Math.max(this.chargedBytes / this.quotaBytes, this.leaseUsedRatio);
+  }
+
+  /** The used fraction of the memory for leases and their attached keys. */
+  get leaseUsedRatio(): number {
+    return this.state.leaseBytes / Math.min(this.settings.memory.storeBytes, limits.leaseBytesMax);
   }
 
   /**

@@ -63,7 +63,7 @@ interface TableBackfill {
 export class MemoryEngine implements Engine {
   readonly loader = undefined;
   readonly keysPerSlice: number;
-  #table = new KeyTable();
+  #table: KeyTable;
   #live = new SortedMap<KeyHistory>();
   #dead = new SortedMap<KeyHistory>();
   readonly #log = new RecordLog();
@@ -85,8 +85,10 @@ export class MemoryEngine implements Engine {
   /** Revision of the last finished compaction. Each key has at most one record older than this. */
   #compactedRevision = -1;
 
-  constructor(keysPerSlice = keysPerSliceMax) {
+  /** Only tests pass arguments. */
+  constructor(keysPerSlice = keysPerSliceMax, table = new KeyTable()) {
     this.keysPerSlice = keysPerSlice;
+    this.#table = table;
   }
 
   append(records: readonly VersionedRecord[]): void {
@@ -291,7 +293,7 @@ export class MemoryEngine implements Engine {
 
   #find(key: ByteString): KeyHistory | undefined {
     const known = this.#table.get(key);
-    if (known !== undefined || this.#backfill === undefined) return known;
+    if (known !== undefined || (this.#backfill === undefined && !this.#table.mayOmit(key))) return known;
     const found = this.#live.get(key) ?? this.#dead.get(key);
     if (found !== undefined) this.#table.set(key, found);
     return found;
@@ -441,21 +443,36 @@ function countIn(keys: SortedMap<KeyHistory>, { start, end }: KeyInterval): numb
 }
 
 const SHARD_COUNT = 256;
+/** Maximum number of keys in one Map of the table. Keys that all end in the same bytes would otherwise fill one Map. */
+const SHARD_KEYS_MAX = 1 << 19;
 
 /**
  * A hash table that maps each key to its revision history. It is split into many small Maps, because a single
  * Map blocks the event loop while it rehashes (about 200 ms at a million keys). A single Map is also limited
- * to 16.7 million entries.
+ * to 16.7 million entries. A key whose Map is full is left out, and must be looked up in the sorted maps.
  */
 export class KeyTable {
   readonly #shards: Map<ByteString, KeyHistory>[] = Array.from({ length: SHARD_COUNT }, () => new Map());
+  readonly #overflowed = new Set<Map<ByteString, KeyHistory>>();
+  readonly #shardKeysMax: number;
+
+  constructor(shardKeysMax = SHARD_KEYS_MAX) {
+    this.#shardKeysMax = shardKeysMax;
+  }
+
+  /** Returns whether `key` may have been left out of the table. */
+  mayOmit(key: ByteString): boolean {
+    return this.#overflowed.size > 0 && this.#overflowed.has(this.#shardOf(key));
+  }
 
   get(key: ByteString): KeyHistory | undefined {
     return this.#shardOf(key).get(key);
   }
 
   set(key: ByteString, history: KeyHistory): void {
-    this.#shardOf(key).set(key, history);
+    const shard = this.#shardOf(key);
+    if (shard.size < this.#shardKeysMax || shard.has(key)) shard.set(key, history);
+    else this.#overflowed.add(shard);
   }
 
   delete(key: ByteString): void {

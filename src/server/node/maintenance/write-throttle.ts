@@ -183,7 +183,7 @@ export class WriteThrottle {
    * reason to wait for a compaction.
    */
   #reservedBytes(costBytes: number): number | undefined {
-    const { state, quotaBytes, settings, clock } = this.#node;
+    const { state, quotaBytes, clock } = this.#node;
     if (!isCompactionPending(state)) return undefined;
     const freeBytes = this.#freeBytes;
     if (freeBytes - costBytes >= (1 - THROTTLED_SHARE) * quotaBytes) {
@@ -192,7 +192,7 @@ export class WriteThrottle {
     }
     const isFutile =
       costBytes >= this.#attainableBytes ||
-      state.leaseBytes >= settings.memory.storeBytes ||
+      this.#node.leaseUsedRatio >= 1 ||
       state.alarms.isActive(alarmType.noSpace);
     if (isFutile) return undefined;
     const nowMs = clock.nowMs();

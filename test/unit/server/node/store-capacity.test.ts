@@ -1,12 +1,14 @@
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { UsageError } from "../../../../src/lib/errors.ts";
+import { limits } from "../../../../src/lib/limits.ts";
 import { defaultConfig } from "../../../../src/server/config/index.ts";
 import type { NodeSettings } from "../../../../src/server/node/index.ts";
 import { assertReceivable, snapshotSizeCheck } from "../../../../src/server/node/store-capacity.ts";
 import { decodeStateChunk } from "../../../../src/server/state/index.ts";
 import { MemoryEngine } from "../../../../src/server/storage/index.ts";
 import { SimDiskDatabase } from "../../../simulation/environment/disk-database.ts";
+import { stub } from "../../../support/test-node.ts";
 import { NodeFixture } from "./node-fixture.ts";
 
 const memory = {
@@ -115,6 +117,14 @@ describe("A member with limited memory", () => {
     await compact(fixture);
     assert.ok(fixture.node.usedBytes > 10_000);
     assert.equal(fixture.node.fitsQuota(300), true);
+  });
+
+  it("has no room once its leases reach limits.leaseBytesMax, however much memory it has", async () => {
+    const { node } = await started({ memory: { ...memory, storeBytes: 100 * limits.leaseBytesMax } });
+    stub(node.state, { leaseBytes: limits.leaseBytesMax - 1 });
+    assert.equal(node.fitsQuota(300), true);
+    stub(node.state, { leaseBytes: limits.leaseBytesMax });
+    assert.equal(node.fitsQuota(300), false);
   });
 
   it("counts keys that have a lease against its memory limit, even with the disk engine", async () => {
