@@ -9,8 +9,8 @@ import { BackupFile } from "./backup-file.ts";
 import { type BackupReport, inspectBackup } from "./reader.ts";
 
 /**
- * A backup file is synced to disk after about this many bytes have been written. One large sync at the end
- * would stall the write-ahead log of a member that uses the same disk.
+ * A backup file is written and synced in batches of at most this many bytes. One large sync at the end would stall
+ * the write-ahead log of a member that uses the same disk, and a write for each message would be slow.
  */
 const UNSYNCED_BYTES_MAX = 1 << 20;
 
@@ -64,18 +64,21 @@ export async function saveBackup(
 /** Writes a stream of backup data to `file` and syncs it to disk. Returns the number of bytes written. */
 async function write(file: FsFile, path: string, blocks: AsyncIterable<Uint8Array>): Promise<number> {
   let position = 0;
-  let synced = 0;
+  let batch: Uint8Array[] = [];
+  let batchBytes = 0;
+  const flush = async (): Promise<void> => {
+    if (batchBytes > 0) await writeFully(file, batch, position);
+    await file.sync();
+    position += batchBytes;
+    batch = [];
+    batchBytes = 0;
+  };
   for await (const block of blocks) {
-    await guardWrites(path, async () => {
-      if (position - synced + block.length > UNSYNCED_BYTES_MAX) {
-        await file.sync();
-        synced = position;
-      }
-      await writeFully(file, [block], position);
-    });
-    position += block.length;
+    if (batchBytes + block.length > UNSYNCED_BYTES_MAX) await guardWrites(path, flush);
+    batch.push(block);
+    batchBytes += block.length;
   }
-  await guardWrites(path, () => file.sync());
+  await guardWrites(path, flush);
   return position;
 }
 
