@@ -209,6 +209,29 @@ tests:
               summary: "n1 has used over 80% of its quota. Delete keys and compact."
               runbook_url: docs/operations/troubleshooting.md#the-storage-quota-is-exceeded
 
+  - name: MetaStorePrefixQuotaFilling fires after five minutes above 80%, with or without the prefix's name
+    interval: 1m
+    input_series:
+      - series: 'metastore_prefix_quota_used_ratio{job="metastore", instance="n1", prefix="a/", resource="keys"}'
+        values: 0.81x10
+      - series: 'metastore_prefix_quota_used_ratio{job="metastore", instance="n1", prefix="b/", resource="keys"}'
+        values: 0.79x10
+      - series: 'metastore_prefix_quota_used_ratio{job="metastore", instance="n2", resource="history"}'
+        values: 1x10
+    alert_rule_test:
+      - { alertname: MetaStorePrefixQuotaFilling, eval_time: 4m, exp_alerts: [] }
+      - alertname: MetaStorePrefixQuotaFilling
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore, instance: n1, prefix: a/, resource: keys }
+            exp_annotations:
+              summary: "a/ has used over 80% of its quota of keys. Run metastore quota list."
+              runbook_url: docs/operations/troubleshooting.md#the-quota-of-a-prefix-is-exceeded
+          - exp_labels: { severity: warning, job: metastore, instance: n2, resource: history }
+            exp_annotations:
+              summary: "A prefix has used over 80% of its quota of history. Run metastore quota list."
+              runbook_url: docs/operations/troubleshooting.md#the-quota-of-a-prefix-is-exceeded
+
   - name: MetaStoreNoSpaceAlarm fires immediately, and only for NOSPACE
     interval: 1m
     input_series:

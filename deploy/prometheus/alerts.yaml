@@ -81,6 +81,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has used over 80% of its quota. Delete keys and compact."
           runbook_url: docs/operations/troubleshooting.md#the-storage-quota-is-exceeded
+      - alert: MetaStorePrefixQuotaFilling
+        expr: metastore_prefix_quota_used_ratio{job="metastore"} > 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ or $labels.prefix \"A prefix\" }} has used over 80% of its quota of {{ $labels.resource }}. Run metastore quota list."
+          runbook_url: docs/operations/troubleshooting.md#the-quota-of-a-prefix-is-exceeded
       - alert: MetaStoreNoSpaceAlarm
         expr: etcd_debugging_server_alarms{job="metastore", alarm_type="NOSPACE"} > 0
         labels:

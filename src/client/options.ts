@@ -119,7 +119,7 @@ export interface ConnectOptions {
   readonly retryRoundsMax?: number;
   /**
    * A prefix for all keys of this client, such as `"shop/"`. See {@link Namespace}. It does not apply to
-   * `leases`, `auth`, `cluster` and `maintenance`.
+   * `leases`, `auth`, `cluster`, `maintenance` and `quotas`.
    */
   readonly namespace?: Bytes;
   /**

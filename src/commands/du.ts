@@ -2,7 +2,7 @@
 
 import { Flags } from "@oclif/core";
 import { type Levels, subPrefixesOf } from "../cli/browse/hierarchy.ts";
-import { historyUsage } from "../cli/browse/history-usage.ts";
+import { historyUsage, quotaBytesOf } from "../cli/browse/history-usage.ts";
 import { depthFlag, separatorFlag } from "../cli/browse/index.ts";
 import { currentRevision } from "../cli/history/points.ts";
 import {
@@ -28,7 +28,7 @@ export default class Du extends ConnectedCommand {
   static override description =
     `The size is that of the keys and their values at one revision, without history or storage overhead. Every value under the prefix is read. The last row is the total for the prefix.
 
-With --history, the size is that of all changes since the last compaction, and the rows are sorted by size. This shows which keys fill the storage quota by being rewritten.
+With --history, the size is that of all changes since the last compaction, including those of deleted keys. The rows are sorted by what they count towards the storage quota, which adds ${limits.recordOverheadBytes} bytes for each change. This shows which prefixes fill the store by being rewritten, and works while the store is full.
 
 In a pipe, each line is BYTES<tab>COUNT<tab>PREFIX.`;
   static override examples = [
@@ -96,22 +96,28 @@ async function printHistory(
   out: Output,
 ): Promise<void> {
   const to = await currentRevision(connected.client, connected.library.prefix(toBytes(levels.prefix)));
-  const { from, rows } = await withProgress(out, "reading", (progress) =>
+  const { from, tally } = await withProgress(out, "reading", (progress) =>
     historyUsage(connected, levels, to, () => progress.advance(1)),
   );
   const list = new ListPrinter(out, "prefixes");
-  if (out.format === "table") await out.line(row("SIZE", "CHANGES", "KEY OR PREFIX"));
+  const rows = tally.rows();
+  if (out.format === "table") await out.line(`  QUOTA  ${row("SIZE", "CHANGES", "KEY OR PREFIX")}`);
   for (const usage of rows) {
     const { prefix, changes, bytes } = usage;
+    const quotaBytes = quotaBytesOf(usage);
     const name = keyText(toBytes(prefix));
     const label = usage === rows.at(-1) ? `${name} (total)`.trimStart() : name;
     const text =
       out.format === "table"
-        ? row(formatSize(bytes), String(changes), label)
+        ? `${formatSize(quotaBytes).padStart(7)}  ${row(formatSize(bytes), String(changes), label)}`
         : `${bytes}\t${changes}\t${name}`;
-    await list.add({ ...toJsonField("prefix", toBytes(prefix)), changes, bytes }, text);
+    await list.add({ ...toJsonField("prefix", toBytes(prefix)), changes, bytes, quotaBytes }, text);
   }
-  await list.end({ fromRevision: from, toRevision: to });
+  await list.end({ fromRevision: from, toRevision: to, truncated: tally.isTruncated });
+  if (tally.isTruncated)
+    out.notice(
+      "There are too many rows, so only the largest are shown, and their sizes are lower bounds. Use a lower --depth or another --separator.",
+    );
   out.remark(`rev ${from}..${to}`);
 }
 

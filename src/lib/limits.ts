@@ -27,6 +27,12 @@ export const limits = {
    * fields of its operations in addition.
    */
   requestFieldsMax: 16_384,
+  /**
+   * Bytes that each version of a key counts towards a quota in addition to its key, value and note. This approximates
+   * the heap use of a key with one version in 64-bit V8 (measured by test/bench/micro/store-memory.ts). It is a
+   * constant so that equal states report equal sizes on all members.
+   */
+  recordOverheadBytes: 256,
   /** Maximum number of prefixes that have a quota. It must be the same on all members, as must the next limit. */
   quotasMax: 1_000,
   /** Maximum length of a prefix that has a quota, in bytes. */

@@ -27,6 +27,7 @@ import {
 } from "./examination.ts";
 import { type Finding, listText, type Outcome } from "./finding.ts";
 import { checkLag, checkMembers, checkQuorum, noQuorumFix } from "./members.ts";
+import { checkPrefixQuotas } from "./prefix-quotas.ts";
 import { type Report, toReport } from "./report.ts";
 import { checkFsync, checkHeap } from "./resources.ts";
 import { checkAlarms, checkCompaction, checkQuota } from "./storage.ts";
@@ -36,7 +37,7 @@ const checks: Record<string, (examination: Examination) => Outcome[] | Promise<O
   members: checkMembers,
   lag: checkLag,
   alarms: checkAlarms,
-  quota: checkQuota,
+  quota: async (examination) => [...checkQuota(examination), ...(await checkPrefixQuotas(examination))],
   compaction: checkCompaction,
   heap: checkHeap,
   fsync: checkFsync,

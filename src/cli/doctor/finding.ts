@@ -17,6 +17,7 @@ export const severities = {
   "member-not-started": "warning",
   "no-fault-tolerance": "warning",
   "quota-high": "warning",
+  "prefix-quota-high": "warning",
   "heap-high": "warning",
   "member-lagging": "warning",
   "slow-leader": "warning",

@@ -1,4 +1,4 @@
-/** The cluster view: health, alarms, totals, members, charts, storage and recent events. */
+/** The cluster view: health, alarms, totals, members, quotas, charts, storage and recent events. */
 
 import type { ComponentChildren } from "preact";
 import type { MemberSample } from "../../lib/rest/member-sample.ts";
@@ -30,6 +30,7 @@ import {
 import { type Resource, useResource } from "../use-resource.ts";
 import { Chart } from "./chart.tsx";
 import { MemberTable, orDash } from "./member-table.tsx";
+import { QuotaTable } from "./quota-table.tsx";
 
 const healthLabels: Record<ClusterHealth, readonly [string, Tone]> = {
   healthy: ["Healthy", "good"],
@@ -79,6 +80,7 @@ export function ClusterView() {
         <Card title="Members">
           <MemberTable model={model} ownId={memberId} />
         </Card>
+        <QuotaTable />
         <div class="cluster-pair">
           <Card title="Throughput" actions={<span class="muted small">Operations per second</span>}>
             <Chart times={times} series={model.throughput} labels={throughputLabels} format={formatRate} />

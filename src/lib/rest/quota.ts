@@ -37,3 +37,10 @@ export function usageText(
   const amount = amountText(resource, used);
   return max === undefined ? amount : `${amount} of ${limit} (${Math.floor((100 * used) / max)}%)`;
 }
+
+/** A quota in the REST API. The usage is absent while it is being counted, and so is a limit that does not apply. */
+export type JsonQuota = {
+  readonly prefix?: string | undefined;
+  readonly prefixB64?: string | undefined;
+  readonly counting: boolean;
+} & { readonly [Field in QuotaResource["used" | "max"]]?: number | undefined };

@@ -3,14 +3,10 @@
  * same measure.
  */
 
+import { limits } from "../../lib/limits.ts";
 import type { EngineStats, VersionedRecord } from "./engine.ts";
 
-/**
- * Bytes that each record counts in addition to its key, value and note. This approximates the heap use of a key
- * with one record in 64-bit V8 (measured by test/bench/micro/store-memory.ts). It is a constant so that equal
- * states report equal sizes on all members.
- */
-export const RECORD_OVERHEAD_BYTES = 256;
+export const RECORD_OVERHEAD_BYTES = limits.recordOverheadBytes;
 
 /** Returns the size of a record in bytes, as counted for the quota and for memory limits. */
 export function costOf(record: VersionedRecord): number {

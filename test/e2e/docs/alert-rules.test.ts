@@ -142,13 +142,15 @@ describe("The Prometheus alert rules that have thresholds, tested on running mem
     }
   });
 
-  it("fire when the quota is nearly used up, and when the NOSPACE alarm is raised", async () => {
+  it("fire when the storage quota or a prefix's quota is nearly used up, and when the NOSPACE alarm is raised", async () => {
     const flags = ["--quota-backend-bytes=300000"];
     const server = await ServerProcess.start({ kind: "metastore", folder, flags });
     const client = connect({ endpoints: server.endpoint });
     try {
       await client.kv.put("a", Buffer.alloc(280_000));
       await waitUntilFiring("MetaStoreQuotaFilling", server);
+      await client.quotas.set("a", { liveBytesMax: 300_000 });
+      await waitUntilFiring("MetaStorePrefixQuotaFilling", server);
       assert.equal(isFiring("MetaStoreNoSpaceAlarm", await scrape(server)), false);
       await assert.rejects(client.kv.put("b", Buffer.alloc(100_000)), /database space exceeded/);
       await waitUntilFiring("MetaStoreNoSpaceAlarm", server);

@@ -219,6 +219,7 @@ export const extendedSteps = (seed: string): readonly Step[] => [
     command: suite("upgrade", `--minutes 0.3 --storage mixed --seed ${seed}`),
   },
   { name: "Stamps across restarts and snapshots", command: suite("stamps") },
+  { name: "Quotas per prefix", command: suite("quotas") },
   { name: "Every request at every size", command: suite("request-sizes", `--rounds 5 --seed ${seed}`) },
   {
     name: "etcd's robustness suite",

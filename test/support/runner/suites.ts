@@ -44,9 +44,9 @@ export const clusterFiles = matching(/^test\/e2e\/cluster\//).filter(
 );
 
 /** Every test file that is in no other group, so that a new file cannot be left out by accident. */
-const unitFiles = matching(/^test\/(?!e2e\/(cluster|deploy|docs|matrix|rotation)|compatibility)/).filter(
-  (file) => ![...commandFiles, ...toolFiles, ...eventSourceFiles, ...changesViewFiles].includes(file),
-);
+const unitFiles = matching(
+  /^test\/(?!e2e\/(cluster|deploy|docs|matrix|quotas|rotation)|compatibility)/,
+).filter((file) => ![...commandFiles, ...toolFiles, ...eventSourceFiles, ...changesViewFiles].includes(file));
 
 /** The files that take more than about 20 seconds. */
 const slowFiles = [
@@ -170,6 +170,12 @@ export const suites = {
     time: "2 min",
     needs: "etcd",
     command: tsx("test/e2e/cluster/stamps.ts"),
+  },
+  quotas: {
+    summary: "Quotas per prefix under floods, crashes, snapshots, backups and an upgrade, and their counters",
+    time: "3 min",
+    needs: "etcd",
+    command: atFullSize(mocha(...matching(/^test\/(e2e|unit\/server\/node)\/quotas\//))),
   },
   client: {
     summary: "The client's watches and leases across failures",

@@ -5,16 +5,13 @@
 import type { PutRequest, RequestOp, TxnRequest } from "../../../codec/index.ts";
 import { limits } from "../../../lib/limits.ts";
 
-/** Bytes that a record counts against the quota in addition to its key and value. */
-const RECORD_COST_BYTES = 256;
-
 /** Approximate memory use of one lease and of one alarm, in bytes. These amounts count against the storage quota. */
 export const leaseCostBytes = 300;
 export const alarmCostBytes = 200;
 
 /** Returns the number of bytes that a put with a note of `noteBytes` bytes counts against the quota. */
 export function putCost(request: PutRequest, noteBytes = 0): number {
-  return RECORD_COST_BYTES + request.key.length + request.value.length + noteBytes;
+  return limits.recordOverheadBytes + request.key.length + request.value.length + noteBytes;
 }
 
 /**

@@ -54,9 +54,9 @@ export class PrefixQuotas {
       ["prefix", "resource"],
     );
     node.metrics.gaugeFrom(
-      "metastore_prefix_quota_limit",
-      "The limit for each series of metastore_prefix_quota_used, in keys or bytes.",
-      () => this.#samples().map(({ labels, max }) => ({ labels, value: max })),
+      "metastore_prefix_quota_used_ratio",
+      "Each series of metastore_prefix_quota_used as a fraction of its limit.",
+      () => this.#samples().map(({ labels, ratio }) => ({ labels, value: ratio })),
       ["prefix", "resource"],
     );
   }
@@ -71,10 +71,10 @@ export class PrefixQuotas {
         .map((status) => ({
           labels: { prefix: isAnonymous ? "" : prefixText(status.rule.prefix), resource: name },
           used: status[used],
-          max: status.rule[max],
+          ratio: status[used] / status.rule[max],
         }));
       if (!isAnonymous) return samples;
-      return samples.sort((left, right) => right.used / right.max - left.used / left.max).slice(0, 1);
+      return samples.sort((left, right) => right.ratio - left.ratio).slice(0, 1);
     });
   }
 

@@ -290,6 +290,7 @@ export const restCasesOf: Readonly<Record<string, (cluster: ClusterState) => Res
   "GET /v1/auth/me": () => [restCase("auth/me", { access: "optional" })],
   // The request is repeated, because a collection that is cached for one caller must not be served to all.
   "GET /v1/cluster": () => [restCase("cluster"), restCase("cluster")],
+  "GET /v1/quotas": () => [restCase("quotas")],
   "GET /v1/members": () => [restCase("members"), restCase("members?serializable")],
   "POST /v1/members": ({ freeUrl }) => [
     restCase("members", { request: { peerUrls: [freeUrl], isLearner: true }, access: "root" }),

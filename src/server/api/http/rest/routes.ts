@@ -4,6 +4,7 @@ import { changeRoutes } from "./changes/change-routes.ts";
 import { authRoutes } from "./cluster/auth-routes.ts";
 import { clusterRoutes } from "./cluster/cluster-routes.ts";
 import { memberRoutes } from "./cluster/member-routes.ts";
+import { quotaRoutes } from "./cluster/quota-routes.ts";
 import { historyRoutes } from "./history-routes.ts";
 import { keyRoutes } from "./keys/key-routes.ts";
 import { leaseRoutes } from "./lease-routes.ts";
@@ -23,6 +24,7 @@ export const routes: readonly Route[] = [
   ...authRoutes,
   ...memberRoutes,
   ...clusterRoutes,
+  ...quotaRoutes,
   // The document describes this table, so it is built on first use.
   openApiRoute(() => routes),
 ];
