@@ -6,7 +6,7 @@ import { commands } from "../../../../src/program.ts";
 const nonWriting = new Set([
   ...["blame", "diff", "du", "export", "get", "history", "log", "ls", "wait", "watch"],
   ...["lease grant", "lease keep-alive", "lease list", "lease show"],
-  ...["alarm", "cluster", "compact", "defrag", "doctor", "leader", "member", "snapshot", "wal"],
+  ...["alarm", "cluster", "compact", "defrag", "doctor", "leader", "member", "quota", "snapshot", "wal"],
   ...["auth", "cert", "role", "user", "completion", "context", "help", "version"],
   ...["gateway", "grpc-proxy", "playground", "serve"],
   // It finishes a plan, and writes with the note of that plan.
