@@ -143,7 +143,10 @@ export class SimDiskDatabase implements DiskDatabase {
   write(operations: readonly DiskOperation[], options: { readonly isSynced: boolean }): Promise<void> {
     for (const { key } of operations) assert(key.length > 0, "a key must not be empty");
     const change = (): Change[] => [
-      operations.map(({ key, value }) => [fromBytes(key), value && Buffer.from(value)] as const),
+      operations.flatMap(({ key, value, end }): Change => {
+        if (end === undefined) return [[fromBytes(key), value && Buffer.from(value)]];
+        return pairsIn(this.#content, { start: key, end }).map(([each]) => [each, undefined]);
+      }),
     ];
     return this.#enqueue("write", change, () => {
       if (options.isSynced) this.#sync();

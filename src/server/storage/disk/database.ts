@@ -66,6 +66,11 @@ export interface DiskPair {
 export interface DiskOperation {
   readonly key: Uint8Array;
   readonly value: Uint8Array | undefined;
+  /**
+   * Makes a delete apply to all keys in [key, end), at about the cost of one key. The range must not be empty, and no
+   * other operation of the same write may be in it.
+   */
+  readonly end?: Uint8Array;
 }
 
 export interface DiskDatabaseOptions {

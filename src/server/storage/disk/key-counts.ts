@@ -119,6 +119,18 @@ export class KeyCounts {
     return { start, end: this.#startAt(index + 1), count };
   }
 
+  /** Returns the key ranges whose buckets have no live keys, in ascending order. Adjacent buckets form one range. */
+  emptyRanges(): Uncounted[] {
+    const ranges: Uncounted[] = [];
+    for (let i = 0; i < this.#buckets.length; i++) {
+      const { start, count } = this.#buckets[i] as Bucket;
+      if (count > 0) continue;
+      while (this.#buckets[i + 1]?.count === 0) i++;
+      ranges.push({ start, end: this.#startAt(i + 1) });
+    }
+    return ranges;
+  }
+
   /**
    * Returns the per-range key counts that have changed since the last call, so that they can be saved. Small
    * ranges are merged first, and a range that no longer exists has an undefined `count`. Save all changes

@@ -3,11 +3,12 @@
  * write does not have to wait for the database.
  */
 
-import type { ByteString } from "../../../lib/bytes.ts";
-import { SortedMap } from "../../../lib/collections/sorted-map.ts";
+import { type ByteString, EMPTY, keyAfter } from "../../../lib/bytes.ts";
+import { SortedMap, type SortedMapCursor } from "../../../lib/collections/sorted-map.ts";
 import { isBeforeEnd, type KeyInterval, type VersionedRecord } from "../engine.ts";
 import { costOf } from "../record-cost.ts";
 import type { DiskOperation } from "./database.ts";
+import type { KeyCounts } from "./key-counts.ts";
 import {
   type DiskLayout,
   encodeGarbage,
@@ -17,6 +18,12 @@ import {
   garbageKind,
 } from "./layout.ts";
 import { BLOCK_DELETIONS, BLOCK_KEY_BYTES_MAX, encodeBlock } from "./packed/deletion-block.ts";
+
+/**
+ * Minimum number of keys for which one range deletion replaces their deletes. RocksDB's reads slow down if its write
+ * buffer holds very many range deletions.
+ */
+const RANGE_DELETION_KEYS_MIN = 256;
 
 /** The changes to one key within a layer (an in-memory batch of records). */
 interface LayerKey {
@@ -60,6 +67,9 @@ export class DiskLayer {
    */
   readonly #supersededTombstones = new Map<VersionedRecord, VersionedRecord>();
   readonly #keys = new SortedMap<LayerKey>();
+  #deletions = 0;
+  /** The sequences of `#keys` without a live key in between. Maps the rank of the first key to the number of keys. */
+  readonly #emptied = new Map<number, number>();
   /**
    * Approximate memory use of this batch of records in bytes, including the older records that they
    * supersede.
@@ -82,6 +92,7 @@ export class DiskLayer {
     const { key } = record;
     this.#records.push(record);
     this.#superseded.push(previous);
+    if (record.tombstone) this.#deletions++;
     this.sizeBytes += costOf(record) + (previous === undefined ? 0 : costOf(previous));
     const known = this.#keys.get(key);
     if (known === undefined) {
@@ -184,14 +195,34 @@ export class DiskLayer {
   }
 
   /**
+   * Notes which key ranges this write buffer has emptied, so that each can be deleted with one operation. Call this
+   * after the last append, while `counts` describes the state after it.
+   */
+  close(counts: KeyCounts): void {
+    if (this.#deletions < RANGE_DELETION_KEYS_MIN) return;
+    for (const { start, end } of counts.emptyRanges()) {
+      const from = this.#keys.rank(start);
+      const to = end === EMPTY ? this.#keys.size : this.#keys.rank(end);
+      if (to - from >= RANGE_DELETION_KEYS_MIN) this.#emptied.set(from, to - from);
+    }
+  }
+
+  /**
    * Yields the RocksDB write operations that update the latest value and the attached lease of each key in
    * this write buffer. Call this only once.
    */
   *encodeKeys(layout: DiskLayout, isPacked: boolean): Generator<DiskOperation> {
-    const cursor = this.#keys.seek("" as ByteString);
-    for (; !cursor.isDone; cursor.advance()) {
+    const cursor = this.#keys.seek(EMPTY);
+    for (let rank = 0; !cursor.isDone; ) {
+      const emptied = this.#emptied.get(rank);
+      rank += emptied ?? 1;
+      if (emptied !== undefined) {
+        yield* encodeEmptied(layout, cursor, emptied);
+        continue;
+      }
       const { key } = cursor;
       const { base, history } = cursor.value;
+      cursor.advance();
       const newest = history.at(-1) as VersionedRecord;
       yield { key: layout.newest(key), value: newest.tombstone ? undefined : encodeNewest(newest, isPacked) };
       const before = base?.lease ?? 0n;
@@ -200,5 +231,27 @@ export class DiskLayer {
       if (before !== 0n) yield { key: layout.attachment(before, key), value: undefined };
       if (after !== 0n) yield { key: layout.attachment(after, key), value: Buffer.alloc(0) };
     }
+  }
+}
+
+/**
+ * Yields the operations that delete the next `count` keys of `cursor` with their lease attachments, and advances the
+ * cursor past them. No live key may lie between those keys.
+ */
+function* encodeEmptied(layout: DiskLayout, cursor: SortedMapCursor<LayerKey>, count: number): Generator<DiskOperation> {
+  const start = cursor.key;
+  let last = start;
+  const attached = new Map<bigint, ByteString[]>();
+  for (let i = 0; i < count; i++, cursor.advance()) {
+    last = cursor.key;
+    const lease = cursor.value.base?.lease ?? 0n;
+    if (lease !== 0n && attached.get(lease)?.push(last) === undefined) attached.set(lease, [last]);
+  }
+  const end = keyAfter(last);
+  yield { key: layout.newest(start), value: undefined, end: layout.newest(end) };
+  for (const [lease, keys] of attached) {
+    if (keys.length >= RANGE_DELETION_KEYS_MIN)
+      yield { key: layout.attachment(lease, start), value: undefined, end: layout.attachment(lease, end) };
+    else for (const key of keys) yield { key: layout.attachment(lease, key), value: undefined };
   }
 }

@@ -499,6 +499,7 @@ export class RecordStore {
   #closeLayer({ isPacked }: Checkpoint, operations: DiskOperation[]): Promise<void> {
     const { layout, yieldControl } = this.#options;
     const layer = this.#active;
+    layer.close(this.counts);
     this.#layers.push(new DiskLayer(this.#totals.last.modRevision));
     return encodeLayer(layer, layout, isPacked, operations, yieldControl);
   }

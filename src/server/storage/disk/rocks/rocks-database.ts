@@ -218,9 +218,10 @@ class RocksDatabase implements DiskDatabase {
    */
   write(operations: readonly DiskOperation[], options: { readonly isSynced: boolean }): Promise<void> {
     const written = this.#enqueue((batch) => {
-      for (const { key, value } of operations) {
+      for (const { key, value, end } of operations) {
         assert(key.length > 0, "a key that is written to RocksDB must not be empty");
-        if (value === undefined) batch.tryDelete(key);
+        if (end !== undefined) batch.tryDeleteRange(key, end);
+        else if (value === undefined) batch.tryDelete(key);
         else batch.tryPut(key, value);
         this.#sizeBytesSinceMeasured += key.length + (value?.length ?? 0);
       }

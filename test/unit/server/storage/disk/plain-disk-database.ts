@@ -51,14 +51,19 @@ export class PlainDiskDatabase implements DiskDatabase {
   async write(operations: readonly DiskOperation[]): Promise<void> {
     await this.#wait();
     this.writes++;
-    for (const { key, value } of operations) {
-      if (value === undefined) this.#pairs.delete(fromBytes(key));
+    for (const { key, value, end } of operations) {
+      if (end !== undefined) this.#deleteRange(key, end);
+      else if (value === undefined) this.#pairs.delete(fromBytes(key));
       else this.#pairs.set(fromBytes(key), Buffer.from(value));
     }
   }
 
   async clear(start: Uint8Array, end: Uint8Array): Promise<void> {
     await this.#wait();
+    this.#deleteRange(start, end);
+  }
+
+  #deleteRange(start: Uint8Array, end: Uint8Array): void {
     const doomed: ByteString[] = [];
     const cursor = this.#pairs.seek(fromBytes(start));
     for (; !cursor.isDone && cursor.key < fromBytes(end); cursor.advance()) doomed.push(cursor.key);
