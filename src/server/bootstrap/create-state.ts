@@ -45,6 +45,8 @@ const PAUSE_MS_MAX = 5_000;
 const READ_SHARE = 0.25;
 /** Fraction of --storage-cache-bytes that is used to cache the current values of recently used keys. */
 const RECORDS_SHARE = 0.5;
+/** Time for which a few applied commands wait for more, so that they share one write to RocksDB. */
+const FLUSH_DELAY_MS = 20;
 const WRITE_BUFFER_BYTES = 32 * 1024 * 1024;
 /**
  * The least that compactions must remove before RocksDB's files are rewritten. Otherwise a small store that is
@@ -121,7 +123,7 @@ export async function createMemberState(
       close: async () => {},
     };
   }
-  // The remainder covers the cache of recent history and RocksDB's block cache, which the Node binding fixes
+  // The remainder covers the superseded records in the cache and RocksDB's block cache, which the Node binding fixes
   // at 32 MiB.
   const recordBytes = Math.floor(cacheSizeBytes * RECORDS_SHARE);
   const opened = await openRocksDatabase({
@@ -138,6 +140,7 @@ export async function createMemberState(
     database,
     cacheSizeBytes: recordBytes,
     rewriteMin: REWRITE_MIN,
+    delayFlush: () => new Promise((resolve) => clock.after(FLUSH_DELAY_MS, resolve)),
     onFailure,
   });
 }
@@ -168,6 +171,7 @@ export async function openDurableState(
     readonly database: DiskDatabase;
     readonly cacheSizeBytes: number;
     readonly partBytesMax?: number;
+    readonly delayFlush?: () => Promise<void>;
     readonly rewriteMin?: typeof REWRITE_MIN;
     readonly onFailure: (failure: Error) => void;
   },
@@ -180,6 +184,7 @@ export async function openDurableState(
       ...(partBytesMax === undefined ? {} : { partBytesMax }),
       readBytesMax: memoryBytesOf(options),
       rewriteMin: options.rewriteMin,
+      delayFlush: options.delayFlush,
       metrics: options.metrics,
       isReadOnly: options.isReadOnly ?? false,
       yieldControl: () => yieldToEventLoop(clock),

@@ -120,7 +120,7 @@ class TimeSlice {
 
 interface ViewedPage {
   readonly records: RecordPage;
-  /** Gives synchronous access to the versions of this batch's keys that were loaded in advance for hashing. */
+  /** Gives synchronous access to the versions of this batch's keys. They may lack their values. */
   readonly view: EngineView;
 }
 
@@ -142,7 +142,7 @@ async function* viewedPages(
       if (rest.length === 0) return;
       while (rest.length > 0) {
         const { loader } = engine;
-        const viewed = loader === undefined ? undefined : await viewOf(loader, rest, lookupRevision);
+        const viewed = loader === undefined ? undefined : await viewOf(loader, rest, lookupRevision, true);
         const count = viewed?.count ?? rest.length;
         yield { records: rest.slice(0, count), view: viewed?.view ?? engine };
         rest = rest.slice(count);

@@ -177,6 +177,8 @@ export type PrefetchRequest =
        * replaced that version. The write must be at `revision + 1`.
        */
       readonly nextSub?: number | undefined;
+      /** True if the record may lack its value. Only for `viewKeys`. */
+      readonly isKeysOnly?: boolean;
     }
   | {
       readonly kind: "range";

@@ -53,11 +53,13 @@ export interface PageView {
  * memory use, it may cover only the first part of the batch, but always at least one change.
  *
  * @param lookupRevision - Returns the revision at which to read a change's key, or undefined to skip that change.
+ * @param isKeysOnly - True if the versions may lack their values.
  */
 export function viewOf(
   loader: EngineLoader,
   page: RecordPage,
   lookupRevision: (record: VersionedRecord) => number | undefined,
+  isKeysOnly = false,
 ): MaybePromise<PageView> {
   const readSet: KeyPrefetchRequest[] = [];
   const indexes: number[] = [];
@@ -68,7 +70,7 @@ export function viewOf(
     if (revision === undefined || requested.get(record.key) === revision) continue;
     requested.set(record.key, revision);
     const nextSub = record.modRevision === revision + 1 ? record.sub : undefined;
-    readSet.push({ kind: "key", key: record.key, revision, nextSub });
+    readSet.push({ kind: "key", key: record.key, revision, nextSub, isKeysOnly });
     indexes.push(index);
   }
   if (readSet.length === 0) return { view: undefined, count: page.length };

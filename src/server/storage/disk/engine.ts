@@ -95,7 +95,7 @@ export interface DiskEngineOptions {
   readonly database: DiskDatabase;
   readonly metrics?: Metrics | undefined;
   /**
-   * Size, in bytes, of the cache that holds the latest versions of keys. The cache of recent history takes a
+   * Size, in bytes, of the latest versions of keys in the record cache. Superseded versions take a
    * quarter as much in addition. RocksDB's own block cache is separate.
    */
   readonly cacheSizeBytes: number;
@@ -120,6 +120,8 @@ export interface DiskEngineOptions {
    */
   readonly isReadOnly?: boolean;
   readonly yieldControl: () => Promise<void>;
+  /** Resolves when a background flush of only a few records should start. Default: it starts immediately. */
+  readonly delayFlush?: (() => Promise<void>) | undefined;
   /**
    * Called once if the engine fails, for example because a database read or write fails or data is corrupt.
    */
@@ -186,7 +188,7 @@ export class DiskEngine implements Engine {
       load: (readSet) => this.#store.load(readSet),
       view: (readSet, isForResponse, bytesMax) => this.#store.view(readSet, isForResponse, bytesMax),
       viewKeys: (readSet) => this.#store.viewKeys(readSet),
-      cachedPrevious: (page) => this.#store.historyCache.previousOf(page),
+      cachedPrevious: (page) => this.#store.cache.previousOf(page),
       beginIncrementalWrite: () => this.#store.beginIncrementalWrite(),
       responseBytesMax: options.readBytesMax ?? Number.POSITIVE_INFINITY,
     };
@@ -293,7 +295,7 @@ export class DiskEngine implements Engine {
 
   /** Starts a background write of the buffered key-value records to the database. */
   flushSoon(): void {
-    this.#store.flushSoon();
+    this.#store.background.request();
   }
 
   /**
@@ -403,6 +405,7 @@ export class DiskEngine implements Engine {
       partBytesMax,
       readBytesMax,
       yieldControl,
+      delayFlush: this.#options.delayFlush,
       checkpoint: () => {
         if (!isInUse()) return checkpointOf([]);
         const state: EngineCheckpoint = this.#checkpointSource?.() ?? { meta: this.#meta, changes: [] };

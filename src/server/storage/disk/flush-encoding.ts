@@ -13,6 +13,62 @@ import { type ReadPoint, scanKeys } from "./scan.ts";
 
 /** Number of records or keys to encode for the database before yielding to the event loop. */
 const ENCODE_RECORDS = 256;
+/** Number of records, or their size in bytes, from which a background flush does not wait for more. */
+const FLUSH_MIN = { records: 64, sizeBytes: 1_048_576 } as const;
+
+/**
+ * Schedules the flushes that nothing waits for. A flush has a fixed cost of several small puts, so a small write buffer
+ * waits for more records. The delay risks nothing, because only a synced flush is durable.
+ */
+export class BackgroundFlush {
+  readonly #activeLayer: () => DiskLayer;
+  readonly #flush: () => Promise<void>;
+  readonly #delay: (() => Promise<void>) | undefined;
+  #isDelaying = false;
+  #isFlushing = false;
+  #isStopped = false;
+
+  constructor(
+    activeLayer: () => DiskLayer,
+    flush: () => Promise<void>,
+    delay: (() => Promise<void>) | undefined,
+  ) {
+    this.#activeLayer = activeLayer;
+    this.#flush = flush;
+    this.#delay = delay;
+  }
+
+  /** Starts a flush now or after the delay, unless one is running. Flushing repeats until the buffer is empty. */
+  request(): void {
+    const { records, sizeBytes } = this.#activeLayer();
+    const isSmall = records.length < FLUSH_MIN.records && sizeBytes < FLUSH_MIN.sizeBytes;
+    if (!isSmall || this.#delay === undefined) this.#start();
+    else if (!this.#isDelaying) {
+      this.#isDelaying = true;
+      void this.#delay().then(() => {
+        this.#isDelaying = false;
+        this.#start();
+      });
+    }
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  #start(): void {
+    if (this.#isFlushing || this.#isStopped) return;
+    this.#isFlushing = true;
+    void this.#flush().then(
+      () => {
+        this.#isFlushing = false;
+        if (this.#activeLayer().records.length > 0) this.request();
+      },
+      // The store has reported the failure.
+      () => this.stop(),
+    );
+  }
+}
 
 /**
  * The state machine's metadata, such as its applied index, as of the end of a batch of key-value records. The

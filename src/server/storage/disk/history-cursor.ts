@@ -6,21 +6,14 @@
 import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import type { RecordCursor, VersionedRecord } from "../engine.ts";
-import { costOf } from "../record-cost.ts";
 import type { DiskDatabase, DiskIterator, DiskPair } from "./database.ts";
 import type { DiskLayer } from "./layer.ts";
 import { type DiskLayout, decodeRecord, type RecordPosition } from "./layout.ts";
 import { decodeBlock, isBlock } from "./packed/deletion-block.ts";
+import { firstAfter, type RecordCache } from "./record-cache.ts";
 import { isBefore } from "./scan.ts";
 
 const PAGE_BYTES = 1_048_576;
-/**
- * Fraction of its size limit to which a full history cache shrinks. Evicting many records together avoids
- * shifting the remaining ones for every append.
- */
-const HISTORY_KEPT_SHARE = 0.75;
-/** Maximum number of versions of one key that a lookup in the history cache steps back. */
-const REWOUND_VERSIONS_MAX = 32;
 
 /**
  * The parts of the RocksDB storage engine that a cursor needs in order to read past changes to keys. Writes
@@ -29,7 +22,7 @@ const REWOUND_VERSIONS_MAX = 32;
 export interface History {
   readonly database: DiskDatabase;
   readonly layout: DiskLayout;
-  readonly cache: HistoryCache;
+  readonly cache: RecordCache;
   /**
    * Returns the batches of recent changes that are still in memory and not yet written to RocksDB, oldest
    * first.
@@ -53,7 +46,7 @@ export interface History {
 
 /**
  * Reads the key history in revision order: first from RocksDB, then from the recent changes that are still
- * only in memory. RocksDB is skipped if the history cache holds the records.
+ * only in memory. RocksDB is skipped if the record cache holds the records.
  */
 export class HistoryCursor implements RecordCursor {
   readonly #history: History;
@@ -174,117 +167,4 @@ export class HistoryCursor implements RecordCursor {
     if (this.#history.end() === "closed") throw new RequestError("stopped");
     return [];
   }
-}
-
-/**
- * A size-limited cache of the most recent records in revision order, without gaps, each with the record that it
- * superseded. Watchers that lag only a little catch up from it without reading the database.
- */
-export class HistoryCache {
-  readonly #sizeBytesMax: number;
-  readonly #records: VersionedRecord[] = [];
-  /** For each element of `#records`, the record that it superseded, or undefined if its key did not exist. */
-  readonly #superseded: (VersionedRecord | undefined)[] = [];
-  /** The position in the key history after which all records are cached. */
-  #start: RecordPosition;
-  #sizeBytes = 0;
-
-  /** Creates an empty cache for a store whose newest record is at the position `last`. */
-  constructor(sizeBytesMax: number, last: RecordPosition) {
-    this.#sizeBytesMax = sizeBytesMax;
-    this.#start = last;
-  }
-
-  append(record: VersionedRecord, superseded: VersionedRecord | undefined): void {
-    this.#records.push(record);
-    this.#superseded.push(superseded);
-    this.#sizeBytes += this.#costAt(this.#records.length - 1);
-    if (this.#sizeBytes > this.#sizeBytesMax) this.#evict(0, this.#sizeBytesMax * HISTORY_KEPT_SHARE);
-  }
-
-  /** Evicts the records at or below `revision`. Call this before a compaction at that revision removes any. */
-  compact(revision: number): void {
-    this.#evict(revision, this.#sizeBytesMax);
-  }
-
-  /**
-   * Returns the records that follow `position`, or undefined if the first of them is not cached. The result ends
-   * at `toRevision`, after `countMax` records, or once it has reached `sizeBytesMax`.
-   */
-  recordsAfter(
-    position: RecordPosition,
-    toRevision: number,
-    countMax: number,
-    sizeBytesMax: number,
-  ): VersionedRecord[] | undefined {
-    if (isBefore(position, this.#start)) return undefined;
-    const from = firstAfter(this.#records, position);
-    const endMax = Math.min(this.#records.length, from + countMax);
-    let end = from;
-    for (let sizeBytes = 0; end < endMax && sizeBytes < sizeBytesMax; end++) {
-      const record = this.#records[end] as VersionedRecord;
-      if (record.modRevision > toRevision) break;
-      sizeBytes += costOf(record);
-    }
-    return this.#records.slice(from, end);
-  }
-
-  /** Returns the previous version of the key of each record in `page`, or undefined unless all of them are cached. */
-  previousOf(page: readonly VersionedRecord[]): (VersionedRecord | undefined)[] | undefined {
-    const [first] = page;
-    if (first === undefined || !isBefore(this.#start, first)) return undefined;
-    const from = firstAfter(this.#records, first) - 1;
-    const previous = this.#superseded.slice(from, from + page.length);
-    const isComplete = page.every(({ modRevision, version }, at) => {
-      const record = previous[at];
-      // If one revision changes a key twice, the second change supersedes a record that is too new.
-      return record === undefined ? version === 1 : record.modRevision < modRevision;
-    });
-    return isComplete ? previous : undefined;
-  }
-
-  /**
-   * Returns the version that a key had at `revision`, by stepping back from its `newest` version. Returns undefined
-   * if the cache cannot supply it. If the key was created after `revision`, returns its first version, so the caller
-   * must check the result's revision.
-   */
-  rewind(newest: VersionedRecord | undefined, revision: number): VersionedRecord | undefined {
-    let record = newest;
-    for (let steps = 0; record !== undefined && record.modRevision > revision; steps++) {
-      if (steps === REWOUND_VERSIONS_MAX || !isBefore(this.#start, record)) return undefined;
-      const previous = this.#superseded[firstAfter(this.#records, record) - 1];
-      if (previous === undefined) break;
-      record = previous;
-    }
-    return record;
-  }
-
-  /** Evicts the oldest records until the rest are above `revision` and fit in `sizeBytesMax`. */
-  #evict(revision: number, sizeBytesMax: number): void {
-    let count = 0;
-    for (const { modRevision, sub } of this.#records) {
-      if (modRevision > revision && this.#sizeBytes <= sizeBytesMax) break;
-      this.#sizeBytes -= this.#costAt(count++);
-      this.#start = { modRevision, sub };
-    }
-    this.#records.splice(0, count);
-    this.#superseded.splice(0, count);
-  }
-
-  #costAt(index: number): number {
-    const superseded = this.#superseded[index];
-    return costOf(this.#records[index] as VersionedRecord) + (superseded ? costOf(superseded) : 0);
-  }
-}
-
-/** Returns the index of the first record after `position`. `records` must be in ascending order. */
-function firstAfter(records: readonly VersionedRecord[], position: RecordPosition): number {
-  let low = 0;
-  let high = records.length;
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if (isBefore(position, records[middle] as VersionedRecord)) high = middle;
-    else low = middle + 1;
-  }
-  return low;
 }

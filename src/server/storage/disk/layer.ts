@@ -67,6 +67,8 @@ export class DiskLayer {
    */
   readonly #supersededTombstones = new Map<VersionedRecord, VersionedRecord>();
   readonly #keys = new SortedMap<LayerKey>();
+  /** The greatest key in `#keys`. Lookups beyond it need no search, which speeds up writes in key order. */
+  #keyMax = EMPTY;
   #deletions = 0;
   /** The sequences of `#keys` without a live key in between. Maps the rank of the first key to the number of keys. */
   readonly #emptied = new Map<number, number>();
@@ -94,8 +96,9 @@ export class DiskLayer {
     this.#superseded.push(previous);
     if (record.tombstone) this.#deletions++;
     this.sizeBytes += costOf(record) + (previous === undefined ? 0 : costOf(previous));
-    const known = this.#keys.get(key);
+    const known = this.#get(key);
     if (known === undefined) {
+      if (key > this.#keyMax) this.#keyMax = key;
       this.#keys.set(key, { base: previous, history: [record] });
       return;
     }
@@ -110,7 +113,7 @@ export class DiskLayer {
    * that information.
    */
   newest(key: ByteString, revision: number): LayerLookup {
-    const known = this.#keys.get(key);
+    const known = this.#get(key);
     return known === undefined ? undefined : this.#lookup(known, revision);
   }
 
@@ -126,6 +129,10 @@ export class DiskLayer {
       if (found !== undefined) yield { key: cursor.key, record: found.record };
     }
     return undefined;
+  }
+
+  #get(key: ByteString): LayerKey | undefined {
+    return key > this.#keyMax ? undefined : this.#keys.get(key);
   }
 
   #lookup({ base, history }: LayerKey, revision: number): LayerLookup {
@@ -238,7 +245,11 @@ export class DiskLayer {
  * Yields the operations that delete the next `count` keys of `cursor` with their lease attachments, and advances the
  * cursor past them. No live key may lie between those keys.
  */
-function* encodeEmptied(layout: DiskLayout, cursor: SortedMapCursor<LayerKey>, count: number): Generator<DiskOperation> {
+function* encodeEmptied(
+  layout: DiskLayout,
+  cursor: SortedMapCursor<LayerKey>,
+  count: number,
+): Generator<DiskOperation> {
   const start = cursor.key;
   let last = start;
   const attached = new Map<bigint, ByteString[]>();

@@ -3,8 +3,9 @@
 import { type ByteString, EMPTY, OPEN_END } from "../../../lib/bytes.ts";
 import { SortedMap } from "../../../lib/collections/sorted-map.ts";
 import type { KeyInterval, VersionedRecord } from "../engine.ts";
-import type { HistoryCache } from "./history-cursor.ts";
 import type { KeyCounts, Uncounted } from "./key-counts.ts";
+import type { RecordPosition } from "./layout.ts";
+import { isBefore } from "./scan.ts";
 
 /** Approximate memory use of a record in addition to its key and value, in bytes. */
 const OVERHEAD_BYTES = 256;
@@ -12,6 +13,15 @@ const OVERHEAD_BYTES = 256;
 const STAMP_BYTES = 88;
 /** Number of keys that a range read takes from the cache before it yields to the event loop. */
 export const CACHED_KEYS_MAX = 2_048;
+/** Additional memory for the records that only the history keeps, as a fraction of the cache's size. */
+const HISTORY_SHARE = 1 / 4;
+/**
+ * Fraction of its size limit to which a full history shrinks. Evicting many records together avoids shifting the
+ * remaining ones for every append.
+ */
+const HISTORY_KEPT_SHARE = 0.75;
+/** Maximum number of versions of one key that a lookup steps back. */
+const REWOUND_VERSIONS_MAX = 32;
 
 /** One of the cache's two generations, young or old. `keys` lists the keys of `records` in order. */
 class Half {
@@ -33,8 +43,12 @@ class Half {
 }
 
 /**
- * A size-limited cache of the newest records of recently used keys. The caller must report every write, so
- * that no cached key is outdated or deleted.
+ * A size-limited cache of records, with two indexes. By key, it finds the newest records of recently used keys. By
+ * position, it finds the history: the most recent records without gaps, each with the record that it superseded. The
+ * caller must append every write, so that no cached key is outdated or deleted.
+ *
+ * A record counts towards the size once. It counts under its key while it is the newest, and under the history
+ * afterwards. The history therefore never reaches back to records that have been evicted under their keys.
  *
  * It approximates LRU with two halves, young and old. Used records move into the young half. When that reaches
  * half the size limit, it replaces the old half and a new young one is started. Evicting single entries from
@@ -50,8 +64,37 @@ export class RecordCache {
   /** Upper bound on the revisions of the records that were evicted or were too large to cache. */
   #evictedRevision = 0;
 
-  constructor(sizeBytesMax: number) {
+  readonly #history: VersionedRecord[] = [];
+  /** For each element of `#history`, the record that it superseded, or undefined if its key did not exist. */
+  readonly #superseded: (VersionedRecord | undefined)[] = [];
+  /** The position after which `#history` holds all records. */
+  #historyStart: RecordPosition;
+  /** The position of the last record that was appended before the young half was started. */
+  #youngStart: RecordPosition;
+  #historySizeBytes = 0;
+
+  /** Creates an empty cache for a store whose newest record is at the position `last`. */
+  constructor(sizeBytesMax: number, last: RecordPosition) {
     this.#sizeBytesMax = sizeBytesMax;
+    this.#historyStart = last;
+    this.#youngStart = last;
+  }
+
+  /** Adds a write. `superseded` is the key's record before it, or undefined if the key did not exist. */
+  append(record: VersionedRecord, superseded: VersionedRecord | undefined): void {
+    this.#history.push(record);
+    this.#superseded.push(superseded);
+    this.#historySizeBytes += this.#historyCostAt(this.#history.length - 1);
+    if (record.tombstone) this.#delete(record.key);
+    else this.set(record);
+    const sizeBytesMax = this.#sizeBytesMax * HISTORY_SHARE;
+    if (this.#historySizeBytes > sizeBytesMax)
+      this.#evictHistory(this.#historyStart, sizeBytesMax * HISTORY_KEPT_SHARE);
+  }
+
+  /** Evicts the history up to `revision`. Call this before a compaction at that revision removes any records. */
+  compact(revision: number): void {
+    this.#evictHistory({ modRevision: revision, sub: Number.MAX_SAFE_INTEGER });
   }
 
   /** Returns the newest record of `key`, if it is cached, and marks it as recently used. */
@@ -66,6 +109,58 @@ export class RecordCache {
   /** Like `get`, but does not mark the record as recently used. */
   peek(key: ByteString): VersionedRecord | undefined {
     return this.#young.records.get(key) ?? this.#old.records.get(key);
+  }
+
+  /**
+   * Returns the version that a key had at `revision`, by stepping back from its `newest` version. Returns undefined
+   * if the cache cannot supply it. If the key was created after `revision`, returns its first version, so the caller
+   * must check the result's revision.
+   */
+  rewind(newest: VersionedRecord | undefined, revision: number): VersionedRecord | undefined {
+    let record = newest;
+    for (let steps = 0; record !== undefined && record.modRevision > revision; steps++) {
+      if (steps === REWOUND_VERSIONS_MAX || !isBefore(this.#historyStart, record)) return undefined;
+      const previous = this.#superseded[firstAfter(this.#history, record) - 1];
+      if (previous === undefined) break;
+      record = previous;
+    }
+    return record;
+  }
+
+  /**
+   * Returns the records that follow `position`, or undefined if the first of them is not cached. The result ends
+   * at `toRevision`, after `countMax` records, or once it has reached `sizeBytesMax`.
+   */
+  recordsAfter(
+    position: RecordPosition,
+    toRevision: number,
+    countMax: number,
+    sizeBytesMax: number,
+  ): VersionedRecord[] | undefined {
+    if (isBefore(position, this.#historyStart)) return undefined;
+    const from = firstAfter(this.#history, position);
+    const endMax = Math.min(this.#history.length, from + countMax);
+    let end = from;
+    for (let sizeBytes = 0; end < endMax && sizeBytes < sizeBytesMax; end++) {
+      const record = this.#history[end] as VersionedRecord;
+      if (record.modRevision > toRevision) break;
+      sizeBytes += costOf(record);
+    }
+    return this.#history.slice(from, end);
+  }
+
+  /** Returns the previous version of the key of each record in `page`, or undefined unless all of them are cached. */
+  previousOf(page: readonly VersionedRecord[]): (VersionedRecord | undefined)[] | undefined {
+    const [first] = page;
+    if (first === undefined || !isBefore(this.#historyStart, first)) return undefined;
+    const from = firstAfter(this.#history, first) - 1;
+    const previous = this.#superseded.slice(from, from + page.length);
+    const isComplete = page.every(({ modRevision, version }, at) => {
+      const record = previous[at];
+      // If one revision changes a key twice, the second change supersedes a record that is too new.
+      return record === undefined ? version === 1 : record.modRevision < modRevision;
+    });
+    return isComplete ? previous : undefined;
   }
 
   /** Returns the number of cached keys in [start, end). An empty `end` means no upper bound. */
@@ -92,11 +187,11 @@ export class RecordCache {
     return sizeBytes + count * (OVERHEAD_BYTES + STAMP_BYTES) <= this.#sizeBytesMax / 2;
   }
 
-  /** Stores the newest record of a key. */
+  /** Stores the newest record of a key under that key. */
   set(record: VersionedRecord): void {
     if (record.modRevision > this.#newestRevision) this.#newestRevision = record.modRevision;
     if (this.#isTooLarge(record)) {
-      this.delete(record.key);
+      this.#delete(record.key);
       this.#evictedRevision = Math.max(this.#evictedRevision, record.modRevision);
     } else this.#add(record);
   }
@@ -109,7 +204,7 @@ export class RecordCache {
     if (revision >= this.#evictedRevision && this.get(record.key) === undefined) this.set(record);
   }
 
-  delete(key: ByteString): void {
+  #delete(key: ByteString): void {
     const young = this.#young.remove(key);
     if (young === undefined) this.#old.remove(key);
     else this.#youngSizeBytes -= costOf(young);
@@ -134,6 +229,29 @@ export class RecordCache {
     this.#old = this.#young;
     this.#young = new Half();
     this.#youngSizeBytes = 0;
+    this.#evictHistory(this.#youngStart);
+    const { modRevision, sub } = this.#history.at(-1) ?? this.#historyStart;
+    this.#youngStart = { modRevision, sub };
+  }
+
+  /** Evicts the oldest records of the history until the rest are after `position` and fit in `sizeBytesMax`. */
+  #evictHistory(position: RecordPosition, sizeBytesMax = Number.POSITIVE_INFINITY): void {
+    let count = firstAfter(this.#history, position);
+    for (let i = 0; i < count; i++) this.#historySizeBytes -= this.#historyCostAt(i);
+    while (this.#historySizeBytes > sizeBytesMax) this.#historySizeBytes -= this.#historyCostAt(count++);
+    if (count === 0) return;
+    const { modRevision, sub } = this.#history[count - 1] as VersionedRecord;
+    this.#historyStart = { modRevision, sub };
+    this.#history.splice(0, count);
+    this.#superseded.splice(0, count);
+  }
+
+  /** Returns the size of the records that an element of the history keeps and that do not count under a key. */
+  #historyCostAt(index: number): number {
+    const record = this.#history[index] as VersionedRecord;
+    const superseded = this.#superseded[index];
+    const ownBytes = record.tombstone || this.#isTooLarge(record) ? costOf(record) : 0;
+    return superseded === undefined ? ownBytes : ownBytes + costOf(superseded);
   }
 }
 
@@ -144,7 +262,7 @@ export interface CacheStop {
 }
 
 /**
- * Calls `visit` for the records of a range at `revision`, in key order, as far as the caches hold them and for at most
+ * Calls `visit` for the records of a range at `revision`, in key order, as far as the cache holds them and for at most
  * one time slice. Returns undefined if the range has ended or `visit` returned false. No key of the range may have been
  * deleted since that revision.
  *
@@ -154,11 +272,8 @@ export interface CacheStop {
  * @param marksUsed - Whether the records count as recently used. A long list would displace the working set.
  */
 export function visitCached(
-  {
-    records,
-    history,
-    counts,
-  }: { readonly records: RecordCache; readonly history: HistoryCache; readonly counts: KeyCounts },
+  cache: RecordCache,
+  counts: KeyCounts,
   interval: KeyInterval,
   revision: number,
   marksUsed: boolean,
@@ -168,11 +283,11 @@ export function visitCached(
   let keysLeft = CACHED_KEYS_MAX;
   for (let start: ByteString = interval.start; isOpen || start < interval.end; ) {
     const bucket = counts.bucketOf(start);
-    if (records.count(bucket.start, bucket.end) !== bucket.count) return { key: start, isMiss: true };
+    if (cache.count(bucket.start, bucket.end) !== bucket.count) return { key: start, isMiss: true };
     const isLast = bucket.end === EMPTY || (!isOpen && interval.end <= bucket.end);
-    for (const key of records.keys(start, isLast && !isOpen ? interval.end : bucket.end, keysLeft + 1)) {
+    for (const key of cache.keys(start, isLast && !isOpen ? interval.end : bucket.end, keysLeft + 1)) {
       if (keysLeft-- === 0) return { key, isMiss: false };
-      const record = history.rewind(marksUsed ? records.get(key) : records.peek(key), revision);
+      const record = cache.rewind(marksUsed ? cache.get(key) : cache.peek(key), revision);
       if (record === undefined) return { key, isMiss: true };
       if (record.modRevision <= revision && !visit(record)) return undefined;
     }
@@ -189,6 +304,18 @@ export function visitCached(
 export function cachedCount(cache: RecordCache, counts: KeyCounts, part: Uncounted): number | undefined {
   const { start, end, count } = counts.bucketOf(part.start);
   return cache.count(start, end) === count ? cache.count(part.start, part.end) : undefined;
+}
+
+/** Returns the index of the first record after `position`. `records` must be in ascending order. */
+export function firstAfter(records: readonly VersionedRecord[], position: RecordPosition): number {
+  let low = 0;
+  let high = records.length;
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if (isBefore(position, records[middle] as VersionedRecord)) high = middle;
+    else low = middle + 1;
+  }
+  return low;
 }
 
 function costOf({ key, value, stamp }: VersionedRecord): number {

@@ -23,13 +23,14 @@ import { costOf } from "../record-cost.ts";
 import { collectGarbage, nextBatchStart } from "./compaction.ts";
 import type { DiskDatabase, DiskOperation } from "./database.ts";
 import {
+  BackgroundFlush,
   type Checkpoint,
   encodeCountChanges,
   encodeLayer,
   readBuckets,
   splitFullBuckets,
 } from "./flush-encoding.ts";
-import { HistoryCache, HistoryCursor } from "./history-cursor.ts";
+import { HistoryCursor } from "./history-cursor.ts";
 import { KeyCounts } from "./key-counts.ts";
 import { DiskLayer } from "./layer.ts";
 import type { DiskLayout, RecordPosition, StoreTotals } from "./layout.ts";
@@ -62,8 +63,10 @@ const LOADED_PARTS_MAX = 4;
  * write, in bytes.
  */
 export const PART_BYTES_MAX = 4 * 1_048_576;
-/** Size of the cache of recent history, as a fraction of the size of the cache of newest records. */
-const HISTORY_CACHE_SHARE = 1 / 4;
+/** Number of keys that an incremental write loads before it yields to the event loop. */
+const KEYS_PER_YIELD = 1_000;
+/** Number of keys above which a command loads a range in pages, so that it yields to the event loop. */
+const LOADED_RANGE_KEYS_MAX = 4_096;
 
 export interface RecordStoreOptions {
   readonly database: DiskDatabase;
@@ -78,6 +81,7 @@ export interface RecordStoreOptions {
   /** Approximate size of the parts in which a very large command is written to the database, in bytes. */
   readonly partBytesMax: number;
   readonly yieldControl: () => Promise<void>;
+  readonly delayFlush: (() => Promise<void>) | undefined;
   /**
    * Returns the state machine data that must be written to the database atomically with the buffered
    * key-value records. Called when a flush starts.
@@ -108,8 +112,7 @@ export interface RecordStoreOptions {
  */
 export class RecordStore {
   readonly #options: RecordStoreOptions;
-  readonly #cache: RecordCache;
-  readonly historyCache: HistoryCache;
+  readonly cache: RecordCache;
   readonly counts = new KeyCounts();
   readonly yieldControl = (): Promise<void> => this.#options.yieldControl();
   /** Number and total size of the records that this instance has removed in compactions. */
@@ -152,7 +155,7 @@ export class RecordStore {
   #readsEnded: (() => void)[] = [];
   /** Resolves when all queued operations that need exclusive write access to the database have ended. */
   #exclusive: Promise<void> = Promise.resolve();
-  #isFlushing = false;
+  readonly background: BackgroundFlush;
   /**
    * The position at which compaction resumes its scan of the on-disk index that lists obsolete key versions.
    * Compaction has already deleted all earlier index entries. Scanning from the start each time would be
@@ -172,10 +175,14 @@ export class RecordStore {
 
   constructor(options: RecordStoreOptions) {
     this.#options = options;
-    this.#cache = new RecordCache(options.cacheSizeBytes);
-    this.historyCache = new HistoryCache(options.cacheSizeBytes * HISTORY_CACHE_SHARE, options.totals.last);
+    this.cache = new RecordCache(options.cacheSizeBytes, options.totals.last);
     this.#countHistory = new CountHistory(options.totals.last.modRevision);
-    this.#reader = new ViewReader(this.#cache, this.counts, this.#countHistory, () => this.#appends, this);
+    this.#reader = new ViewReader(this.cache, this.counts, this.#countHistory, () => this.#appends, this);
+    this.background = new BackgroundFlush(
+      () => this.#active,
+      () => this.flush(false),
+      options.delayFlush,
+    );
     this.#totals = options.totals;
     this.#stored = options.totals;
     this.#storedCheckpoint = options.storedCheckpoint;
@@ -215,9 +222,16 @@ export class RecordStore {
     // command.
     await this.#incrementalWritesEnded?.promise;
     while (this.#active.sizeBytes > Math.min(LAYER_BYTES_MAX, share)) await this.flush(false);
-    const { loaded, count } = await this.#read(readSet, this.#loadBudget(), true);
+    const budget = this.#loadBudget();
+    if (readSet.some((prefetch) => this.#isLargeRange(prefetch))) budget.spend(Number.POSITIVE_INFINITY);
+    const { loaded, count } = await this.#read(readSet, budget, true);
     this.#loaded = loaded;
     return count;
+  }
+
+  #isLargeRange(prefetch: PrefetchRequest): boolean {
+    if (prefetch.kind !== "range" || prefetch.limit > 0) return false;
+    return this.counts.count(prefetch.interval.start, prefetch.interval.end).count > LOADED_RANGE_KEYS_MAX;
   }
 
   #loadBudget(): ReadBudget {
@@ -228,8 +242,15 @@ export class RecordStore {
   beginIncrementalWrite(): IncrementalWrite {
     this.#incrementalWrites++;
     this.#incrementalWritesEnded ??= createDeferred<void>();
+    let keysSinceYield = 0;
     return {
       load: async (readSet) => {
+        // A load from the cache does not wait for anything.
+        for (const prefetch of readSet) keysSinceYield += prefetch.kind === "page" ? prefetch.limit : 1;
+        if (keysSinceYield >= KEYS_PER_YIELD) {
+          keysSinceYield = 0;
+          await this.yieldControl();
+        }
         while (this.#active.sizeBytes > this.#options.partBytesMax)
           await this.#runExclusive(() => this.#writePart());
         const { loaded } = await this.#read(readSet, new ReadBudget(this.#options.readBytesMax), true);
@@ -259,10 +280,8 @@ export class RecordStore {
     const previous = this.#newestNow(key);
     if (record.stamp !== undefined) this.#partFormat = rootFormat.inParts;
     this.#active.append(record, previous);
-    this.historyCache.append(record, previous);
+    this.cache.append(record, previous);
     this.#loaded?.append(record, previous);
-    if (record.tombstone) this.#cache.delete(key);
-    else this.#cache.set(record);
     const cost = costOf(record);
     this.#totals = {
       records: records + 1,
@@ -288,8 +307,7 @@ export class RecordStore {
       const found = (this.#layers[i] as DiskLayer).newest(key, Number.MAX_SAFE_INTEGER);
       if (found !== undefined) return alive(found.record);
     }
-    const cached = this.#cache.get(key);
-    return cached ?? loaded.latest(key);
+    return this.cache.peek(key) ?? loaded.latest(key);
   }
 
   at(key: ByteString, revision: number): VersionedRecord | undefined {
@@ -303,7 +321,7 @@ export class RecordStore {
       const found = (this.#layers[i] as DiskLayer).newest(key, revision);
       if (found !== undefined) return found.record;
     }
-    const cached = this.#cache.get(key);
+    const cached = this.cache.get(key);
     if (cached !== undefined && cached.modRevision <= revision) return cached;
     return loaded.newest(key, revision);
   }
@@ -410,7 +428,7 @@ export class RecordStore {
     const history = {
       database,
       layout,
-      cache: this.historyCache,
+      cache: this.cache,
       layers: () => this.#layers,
       written: () => this.#written,
       end: () => (this.#isClosed ? "closed" : this.#isRetired ? "replaced" : undefined),
@@ -423,22 +441,6 @@ export class RecordStore {
 
   get #active(): DiskLayer {
     return this.#layers.at(-1) as DiskLayer;
-  }
-
-  /**
-   * Starts a background flush of the buffered key-value records to the database, unless one is already
-   * running. Flushing repeats until the buffer is empty.
-   */
-  flushSoon(): void {
-    if (this.#isFlushing || this.#isRetired || this.#failure !== undefined) return;
-    this.#isFlushing = true;
-    void this.flush(false).then(
-      () => {
-        this.#isFlushing = false;
-        if (this.#active.records.length > 0) this.flushSoon();
-      },
-      () => undefined,
-    );
   }
 
   /**
@@ -513,7 +515,7 @@ export class RecordStore {
       await this.flush(false);
       this.#flushedCompactRevision = revision;
     }
-    this.historyCache.compact(revision);
+    this.cache.compact(revision);
     for (;;) {
       // Wait for older reads before taking exclusive access, so that writes are not blocked by them too.
       while (this.#isReadBelow(revision))
@@ -562,6 +564,7 @@ export class RecordStore {
    */
   async retire(): Promise<void> {
     this.#isRetired = true;
+    this.background.stop();
     await this.#exclusive;
     while (this.#reads.size > 0) await new Promise<void>((resolve) => this.#readsEnded.push(resolve));
   }

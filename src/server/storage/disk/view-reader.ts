@@ -17,11 +17,12 @@ import {
 } from "../engine.ts";
 import { costOf, RECORD_OVERHEAD_BYTES } from "../record-cost.ts";
 import { RecordSelector } from "../record-selector.ts";
-import type { HistoryCache } from "./history-cursor.ts";
 import { BUCKET_KEYS_MAX, type KeyCounts } from "./key-counts.ts";
 import {
   decodeGarbage,
   decodeNewest,
+  decodeNewestPosition,
+  decodeNewestWithoutValue,
   decodeRecord,
   type Garbage,
   garbageKind,
@@ -72,7 +73,6 @@ const VALUE_BYTES_PER_RECORD = 2_048;
 /** The records of the disk engine in revision order. */
 interface StoredHistory {
   readonly totals: StoreTotals;
-  readonly historyCache: HistoryCache;
   records(fromRevision: number, toRevision: number): RecordCursor;
   readPoint(): ReadPoint;
   yieldControl(): Promise<void>;
@@ -191,7 +191,12 @@ export class ViewReader {
       if (budget?.isSpent === true && next >= keysLoadedMin) return next;
       const batch = missing.slice(at, at + (at === 0 ? keysLoadedMin : LOOKUP_KEYS_MAX));
       const values = await database.getMany(batch.map(({ prefetch }) => layout.newest(prefetch.key)));
-      const referenced = await readReferenced(database, layout, values);
+      const needed = batch.map(({ prefetch: { revision = point.revision, isKeysOnly } }, i) =>
+        values[i] && isKeysOnly !== true && decodeNewestPosition(values[i]).modRevision <= revision
+          ? values[i]
+          : undefined,
+      );
+      const referenced = await readReferenced(database, layout, needed);
       for (let i = 0; i < batch.length; i++) {
         const { prefetch, index } = batch[i] as MissingKey;
         if (budget?.isSpent === true && index >= keysLoadedMin) return index;
@@ -221,10 +226,7 @@ export class ViewReader {
     readSet.forEach((prefetch, index) => {
       const { key, revision = point.revision } = prefetch;
       const found = newestInLayers(point, key, revision, prefetch.revision !== undefined);
-      const record =
-        found === undefined
-          ? this.#history.historyCache.rewind(this.#cache.get(key), revision)
-          : found.record;
+      const record = found === undefined ? this.#cache.rewind(this.#cache.get(key), revision) : found.record;
       if (found !== undefined || (record !== undefined && record.modRevision <= revision))
         loaded.addKey(key, prefetch.revision, record);
       else missing.push({ prefetch, index });
@@ -263,17 +265,18 @@ export class ViewReader {
    */
   #recordOf(
     point: ReadPoint,
-    { key, revision }: KeyPrefetchRequest,
+    { key, revision, isKeysOnly }: KeyPrefetchRequest,
     value: Buffer | undefined,
     referenced: Buffer | undefined,
     isCurrent: boolean,
   ): MaybePromise<VersionedRecord | undefined> {
-    const record = value === undefined ? undefined : decodeNewest(key, value, referenced);
-    if (record !== undefined && record.modRevision <= (revision ?? point.revision)) {
+    if (value !== undefined && decodeNewestPosition(value).modRevision <= (revision ?? point.revision)) {
+      if (isKeysOnly === true) return decodeNewestWithoutValue(key, value);
+      const record = decodeNewest(key, value, referenced);
       if (isCurrent && revision === undefined) this.#cache.set(record);
       return record;
     }
-    if (record === undefined && revision === undefined && isCurrent) return undefined;
+    if (value === undefined && revision === undefined && isCurrent) return undefined;
     // The key's newest record is missing or too new, so the requested record can only be among the old
     // versions.
     return newestOldVersion(point, key, revision ?? point.revision);
@@ -331,7 +334,6 @@ export class ViewReader {
 
   /** Scans a key range, from the cache as far as it holds all the records, and from there on from the database. */
   async #scan(firstPoint: ReadPoint, options: ScanOptions, visit: VisitRecord): Promise<void> {
-    const { historyCache } = this.#history;
     const revision = Math.min(options.revision, firstPoint.revision);
     let { interval } = options;
     let visited = 0;
@@ -343,9 +345,8 @@ export class ViewReader {
     // Writes continue between two slices, so each slice needs a new read point.
     for (let point = firstPoint; ; point = this.#history.readPoint()) {
       const hasNoDeletions = revision === point.revision || this.#hasNoDeletionsSince(options, revision);
-      const caches = { records: this.#cache, history: historyCache, counts: this.#counts };
       const stop = hasNoDeletions
-        ? visitCached(caches, interval, revision, point === firstPoint, visitOne)
+        ? visitCached(this.#cache, this.#counts, interval, revision, point === firstPoint, visitOne)
         : { key: interval.start, isMiss: true };
       if (stop === undefined) return;
       interval = { start: stop.key, end: interval.end };
@@ -403,12 +404,22 @@ export class ViewReader {
     const records: VersionedRecord[] = [];
     let sizeBytes = 0;
     let isLast = true;
-    await scan(point, { interval, revision: point.revision, limit }, (_key, record) => {
+    const visit = (record: VersionedRecord): boolean => {
       isLast = records.length < limit && sizeBytes < PAGE_BYTES_MAX;
       if (isLast) records.push(record);
       sizeBytes += costOf(record);
       return isLast;
-    });
+    };
+    // The page is read for a delete, so its records are neither cached nor marked as used.
+    const stop = visitCached(this.#cache, this.#counts, interval, point.revision, false, visit);
+    if (stop !== undefined) {
+      const rest = {
+        interval: { start: stop.key, end: interval.end },
+        revision: point.revision,
+        limit: Math.max(1, limit - records.length),
+      };
+      await scan(point, rest, (_key, record) => visit(record));
+    }
     loaded.addPage(interval, { records, isLast });
   }
 

@@ -1,10 +1,8 @@
 import assert from "node:assert/strict";
 import { createPrng } from "../../../../../src/lib/prng.ts";
 import type { WatchEvent } from "../../../../../src/server/mvcc/index.ts";
-import { HistoryCache } from "../../../../../src/server/storage/disk/history-cursor.ts";
 import { watchCatchUpLimits } from "../../../../../src/server/watch/catch-up.ts";
 import { WatchHub } from "../../../../../src/server/watch/hub.ts";
-import { put } from "../../../../contract/engine-fixture.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 import { openMetered, putsOf, randomWrite } from "../../mvcc/history-fixture.ts";
 import { bytes, type StoreDriver, yieldControl } from "../../mvcc/store-fixture.ts";
@@ -72,18 +70,5 @@ describe("The disk engine's cache of recent history", function () {
         );
       }
     }
-  });
-
-  it("evicts the oldest records to stay within its size, and counts superseded records", () => {
-    // Each record costs 300 bytes, so the cache holds five with the records that they superseded.
-    const cache = new HistoryCache(3_000, { modRevision: 1, sub: 0 });
-    const record = (revision: number) => ({ ...put("a", revision, 0, "x".repeat(43)), stamp: undefined });
-    const from = (modRevision: number) =>
-      cache.recordsAfter({ modRevision, sub: -1 }, 100, 100, 10_000)?.map((each) => each.modRevision);
-    for (let revision = 2; revision <= 6; revision++) cache.append(record(revision), record(revision - 1));
-    assert.deepEqual(from(2), [2, 3, 4, 5, 6]);
-    cache.append(record(7), record(6));
-    assert.equal(from(4), undefined);
-    assert.deepEqual(from(5), [5, 6, 7]);
   });
 });

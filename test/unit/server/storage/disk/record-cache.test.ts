@@ -11,20 +11,51 @@ const record = (name: string, modRevision: number, valueBytes = 43): VersionedRe
   stamp: undefined,
 });
 
+const start = { modRevision: 1, sub: 0 };
+
+/** Returns the revisions of the cached history from `modRevision` on, or undefined if it does not reach back that far. */
+function historyFrom(cache: RecordCache, modRevision: number): number[] | undefined {
+  return cache
+    .recordsAfter({ modRevision, sub: -1 }, 1_000, 1_000, SIZE_BYTES * 2)
+    ?.map((each) => each.modRevision);
+}
+
 describe("RecordCache", () => {
+  it("counts a superseded record once, and evicts the oldest history beyond a quarter of its size", () => {
+    const cache = new RecordCache(SIZE_BYTES, start);
+    for (let revision = 2; revision <= 26; revision++)
+      cache.append(record("a", revision), record("a", revision - 1));
+    assert.equal(historyFrom(cache, 2)?.length, 25);
+    cache.append(record("a", 27), record("a", 26));
+    assert.equal(historyFrom(cache, 9), undefined);
+    assert.equal(historyFrom(cache, 10)?.length, 18);
+  });
+
+  it("keeps a newest record in the history exactly as long as under its key", () => {
+    const cache = new RecordCache(SIZE_BYTES, start);
+    const records = Array.from({ length: 250 }, (_, i) => record(String.fromCharCode(i), 2 + i));
+    for (const each of records) cache.append(each, undefined);
+    const held = records.map(({ key }) => cache.peek(key) !== undefined);
+    assert.deepEqual(
+      records.map(({ modRevision }) => historyFrom(cache, modRevision) !== undefined),
+      held,
+    );
+    assert.deepEqual([held[0], held[200]], [false, true]);
+  });
+
   it("returns the most recently stored record of a key, and nothing once the key is deleted", () => {
-    const cache = new RecordCache(SIZE_BYTES);
+    const cache = new RecordCache(SIZE_BYTES, start);
     const [first, second] = [record("a", 2), record("a", 3)];
     cache.set(first);
     assert.equal(cache.get(first.key), first);
     cache.set(second);
     assert.equal(cache.get(first.key), second);
-    cache.delete(first.key);
+    cache.append({ ...record("a", 4), tombstone: true }, second);
     assert.equal(cache.get(first.key), undefined);
   });
 
   it("evicts old records to stay within its capacity, and keeps the recently used ones", () => {
-    const cache = new RecordCache(SIZE_BYTES);
+    const cache = new RecordCache(SIZE_BYTES, start);
     const hot = record("\x00", 2);
     cache.set(hot);
     const records = Array.from({ length: 250 }, (_, i) => record(String.fromCharCode(i + 1), 3 + i));
@@ -41,14 +72,14 @@ describe("RecordCache", () => {
   });
 
   it("forgets a key if the key's new record is too large to cache", () => {
-    const cache = new RecordCache(SIZE_BYTES);
+    const cache = new RecordCache(SIZE_BYTES, start);
     cache.set(record("a", 2));
     cache.set(record("a", 3, SIZE_BYTES / 8));
     assert.equal(cache.get(record("a", 2).key), undefined);
   });
 
   it("does not cache a record read from disk if a newer version of its key may have been evicted", () => {
-    const cache = new RecordCache(SIZE_BYTES);
+    const cache = new RecordCache(SIZE_BYTES, start);
     const outdated = record("a", 2);
     cache.set(record("a", 3));
     for (let i = 0; i < 150; i++) cache.set(record(`k${i}`, 4));
@@ -64,7 +95,7 @@ describe("RecordCache", () => {
     });
     fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
-        const cache = new RecordCache(4_000);
+        const cache = new RecordCache(4_000, start);
         const last = new Map<string, VersionedRecord>();
         for (const [i, { kind, name, valueBytes }] of steps.entries()) {
           const made = record(String.fromCharCode(name), 2 + i, valueBytes);
@@ -72,7 +103,7 @@ describe("RecordCache", () => {
             cache.set(made);
             last.set(made.key, made);
           } else if (kind === "delete") {
-            cache.delete(made.key);
+            cache.append({ ...made, tombstone: true }, last.get(made.key));
             last.delete(made.key);
           } else {
             const found = cache.get(made.key);
