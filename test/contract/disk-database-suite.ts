@@ -120,6 +120,17 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
       assert.deepEqual(await scan(everything), ["a=2"]);
     });
 
+    it("deletes a range of keys, without its end, as one operation of a write", async () => {
+      await put({ a: "1", b: "1", c: "1", d: "1" });
+      const operations = [
+        { key: bytes("b"), value: undefined, end: bytes("d") },
+        { key: bytes("e"), value: bytes("2") },
+      ];
+      await database.write(operations, { isSynced: false });
+      await put({ c: "3" });
+      assert.deepEqual(await scan(everything), ["a=1", "c=3", "d=1", "e=2"]);
+    });
+
     it("closes while iterators are still open or closing", async () => {
       await put({ a: "1", b: "2" });
       const read = database.iterate(everything);

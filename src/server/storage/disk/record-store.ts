@@ -63,7 +63,7 @@ const LOADED_PARTS_MAX = 4;
  * write, in bytes.
  */
 export const PART_BYTES_MAX = 4 * 1_048_576;
-/** Number of keys that an incremental write loads before it yields to the event loop. */
+/** Number of single keys that an incremental write loads before it yields. It yields before every page. */
 const KEYS_PER_YIELD = 1_000;
 /** Number of keys above which a command loads a range in pages, so that it yields to the event loop. */
 const LOADED_RANGE_KEYS_MAX = 4_096;
@@ -246,7 +246,7 @@ export class RecordStore {
     return {
       load: async (readSet) => {
         // A load from the cache does not wait for anything.
-        for (const prefetch of readSet) keysSinceYield += prefetch.kind === "page" ? prefetch.limit : 1;
+        for (const prefetch of readSet) keysSinceYield += prefetch.kind === "key" ? 1 : KEYS_PER_YIELD;
         if (keysSinceYield >= KEYS_PER_YIELD) {
           keysSinceYield = 0;
           await this.yieldControl();
@@ -465,8 +465,10 @@ export class RecordStore {
     // so they agree.
     const checkpoint = this.#options.checkpoint();
     const operations: DiskOperation[] = [...checkpoint.operations];
+    // Close the layer first. Saving the counts merges the emptied buckets that it looks for.
+    const encoded = this.#closeLayer(checkpoint, operations);
     encodeCountChanges(this.counts, layout, operations);
-    await this.#closeLayer(checkpoint, operations);
+    await encoded;
     const root = checkpoint.root(totals, rootFormat.whole);
     if (root !== undefined) operations.push(root);
     if (operations.length > 0 || isSynced) await database.write(operations, { isSynced });

@@ -225,7 +225,7 @@ describe("Store with the disk engine", () => {
     await engine.close();
   });
 
-  it("loads large values in small batches for HashKV and for watchers with prev_kv", async () => {
+  it("looks up no large values for HashKV, and loads them in small batches for watchers with prev_kv", async () => {
     const database = new CountingDatabase();
     const engine = await DiskEngine.open({
       database,
@@ -248,8 +248,7 @@ describe("Store with the disk engine", () => {
     await engine.sync();
     database.largest = 0;
     assert.deepEqual(await store.hashKv(0), await memory.store.hashKv(0));
-    const { largest } = database;
-    assert.ok(largest > 1 && largest <= keysLoadedMin, `${largest} values at once for a hash`);
+    assert.equal(database.largest, 0, "a hash must look up only the positions of newer versions");
 
     for (const key of keys) await driver.deleteRange(deleteOf(key));
     await engine.sync();

@@ -46,7 +46,7 @@ async function crashWithinDelete(seed: number, isRestarted: boolean) {
   }
   const before = await driver.records();
   void driver.deleteRange(deleteOf("k", "l"));
-  for (let iterations = 10 + seed; iterations > 0; iterations--) await yieldControl();
+  while (driver.store.stats().liveKeys > KEYS - 6 - seed) await yieldControl();
   assert.ok(driver.store.isWriting, "the delete must still be in progress");
   return { before, again: await openStore(database.reboot("torn", { seed })) };
 }
