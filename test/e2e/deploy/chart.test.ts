@@ -115,7 +115,7 @@ describe("The Helm chart", function () {
       store = await Store.prepare(join(folder, "store"), 1, join(folder, "certificates"));
       await store.makeCertificates("root");
       await store.start();
-      server = await ApiServer.start(findProgram("kube-apiserver")!, folder, store, "root");
+      server = await ApiServer.start([findProgram("kube-apiserver")!], folder, store.apiServerFlags("root"));
       write("kubeconfig", server.kubeconfig);
       await kubectl("create", "namespace", NAMESPACE);
       await kubectl("label", "namespace", NAMESPACE, "pod-security.kubernetes.io/warn=restricted");

@@ -165,14 +165,7 @@ export class ServerProcess {
   }
 
   usage(): ProcessUsage {
-    const stat = readFileSync(`/proc/${this.pid}/stat`, "utf8");
-    // The process name in parentheses may contain spaces. utime and stime are fields 14 and 15 of the line.
-    const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-    const resident = /^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${this.pid}/status`, "utf8"));
-    return {
-      cpuMs: (Number(fields[11]) + Number(fields[12])) * CLOCK_TICK_MS,
-      residentBytes: Number(resident?.[1] ?? Number.NaN) * 1024,
-    };
+    return usageOf(this.pid);
   }
 
   /** Returns the body of the server's /metrics page. */
@@ -186,6 +179,21 @@ export class ServerProcess {
     const path = join(this.folder, "server.log");
     return existsSync(path) ? readFileSync(path, "utf8").split("\n").slice(-20).join("\n") : "(no output)";
   }
+}
+
+/** Returns the usage of a process, and its peak resident memory. */
+export function usageOf(pid: number): ProcessUsage & { readonly residentBytesMax: number } {
+  const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
+  // The process name in parentheses may contain spaces. utime and stime are fields 14 and 15 of the line.
+  const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+  const status = readFileSync(`/proc/${pid}/status`, "utf8");
+  const bytesOf = (name: string): number =>
+    Number(new RegExp(`^${name}:\\s+(\\d+) kB$`, "m").exec(status)?.[1]) * 1024;
+  return {
+    cpuMs: (Number(fields[11]) + Number(fields[12])) * CLOCK_TICK_MS,
+    residentBytes: bytesOf("VmRSS"),
+    residentBytesMax: bytesOf("VmHWM"),
+  };
 }
 
 function commandLine(options: ServerOptions, client: number, peer: number): string[] {

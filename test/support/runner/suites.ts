@@ -275,6 +275,12 @@ export const suites = {
     needs: "Go",
     command: tsx("test/compatibility/clients/kubernetes/run.ts"),
   },
+  "kubernetes-scale": {
+    summary: "A Kubernetes control plane with simulated nodes, on both engines and etcd",
+    time: "set by --nodes and --pods",
+    needs: "Linux, kube-apiserver, kube-controller-manager, kube-scheduler, kwok; etcd",
+    command: tsx("test/compatibility/clients/kubernetes/scale.ts"),
+  },
   deploy: {
     summary: "The container image, the Compose file, and the Helm chart's operations under writes",
     time: "15 min",

@@ -1,21 +1,31 @@
-/** Starts kube-apiserver on top of a MetaStore cluster and sends it HTTP requests. */
+/** Starts kube-apiserver on top of a store and sends it HTTP requests. */
 
-import { type ChildProcess, spawn } from "node:child_process";
 import { generateKeyPairSync } from "node:crypto";
-import { closeSync, mkdirSync, openSync, writeFileSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import { Agent, request } from "node:https";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { freePort } from "../../../support/harness/ports.ts";
-import type { Store } from "./store.ts";
+import { Program } from "../../../support/harness/program.ts";
 
 const READY_MS_MAX = 120_000;
 const REQUEST_MS_MAX = 60_000;
 const POLL_MS = 500;
 const TOKEN = "of-the-test";
-/** Interval at which kube-apiserver compacts the store. */
-const COMPACTION = "20s";
+const JSON_TYPE = "application/json";
+
+/** Command-line flags by name, without the leading dashes. */
+export type Flags = Readonly<Record<string, string | number | boolean>>;
+
+export const argumentsOf = (flags: Flags): string[] =>
+  Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
+
+export interface RequestOptions {
+  /** Media type of the response. */
+  readonly accept?: string;
+  readonly timeoutMs?: number;
+}
 
 export interface ApiResponse {
   readonly status: number;
@@ -23,22 +33,21 @@ export interface ApiResponse {
   readonly text: string;
 }
 
-/** A standalone kube-apiserver process. No other Kubernetes component runs. */
+/** A kube-apiserver process. It keeps its port and certificate across restarts. */
 export class ApiServer {
-  readonly #process: ChildProcess;
+  readonly #spawn: () => Program;
   readonly #port: number;
   readonly #agent = new Agent({ keepAlive: true, maxSockets: 64 });
+  #program: Program;
 
-  private constructor(child: ChildProcess, port: number) {
-    this.#process = child;
+  private constructor(spawn: () => Program, port: number) {
+    this.#spawn = spawn;
     this.#port = port;
+    this.#program = spawn();
   }
 
-  /**
-   * Starts kube-apiserver and waits until it is ready. It authenticates to the store with the client
-   * certificate of `user`.
-   */
-  static async start(program: string, folder: string, store: Store, user: string): Promise<ApiServer> {
+  /** Runs `command` and waits until the server is ready. `storeFlags` must at least contain `etcd-servers`. */
+  static async start(command: readonly string[], folder: string, storeFlags: Flags): Promise<ApiServer> {
     mkdirSync(folder, { recursive: true });
     const port = await freePort();
     const file = (name: string, text: string): string => {
@@ -52,13 +61,8 @@ export class ApiServer {
       publicKeyEncoding: { type: "spki", format: "pem" },
     });
     const accountKey = file("accounts.key", privateKey);
-    const { ca, cert, key } = store.filesOf(user);
     const flags = {
-      "etcd-servers": store.endpoints.join(),
-      "etcd-cafile": ca,
-      "etcd-certfile": cert,
-      "etcd-keyfile": key,
-      "etcd-compaction-interval": COMPACTION,
+      ...storeFlags,
       "bind-address": "127.0.0.1",
       "secure-port": port,
       "cert-dir": folder,
@@ -70,16 +74,24 @@ export class ApiServer {
       "authorization-mode": "AlwaysAllow",
       "token-auth-file": file("tokens.csv", `${TOKEN},trial,trial\n`),
     };
-    const log = openSync(join(folder, "kube-apiserver.log"), "a");
-    const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
-    const child = spawn(program, args, { stdio: ["ignore", log, log] });
-    closeSync(log);
-    const server = new ApiServer(child, port);
+    const logPath = join(folder, "kube-apiserver.log");
+    const server = new ApiServer(() => new Program([...command, ...argumentsOf(flags)], { logPath }), port);
     await server.#ready();
     return server;
   }
 
-  /** The contents of a kubeconfig file with which kubectl and Helm connect to this server. */
+  /** Kills the process, starts it again and waits until it is ready. */
+  async restart(): Promise<void> {
+    await this.stop();
+    this.#program = this.#spawn();
+    await this.#ready();
+  }
+
+  get program(): Program {
+    return this.#program;
+  }
+
+  /** The contents of a kubeconfig file with which other programs connect to this server. */
   get kubeconfig(): string {
     const cluster = { server: `https://127.0.0.1:${this.#port}`, "insecure-skip-tls-verify": true };
     return JSON.stringify({
@@ -95,8 +107,7 @@ export class ApiServer {
   async #ready(): Promise<void> {
     const endMs = performance.now() + READY_MS_MAX;
     for (let last = "nothing"; ; await sleep(POLL_MS)) {
-      if (this.#process.exitCode !== null)
-        throw new Error(`kube-apiserver exited with code ${this.#process.exitCode}`);
+      if (!this.#program.isRunning) throw new Error(`kube-apiserver exited with ${this.#program.status}`);
       try {
         const { status, text } = await this.call("GET", "/readyz");
         if (status === 200 && (await this.call("GET", "/api/v1/namespaces/default")).status === 200) return;
@@ -109,8 +120,8 @@ export class ApiServer {
   }
 
   /** Sends a request and reads the whole response. Rejects if the response is missing or incomplete. */
-  async call(method: string, path: string, body?: object): Promise<ApiResponse> {
-    const response = await this.open(method, path, body);
+  async call(method: string, path: string, body?: object, options?: RequestOptions): Promise<ApiResponse> {
+    const response = await this.open(method, path, body, options);
     let text = "";
     response.setEncoding("utf8");
     for await (const chunk of response) text += chunk;
@@ -118,12 +129,21 @@ export class ApiServer {
     return { status: response.statusCode!, retryAfter, text };
   }
 
+  /** Sends a request and returns the response's body. Throws unless the request succeeds. */
+  async expect(method: string, path: string, body?: object, options?: RequestOptions): Promise<string> {
+    const { status, text } = await this.call(method, path, body, options);
+    if (status >= 300) throw new Error(`${method} ${path} returned status ${status}: ${text}`);
+    return text;
+  }
+
   /** Sends a request and resolves as soon as the response headers arrive. */
-  open(method: string, path: string, body?: object, timeoutMs = REQUEST_MS_MAX): Promise<IncomingMessage> {
+  open(method: string, path: string, body?: object, options: RequestOptions = {}): Promise<IncomingMessage> {
+    const { accept = JSON_TYPE, timeoutMs = REQUEST_MS_MAX } = options;
     return new Promise((resolve, reject) => {
       const headers = {
         authorization: `Bearer ${TOKEN}`,
-        ...(body === undefined ? {} : { "content-type": "application/json" }),
+        accept,
+        ...(body === undefined ? {} : { "content-type": JSON_TYPE }),
       };
       // kube-apiserver uses a self-signed certificate.
       const tls = { rejectUnauthorized: false, agent: this.#agent };
@@ -136,9 +156,6 @@ export class ApiServer {
 
   async stop(): Promise<void> {
     this.#agent.destroy();
-    if (this.#process.exitCode !== null || this.#process.signalCode !== null) return;
-    const ended = new Promise((resolve) => this.#process.once("exit", resolve));
-    this.#process.kill("SIGKILL");
-    await ended;
+    await this.#program.kill();
   }
 }

@@ -17,6 +17,17 @@ interface ConfigMap {
   readonly data?: Readonly<Record<string, string>>;
 }
 
+export async function forEachConcurrently(
+  names: readonly string[],
+  work: (name: string) => Promise<unknown>,
+): Promise<void> {
+  let next = 0;
+  const worker = async (): Promise<void> => {
+    while (next < names.length) await work(names[next++]!);
+  };
+  await Promise.all(Array.from({ length: WRITERS }, worker));
+}
+
 /**
  * Creates, updates and deletes ConfigMaps concurrently, and records the acknowledged writes and the retries.
  */
@@ -36,7 +47,7 @@ export class Objects {
 
   create(count: number): Promise<void> {
     const names = Array.from({ length: count }, (_, i) => `object-${String(i).padStart(6, "0")}`);
-    return this.#forEachConcurrently(names, async (name) => {
+    return forEachConcurrently(names, async (name) => {
       const body = { apiVersion: "v1", kind: "ConfigMap", metadata: { name }, data: { turn: "0" } };
       const response = await this.#requestWithRetries("POST", PATH, body);
       // Status 409 means that an earlier attempt succeeded but its response was lost.
@@ -48,7 +59,7 @@ export class Objects {
 
   /** Updates every object once, on condition that it still has its last known resource version. */
   update(round: number): Promise<void> {
-    return this.#forEachConcurrently([...this.stored.keys()], async (name) => {
+    return forEachConcurrently([...this.stored.keys()], async (name) => {
       for (;;) {
         const { metadata } = this.stored.get(name)!;
         const body = { apiVersion: "v1", kind: "ConfigMap", metadata, data: { turn: String(round) } };
@@ -64,7 +75,7 @@ export class Objects {
   }
 
   delete(count: number): Promise<void> {
-    return this.#forEachConcurrently([...this.stored.keys()].slice(0, count), async (name) => {
+    return forEachConcurrently([...this.stored.keys()].slice(0, count), async (name) => {
       await this.#requestWithRetries("DELETE", `${PATH}/${name}`);
       this.stored.delete(name);
       this.deleted.add(name);
@@ -92,14 +103,6 @@ export class Objects {
     const { metadata, data } = JSON.parse(text) as ConfigMap;
     this.stored.set(metadata.name, { metadata, ...(data === undefined ? {} : { data }) });
     this.revisions.add(Number(metadata.resourceVersion));
-  }
-
-  async #forEachConcurrently(names: readonly string[], work: (name: string) => Promise<void>): Promise<void> {
-    let next = 0;
-    const worker = async (): Promise<void> => {
-      while (next < names.length) await work(names[next++]!);
-    };
-    await Promise.all(Array.from({ length: WRITERS }, worker));
   }
 
   /**
@@ -172,7 +175,9 @@ export class ObjectWatch {
     for (; !this.#isStopped; this.reopened++) {
       const query = `watch=1&allowWatchBookmarks=true&timeoutSeconds=600&resourceVersion=${this.#revision}`;
       try {
-        const response = await this.#server.open("GET", `${PATH}?${query}`, undefined, 900_000);
+        const response = await this.#server.open("GET", `${PATH}?${query}`, undefined, {
+          timeoutMs: 900_000,
+        });
         if (response.statusCode !== 200)
           throw new Error(`the watch request returned status ${response.statusCode}`);
         let rest = "";

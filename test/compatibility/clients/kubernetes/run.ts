@@ -103,7 +103,7 @@ async function run(program: string, count: number): Promise<void> {
     await store.makeCertificates("root", USER);
     await store.start();
     await enableAuth(store);
-    const server = await ApiServer.start(program, join(root, "server"), store, USER);
+    const server = await ApiServer.start([program], join(root, "server"), store.apiServerFlags(USER));
     servers.push(server);
     reportSuccess(
       "kube-apiserver is ready and authenticates to three TLS members with its client certificate",
@@ -148,7 +148,11 @@ async function run(program: string, count: number): Promise<void> {
     stores.push(second);
     await second.restore(backup);
     await second.start();
-    const restored = await ApiServer.start(program, join(root, "second-server"), second, USER);
+    const restored = await ApiServer.start(
+      [program],
+      join(root, "second-server"),
+      second.apiServerFlags(USER),
+    );
     servers.push(restored);
     assertEqual("restored", await new Objects(restored).list(), objects.stored.values());
     reportSuccess(`a backup restored into a new cluster serves the same ${objects.stored.size} objects`);

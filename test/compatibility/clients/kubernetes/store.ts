@@ -8,10 +8,13 @@ import { promisify } from "node:util";
 import { freePorts, repositoryRoot } from "../../../support/harness/index.ts";
 import { untilSucceeds } from "../../../support/harness/polling.ts";
 import { metastoreCommand, Program } from "../../../support/harness/program.ts";
+import { argumentsOf, type Flags } from "./api-server.ts";
 
 const program = join(repositoryRoot, "bin", "run.js");
 const HEALTHY_MS_MAX = 60_000;
 const HOST = "127.0.0.1";
+/** Interval at which kube-apiserver compacts the store. */
+const COMPACTION = "20s";
 
 interface Member {
   readonly name: string;
@@ -58,6 +61,18 @@ export class Store {
     return { ca: file("ca.pem"), cert: file(`${user}.pem`), key: file(`${user}.key`) };
   }
 
+  /** Returns the flags with which kube-apiserver connects to this cluster, using the client certificate of `user`. */
+  apiServerFlags(user: string): Flags {
+    const { ca, cert, key } = this.filesOf(user);
+    return {
+      "etcd-servers": this.endpoints.join(),
+      "etcd-cafile": ca,
+      "etcd-certfile": cert,
+      "etcd-keyfile": key,
+      "etcd-compaction-interval": COMPACTION,
+    };
+  }
+
   makeCertificates(...users: readonly string[]): Promise<string> {
     const names = [...this.#members.map(({ name }) => `${name}=${HOST}`), ...users];
     return run(["cert", "init", ...names, "--dir", this.#certificates]);
@@ -90,8 +105,7 @@ export class Store {
       "peer-key-file": peer.key,
       "peer-client-cert-auth": true,
     };
-    const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
-    member.process = new Program(metastoreCommand(["serve", ...args]), {
+    member.process = new Program(metastoreCommand(["serve", ...argumentsOf(flags)]), {
       logPath: join(this.#folder, `${name}.log`),
     });
   }
