@@ -145,6 +145,7 @@ export const extendedSteps = (seed: string): readonly Step[] => [
   },
   { name: "Vitess's topology tests", command: suite("vitess"), requires: ["go"] },
   { name: "Kubernetes with simulated nodes", command: suite("kubernetes-scale", "--nodes 20 --pods 500") },
+  { name: "Kubernetes at a prefix quota", command: suite("kubernetes-quotas") },
   { name: "etcd's standard alert rules", command: suite("etcd-alerts"), requires: ["promtool"] },
   {
     name: "Configurations that start etcd also start MetaStore",

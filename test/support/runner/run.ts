@@ -139,9 +139,9 @@ function runSuite({ command: [program, ...ownArgs] }: Suite, args: readonly stri
 }
 
 function printList(): void {
-  for (const [name, summary] of Object.entries(plans)) console.log(`${name.padEnd(16)}${summary}`);
+  for (const [name, summary] of Object.entries(plans)) console.log(`${name.padEnd(19)}${summary}`);
   for (const [name, { summary, time, needs }] of Object.entries<Suite>(suites))
-    console.log(`${name.padEnd(16)}${summary} (${time}${needs === undefined ? "" : `; needs ${needs}`})`);
+    console.log(`${name.padEnd(19)}${summary} (${time}${needs === undefined ? "" : `; needs ${needs}`})`);
 }
 
 async function main(args: string[]): Promise<number> {

@@ -281,6 +281,12 @@ export const suites = {
     needs: "Linux, kube-apiserver, kube-controller-manager, kube-scheduler, kwok; etcd",
     command: tsx("test/compatibility/clients/kubernetes/scale.ts"),
   },
+  "kubernetes-quotas": {
+    summary: "A Kubernetes control plane whose events or pods are at their quota",
+    time: "1 min",
+    needs: "Linux, kube-apiserver, kube-controller-manager, kube-scheduler, kwok",
+    command: mocha("test/compatibility/clients/kubernetes/quotas.test.ts"),
+  },
   deploy: {
     summary: "The container image, the Compose file, and the Helm chart's operations under writes",
     time: "15 min",
