@@ -34,7 +34,7 @@ resources:
   requests:
     cpu: 500m
   limits:
-    # Kubernetes also uses this limit as the request. With the memory engine, 2Gi gives a quota of about 260 MiB.
+    # Kubernetes also uses this limit as the request. With the memory engine, 2Gi gives a quota of about 790 MiB.
     memory: 2Gi
 
 # Mutual TLS for clients and between members. It cannot be turned on or off after the installation.

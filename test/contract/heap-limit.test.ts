@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fillAndRecover } from "../e2e/memory/scenarios.ts";
+import { FullStore } from "../e2e/memory/scenarios.ts";
 import { ServerProcess } from "../support/harness/index.ts";
 
 describe("A member with default settings and a heap of 96 MiB", function () {
@@ -13,8 +13,14 @@ describe("A member with default settings and a heap of 96 MiB", function () {
     const nodeFlags = ["--max-old-space-size=96"];
     const server = await ServerProcess.prepare({ kind: "metastore", folder, nodeFlags });
     try {
-      const { keys, quotaBytes } = await fillAndRecover(server, 100_000);
+      server.spawn();
+      await server.ready(120_000);
+      const store = new FullStore(server, 100_000);
+      await store.fill();
+      const [keys, quotaBytes] = [store.keys, await store.quotaBytes()];
       assert.ok(keys * 100_000 > 0.9 * quotaBytes, `${keys} keys in a quota of ${quotaBytes} bytes`);
+      await store.saveBackup();
+      await store.deleteAll();
     } finally {
       await server.kill();
       rmSync(folder, { recursive: true });

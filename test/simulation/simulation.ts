@@ -284,7 +284,7 @@ export class Simulation {
       // Use a revision that all members have reached, and skip members that have compacted it.
       const revision = Math.min(...states.map(({ state }) => state.store.currentRevision));
       for (const { id, process, state } of states) {
-        if (state.store.compactRevision > revision) continue;
+        if (state.store.compactRevision > revision || state.isReleased) continue;
         const isRemembered = state.store.compactionHashes.some((hash) => hash.revision === revision);
         const work = state.store.hashKv(revision).then((found) => {
           if (!process.isKilled) this.#golden.hashed(id, { ...found, isRemembered });
@@ -569,7 +569,8 @@ export class Simulation {
  */
 function ignoreInterruption(error: unknown): void {
   const code = error instanceof RequestError ? error.code : undefined;
-  if (code !== "compacted" && code !== "stopped" && !(error instanceof StorageFailure)) throw error;
+  const isInterrupted = code === "compacted" || code === "stopped" || code === "leaderChanged";
+  if (!isInterrupted && !(error instanceof StorageFailure)) throw error;
 }
 
 /**

@@ -2,6 +2,7 @@
 
 import { PassThrough } from "node:stream";
 import { type Clock, SystemClock } from "../../src/lib/clock.ts";
+import { limits } from "../../src/lib/limits.ts";
 import { silentLogger } from "../../src/lib/logger.ts";
 import { ClientMemory, type ClientMemoryOptions } from "../../src/server/api/memory/client-memory.ts";
 
@@ -10,6 +11,7 @@ export function createMemory(clock: Clock = new SystemClock(), options: Partial<
   return new ClientMemory({
     bytesMax: 1 << 30,
     messageBytesMax: 0,
+    responseBytesMax: limits.responseBytesMax,
     isAuthEnabled: () => false,
     clock,
     log: silentLogger,

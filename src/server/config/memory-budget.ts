@@ -26,6 +26,10 @@ const PER_STORED_BYTE = {
   memory: { heap: 1.75, total: 2.1 },
   rocksdb: { heap: 3.5, total: 6 },
 } as const;
+/** Bytes of process memory that a full store usually occupies per stored byte. Long responses use the remainder. */
+const RESIDENT_PER_STORED_BYTE = 1.2;
+/** Number of copies of a long response that may exist: its parts and the whole, or the garbage of the previous one. */
+const RESPONSE_COPIES = 2;
 /** Share of the spare memory that is set aside for clients with the memory engine. */
 const CLIENT_SHARE = 1 / 8;
 /** Maximum memory for clients with the memory engine, as a share of the spare heap. */
@@ -95,6 +99,8 @@ export interface MemoryBudget extends AvailableMemory {
   readonly proposalBytes: number;
   /** Memory for the connections, requests and responses of all clients, in bytes. */
   readonly clientBytes: number;
+  /** Maximum size of one response, in bytes. A long response may exceed the memory for clients. */
+  readonly responseBytesMax: number;
   /** Memory for the watchers of all clients, in bytes. */
   readonly watcherBytes: number;
   /** Returns advice on how to give the member enough memory for a `storeBytes` of the given size. */
@@ -150,6 +156,7 @@ export function memoryBudgetOf(engine: EngineKind, memory: AvailableMemory): Mem
     (spareHeapBytes - setAsideBytes * CLIENT_BYTES_ON_HEAP_SHARE) / PER_STORED_BYTE[engine].heap,
   );
   const clientBytes = isInMemory ? setAsideBytes : Math.max(limits.clientBytesMin, 2 * storeBytes);
+  const freeBytes = Math.floor(spareBytes - clientBytes - storeBytes * RESIDENT_PER_STORED_BYTE);
   const trafficBytes = Math.min(storeBytes, clientBytes / 2);
   return {
     ...memory,
@@ -165,6 +172,10 @@ export function memoryBudgetOf(engine: EngineKind, memory: AvailableMemory): Mem
     ),
     proposalBytes: smallest(limits.proposalBytesInFlightMax, trafficBytes / 4),
     clientBytes,
+    responseBytesMax: Math.min(
+      limits.responseBytesMax,
+      isInMemory ? Math.max(clientBytes, freeBytes) / RESPONSE_COPIES : Number.POSITIVE_INFINITY,
+    ),
     watcherBytes: trafficBytes / 2,
     adviceFor: (wantedBytes) => memoryAdvice(engine, memory, wantedBytes),
   };

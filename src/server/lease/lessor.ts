@@ -90,6 +90,7 @@ export class Lessor implements LeaseDirectory {
   #lastSerial = 0;
   #attachments = 0;
   #attachedBytes = 0;
+  #areKeysReleased = false;
   /** The point-in-time views of the leases that are still being read, for example to write a snapshot. */
   readonly #views = new Set<LeaseView>();
   #expiries = new ExpiryHeap<HeapNode>();
@@ -260,6 +261,7 @@ export class Lessor implements LeaseDirectory {
    * Returns the keys attached to a lease in order of attachment, or undefined if the lease does not exist.
    */
   keysOf(id: bigint): ReadonlySet<ByteString> | undefined {
+    if (this.#areKeysReleased) throw new RequestError("leaderChanged");
     const lease = this.#leases.get(id);
     return lease === undefined ? undefined : (lease.keys ?? NO_KEYS);
   }
@@ -276,6 +278,12 @@ export class Lessor implements LeaseDirectory {
     for (const view of this.#views) view.save(lease);
   }
 
+  /** Frees the attached keys, to make room for a snapshot. `keysOf` then throws `leaderChanged` until `restore`. */
+  releaseKeys(): void {
+    this.#areKeysReleased = true;
+    for (const lease of this.#leases.values()) lease.keys = undefined;
+  }
+
   /**
    * Replaces all leases with those of a snapshot. The caller attaches the keys afterwards. Must not be called
    * on the leader.
@@ -288,6 +296,7 @@ export class Lessor implements LeaseDirectory {
     for (const view of this.#views) view.invalidate();
     this.#leases.clear();
     this.#attachedBytes = 0;
+    this.#areKeysReleased = false;
     this.#fixedCount = 0;
     this.#leaseTimeMs = snapshot.leaseTimeMs;
     for (const record of snapshot.leases) {

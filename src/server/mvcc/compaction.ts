@@ -268,7 +268,10 @@ export class Compactor {
     const compactRevision = this.#finishedRevision;
     const isHashed = this.#isHistoryIntact && engine.stats().records <= HASHED_RECORDS_MAX;
     const scope = { compactRevision, revision, keptTombstones: "recent" } as const;
-    const hash = isHashed ? await hashRecords(engine, scope, yieldControl) : undefined;
+    const ignoreIfReset = (error: unknown): undefined => {
+      if (epoch === this.#epoch) throw error;
+    };
+    const hash = isHashed ? await hashRecords(engine, scope, yieldControl).catch(ignoreIfReset) : undefined;
     const unremoved = this.#unremoved;
     const batchRecords = Math.min(
       batchRecordsMax,

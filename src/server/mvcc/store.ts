@@ -392,6 +392,13 @@ export class Store implements KvReader, KvWriter {
     };
   }
 
+  /** Frees the records that are in memory. Reads, including open ones, then fail until a restore has finished. */
+  release(): void {
+    this.#epoch++;
+    this.#compactor.reset(this.finishedCompactRevision);
+    this.#engine.release?.();
+  }
+
   /**
    * Sets the current and compact revisions at startup, when the storage engine already holds records. Call
    * this before any other method.

@@ -26,17 +26,12 @@ export interface StoreCapacity {
 }
 
 /**
- * A follower rejects a snapshot from the leader that is larger than this multiple of the follower's memory
- * budget for stored data. Up to that size, the snapshot fits in memory alongside the data that it will
- * replace.
+ * If the store grows beyond this multiple of its memory budget, the member stops applying log entries until any running
+ * compaction finishes. The quota keeps writes below it, and deleting every key exceeds it only if the keys are long.
  */
-const RECEIVED_SNAPSHOT_FACTOR = 1.5;
-/**
- * If the store grows beyond this multiple of its memory budget, the member stops applying log entries until
- * any running compaction finishes. Normal use does not exceed the limit, because even deleting every key (one
- * tombstone each) at most doubles the store's size.
- */
-const COMPACTION_WAIT_FACTOR = 2;
+const COMPACTION_WAIT_FACTOR = 1.4;
+/** Part of a record's cost that is for the key's indexes, and that its older versions and its tombstone do not need. */
+const INDEX_BYTES = 96;
 
 /**
  * Returns a function that adds up the size of a snapshot while it is read chunk by chunk. After each chunk,
@@ -62,11 +57,10 @@ export function assertLoadable(sizeBytes: number, capacity: StoreCapacity): void
 }
 
 /**
- * Throws UsageError if an incoming snapshot with `sizeBytes` of data does not fit in memory while the current
- * data is still there.
+ * Throws UsageError if an incoming snapshot with `sizeBytes` of data does not fit in memory.
  */
 export function assertReceivable(sizeBytes: number, capacity: StoreCapacity): void {
-  if (sizeBytes <= RECEIVED_SNAPSHOT_FACTOR * capacity.storeBytes) return;
+  if (sizeBytes <= capacity.loadableBytes) return;
   throw new UsageError(
     `the leader's snapshot is at least ${sizeBytes} bytes, but this member has memory for only ${capacity.storeBytes} bytes of data. ${capacity.adviceFor(sizeBytes)}`,
     "Alternatively, delete keys and compact. This member cannot catch up until the snapshot fits in its memory.",
@@ -74,15 +68,15 @@ export function assertReceivable(sizeBytes: number, capacity: StoreCapacity): vo
 }
 
 /**
- * Applies backpressure to the state machine if the in-memory store is more than twice its memory budget,
+ * Applies backpressure to the state machine if the in-memory store is far above its memory budget,
  * which can happen while a long log is replayed. In that case it waits for any running compaction to free
  * memory.
  * @throws UsageError if the data would not fit in memory even after the compaction.
  */
 export function waitForCapacity(state: StateMachine, capacity: StoreCapacity): MaybePromise<void> {
   const { store } = state;
-  const { sizeBytes, sizeInUseBytes } = store.stats();
-  if (sizeBytes <= COMPACTION_WAIT_FACTOR * capacity.storeBytes) return;
+  const { sizeBytes, sizeInUseBytes, records, liveKeys } = store.stats();
+  if (sizeBytes - (records - liveKeys) * INDEX_BYTES <= COMPACTION_WAIT_FACTOR * capacity.storeBytes) return;
   assertLoadable(sizeInUseBytes, capacity);
   if (store.finishedCompactRevision < store.compactRevision) return store.compactionFinished();
 }

@@ -112,6 +112,7 @@ async function createSharedServices(
   const memory = new ClientMemory({
     bytesMax: config.memory.clientBytes,
     messageBytesMax: config.messageBytesMax,
+    responseBytesMax: config.memory.responseBytesMax,
     isAuthEnabled: () => node.authorizer.users.isEnabled,
     metrics,
     clock,

@@ -167,8 +167,9 @@ export class Authorizer {
   assertLease(id: bigint, caller: Caller | undefined): void {
     if (!this.users.isEnabled) return;
     const writable = this.users.writable(caller);
+    if (writable === undefined) return;
     const keys = this.#lessor.keysOf(id);
-    if (writable === undefined || keys === undefined) return;
+    if (keys === undefined) return;
     const { unwritable } = this.#validCacheEntry(id) ?? this.#newCacheEntry(id);
     let outside = unwritable.get(writable);
     // The cached key may have been deleted since.

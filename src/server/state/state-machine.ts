@@ -169,6 +169,7 @@ export class StateMachine {
   #lastEntry = beforeLog;
   #previousEntry = beforeLog;
   #isTorn = false;
+  #isReleased = false;
   /**
    * The id of the latest command that was checked for being a duplicate. If that command is still being
    * applied, a snapshot must list it as not applied yet.
@@ -507,6 +508,22 @@ export class StateMachine {
   }
 
   /**
+   * Frees the keys and values, so that a snapshot can be loaded without a second copy in memory. Until a restore has
+   * finished, whatever reads them throws the RequestError `leaderChanged`, which clients retry. The rest of the state
+   * stays as it is. No command may be applied meanwhile.
+   */
+  release(): void {
+    this.#isReleased = true;
+    this.store.release();
+    this.lessor.releaseKeys();
+  }
+
+  /** Whether the keys and values are released, and the snapshot that replaces them is still being loaded. */
+  get isReleased(): boolean {
+    return this.#isReleased;
+  }
+
+  /**
    * Starts to restore the state machine from a snapshot. The current state stays visible until `finish()` is
    * called on the returned object, which switches to the new state atomically.
    * @param onChunk - Called with each chunk before it is loaded. It may throw to abort the restore.
@@ -543,6 +560,7 @@ export class StateMachine {
         this.quotas.restore(meta.quotas);
         this.commitTimes.restore(toBytes(meta.commitTimes ?? EMPTY));
         this.#lastEntry = position;
+        this.#isReleased = false;
         records.finish();
       },
     };

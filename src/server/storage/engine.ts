@@ -367,6 +367,11 @@ export interface Engine extends EngineView {
    */
   storedBytes(): number;
   /**
+   * Frees the records of an engine that keeps them in memory, to make room for a snapshot. Until a replacement is
+   * committed, reads throw the RequestError `leaderChanged`, and `stats` keeps its last result.
+   */
+  release?(): void;
+  /**
    * Starts loading a snapshot. The engine's contents stay unchanged until commit().
    *
    * @param clusterVersion - The snapshot's cluster version, which selects the on-disk format. Default: the newest format.

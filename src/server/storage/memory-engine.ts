@@ -7,6 +7,7 @@ import { assert } from "../../lib/assert.ts";
 import { runSync, type Steps } from "../../lib/async/time-slicing.ts";
 import { type ByteString, EMPTY, keyAfter, OPEN_END } from "../../lib/bytes.ts";
 import { SortedMap, type SortedMapCursor } from "../../lib/collections/sorted-map.ts";
+import { RequestError } from "../../lib/errors.ts";
 import { CountHistory } from "./count-history.ts";
 import { alive } from "./disk/index.ts";
 import {
@@ -43,6 +44,12 @@ const COMPARED_KEYS_MAX = 64;
  * compaction.
  */
 const BACKFILL_KEYS = 2;
+
+/**
+ * Length from which the versions of a key share one string when a snapshot is loaded. Otherwise the tombstones of long
+ * keys could double the memory that a full store needs. Sharing costs a lookup, which shorter keys do not justify.
+ */
+const SHARED_KEY_BYTES_MIN = 128;
 
 /**
  * Progress of rebuilding the hash table used for key lookups. After a snapshot is restored, the table is
@@ -84,6 +91,8 @@ export class MemoryEngine implements Engine {
   #isCompacted = true;
   /** Revision of the last finished compaction. Each key has at most one record older than this. */
   #compactedRevision = -1;
+  /** The statistics of the records that `release` has freed. Undefined while the engine has its records. */
+  #releasedStats: EngineStats | undefined = undefined;
 
   /** Only tests pass arguments. */
   constructor(keysPerSlice = keysPerSliceMax, table = new KeyTable()) {
@@ -197,6 +206,7 @@ export class MemoryEngine implements Engine {
   }
 
   records(fromRevision: number, toRevision: number): RecordCursor {
+    this.#assertLoaded();
     return this.#log.cursor(fromRevision, toRevision);
   }
 
@@ -204,6 +214,7 @@ export class MemoryEngine implements Engine {
     let after: VersionedRecord | undefined;
     return {
       next: (scannedMax) => {
+        this.#assertLoaded();
         const records: VersionedRecord[] = [];
         after = this.#log.visit(fromRevision, toRevision, after, scannedMax, (record, history) => {
           if (history.keeps(record, revision)) records.push(record);
@@ -242,10 +253,11 @@ export class MemoryEngine implements Engine {
   }
 
   storedBytes(): number {
-    return this.#log.sizeBytes;
+    return this.stats().sizeBytes;
   }
 
   stats(): EngineStats {
+    if (this.#releasedStats !== undefined) return this.#releasedStats;
     return {
       liveKeys: this.#live.size,
       records: this.#log.count,
@@ -277,7 +289,19 @@ export class MemoryEngine implements Engine {
     };
   }
 
+  release(): void {
+    const stats = this.stats();
+    this.#adopt(new MemoryEngine());
+    this.#releasedStats = stats;
+  }
+
+  /** Keeps a released engine from looking empty. Every read passes through here before it reports that nothing exists. */
+  #assertLoaded(): void {
+    if (this.#releasedStats !== undefined) throw new RequestError("leaderChanged");
+  }
+
   #adopt(next: MemoryEngine): void {
+    this.#releasedStats = undefined;
     this.#table = next.#table;
     this.#live = next.#live;
     this.#dead = next.#dead;
@@ -293,7 +317,9 @@ export class MemoryEngine implements Engine {
 
   #find(key: ByteString): KeyHistory | undefined {
     const known = this.#table.get(key);
-    if (known !== undefined || (this.#backfill === undefined && !this.#table.mayOmit(key))) return known;
+    if (known !== undefined) return known;
+    this.#assertLoaded();
+    if (this.#backfill === undefined && !this.#table.mayOmit(key)) return undefined;
     const found = this.#live.get(key) ?? this.#dead.get(key);
     if (found !== undefined) this.#table.set(key, found);
     return found;
@@ -321,6 +347,12 @@ export class MemoryEngine implements Engine {
    */
   #load(record: VersionedRecord, order: KeyOrder): void {
     const history = new KeyHistory(record);
+    if (record.key.length >= SHARED_KEY_BYTES_MIN) {
+      // The history of a key's first version becomes the history of the key.
+      const first = this.#table.get(record.key);
+      if (first === undefined) this.#table.set(record.key, history);
+      else (record as { key: ByteString }).key = first.latest.key;
+    }
     this.#log.append(record, history, costOf(record));
     order.add(history);
   }
@@ -349,6 +381,7 @@ export class MemoryEngine implements Engine {
   }
 
   #isLatest(revision: number): boolean {
+    this.#assertLoaded();
     return revision >= this.#log.newestRevision;
   }
 

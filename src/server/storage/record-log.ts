@@ -40,10 +40,11 @@ interface Chunk {
 export class RecordLog {
   /**
    * The MVCC history in revision order, divided into chunks. Removing a key version leaves a gap in its
-   * chunk, and a chunk is repacked once half of it is gaps. Restoring a snapshot replaces this array, which
-   * is how open cursors detect the restore.
+   * chunk, and a chunk is repacked once half of it is gaps.
    */
   #chunks: Chunk[] = [];
+  /** Number of times that the whole history has been replaced. Open cursors compare it, and so keep no chunks alive. */
+  #replacements = 0;
   #count = 0;
   #sizeBytes = 0;
 
@@ -83,6 +84,7 @@ export class RecordLog {
 
   /** Replaces this MVCC history with the contents of `other`. Do not use `other` afterwards. */
   replaceBy(other: RecordLog): void {
+    this.#replacements++;
     this.#chunks = other.#chunks;
     this.#count = other.#count;
     this.#sizeBytes = other.#sizeBytes;
@@ -94,12 +96,12 @@ export class RecordLog {
    * whole history is replaced.
    */
   cursor(fromRevision: number, toRevision: number): RecordCursor {
-    const chunks = this.#chunks;
+    const replacements = this.#replacements;
     let after: VersionedRecord | undefined;
     return {
       next: (countMax) => {
         const records: VersionedRecord[] = [];
-        if (chunks !== this.#chunks) return records;
+        if (replacements !== this.#replacements) return records;
         this.visit(fromRevision, toRevision, after, countMax, (record) => records.push(record));
         after = records.at(-1) ?? after;
         return records;

@@ -85,6 +85,7 @@ export class CatchUp {
   #wasNear = false;
   #isScheduled = false;
   #isStopped = false;
+  #isSuspended = false;
   #timer: Timer | undefined;
   /** The pending disk read of past revisions that lagging watchers are waiting for, if any. */
   #awaited: Promise<void> | undefined;
@@ -149,6 +150,16 @@ export class CatchUp {
     this.#schedule(0);
   }
 
+  /** Keeps all lagging watchers waiting until `resume` is called. */
+  suspend(): void {
+    this.#isSuspended = true;
+  }
+
+  resume(): void {
+    this.#isSuspended = false;
+    if (!this.#isScheduled && this.#waiting.size > 0) this.#schedule(0);
+  }
+
   stop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();
@@ -160,7 +171,8 @@ export class CatchUp {
   #schedule(delayMs: number): void {
     this.#isScheduled = true;
     const run = () => {
-      if (!this.#isStopped) this.#runSlice();
+      if (this.#isSuspended) this.#isScheduled = false;
+      else if (!this.#isStopped) this.#runSlice();
     };
     if (delayMs < 1) this.#clock.defer(run);
     else this.#timer = this.#clock.after(Math.ceil(delayMs), run);

@@ -161,11 +161,22 @@ export class WatchHub {
     else for (const group of matchedGroups) this.#dispatch(group, revision);
   };
 
+  /** Stops reading the store's history, and drops all references to it, until `storeReplaced` is called. */
+  storeReleased(): void {
+    this.#catchUp.suspend();
+    this.#restartWatchers();
+  }
+
   /**
    * Updates the watchers after a snapshot has replaced the store's contents. Each watcher continues at the
    * first revision that it has not received.
    */
   storeReplaced(): void {
+    this.#restartWatchers();
+    this.#catchUp.resume();
+  }
+
+  #restartWatchers(): void {
     // If the snapshot ends before that revision, the watcher waits for it.
     this.#catchUp.restart();
     const nextRevision = this.#notifiedRevision + 1;

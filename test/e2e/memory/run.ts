@@ -1,93 +1,110 @@
 /**
- * Fills members that run under an enforced memory limit until they report NOSPACE, and checks that they recover.
+ * Fills members that run under an enforced memory limit until they report NOSPACE, and checks that they keep working.
  *
  *   npm test -- memory [--limit 256,2048] [--size 32,1000,100000,1000000] [--engine memory,rocksdb]
- *                          [--scenario restart,snapshot] [--quota MIB]
+ *                          [--scenario clients,restart,backup,overwrite,snapshot,delete] [--quota MIB]
  *
- * Limits are in MiB and value sizes in bytes. `restart` uses one member, and `snapshot` (not run by default) uses three.
- * `--quota` replaces the default quota, to shorten the RocksDB runs. Creating a cgroup needs Linux, and usually root.
+ * Limits are in MiB and value sizes in bytes. Each combination fills one store, and runs the scenarios on it in the above
+ * order. `snapshot` adds a second member, which misses the overwrites. By default only the memory engine runs. RocksDB needs
+ * a `--quota` below its default to finish in minutes. Creating a cgroup needs Linux, and usually root.
  */
-import { mkdtempSync, rmSync } from "node:fs";
+import assert from "node:assert/strict";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { checkBuild, ServerProcess } from "../../support/harness/index.ts";
-import { Cluster } from "../cluster/harness/index.ts";
+import { checkBuild } from "../../support/harness/index.ts";
+import { until } from "../../support/harness/polling.ts";
+import { Cluster, type Member } from "../cluster/harness/index.ts";
 import { MemoryCgroup } from "./cgroup.ts";
-import { fillAndRecover, installOverFullStore, type Outcome } from "./scenarios.ts";
+import { FullStore, TIMEOUT_MS } from "./scenarios.ts";
 
 const MIB = 1_048_576;
+const SCENARIOS = ["clients", "restart", "backup", "overwrite", "snapshot", "delete"];
 const { values: options } = parseArgs({
   options: {
     limit: { type: "string", default: "256,2048" },
     size: { type: "string", default: "32,1000,100000,1000000" },
-    engine: { type: "string", default: "memory,rocksdb" },
-    scenario: { type: "string", default: "restart" },
+    engine: { type: "string", default: "memory" },
+    scenario: { type: "string", default: SCENARIOS.join() },
     quota: { type: "string", default: "0" },
   },
 });
+const chosen = new Set(options.scenario.split(","));
+for (const name of chosen)
+  assert.ok(SCENARIOS.includes(name), `--scenario must be one of ${SCENARIOS}, not ${name}`);
 
-interface Run {
-  readonly folder: string;
-  readonly flags: readonly string[];
-  readonly valueBytes: number;
-  /** Runs the server in its own memory-limited cgroup, starting with its next spawn. */
-  readonly confine: (server: ServerProcess) => void;
+function peakMibOf({ process: { pid } }: Member): number {
+  return Math.round(
+    Number(/^VmHWM:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) / 1024,
+  );
 }
 
-const scenarios: Record<string, (run: Run) => Promise<Outcome>> = {
-  async restart({ folder, flags, valueBytes, confine }) {
-    const server = await ServerProcess.prepare({ kind: "metastore", folder, flags });
-    confine(server);
-    return await fillAndRecover(server, valueBytes).finally(() => server.kill());
-  },
-  async snapshot({ folder, flags, valueBytes, confine }) {
-    const allFlags = [...flags, "--snapshot-catchup-entries=1"];
-    const cluster = await Cluster.start({
-      kind: "metastore",
-      size: 3,
-      folder,
-      flags: allFlags,
-      isProxied: false,
-    });
-    try {
-      for (const member of cluster.members) {
-        await member.kill();
-        confine(member.process);
-      }
-      await cluster.heal(120_000);
-      return await installOverFullStore(cluster, valueBytes);
-    } finally {
-      await cluster.close();
-    }
-  },
-};
+/** Runs the chosen scenarios, and prints for each the highest resident memory of the members since they started. */
+async function runScenarios(
+  cluster: Cluster,
+  valueBytes: number,
+  confine: (member: Member) => Promise<void>,
+): Promise<string> {
+  const leader = cluster.members[0] ?? assert.fail("no member");
+  await confine(leader);
+  await leader.ready(TIMEOUT_MS);
+  // A learner can be stopped without costing the leader its quorum.
+  const learner = chosen.has("snapshot") ? await cluster.add(true, 120_000) : undefined;
+  if (learner !== undefined) {
+    await confine(learner);
+    const isServing = () =>
+      fetch(`http://${learner.process.endpoint}/livez`).then(
+        ({ ok }) => ok,
+        () => false,
+      );
+    await until(isServing, "the learner serves clients", TIMEOUT_MS);
+  }
+  const store = new FullStore(leader.process, valueBytes);
+  const step = async (name: string, run: () => Promise<void>): Promise<void> => {
+    const startMs = performance.now();
+    await run();
+    const peaks = cluster.members.map(peakMibOf).join(" and ");
+    console.log(`        ${name}: peak ${peaks} MiB, ${Math.round((performance.now() - startMs) / 1_000)} s`);
+  };
+  await step("fill", () => store.fill());
+  const summary = `quota ${(await store.quotaBytes()) / MIB} MiB, ${store.keys} keys`;
+  if (chosen.has("clients")) await step("clients use all their memory", () => store.exhaustClientMemory());
+  if (chosen.has("restart")) await step("restart", () => store.restart());
+  if (chosen.has("backup")) await step("backup", () => store.saveBackup());
+  const overwrite = () => step("overwrites with compaction near the quota", () => store.overwriteNearQuota());
+  if (learner !== undefined)
+    await step("snapshot installation into a full member", () => store.installInto(learner, overwrite));
+  else if (chosen.has("overwrite")) await overwrite();
+  if (chosen.has("delete")) await step("delete all keys, restart and compact", () => store.deleteAll());
+  return summary;
+}
 
 /** Runs one combination and prints its row. The files of a failed run are kept. */
-async function runOne(scenario: string, engine: string, limitMib: number, valueBytes: number): Promise<void> {
+async function runOne(engine: string, limitMib: number, valueBytes: number): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), "metastore-memory-"));
   const cgroups: MemoryCgroup[] = [];
-  const confine = (server: ServerProcess): void => {
+  /** Restarts a member in a cgroup of its own. */
+  const confine = async (member: Member): Promise<void> => {
     const cgroup = new MemoryCgroup(limitMib * MIB);
     cgroups.push(cgroup);
-    server.wrapper = cgroup.wrapper;
+    await member.kill();
+    member.process.wrapper = cgroup.wrapper;
+    member.spawn();
   };
   // The long election timeout also lengthens the time that a request may take on a busy machine.
   const flags = [
     `--storage=${engine}`,
     `--quota-backend-bytes=${Number(options.quota) * MIB}`,
     "--election-timeout=10000",
+    "--snapshot-catchup-entries=1",
   ];
-  const name = `${scenario}, ${engine}, limit ${limitMib} MiB, values of ${valueBytes} B`;
+  const name = `${engine}, limit ${limitMib} MiB, values of ${valueBytes} B`;
   const startMs = performance.now();
   try {
-    const run = scenarios[scenario];
-    if (run === undefined) throw new Error(`--scenario must be restart or snapshot, not ${scenario}`);
-    const { keys, quotaBytes, peakBytes } = await run({ folder, flags, valueBytes, confine });
-    const seconds = Math.round((performance.now() - startMs) / 1_000);
-    console.log(
-      `ok      ${name}: quota ${quotaBytes / MIB} MiB, ${keys} keys, peak ${Math.round(peakBytes / MIB)} MiB, ${seconds} s`,
-    );
+    const cluster = await Cluster.start({ kind: "metastore", size: 1, folder, flags, isProxied: false });
+    const summary = await runScenarios(cluster, valueBytes, confine).finally(() => cluster.close());
+    console.log(`ok      ${name}: ${summary}, ${Math.round((performance.now() - startMs) / 1_000)} s`);
     rmSync(folder, { recursive: true });
   } catch (error) {
     console.log(`FAILED  ${name} (files in ${folder}):`, error);
@@ -110,12 +127,9 @@ const skipReason = reasonToSkip();
 if (skipReason !== undefined) console.log(`skipped: ${skipReason}`);
 else {
   checkBuild();
-  for (const scenario of options.scenario.split(",")) {
-    for (const engine of options.engine.split(",")) {
-      for (const limit of options.limit.split(",")) {
-        for (const size of options.size.split(","))
-          await runOne(scenario, engine, Number(limit), Number(size));
-      }
+  for (const engine of options.engine.split(",")) {
+    for (const limit of options.limit.split(",")) {
+      for (const size of options.size.split(",")) await runOne(engine, Number(limit), Number(size));
     }
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Scenarios that fill members to their storage quota and check that they recover. `run.ts` runs them under a
- * memory limit.
+ * Scenarios for a member whose store is full. Filling takes the longest, so all scenarios share one store, and each
+ * leaves it full for the next. `run.ts` runs them under a memory limit.
  */
 
 import assert from "node:assert/strict";
@@ -8,6 +8,7 @@ import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
 import {
@@ -18,151 +19,297 @@ import {
   type ServerProcess,
 } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
-import type { Cluster } from "../cluster/harness/index.ts";
+import { fieldsOf, revisionOf } from "../../support/harness/wire.ts";
+import type { Member } from "../cluster/harness/index.ts";
+import { ATTACKED_PREFIX, memoryAttacks, runMemoryAttack } from "../crash/memory-attacks.ts";
 
-const TIMEOUT_MS = 1_800_000;
+export const TIMEOUT_MS = 1_800_000;
 const TXN_BYTES = 1_000_000;
-const TXN_PUTS_MAX = 128;
-const WRITERS = 4;
-/**
- * Maximum number of nested transactions per request. Nesting lets few requests fill the store with small
- * values.
- */
+const TXN_PUTS_MAX = 64;
+/** Maximum number of nested transactions per request. Nesting lets few requests fill the store with small values. */
 const NESTED_MAX = 60;
+const WRITERS = 4;
+const KEY_DIGITS = 10;
+const PREFIX_END = "large0";
+/** Share of the quota that stays live during the overwrites. */
+const LIVE_SHARE = 0.8;
+/** Share of the quota that is overwritten between two compactions, and the number of compactions. */
+const ROUND_SHARE = 0.08;
+const ROUNDS = 8;
+/** Attacks that together use up the memory for connections, requests and responses. */
+const ATTACKS = [
+  "idle streams with large headers",
+  "incomplete gRPC requests",
+  "transactions that grow when decoded",
+  "unread lists",
+  "unread streamed lists",
+  "unread watches",
+];
+const ATTACK_MS = 6_000;
+/** More log entries than a leader sends to a member that does not acknowledge them. */
+const UNACKNOWLEDGED_ENTRIES = 1_100;
 
-export interface Outcome {
+const keyOf = (index: number): string => ATTACKED_PREFIX + String(index).padStart(KEY_DIGITS, "0");
+
+/** A transaction that puts consecutive keys. It is encoded once, and only its keys change. */
+class PutBatch {
   readonly keys: number;
-  readonly quotaBytes: number;
-  /** The highest resident memory of any member. */
-  readonly peakBytes: number;
-}
+  readonly #template: Buffer;
+  readonly #keyOffsets: number[] = [];
 
-/** Fills a member until NOSPACE, kills and restarts it, takes a backup, deletes everything, compacts and writes again. */
-export async function fillAndRecover(server: ServerProcess, valueBytes: number): Promise<Outcome> {
-  server.spawn();
-  await server.ready(TIMEOUT_MS);
-  const keys = await fill([server], valueBytes);
-  const peakBeforeRestart = peakBytesOf(server);
-  await server.kill();
-  server.spawn();
-  await server.ready(TIMEOUT_MS);
-  return await withClient(server, async (client) => {
-    assert.equal(await countKeys(client), keys, "keys after the restart");
-    await assert.rejects(client.kv.put("more", "x"), /database space exceeded/);
-    assert.equal(await keysInBackup(server), keys, "keys in the backup");
-    await deleteAllAndDisarm(client, keys);
-    await client.kv.put("more", "x");
-    const { dbSizeQuota: quotaBytes } = await client.maintenance.status();
-    return { keys, quotaBytes, peakBytes: Math.max(peakBeforeRestart, peakBytesOf(server)) };
-  });
-}
+  constructor(valueBytes: number) {
+    const puts = Math.max(1, Math.min(TXN_PUTS_MAX, Math.floor(TXN_BYTES / 4 / valueBytes)));
+    const nested = Math.max(1, Math.min(NESTED_MAX, Math.floor(TXN_BYTES / 4 / (puts * (valueBytes + 256)))));
+    const put = new Message().nested(2, putMessage(keyOf(0), randomBytes(valueBytes), 0));
+    const [inner, outer] = [new Message(), new Message()];
+    for (let i = 0; i < puts; i++) inner.nested(2, put);
+    for (let i = 0; i < nested; i++) outer.nested(2, new Message().nested(4, inner));
+    this.keys = puts * nested;
+    this.#template = outer.encode();
+    for (let at = -1; this.#keyOffsets.length < this.keys; this.#keyOffsets.push(at))
+      at = this.#template.indexOf(keyOf(0), at + 1);
+  }
 
-/** Makes a follower whose store is full install the snapshot of another full store. */
-export async function installOverFullStore(cluster: Cluster, valueBytes: number): Promise<Outcome> {
-  const processes = () => cluster.upMembers.map((member) => member.process);
-  const firstKeys = await fill(processes(), valueBytes);
-  const leader = await cluster.waitForLeader(TIMEOUT_MS);
-  const follower = cluster.members.find((member) => member !== leader) ?? assert.fail("no follower");
-  await withClient(follower.process, countKeys);
-  await follower.kill();
-  await withClient(leader.process, (client) => deleteAllAndDisarm(client, firstKeys));
-  const keys = await fill([leader.process], valueBytes);
-  follower.spawn();
-  await follower.ready(TIMEOUT_MS);
-  return await withClient(follower.process, async (client) => {
-    assert.equal(await countKeys(client), keys, "keys on the follower");
-    assert.match(readFileSync(join(follower.folder, "server.log"), "utf8"), /applied snapshot/);
-    const { dbSizeQuota: quotaBytes } = await client.maintenance.status();
-    return { keys, quotaBytes, peakBytes: Math.max(...processes().map(peakBytesOf)) };
-  });
-}
-
-/** Writes new keys through all `servers` until every writer gets NOSPACE. Returns the number of acknowledged keys. */
-export async function fill(servers: readonly ServerProcess[], valueBytes: number): Promise<number> {
-  const value = randomBytes(valueBytes);
-  const puts = Math.max(1, Math.min(TXN_PUTS_MAX / 2, Math.floor(TXN_BYTES / valueBytes)));
-  const nested = Math.max(1, Math.min(NESTED_MAX, Math.floor(TXN_BYTES / (puts * (valueBytes + 256)))));
-  let nextKey = 0;
-  let acknowledged = 0;
-  const nextTxn = (): Message => {
-    const outer = new Message();
-    for (let i = 0; i < nested; i++) {
-      const inner = new Message();
-      for (let j = 0; j < puts; j++) {
-        const key = `key/${String(nextKey++).padStart(10, "0")}`;
-        inner.nested(2, new Message().nested(2, putMessage(key, value, 0)));
-      }
-      outer.nested(2, new Message().nested(4, inner));
-    }
-    return outer;
-  };
-  const write = async (_: unknown, writer: number): Promise<void> => {
-    const client = new RawClient(servers[writer % servers.length]!.endpoint);
-    try {
-      for (;;) {
-        await client.call("/etcdserverpb.KV/Txn", nextTxn(), TIMEOUT_MS);
-        acknowledged += puts * nested;
-      }
-    } catch (error) {
-      if (!String(error).includes("database space exceeded")) throw error;
-    } finally {
-      client.close();
-    }
-  };
-  await Promise.all(Array.from({ length: WRITERS }, write));
-  return acknowledged;
-}
-
-/** Deletes all keys in one request, compacts, and disarms the alarms. */
-async function deleteAllAndDisarm(client: MetaStoreClient, keys: number): Promise<void> {
-  // A very large delete can take longer than the server waits for a proposal. It is applied nevertheless.
-  await client.kv.delete(prefix("key/")).then(
-    ({ deleted }) => assert.equal(deleted, keys, "keys deleted"),
-    (error: unknown) => assert.match(String(error), /timed out/),
-  );
-  await until(
-    async () => (await countKeys(client).catch(() => -1)) === 0,
-    "all keys are deleted",
-    TIMEOUT_MS,
-  );
-  const compactAndDisarm = async (): Promise<void> => {
-    await client.kv.compact((await client.kv.range("none")).header.revision, { physical: true });
-    for (const { memberId } of await client.maintenance.alarms()) {
-      await client.maintenance.disarm({ memberId, type: "noSpace" });
-    }
-  };
-  await compactAndDisarm();
-  // A compaction keeps the tombstones of its own revision, so freeing them takes one more write.
-  await client.kv.put("more", "x");
-  await compactAndDisarm();
-}
-
-async function countKeys(client: MetaStoreClient): Promise<number> {
-  return (await client.kv.range(prefix("key/"), { countOnly: true })).count;
-}
-
-async function keysInBackup(server: ServerProcess): Promise<number> {
-  const path = join(server.folder, "backup.db");
-  const run = (...args: string[]) =>
-    promisify(execFile)(process.execPath, [join(repositoryRoot, "bin", "run.js"), "snapshot", ...args]);
-  const { stdout } = await run("save", path, `--endpoints=${server.endpoint}`, "--timeout=30m", "-o", "json");
-  rmSync(path);
-  return JSON.parse(stdout).totalKey;
-}
-
-async function withClient<T>(
-  server: ServerProcess,
-  use: (client: MetaStoreClient) => Promise<T>,
-): Promise<T> {
-  const client = connect({ endpoints: server.endpoint, timeoutMs: TIMEOUT_MS });
-  try {
-    return await Promise.race([use(client), server.exited.then(() => assert.fail("the member exited"))]);
-  } finally {
-    client.destroy();
+  encode(firstKey: number): Buffer {
+    const request = Buffer.from(this.#template);
+    for (const [i, at] of this.#keyOffsets.entries()) request.write(keyOf(firstKey + i), at, "latin1");
+    return request;
   }
 }
 
-function peakBytesOf(server: ServerProcess): number {
-  if (process.platform !== "linux") return Number.NaN;
-  return Number(/^VmHWM:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${server.pid}/status`, "utf8"))?.[1]) * 1024;
+export class FullStore {
+  /** The number of keys that exist. */
+  keys = 0;
+  readonly #server: ServerProcess;
+  readonly #batch: PutBatch;
+  #nextKey = 0;
+
+  constructor(server: ServerProcess, valueBytes: number) {
+    this.#server = server;
+    this.#batch = new PutBatch(valueBytes);
+  }
+
+  /** Writes new keys until every writer gets NOSPACE. */
+  async fill(): Promise<void> {
+    await this.#withWriters(async (put) => {
+      try {
+        for (;;) {
+          this.#nextKey += this.#batch.keys;
+          await put(this.#nextKey - this.#batch.keys);
+          this.keys += this.#batch.keys;
+        }
+      } catch (error) {
+        if (!String(error).includes("database space exceeded")) throw error;
+      }
+    });
+  }
+
+  /** Lets clients use all of their memory, and then requests the whole store in one response, several times. */
+  async exhaustClientMemory(): Promise<void> {
+    const target = { endpoint: this.#server.endpoint, token: undefined };
+    const signal = AbortSignal.timeout(ATTACK_MS);
+    const attackOf = (name: string) => memoryAttacks.find((each) => each.name === name) ?? assert.fail(name);
+    await Promise.all(ATTACKS.map((name) => runMemoryAttack(attackOf(name), target, signal)));
+    await this.#untilCounted(this.keys);
+    const client = new RawClient(this.#server.endpoint);
+    try {
+      // The largest list that the member accepts is found by shrinking the range. It may not be smaller than a third.
+      for (let [share, lists] = [1, 0]; lists < 2; ) {
+        const range = new Message()
+          .bytes(1, ATTACKED_PREFIX)
+          .bytes(2, keyOf(Math.ceil(share * this.#nextKey)));
+        const txn = new Message().nested(2, new Message().nested(1, range));
+        try {
+          await client.call("/etcdserverpb.KV/Range", range, TIMEOUT_MS);
+          await client.call("/etcdserverpb.KV/Txn", txn, TIMEOUT_MS);
+          lists++;
+        } catch (error) {
+          assert.match(String(error), /response is too large/);
+          share *= 0.95;
+          assert.ok(share > 1 / 3, "a list of a third of the store is rejected");
+        }
+      }
+    } finally {
+      client.close();
+    }
+  }
+
+  /** Kills the member, and checks that it starts with all keys. */
+  async restart(): Promise<void> {
+    await this.#server.kill();
+    this.#server.spawn();
+    await this.#server.ready(TIMEOUT_MS);
+    assert.equal(await countKeys(this.#server), this.keys, "keys after the restart");
+  }
+
+  async saveBackup(): Promise<void> {
+    const path = join(this.#server.folder, "backup.db");
+    const args = [
+      "snapshot",
+      "save",
+      path,
+      `--endpoints=${this.#server.endpoint}`,
+      "--timeout=30m",
+      "-o",
+      "json",
+    ];
+    const { stdout } = await promisify(execFile)(process.execPath, [
+      join(repositoryRoot, "bin", "run.js"),
+      ...args,
+    ]);
+    rmSync(path);
+    assert.equal(JSON.parse(stdout).totalKey, this.keys, "keys in the backup");
+  }
+
+  /** Deletes a fifth of the keys, overwrites the others and compacts without getting NOSPACE, and fills the store again. */
+  async overwriteNearQuota(): Promise<void> {
+    const batchKeys = this.#batch.keys;
+    const batchesOf = (share: number) => Math.max(1, Math.floor((share * this.keys) / batchKeys));
+    const [liveBatches, roundBatches] = [batchesOf(LIVE_SHARE), batchesOf(ROUND_SHARE)];
+    await this.#deleteFrom(liveBatches * batchKeys);
+    await this.#freeSpace();
+    let written = 0;
+    for (let round = 1; round <= ROUNDS; round++) {
+      await this.#withWriters(async (put) => {
+        while (written < round * roundBatches) await put((written++ % liveBatches) * batchKeys);
+      });
+      await this.#withClient((client) => compact(client, round === ROUNDS));
+    }
+    await this.fill();
+  }
+
+  /**
+   * Makes a member whose store is full install the snapshot of another full store while it serves reads. The member is
+   * stopped during `change`. The leader must keep only a few entries in its log.
+   */
+  async installInto(member: Member, change: () => Promise<void>): Promise<void> {
+    const countOrRetry = () => countKeys(member.process).catch(assertRetryable);
+    const installs = () =>
+      readFileSync(join(member.folder, "server.log"), "utf8").split("applied snapshot").length;
+    await until(async () => (await countOrRetry()) === this.keys, "the follower has all keys", TIMEOUT_MS);
+    const installsBefore = installs();
+    const keysMin = Math.floor(LIVE_SHARE * this.keys) - this.#batch.keys;
+    member.pause();
+    try {
+      const client = new RawClient(this.#server.endpoint);
+      for (let i = 0; i < UNACKNOWLEDGED_ENTRIES; i++) await client.delete("none");
+      client.close();
+      await change();
+    } finally {
+      member.resume();
+    }
+    const revision = await revisionAt(this.#server);
+    while (((await revisionAt(member.process).catch(assertRetryable)) ?? 0) < revision) {
+      const count = await countOrRetry();
+      assert.ok(
+        count === undefined || count >= keysMin,
+        `the follower served a partial state of ${count} keys`,
+      );
+      await sleep(100);
+    }
+    assert.equal(await countKeys(member.process), this.keys, "keys on the follower");
+    await until(
+      async () => installs() > installsBefore,
+      "the follower logs that it applied a snapshot",
+      30_000,
+    );
+  }
+
+  /** Deletes all keys in one request, restarts with their tombstones, compacts, and writes again. */
+  async deleteAll(): Promise<void> {
+    await this.#withClient((client) => assert.rejects(client.kv.put("more", "x"), /database space exceeded/));
+    await this.#deleteFrom(0);
+    await this.restart();
+    await this.#freeSpace();
+  }
+
+  quotaBytes(): Promise<number> {
+    return this.#withClient(async (client) => (await client.maintenance.status()).dbSizeQuota);
+  }
+
+  async #deleteFrom(firstKey: number): Promise<void> {
+    const client = new RawClient(this.#server.endpoint);
+    const request = new Message().bytes(1, keyOf(firstKey)).bytes(2, PREFIX_END);
+    // A very large delete can take longer than the server waits for a proposal. It is applied nevertheless.
+    await client
+      .call("/etcdserverpb.KV/DeleteRange", request, TIMEOUT_MS)
+      .catch((error: unknown) => assert.match(String(error), /timed out/))
+      .finally(() => client.close());
+    [this.keys, this.#nextKey] = [firstKey, firstKey];
+    await this.#untilCounted(firstKey);
+  }
+
+  async #untilCounted(keys: number): Promise<void> {
+    const isCounted = async () => (await this.#withClient(countLinearizably).catch(() => -1)) === keys;
+    await until(async () => !this.#server.isRunning || (await isCounted()), `${keys} keys exist`, TIMEOUT_MS);
+    assert.ok(this.#server.isRunning, "the member exited");
+  }
+
+  #freeSpace(): Promise<void> {
+    return this.#withClient(async (client) => {
+      const compactAndDisarm = async (): Promise<void> => {
+        await compact(client, true);
+        for (const { memberId } of await client.maintenance.alarms())
+          await client.maintenance.disarm({ memberId, type: "noSpace" });
+      };
+      await compactAndDisarm();
+      // A compaction keeps the tombstones of its own revision, so freeing them takes one more write.
+      await client.kv.put("more", "x");
+      await client.kv.delete("more");
+      await compactAndDisarm();
+    });
+  }
+
+  async #withWriters(write: (put: (firstKey: number) => Promise<unknown>) => Promise<void>): Promise<void> {
+    const clients = Array.from({ length: WRITERS }, () => new RawClient(this.#server.endpoint));
+    const putWith = (client: RawClient) => (firstKey: number) =>
+      client.call("/etcdserverpb.KV/Txn", this.#batch.encode(firstKey), TIMEOUT_MS);
+    try {
+      await Promise.all(clients.map((client) => write(putWith(client))));
+    } finally {
+      for (const client of clients) client.close();
+    }
+  }
+
+  async #withClient<T>(use: (client: MetaStoreClient) => Promise<T>): Promise<T> {
+    const client = connect({ endpoints: this.#server.endpoint, timeoutMs: TIMEOUT_MS });
+    try {
+      return await Promise.race([
+        use(client),
+        this.#server.exited.then(() => assert.fail("the member exited")),
+      ]);
+    } finally {
+      client.destroy();
+    }
+  }
+}
+
+async function compact(client: MetaStoreClient, physical: boolean): Promise<void> {
+  await client.kv.compact((await client.kv.range("none")).header.revision, { physical });
+}
+
+async function countLinearizably(client: MetaStoreClient): Promise<number> {
+  return (await client.kv.range(prefix(ATTACKED_PREFIX), { countOnly: true })).count;
+}
+
+function assertRetryable(error: unknown): undefined {
+  assert.match(String(error), /leader changed/);
+}
+
+/** Returns one field of the response to a serializable count of the keys, which a learner serves too. Does not retry. */
+async function countField(server: ServerProcess, wanted: number) {
+  const client = new RawClient(server.endpoint);
+  const request = new Message().bytes(1, ATTACKED_PREFIX).bytes(2, PREFIX_END).integer(7, 1).integer(9, 1);
+  const response = await client
+    .call("/etcdserverpb.KV/Range", request, TIMEOUT_MS)
+    .finally(() => client.close());
+  return [...fieldsOf(response)].find(({ field }) => field === wanted);
+}
+
+async function countKeys(server: ServerProcess): Promise<number> {
+  return (await countField(server, 4))?.integer ?? 0;
+}
+
+async function revisionAt(server: ServerProcess): Promise<number> {
+  return revisionOf((await countField(server, 1))?.bytes ?? assert.fail("the response has no header"));
 }

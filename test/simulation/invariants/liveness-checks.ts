@@ -127,7 +127,7 @@ export class LivenessChecks {
   async #compareBackup(member: FullMember): Promise<void> {
     const { transport, violationRecorder } = this.#context;
     const { state } = member;
-    if (state === undefined) return;
+    if (state === undefined || state.isReleased) return;
     const all = rangeRequest("a", "zz", 0);
     const here = state.store.range(all);
     const backup = state.openSnapshot();

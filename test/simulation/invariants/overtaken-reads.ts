@@ -35,13 +35,13 @@ export function readDuringRestore(
     const failed = (error: Error): void => {
       // A member whose disk fails exits and reports the failure itself.
       if (error instanceof StorageFailure) return;
-      // A read that spans several event-loop iterations is rejected when the state is replaced. The client
-      // can retry it.
+      // A read that spans several event-loop iterations is rejected when the state is replaced. So is every read
+      // after the memory engine has released its records. The client can retry it.
       if (error instanceof RequestError && error.code === "leaderChanged") return;
       const invariant = "a read during a snapshot installation does not fail";
       violationRecorder.first ??= new InvariantViolation(invariant, error.stack ?? error.message);
     };
-    Promise.resolve(store.range(rangeRequest(key, rangeEnd, revision))).then(check, failed);
+    (async () => await store.range(rangeRequest(key, rangeEnd, revision)))().then(check, failed);
   };
   for (const kv of content) read(kv.key, "", [kv]);
   read(ALL, ALL, content);

@@ -121,6 +121,11 @@ export class ObservedState extends StateMachine {
     }
   }
 
+  override release(): void {
+    readDuringRestore(this.store, this.observers);
+    super.release();
+  }
+
   override beginRestore(): StateRestore {
     const restore = super.beginRestore();
     const finish: StateRestore["finish"] = (place) => {

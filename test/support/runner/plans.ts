@@ -234,10 +234,13 @@ export const extendedSteps = (seed: string): readonly Step[] => [
     requires: ["go"],
     isOneTest: true,
   },
-  { name: "Memory limits, memory engine", command: suite("memory", "--engine memory") },
+  { name: "Memory limits, memory engine", command: suite("memory") },
   {
     name: "Memory limits, RocksDB",
-    command: suite("memory", "--engine rocksdb --quota 300 --size 1000,100000,1000000"),
+    command: suite(
+      "memory",
+      "--engine rocksdb --quota 300 --size 1000,100000,1000000 --scenario restart,backup,delete",
+    ),
   },
   { name: "Container image and Helm chart", command: suite("deploy") },
   {

@@ -241,7 +241,7 @@ export const suites = {
   },
   memory: {
     summary: "Members that fill up under a memory limit",
-    time: "up to 25 min per case",
+    time: "15 min",
     needs: "Linux cgroups, usually root",
     command: tsx("test/e2e/memory/run.ts"),
   },

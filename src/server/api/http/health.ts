@@ -112,7 +112,15 @@ export function createHealthChecks(node: MemberNode, metrics: Metrics, log: Logg
 
 function checksOf(node: MemberNode): Record<CheckKind, readonly Check[]> {
   return {
-    livez: [{ name: "serializable_read", run: () => readLocal(node) }],
+    livez: [
+      {
+        name: "serializable_read",
+        run: async () => {
+          // A member that loads a snapshot serves no reads, but restarting it would only start the load again.
+          if (!node.state.isReleased) await readLocal(node);
+        },
+      },
+    ],
     readyz: [
       {
         name: "data_corruption",

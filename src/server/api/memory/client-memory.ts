@@ -37,6 +37,8 @@ export interface ClientMemoryOptions {
   readonly bytesMax: number;
   /** Maximum size of one request message, in bytes. */
   readonly messageBytesMax: number;
+  /** Maximum size of one response, in bytes (`MemoryBudget.responseBytesMax`). */
+  readonly responseBytesMax: number;
   readonly isAuthEnabled: () => boolean;
   readonly clock: Clock;
   readonly log: Logger;
@@ -59,6 +61,7 @@ export class ClientMemory implements Pools {
   /** Requests that are arriving, waiting or being handled. */
   readonly requests: MemoryPool;
   readonly responses: ResponsePool;
+  readonly responseBytesMax: number;
   readonly decompression: ByteSemaphore;
   /** Suspects decompress separately, so that other clients never wait behind them. */
   readonly suspectDecompression: ByteSemaphore;
@@ -81,6 +84,7 @@ export class ClientMemory implements Pools {
   constructor({
     bytesMax,
     messageBytesMax,
+    responseBytesMax,
     isAuthEnabled,
     clock,
     log,
@@ -94,6 +98,7 @@ export class ClientMemory implements Pools {
     });
     this.clock = clock;
     this.#bytesMax = bytesMax;
+    this.responseBytesMax = responseBytesMax;
     this.connections = new MemoryPool({ ...poolOf("connections"), outsizedShare: OUTSIZED_SHARE });
     this.requests = new MemoryPool({
       ...poolOf("requests", LARGEST_REQUESTS_MIN * messageBytesMax),

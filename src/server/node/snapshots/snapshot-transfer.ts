@@ -99,13 +99,20 @@ export class SnapshotTransfer {
    * Installs a snapshot from the leader after Raft has accepted it. First records the snapshot durably in the
    * write-ahead log, then replaces the state machine's contents atomically. This member takes no snapshot of
    * its own meanwhile. The removal of older log segments and snapshot files is started but not awaited.
+   *
+   * The memory engine has no room for two states, so it frees the old keys first and serves no reads until the new ones
+   * are loaded. A member that crashes meanwhile loads the snapshot when it restarts.
    */
   async install(metadata: SnapshotMetadata): Promise<void> {
-    const { snapshotter, snapshots, wal, state, durable, log } = this.#node;
+    const { snapshotter, snapshots, wal, state, durable, watchHub, log } = this.#node;
     await snapshotter.pauseFor(async () => {
       await wal.appendSnapshotRecord(metadata);
       const restore = state.beginRestore();
       const { chunks } = await snapshots.open(metadata);
+      if (durable === undefined) {
+        state.release();
+        watchHub.storeReleased();
+      }
       log.info("applySnapshot: opened snapshot backend", { index: metadata.index });
       for await (const chunk of chunks) await restore.load(chunk);
       await restore.prepare();

@@ -93,7 +93,7 @@ describe("A member with limited memory", () => {
     await putKeys(fixture, 500, "");
     await deleteAll(fixture);
     check();
-    await putKeys(fixture, 100, "");
+    await putKeys(fixture, 100, "x".repeat(3_000));
     assert.throws(
       check,
       /snapshot is at least \d+ bytes, but this member has memory for only 100000 bytes of data. Add memory/,

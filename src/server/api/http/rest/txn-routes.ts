@@ -12,7 +12,7 @@ import { limits } from "../../../../lib/limits.ts";
 import { silentLogger } from "../../../../lib/logger.ts";
 import { rpcByPath } from "../../dispatch/rpc-table.ts";
 import type { TxnForm } from "../../services/kv/range-encoder.ts";
-import { bytesOfTxn, measureTxn } from "../../services/shared/chunked-encoder.ts";
+import { assertSendable, bytesOfTxn, measureTxn } from "../../services/shared/chunked-encoder.ts";
 import { toStatus } from "../../transport/status.ts";
 import { sendBody } from "../errors.ts";
 import { sendLargeResponse } from "../gateway/large-response.ts";
@@ -110,8 +110,10 @@ interface MeasuredResult {
 
 const measured: TxnForm<MeasuredResult> = {
   convert: (response) => ({ response, length: bytesOfTxn(response, Number.POSITIVE_INFINITY) }),
-  *convertInSteps(response) {
-    return { response, length: yield* measureTxn(response) };
+  *convertInSteps(response, responseBytesMax) {
+    const length = yield* measureTxn(response);
+    assertSendable(length, responseBytesMax);
+    return { response, length };
   },
 };
 

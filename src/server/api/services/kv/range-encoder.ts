@@ -37,7 +37,8 @@ import { type Call, LargeResponseQueue } from "../shared/large-response-queue.ts
 export interface TxnForm<T extends Sized> {
   /** Converts a result of less than 1 MiB. */
   convert(response: TxnResponse): T;
-  convertInSteps(response: TxnResponse): Steps<T>;
+  /** Throws the RequestError `responseTooLarge` if the result exceeds `responseBytesMax`. */
+  convertInSteps(response: TxnResponse, responseBytesMax: number): Steps<T>;
 }
 
 export const protobufTxn: TxnForm<Buffer> = {
@@ -55,12 +56,14 @@ export class RangeEncoder {
   /** Builds the long responses that were admitted at once, and so must not wait for memory again. */
   readonly #admittedQueue: LargeResponseQueue;
   readonly #responses: ResponsePool;
+  readonly #bytesMax: number;
 
   constructor(memory: ClientMemory) {
     this.#queue = new LargeResponseQueue(memory);
     this.#mediumQueue = new LargeResponseQueue(memory);
     this.#admittedQueue = new LargeResponseQueue(memory, false);
     this.#responses = memory.responses;
+    this.#bytesMax = memory.responseBytesMax;
   }
 
   /**
@@ -70,7 +73,9 @@ export class RangeEncoder {
   tryEncode(response: RangeResponse, call: Call): MaybePromise<Buffer> | undefined {
     const bytes = bytesOfKvs(response.kvs);
     if (!isLong(response.kvs)) return this.#tryNow(bytes, response, encodeRangeResponse, call);
-    return fitsMedium(response.kvs) ? this.#tryBuild(bytes, encodeRangeInSteps(response), call) : undefined;
+    return fitsMedium(response.kvs)
+      ? this.#tryBuild(bytes, encodeRangeInSteps(response, this.#bytesMax), call)
+      : undefined;
   }
 
   /** Like `tryEncode`, for one message of KV.RangeStream. */
@@ -89,7 +94,9 @@ export class RangeEncoder {
   ): MaybePromise<T | Buffer> | undefined {
     const bytes = bytesOfTxn(response, MEDIUM_BYTES_MAX);
     if (bytes < BATCH_BYTES) return this.#tryNow(bytes, response, form.convert, call);
-    return bytes < MEDIUM_BYTES_MAX ? this.#tryBuild(bytes, form.convertInSteps(response), call) : undefined;
+    return bytes < MEDIUM_BYTES_MAX
+      ? this.#tryBuild(bytes, form.convertInSteps(response, this.#bytesMax), call)
+      : undefined;
   }
 
   /** Encodes the result of a delete. It cannot be read again, so it waits in a queue if necessary. */
@@ -106,7 +113,7 @@ export class RangeEncoder {
     return (
       this.tryEncodeTxn(response, call, form) ??
       this.#queueFor(fitsMediumTxn(response))
-        .enqueueSteps(() => form.convertInSteps(response), call)
+        .enqueueSteps(() => form.convertInSteps(response, this.#bytesMax), call)
         .catch(reportAsApplied)
     );
   }
@@ -133,7 +140,7 @@ export class RangeEncoder {
    * request reaches the front of the queue, so that large results do not pile up in memory.
    */
   readAndEncode(read: () => MaybePromise<RangeResponse>, call: Call): Promise<Buffer> {
-    return this.#queue.enqueueSteps(async () => encodeRangeInSteps(await read()), call);
+    return this.#queue.enqueueSteps(async () => encodeRangeInSteps(await read(), this.#bytesMax), call);
   }
 
   /**
@@ -143,7 +150,7 @@ export class RangeEncoder {
    * @param read - Reads the range. Must throw if the result exceeds 16 MiB or 10,000 keys.
    */
   readAndEncodeMedium(read: () => MaybePromise<RangeResponse>, call: Call): Promise<Buffer> {
-    return this.#mediumQueue.enqueueSteps(async () => encodeRangeInSteps(await read()), call);
+    return this.#mediumQueue.enqueueSteps(async () => encodeRangeInSteps(await read(), this.#bytesMax), call);
   }
 
   /**
@@ -156,7 +163,10 @@ export class RangeEncoder {
     call: Call,
     form: TxnForm<T>,
   ): Promise<T | Buffer> {
-    return this.#queueFor(isMedium).enqueueSteps(async () => form.convertInSteps(await read()), call);
+    return this.#queueFor(isMedium).enqueueSteps(
+      async () => form.convertInSteps(await read(), this.#bytesMax),
+      call,
+    );
   }
 
   #queueFor(isMedium: boolean): LargeResponseQueue {

@@ -23,7 +23,6 @@ import {
 import type { Steps } from "../../../../lib/async/time-slicing.ts";
 import type { ByteString } from "../../../../lib/bytes.ts";
 import { RequestError } from "../../../../lib/errors.ts";
-import { limits } from "../../../../lib/limits.ts";
 
 /** Approximate size up to which a response is encoded in one step, in bytes. This takes a few milliseconds. */
 export const BATCH_BYTES = 1 << 20;
@@ -67,9 +66,12 @@ export type ResponseParts = Steps<Buffer[]>;
  *
  * @throws RequestError `responseTooLarge`.
  */
-export function* encodeRangeInSteps({ header, kvs, more, count }: RangeResponse): Steps<Buffer> {
+export function* encodeRangeInSteps(
+  { header, kvs, more, count }: RangeResponse,
+  responseBytesMax: number,
+): Steps<Buffer> {
   const bytesMax = yield* measureKvs(kvs);
-  assertSendable(bytesMax);
+  assertSendable(bytesMax, responseBytesMax);
   const head = encodeRangeResponse({ header, kvs: [], more: false, count: 0 });
   const tail = encodeRangeResponse({ header: undefined, kvs: [], more, count });
   const whole = Buffer.allocUnsafeSlow(head.length + bytesMax + tail.length);
@@ -81,13 +83,14 @@ export function* encodeRangeInSteps({ header, kvs, more, count }: RangeResponse)
 }
 
 /** Encodes the response to a transaction. Throws the RequestError `responseTooLarge`. */
-export function* encodeTxnInSteps(response: TxnResponse): Steps<Buffer> {
-  assertSendable(yield* measureTxn(response));
+export function* encodeTxnInSteps(response: TxnResponse, responseBytesMax: number): Steps<Buffer> {
+  assertSendable(yield* measureTxn(response), responseBytesMax);
   return yield* joinParts(partsOfTxn(response));
 }
 
-function assertSendable(sizeBytes: number): void {
-  if (sizeBytes > limits.responseBytesMax) throw new RequestError("responseTooLarge");
+/** Throws the RequestError `responseTooLarge` if a response exceeds the limit. */
+export function assertSendable(sizeBytes: number, responseBytesMax: number): void {
+  if (sizeBytes > responseBytesMax) throw new RequestError("responseTooLarge");
 }
 
 function* partsOfRange({ header, kvs, more, count }: RangeResponse): ResponseParts {

@@ -176,6 +176,19 @@ describe("GET /livez and /readyz", () => {
   });
 });
 
+describe("Health checks of a member that is loading a snapshot", () => {
+  it("pass for liveness and fail for readiness", async () => {
+    const fixture = await HttpFixture.start({ surface: "client" });
+    try {
+      fixture.node.state.release();
+      assert.equal((await fixture.call("GET", "/livez")).status, 200);
+      assert.equal((await fixture.call("GET", "/readyz/serializable_read")).status, 503);
+    } finally {
+      await fixture.stop();
+    }
+  });
+});
+
 describe("createHealthChecks", () => {
   it("rethrows an AssertionError instead of reporting it as a failed check", async () => {
     const node = await startTestNode();

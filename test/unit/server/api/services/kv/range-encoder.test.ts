@@ -13,7 +13,6 @@ import {
 } from "../../../../../../src/codec/index.ts";
 import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { SystemClock } from "../../../../../../src/lib/clock.ts";
-import { limits } from "../../../../../../src/lib/limits.ts";
 import { protobufTxn, RangeEncoder } from "../../../../../../src/server/api/services/kv/range-encoder.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { createMemory, fillResponses } from "../../../../../support/client-memory.ts";
@@ -97,9 +96,9 @@ describe("RangeEncoder (encodes large responses in batches)", () => {
     );
   });
 
-  it("rejects a response above limits.responseBytesMax, and says so if its transaction was applied", async () => {
-    const encoder = new RangeEncoder(createMemory(new SystemClock()));
-    const kvs = new Array<KeyValue>(Math.ceil(limits.responseBytesMax / 1e6)).fill(keyValue(1, 1e6));
+  it("rejects a response above the member's limit, and says so if its transaction was applied", async () => {
+    const encoder = new RangeEncoder(createMemory(new SystemClock(), { responseBytesMax: 20e6 }));
+    const kvs = new Array<KeyValue>(20).fill(keyValue(1, 1e6));
     const response = { header, kvs, more: false, count: kvs.length };
     const txn: TxnResponse = { header, succeeded: true, responses: [{ case: "range", response }] };
     await assert.rejects(
