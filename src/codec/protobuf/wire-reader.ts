@@ -165,7 +165,8 @@ export class Reader {
   int64(): number {
     this.#varint();
     const high = this.#high;
-    if (high === 0) return this.#low;
+    // V8 keeps #low as a double. Without `| 0`, each stored record would need a heap number for each of its integers.
+    if (high === 0) return this.#low <= 0x7fffffff ? this.#low | 0 : this.#low;
     const value = (high | 0) * TWO_TO_32 + this.#low;
     if (!Number.isSafeInteger(value))
       throw new DecodeError(`the integer ${this.#signed()} is out of range for a JavaScript number`);

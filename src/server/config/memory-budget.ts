@@ -28,8 +28,8 @@ const PER_STORED_BYTE = {
 } as const;
 /** Bytes of process memory that a full store usually occupies per stored byte. Long responses use the remainder. */
 const RESIDENT_PER_STORED_BYTE = 1.2;
-/** Number of copies of a long response that may exist: its parts and the whole, or the garbage of the previous one. */
-const RESPONSE_COPIES = 2;
+/** Number of copies of a long response that are allowed for: its parts, the whole, and garbage of the previous one. */
+const RESPONSE_COPIES = 2.5;
 /** Share of the spare memory that is set aside for clients with the memory engine. */
 const CLIENT_SHARE = 1 / 8;
 /** Maximum memory for clients with the memory engine, as a share of the spare heap. */
@@ -174,7 +174,9 @@ export function memoryBudgetOf(engine: EngineKind, memory: AvailableMemory): Mem
     clientBytes,
     responseBytesMax: Math.min(
       limits.responseBytesMax,
-      isInMemory ? Math.max(clientBytes, freeBytes) / RESPONSE_COPIES : Number.POSITIVE_INFINITY,
+      isInMemory
+        ? Math.floor(Math.max(clientBytes / 2, freeBytes / RESPONSE_COPIES))
+        : Number.POSITIVE_INFINITY,
     ),
     watcherBytes: trafficBytes / 2,
     adviceFor: (wantedBytes) => memoryAdvice(engine, memory, wantedBytes),

@@ -17,7 +17,8 @@ const FEW_RECORDS = 8;
  */
 export class KeyHistory {
   #latest: VersionedRecord;
-  #older: VersionedRecord[] | undefined = undefined;
+  /** A single older record has no array, which would add 56 bytes to every deleted key. */
+  #older: VersionedRecord[] | VersionedRecord | undefined = undefined;
 
   constructor(first: VersionedRecord) {
     this.#latest = first;
@@ -28,11 +29,12 @@ export class KeyHistory {
   }
 
   get oldest(): VersionedRecord {
-    return this.#older?.[0] ?? this.#latest;
+    return (Array.isArray(this.#older) ? this.#older[0] : this.#older) ?? this.#latest;
   }
 
   push(record: VersionedRecord): void {
-    if (this.#older === undefined) this.#older = [this.#latest];
+    if (this.#older === undefined) this.#older = this.#latest;
+    else if (!Array.isArray(this.#older)) this.#older = [this.#older, this.#latest];
     else if (this.#older.length < FEW_RECORDS) this.#older = withLast(this.#older, this.#latest);
     else this.#older.push(this.#latest);
     this.#latest = record;
@@ -45,6 +47,7 @@ export class KeyHistory {
   newest(revision: number): VersionedRecord | undefined {
     if (this.#latest.modRevision <= revision) return this.#latest;
     if (this.#older === undefined) return undefined;
+    if (!Array.isArray(this.#older)) return this.#older.modRevision <= revision ? this.#older : undefined;
     return this.#older[countUpTo(this.#older, revision) - 1];
   }
 
@@ -68,6 +71,10 @@ export class KeyHistory {
       return !isDroppedTombstone(this.#latest, revision);
     }
     if (this.#older === undefined) return true;
+    if (!Array.isArray(this.#older)) {
+      if (isDroppedTombstone(this.#older, revision)) this.#older = undefined;
+      return true;
+    }
     const newestIndex = countUpTo(this.#older, revision) - 1;
     if (newestIndex < 0) return true;
     const newest = this.#older[newestIndex] as VersionedRecord;

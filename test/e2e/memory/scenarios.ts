@@ -11,6 +11,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
+import { limits } from "../../../src/lib/limits.ts";
 import {
   Message,
   putMessage,
@@ -121,7 +122,8 @@ export class FullStore {
         const txn = new Message().nested(2, new Message().nested(1, range));
         try {
           await client.call("/etcdserverpb.KV/Range", range, TIMEOUT_MS);
-          await client.call("/etcdserverpb.KV/Txn", txn, TIMEOUT_MS);
+          if (share * this.keys < limits.txnKeysMax)
+            await client.call("/etcdserverpb.KV/Txn", txn, TIMEOUT_MS);
           lists++;
         } catch (error) {
           assert.match(String(error), /response is too large/);

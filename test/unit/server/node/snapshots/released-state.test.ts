@@ -28,6 +28,13 @@ function stateAfter(puts: number): StateMachine {
   return state;
 }
 
+/** Collects all garbage, and returns the size of the heap. */
+function heapBytes(): number {
+  setFlagsFromString("--expose-gc");
+  (runInNewContext("gc") as () => void)();
+  return process.memoryUsage().heapUsed;
+}
+
 function setUp() {
   const state = stateAfter(OLD_PUTS);
   const clock = new SimClock();
@@ -99,8 +106,6 @@ describe("A member with the memory engine that installs a snapshot", () => {
   }
 
   it("frees its old records first, even if a backup, a hash, a cursor and a lagging watcher are open", async () => {
-    setFlagsFromString("--expose-gc");
-    const collect = runInNewContext("gc") as () => void;
     const { state, install, watchFrom } = setUp();
     const record = new WeakRef(state.store.watchSource.at(KEY, 2) ?? assert.fail("no record"));
     const backup = state.openView();
@@ -110,13 +115,27 @@ describe("A member with the memory engine that installs a snapshot", () => {
     await install(async () => {
       await hashing;
       await nextIteration();
-      collect();
+      heapBytes();
       assert.equal(record.deref(), undefined);
     });
     await assert.rejects(async () => {
       for await (const _ of backup.pages);
     }, retryable);
     cursor.close();
+  });
+
+  it("keeps no second copy of a long key that has several versions in the snapshot", async () => {
+    const source = createState();
+    for (let i = 0; i < 40; i++)
+      applyTo(source, { kind: "put", request: putRequest("k".repeat(500_000), "v") });
+    const state = createState();
+    const bytesBefore = heapBytes();
+    const restore = state.beginRestore();
+    for await (const chunk of source.openSnapshot().chunks) await restore.load(chunk);
+    await restore.prepare();
+    restore.finish();
+    assert.ok(heapBytes() - bytesBefore < 10 * 500_000);
+    assert.equal(state.store.stats().records, source.store.stats().records);
   });
 
   it("reports its old size and revision meanwhile, so that it does not look empty", async () => {
