@@ -84,6 +84,13 @@ const CHUNK_PAUSE_MS_MAX = 50;
  */
 const RETRY_MS_MIN = 60_000;
 const RETRY_DELAY_FACTOR = 20;
+/**
+ * How long a stopping member keeps writing a snapshot. A store of several GiB takes longer than supervisors wait
+ * before they kill the process, and the log still has every entry.
+ */
+const STOP_WAIT_MS = 5_000;
+
+class SnapshotAbandoned extends Error {}
 
 /**
  * Saves snapshots of this member's state machine, so that the Raft log can be truncated (Raft paper, section
@@ -124,6 +131,7 @@ export class Snapshotter {
    */
   #paused: Promise<unknown> | undefined;
   #isStopped = false;
+  #abandonAtMs = Number.POSITIVE_INFINITY;
 
   constructor(node: MemberNode) {
     this.#node = node;
@@ -228,10 +236,11 @@ export class Snapshotter {
 
   /**
    * Stops taking snapshots. Waits for any snapshot that is being written or installed, because both use the
-   * WAL.
+   * WAL. A snapshot of this member's own is abandoned after `STOP_WAIT_MS`.
    */
   async stop(): Promise<void> {
     this.#isStopped = true;
+    this.#abandonAtMs = this.#node.clock.nowMs() + STOP_WAIT_MS;
     await this.#running;
     await this.#paused;
   }
@@ -247,6 +256,10 @@ export class Snapshotter {
       const { durable } = this.#node;
       metadata = await (durable === undefined ? this.#write(this.#last) : this.#sync(durable));
     } catch (error) {
+      if (error instanceof SnapshotAbandoned) {
+        this.#node.log.info("abandoned a snapshot in order to stop; the next start replays the log instead");
+        return;
+      }
       if (!isResourceShortage(error)) throw error;
       this.#entriesSince += since.entries;
       this.#logBytesSince += since.logBytes;
@@ -331,6 +344,7 @@ export class Snapshotter {
   async *#throttled(chunks: MaybeAsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     let fromMs = this.#node.clock.nowMs();
     for await (const chunk of chunks) {
+      if (this.#node.clock.nowMs() >= this.#abandonAtMs) throw new SnapshotAbandoned();
       yield chunk;
       await pauseAfterWork(this.#throttle, fromMs, CHUNK_PAUSE_FACTOR, CHUNK_PAUSE_MS_MAX);
       fromMs = this.#node.clock.nowMs();

@@ -293,6 +293,21 @@ describe("Snapshotter", () => {
     assert.equal(events[0], "write 42 2");
   });
 
+  it("abandons a snapshot that is still being written 5 s after stop(), and keeps the log", async () => {
+    const firstChunk = createDeferred<void>();
+    const { clock, snapshotter, events, failures, settle } = setUp({
+      chunkWritten: () => firstChunk.promise,
+    });
+    snapshotter.onEntriesApplied(entries(10, 500));
+    await settle();
+    const stopped = snapshotter.stop();
+    clock.advance(5_000);
+    firstChunk.resolve();
+    await stopped;
+    assert.deepEqual(events, ["close"]);
+    assert.deepEqual(failures, []);
+  });
+
   it("takes no snapshot after stop()", async () => {
     const { snapshotter, events, settle } = setUp();
     await snapshotter.stop();
