@@ -20,7 +20,7 @@ const oversizeErrors = new Set(
 function shapeOf(random: Random): LogShape {
   return {
     keys: random.pick([6, 40, 300]),
-    valueBytesMax: random.pick([3, 300, 3_000]),
+    valueBytesMax: random.pick([3, 300, 3_000, 20_000]),
     operationsMax: random.pick([5, 40, 100]),
     isFull: false,
   };

@@ -139,7 +139,8 @@ export class RandomLog {
     if (draw < 5) return { kind: "commitTime", timeMs: random.between(1, 1_000_000) };
     if (draw < 30) return { kind: "put", request: this.#put() };
     if (draw < 40) return { kind: "deleteRange", request: this.#delete() };
-    if (draw < 70) return { kind: "txn", request: this.#txn() };
+    if (draw < 65) return { kind: "txn", request: this.#txn() };
+    if (draw < 70) return { kind: "restrictedTxn", request: this.#txn(), fullPrefixes: [this.#prefix()] };
     if (draw < 80) return { kind: "leaseRevoke", request: { id: this.#lease() } };
     if (draw < 90) return this.#grant();
     if (draw < 93) return { kind: "compaction", request: { revision: this.#revision(), physical: false } };
@@ -161,13 +162,19 @@ export class RandomLog {
     const random = this.#random;
     const id = this.#lease();
     const leaseTimeMs = this.#leaseTimeMs;
-    switch (random.below(4)) {
+    switch (random.below(6)) {
       case 0:
         return { kind: "leaseTick", leaseTimeMs, fixed: [{ id, deadlineMs: leaseTimeMs + 5_000 }] };
       case 1:
         return { kind: "leaseFloat", ids: [id] };
       case 2:
         return { kind: "memberAttributes", memberId: 2n, name: `m${id}`, clientUrls: [] };
+      case 3: {
+        const request = { prefix: this.#prefix(), keysMax: 1, liveBytesMax: 0, historyBytesMax: 1_000 };
+        return { kind: "quotaSet", request };
+      }
+      case 4:
+        return { kind: "quotaRemove", request: { prefix: this.#prefix() } };
       default: {
         const alarm = random.pick([alarmType.noSpace, alarmType.corrupt]);
         return { kind: "alarm", request: { action: alarmAction.activate, memberId: 1n, alarm } };
@@ -192,6 +199,11 @@ export class RandomLog {
 
   #key(number = this.#random.below(this.#shape.keys)): ByteString {
     return fromUtf8(`k${String(number).padStart(4, "0")}`);
+  }
+
+  /** Draws a prefix of one key or of ten, so that some of the prefixes overlap. */
+  #prefix(): ByteString {
+    return fromUtf8(this.#key().slice(0, this.#random.between(4, 5)));
   }
 
   /** Draws a key range that covers one, a few, many or all keys, or sometimes none. */
