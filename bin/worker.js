@@ -6,8 +6,8 @@
 const { writeSync } = require("node:fs");
 const { constants } = require("node:os");
 const { join } = require("node:path");
-const { isatty } = require("node:tty");
-const { parentPort } = require("node:worker_threads");
+const { isatty, WriteStream } = require("node:tty");
+const { parentPort, workerData } = require("node:worker_threads");
 const { loadProgram } = require("./code-cache.js");
 
 /** Delay before a write to a full pipe is retried. */
@@ -26,7 +26,11 @@ function writeDirectly(stream, fd) {
     }
     done();
   };
-  Object.assign(stream, { _write: write, _writev: null, isTTY: isatty(fd) });
+  Object.assign(stream, { _write: write, _writev: null });
+  if (!isatty(fd)) return;
+  // Libraries ask a terminal for its size and its colours.
+  const { columns, rows, getWindowSize, getColorDepth, hasColors } = new WriteStream(fd);
+  Object.assign(stream, { isTTY: true, columns, rows, getWindowSize, getColorDepth, hasColors });
 }
 
 writeDirectly(process.stdout, 1);
@@ -49,4 +53,4 @@ const root = join(__dirname, "..");
 const words = process.argv.slice(2);
 const kind = words[0] === "serve" ? "server-worker" : "command-worker";
 const { runProgram } = loadProgram(join(root, "dist", "program.cjs"), kind);
-runProgram(words, { root, isWorker: true }).then((code) => process.exit(code));
+runProgram(words, { root, isWorker: true, filesRead: workerData }).then((code) => process.exit(code));

@@ -4,7 +4,18 @@
  * and container runtimes rely on.
  */
 
+import { readFileSync } from "node:fs";
 import type { PackageConfig } from "./dispatch/package-config.ts";
+
+/** The text of each file that the command has read, by path. */
+const filesRead = new Map<string, string>();
+
+/** Reads a text file that a command needs before `restartWithHeap`. The file may be a pipe, which can be read only once. */
+export function readFileOnce(config: object, path: string): string {
+  const text = (config as PackageConfig).filesRead?.get(path) ?? readFileSync(path, "utf8");
+  filesRead.set(path, text);
+  return text;
+}
 
 /** Stops a command so that `main()` can start it again with a larger heap. */
 export class LargerHeapNeeded extends Error {
@@ -32,6 +43,7 @@ export async function runInWorker(argv: readonly string[], need: LargerHeapNeede
   const { Worker } = await import("node:worker_threads");
   const worker = new Worker(need.workerPath, {
     argv: [...argv],
+    workerData: filesRead,
     resourceLimits: { maxOldGenerationSizeMb: Math.ceil(need.heapBytes / 1_048_576) },
     trackUnmanagedFds: false,
   });

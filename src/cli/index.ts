@@ -33,7 +33,7 @@ export { CommandError, ExitWith, exitCode, exitCodeMeanings } from "./errors/exi
 export { ExplainedError } from "./errors/explained-error.ts";
 export { tooLargeHint } from "./errors/request-errors.ts";
 export { noteFlag, toConnectOptions, toConnectOptionsFor } from "./flags.ts";
-export { restartWithHeap } from "./heap-limit.ts";
+export { readFileOnce, restartWithHeap } from "./heap-limit.ts";
 export { parseTime, pointFlags, resolveRevision, timeFlag, timeHelp } from "./history/points.ts";
 export {
   parseSize,

@@ -1,8 +1,13 @@
 /** Implements `metastore serve`, which runs one member of a cluster. */
 
-import { readFileSync } from "node:fs";
 import { Flags, type Interfaces } from "@oclif/core";
-import { BaseCommand, notifySystemdReady, restartWithHeap, stopRequested } from "../cli/index.ts";
+import {
+  BaseCommand,
+  notifySystemdReady,
+  readFileOnce,
+  restartWithHeap,
+  stopRequested,
+} from "../cli/index.ts";
 import { containUncaughtExceptions } from "../lib/exceptions/uncaught-exceptions.ts";
 import {
   collectNearLimit,
@@ -78,7 +83,7 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
     const config = loadConfig({
       flags: serverFlags,
       env: process.env,
-      readFile: (path) => readFileSync(path, "utf8"),
+      readFile: (path) => readFileOnce(this.config, path),
       isTerminal: process.stderr.isTTY === true,
     });
     if (config.engine === "memory") restartWithHeap(this.config, largerHeapBytes());

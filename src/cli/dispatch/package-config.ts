@@ -15,6 +15,8 @@ export interface PackageOptions {
   readonly workerPath?: string;
   /** True in that worker thread. */
   readonly isWorker?: boolean;
+  /** In that worker thread, the text of each file that the main thread has read, by path. */
+  readonly filesRead?: ReadonlyMap<string, string>;
 }
 
 /** Maps a command name to a function that imports the module whose default export is the command's class. */
@@ -57,11 +59,13 @@ export class PackageConfig extends Config {
   readonly loadFull: () => Promise<Config>;
 
   readonly workerPath: string | undefined;
+  readonly filesRead: PackageOptions["filesRead"];
 
   constructor(options: PackageOptions, commands: CommandLoaders, runLine: PackageConfig["runLine"]) {
     super({ ...options });
     this.runLine = runLine;
     this.workerPath = options.workerPath;
+    this.filesRead = options.filesRead;
     this.loadFull = () => loadFullConfig(options, commands);
     const { version, oclif } = options.pjson ?? readPackageJson(options.root);
     this.root = options.root;

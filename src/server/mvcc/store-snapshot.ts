@@ -84,13 +84,19 @@ export function openStoreSnapshot(
     !omitsCompacted || kept !== undefined,
     "cannot take a snapshot during a compaction: the storage engine does not implement kept(), which lists the key versions that survive the compaction",
   );
-  const hold = isInMemory ? undefined : compactor.hold();
-  const release = hold?.release ?? compactor.pin(compactRevision);
   if (kept !== undefined) {
     const pages = pagesKept(kept, check, yieldControl);
-    return { ...state, finishedCompactRevision: compactRevision, pages, close: release };
+    return {
+      ...state,
+      finishedCompactRevision: compactRevision,
+      pages,
+      close: compactor.pin(compactRevision),
+    };
   }
+  // Opening the cursor throws while the store is released, so the pin must come after it.
   const cursor = engine.records(from, currentRevision);
+  const hold = isInMemory ? undefined : compactor.hold();
+  const release = hold?.release ?? compactor.pin(compactRevision);
   const reader = new PageReader(hold === undefined ? cursor : cursorFrom(hold.begun, cursor));
   return {
     ...state,

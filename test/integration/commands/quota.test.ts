@@ -129,6 +129,7 @@ describe("Quotas per prefix", function () {
       (await team.quotas.list()).quotas.map((quota) => String(quota.prefix)),
       ["a/"],
     );
+    await assert.rejects(as("root").put("full/2", "v"), { message: /"full\/" may hold at most 1 keys$/ });
     const metrics = await (await http("/metrics")).text();
     assert.match(metrics, /^metastore_prefix_quota_used_ratio\{prefix="",resource="keys"\} 1$/m);
     assert.doesNotMatch(metrics, /full\//);

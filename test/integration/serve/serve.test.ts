@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
-import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { execFile, spawnSync } from "node:child_process";
+import { existsSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { heapGrowthPercentMax } from "../../../src/lib/gc-tuning.ts";
@@ -63,6 +63,33 @@ describe("metastore serve", function () {
     await server.prints("serving the etcd API");
     assert.equal(await server.kill("SIGTERM"), 0);
     assert.doesNotMatch(server.stderr, /Debugger/);
+  });
+
+  it("uses a config file that is a pipe, although it restarts itself with a larger heap", async function () {
+    skipIf(this, process.platform === "win32" && "needs a shell");
+    const url = "http://127.0.0.1:0";
+    const settings = JSON.stringify({ name: "piped", "listen-client-urls": url, "listen-peer-urls": url });
+    const folder = temporaryFolder();
+    const script = 'mkfifo config; echo "$1" > config & exec "$2" "$3" serve --config-file config';
+    const program = [process.execPath, join(await buildCli(), "bin/run.js")];
+    const server = startProgram(["sh", "-c", script, "sh", settings, ...program], { cwd: folder });
+    await server.prints("serving the etcd API");
+    await server.kill();
+    assert.ok(existsSync(join(folder, "piped.metastore")));
+  });
+
+  it("starts in a terminal and stops at Ctrl-C", async function () {
+    skipIf(this, spawnSync("script", ["--version"]).status !== 0 && "needs util-linux's script");
+    const listen = ["client", "peer"].map((side) => `--listen-${side}-urls=http://127.0.0.1:0`);
+    const line = `exec "${process.execPath}" "${join(await buildCli(), "bin/run.js")}" serve ${listen.join(" ")}`;
+    const running = promisify(execFile)("script", ["-qec", line, "/dev/null"], { cwd: temporaryFolder() });
+    let output = "";
+    running.child.stdout?.on("data", (text: string) => {
+      const wasReady = output.includes("ready to serve client requests");
+      output += text;
+      if (!wasReady && output.includes("ready to serve client requests")) running.child.stdin?.write("\x03");
+    });
+    assert.match((await running).stdout, /ready to serve client requests/);
   });
 
   it("prints its version and help for a user id without a passwd entry", async () => {

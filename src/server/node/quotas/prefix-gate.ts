@@ -110,7 +110,8 @@ export class PrefixGate {
         const quota = this.#quota();
         if (quota?.usage !== before.usage || quota.rule !== before.rule) continue;
         const exceeded = exceededBy(growth, noGrowth, quota);
-        if (exceeded !== undefined) return exceededError(exceeded, growth, quota);
+        if (exceeded !== undefined)
+          return exceededError(exceeded, growth, quota, node.authorizer.users.isEnabled);
         // Otherwise the decision depends on what the proposals in flight really add.
         if (exceededBy(growth, this.#reserved, quota) === undefined) break;
       }
@@ -172,13 +173,19 @@ function exceededBy(growth: Growth, reserved: Growth, { rule, usage }: Quota): Q
 
 const units = { keys: "keys", bytes: "bytes", history: "bytes of history" } as const;
 
+/**
+ * With authentication, the error omits the usage and the growth. The writer may have no permission to read the prefix,
+ * and the growth of a put with `ignore_value` reveals the size of the stored value.
+ */
 function exceededError(
   { name, used, max }: QuotaResource,
   growth: Growth,
   { rule, usage }: Quota,
+  isAuthEnabled: boolean,
 ): RequestError {
-  return new RequestError(
-    "quotaExceeded",
-    `${quotedPrefix(rule.prefix)} holds ${usage[used]} of at most ${rule[max]} ${units[name]}, and the write would add ${growth[used]}`,
-  );
+  const limit = `at most ${rule[max]} ${units[name]}`;
+  const detail = isAuthEnabled
+    ? `may hold ${limit}`
+    : `holds ${usage[used]} of ${limit}, and the write would add ${growth[used]}`;
+  return new RequestError("quotaExceeded", `${quotedPrefix(rule.prefix)} ${detail}`);
 }

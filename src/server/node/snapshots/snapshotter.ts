@@ -314,7 +314,7 @@ export class Snapshotter {
       this.#lastSizeBytes = await this.#node.snapshots.write(
         metadata,
         this.#throttled(chunks),
-        0,
+        undefined,
         this.#throttle.isUrgent,
       );
     } catch (error) {

@@ -379,9 +379,11 @@ async function mergeHistorical(
     const oldKey = oldPair === undefined ? undefined : layout.keyOfOldVersion(oldPair.key);
     const key = least(least(newestKey, oldKey), fromLayers[nextLayer]?.key);
     if (key === undefined) break;
+    const layer = fromLayers[nextLayer];
     let best: Candidate | undefined;
     if (newestKey === key && newestPair !== undefined) {
-      best = candidateOfNewest(key, newestPair, revision, isCountOnly);
+      // If a layer has replaced the version, a compaction may already have removed its large value.
+      if (layer?.key !== key) best = candidateOfNewest(key, newestPair, revision, isCountOnly);
       newest.take();
       newestPair = newest.peekNow() ?? (await newest.peek());
     }
@@ -397,7 +399,6 @@ async function mergeHistorical(
       }
       oldPair = oldVersions.peekNow() ?? (await oldVersions.peek());
     }
-    const layer = fromLayers[nextLayer];
     if (layer?.key === key) {
       nextLayer++;
       // An entry from the layers takes precedence over the database.

@@ -98,10 +98,12 @@ const reads: Record<string, (state: StateMachine) => unknown> = {
 
 describe("A member with the memory engine that installs a snapshot", () => {
   for (const [name, read] of Object.entries(reads)) {
-    it(`rejects ${name} with a retryable error while it loads the snapshot, and serves it afterwards`, async () => {
+    it(`rejects ${name} with a retryable error while it loads the snapshot, and serves it and compacts afterwards`, async () => {
       const { state, install } = setUp();
       await install(() => assert.rejects(async () => read(state), retryable));
       await read(state);
+      state.store.compact(NEW_PUTS);
+      await state.store.compactionFinished();
     });
   }
 

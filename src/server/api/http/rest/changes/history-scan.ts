@@ -31,8 +31,8 @@ export async function scanHistory<T>(
   const { kv } = operations.node;
   const range = prefixRange(prefix);
   const readPinned = async (): Promise<T> => {
-    const release = kv.pin();
     const scan = new HistoryScan(request, prefix);
+    const release = kv.pin();
     try {
       const result = await read(scan);
       scan.assertUsable();

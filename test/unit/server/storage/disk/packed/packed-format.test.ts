@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { createDeferred } from "../../../../../../src/lib/async/deferred.ts";
 import { createPrng, type Prng } from "../../../../../../src/lib/prng.ts";
 import { viewOf } from "../../../../../../src/server/mvcc/index.ts";
 import { clusterVersionPacked } from "../../../../../../src/server/storage/cluster-version.ts";
@@ -161,6 +162,39 @@ describe("The packed format of the disk engine", function () {
     const found = records.slice(100).map(({ key }): VersionedRecord | undefined => view!.at(key, 2));
     assert.deepEqual(found, records.slice(0, 100));
     assert.equal(database.iterators, iterators);
+  });
+
+  it("does not report corruption if a compaction removes a replaced large value during a list at a past revision", async () => {
+    const { driver, database, flush } = await openMetered("disk");
+    const engine = driver.engine as DiskEngine;
+    engine.setCheckpointSource(() => ({
+      meta: Buffer.alloc(0),
+      changes: [],
+      clusterVersion: clusterVersionPacked,
+    }));
+    await driver.put(putOf("a", "v"));
+    await driver.put(putOf("z", large));
+    await flush();
+    await driver.put(putOf("z", "small"));
+    await driver.deleteRange(deleteOf("a"));
+    const compacted = createDeferred<void>();
+    const { iterate } = database;
+    database.iterate = (bounds) => {
+      const iterator = iterate.call(database, bounds);
+      return {
+        next: (...sizes) => compacted.promise.then(() => iterator.next(...sizes)),
+        close: () => iterator.close(),
+      };
+    };
+    const interval = { start: bytes("a"), end: bytes("zz") };
+    const view = engine.loader.view([{ kind: "range", interval, revision: 4, limit: 0 }]);
+    database.iterate = iterate;
+    while (!(await engine.compactStep(4, 200)));
+    compacted.resolve();
+    assert.deepEqual(
+      (await view).range(interval, 4, 0).records.map(({ value }) => value),
+      ["v", "small"],
+    );
   });
 
   it("does not report corruption if a version that a block deleted is read after its compaction", async () => {
