@@ -12,8 +12,9 @@ describe("A RocksDB member on a nearly full disk", () => {
     const { freeBytes } = NodeFs.prototype;
     try {
       const first = await fixture.start({ storage: "rocksdb", "log-format": "json" });
-      // RocksDB stores the newest value twice, so the files are larger than the data by more than the threshold.
-      for (const key of ["a", "b"]) await fixture.connect(first).kv.put(key, "v".repeat(1_000_000));
+      // RocksDB stores a small current value twice, so the files are larger than the data by more than the threshold.
+      const { kv } = fixture.connect(first);
+      await Promise.all(Array.from({ length: 300 }, (_, i) => kv.put(`key/${i}`, "v".repeat(7_000))));
       await first.close();
       NodeFs.prototype.freeBytes = async () => 15_000_000;
       const flags = { storage: "rocksdb", "bootstrap-defrag-threshold-megabytes": 1, "log-format": "json" };

@@ -26,8 +26,8 @@ const DELAY_MS_MAX = 2_000;
 const TIMEOUT_SHARE = 0.9;
 const POLL_MS = 10;
 /**
- * Multiple of its memory budget up to which a member applies other members' writes without raising NOSPACE while its
- * own compaction is late.
+ * Multiple of its memory budget (with RocksDB, of its quota) up to which a member applies other members' writes without
+ * raising NOSPACE while its own compaction is late.
  */
 const OVERSHOOT_FACTOR = 1.25;
 
@@ -86,8 +86,9 @@ export class WriteThrottle {
 
   /** Whether a store that exceeds its quota can wait for its compaction, instead of raising NOSPACE. */
   get isOvershootTolerated(): boolean {
-    const { durable, usedBytes, settings } = this.#node;
-    if (durable === undefined && usedBytes >= OVERSHOOT_FACTOR * settings.memory.storeBytes) return false;
+    const { durable, usedBytes, quotaBytes, settings } = this.#node;
+    const capacityBytes = durable === undefined ? settings.memory.storeBytes : quotaBytes;
+    if (usedBytes >= OVERSHOOT_FACTOR * capacityBytes) return false;
     return this.#reservedBytes(0) !== undefined;
   }
 

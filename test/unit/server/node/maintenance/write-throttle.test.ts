@@ -92,6 +92,14 @@ describe("WriteThrottle", () => {
       assert.ok(node.usedBytes > QUOTA_BYTES);
       assert.equal(hasAlarm(), false);
     });
+
+    it(`raises NOSPACE during a delayed compaction if other members' writes exceed the quota by a quarter (${engine})`, async () => {
+      const memory = engine === "memory" ? { storeBytes: QUOTA_BYTES } : {};
+      const { fixture, replicate, hasAlarm } = await setUp(engine, 95, memory);
+      await replicate(30).catch((error: RequestError) => assert.equal(error.code, "noSpace"));
+      await fixture.pass(100);
+      assert.equal(hasAlarm(), true);
+    });
   }
 
   it("does not delay a write while the store is far from its quota", async () => {
@@ -183,13 +191,6 @@ describe("WriteThrottle", () => {
     const last = put("v".repeat(10_000));
     await until(haveEnded([last]));
     assert.deepEqual([last.state, hasAlarm()], ["noSpace", true]);
-  });
-
-  it("raises NOSPACE during a delayed compaction if other members' writes exceed the memory budget", async () => {
-    const { fixture, replicate, hasAlarm } = await setUp("memory", 95, { storeBytes: QUOTA_BYTES });
-    await replicate(30).catch((error: RequestError) => assert.equal(error.code, "noSpace"));
-    await fixture.pass(100);
-    assert.equal(hasAlarm(), true);
   });
 
   it("rejects the waiting writes when the member stops", async () => {
