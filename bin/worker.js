@@ -36,7 +36,7 @@ function writeDirectly(stream, fd) {
 writeDirectly(process.stdout, 1);
 writeDirectly(process.stderr, 2);
 
-/** Tells the main thread whether to forward a signal. A signal without a listener keeps its default action. */
+/** Notifies the main thread whether to forward a signal. A signal without a listener keeps its default action. */
 function subscribe(signal, isHandled) {
   if (Object.hasOwn(constants.signals, signal)) parentPort.postMessage({ signal, isHandled });
 }

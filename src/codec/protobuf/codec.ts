@@ -18,7 +18,7 @@ export function encoder<T>(write: (writer: Writer, message: T) => void): (messag
   };
 }
 
-/** Encodes one message at `offset` in `target`, which must have room for it. Returns the offset after the message. */
+/** Encodes one message at `offset` in `target`, which must be large enough. Returns the offset after the message. */
 export function encodeInto<T>(
   target: Buffer,
   offset: number,

@@ -115,7 +115,7 @@ export class RequestGuard {
 
   /**
    * Returns undefined if a write of `costBytes` bytes may proceed immediately. Otherwise returns a promise, which
-   * resolves once a compaction has made room for the write. If no compaction can, raises the NOSPACE alarm and
+   * resolves once a compaction has freed enough space for the write. If no compaction can, raises the NOSPACE alarm and
    * rejects with a "no space" error. `WriteThrottle.wait` lists the other errors.
    *
    * The alarm and the queue of waiting writes affect other clients, so the callback `assertPermitted` first checks

@@ -278,7 +278,7 @@ export class Lessor implements LeaseDirectory {
     for (const view of this.#views) view.save(lease);
   }
 
-  /** Frees the attached keys, to make room for a snapshot. `keysOf` then throws `leaderChanged` until `restore`. */
+  /** Frees the attached keys before a snapshot is loaded. `keysOf` then throws `leaderChanged` until `restore`. */
   releaseKeys(): void {
     this.#areKeysReleased = true;
     for (const lease of this.#leases.values()) lease.keys = undefined;

@@ -367,7 +367,7 @@ export interface Engine extends EngineView {
    */
   storedBytes(): number;
   /**
-   * Frees the records of an engine that keeps them in memory, to make room for a snapshot. Until a replacement is
+   * Frees the records of an engine that keeps them in memory, before a snapshot is loaded. Until a replacement is
    * committed, reads throw the RequestError `leaderChanged`, and `stats` keeps its last result.
    */
   release?(): void;

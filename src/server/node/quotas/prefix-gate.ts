@@ -62,7 +62,7 @@ export class PrefixGate {
     if (quota === undefined) return true;
     return (
       this.waitingBytes === 0 &&
-      this.#hasRoomFor(worst, quota) &&
+      this.#hasCapacityFor(worst, quota) &&
       exceededBy(worst, this.#reserved, quota) === undefined
     );
   }
@@ -104,7 +104,7 @@ export class PrefixGate {
         return new RequestError("tooManyRequests");
       const before = this.#quota();
       if (before === undefined) break;
-      if (this.#hasRoomFor(worst, before)) {
+      if (this.#hasCapacityFor(worst, before)) {
         if (exceededBy(worst, this.#reserved, before) === undefined) break;
         const growth = await this.#currentGrowthOf(write);
         const quota = this.#quota();
@@ -129,7 +129,7 @@ export class PrefixGate {
   }
 
   /** Returns whether the usage is known, and the write may join the proposals in flight. One write always may. */
-  #hasRoomFor(worst: Growth, { rule, usage }: Quota): boolean {
+  #hasCapacityFor(worst: Growth, { rule, usage }: Quota): boolean {
     if (usage.counted === "nothing" || (usage.counted === "live" && rule.historyBytesMax > 0)) return false;
     const reserved = this.#reserved;
     return (

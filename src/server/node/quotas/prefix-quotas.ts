@@ -18,7 +18,7 @@ import { PrefixGate, type Write } from "./prefix-gate.ts";
 
 /** Memory that a waiting write holds besides its request, in bytes. */
 const WAITING_WRITE_BYTES = 4_096;
-/** Share of the memory for waiting writes that one prefix may take, so that a flood leaves room for the others. */
+/** Share of the memory for waiting writes that one prefix may take, so that a flood does not block the others. */
 const WAITING_SHARE_PER_PREFIX = 1 / 4;
 /** Maximum time that `list` waits for a count. */
 const LIST_WAIT_MS = 1_000;

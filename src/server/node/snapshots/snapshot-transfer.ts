@@ -100,7 +100,7 @@ export class SnapshotTransfer {
    * write-ahead log, then replaces the state machine's contents atomically. This member takes no snapshot of
    * its own meanwhile. The removal of older log segments and snapshot files is started but not awaited.
    *
-   * The memory engine has no room for two states, so it frees the old keys first and serves no reads until the new ones
+   * The memory engine cannot hold two states, so it frees the old keys first and serves no reads until the new ones
    * are loaded. A member that crashes meanwhile loads the snapshot when it restarts.
    */
   async install(metadata: SnapshotMetadata): Promise<void> {

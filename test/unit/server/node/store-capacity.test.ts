@@ -119,7 +119,7 @@ describe("A member with limited memory", () => {
     assert.equal(fixture.node.fitsQuota(300), true);
   });
 
-  it("has no room once its leases reach limits.leaseBytesMax, however much memory it has", async () => {
+  it("is full once its leases reach limits.leaseBytesMax, however much memory it has", async () => {
     const { node } = await started({ memory: { ...memory, storeBytes: 100 * limits.leaseBytesMax } });
     stub(node.state, { leaseBytes: limits.leaseBytesMax - 1 });
     assert.equal(node.fitsQuota(300), true);

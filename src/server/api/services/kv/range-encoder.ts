@@ -174,7 +174,7 @@ export class RangeEncoder {
   }
 }
 
-/** Rethrows an error. If it is about the size of the response, tells the client that the transaction was applied. */
+/** Rethrows an error. If it is about the size of the response, reports that the transaction was applied. */
 function reportAsApplied(error: unknown): never {
   throw error instanceof RequestError && error.code === "responseTooLarge"
     ? new RequestError("responseLost")

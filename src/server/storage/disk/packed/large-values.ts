@@ -4,6 +4,7 @@
  *
  * The value is looked up after the entry, in a later state of the database. A compaction cannot remove a record in
  * between that the read needs, because it waits for reads at older revisions (I4 in ../record-store.ts).
+ * Never decode an entry that a layer overrides: the read does not need its value, so the value may be gone.
  */
 
 import type { DiskDatabase, DiskIterator, DiskPair } from "../database.ts";

@@ -166,7 +166,7 @@ describe("WriteThrottle", () => {
     );
   });
 
-  it("raises NOSPACE without waiting if no compaction could make room for the write", async () => {
+  it("raises NOSPACE without waiting if no compaction could free enough space for the write", async () => {
     const { fixture, put, hasAlarm } = await setUp("memory", 95);
     const write = put("v".repeat(99_500));
     await fixture.pass(200);

@@ -114,7 +114,7 @@ describe("RangeEncoder (encodes large responses in batches)", () => {
     });
   });
 
-  it("has room for a list in which every number has its longest encoding", async () => {
+  it("encodes a list in which every number has its longest encoding", async () => {
     const encoder = new RangeEncoder(createMemory(new SystemClock()));
     const most = Number.MAX_SAFE_INTEGER;
     const kv = { ...keyValue(1, 3e6), createRevision: most, modRevision: most, version: most, lease: -1n };
