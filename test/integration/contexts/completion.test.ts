@@ -157,7 +157,8 @@ printf 'ARGS'; printf '«%s»' "$@"; echo END`;
       skipIf(this, findProgram(shell) === undefined && `${shell} is not installed`);
       skipIf(this, !PseudoTerminal.isPossible && "python3 is not installed");
       const terminal = PseudoTerminal.run([shell, options, "-i"], {
-        env: { ...env, TERM: "dumb" },
+        // Without HISTFILE, a killed shell writes its history while the folder is being removed.
+        env: { ...env, TERM: "dumb", HISTFILE: "/dev/null" },
         columns: 300,
       });
       const argsOf = async (typed: string): Promise<string[]> => {

@@ -150,5 +150,5 @@ export function temporaryFolder(): string {
 export function cleanUp(): void {
   for (const child of children) child.kill("SIGKILL");
   children.clear();
-  for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
+  for (const folder of folders.splice(0)) rmSync(folder, { recursive: true, force: true });
 }

@@ -13,13 +13,22 @@ describe("The memory for HTTP request bodies", () => {
     const count = Math.ceil((1.3 * requestCapacityOf(fixture.memory)) / part.length);
     const sockets: Socket[] = [];
     const responses: string[] = [];
-    for (let i = 0; i < count; i++) {
+    const pool = fixture.memory.requests;
+    const recordArrival = pool.recordArrival.bind(pool);
+    let arrivedBytes = 0;
+    pool.recordArrival = (hold, bytes) => {
+      arrivedBytes += bytes;
+      recordArrival(hold, bytes);
+    };
+    for (let i = 1; i <= count; i++) {
       const socket = connect(fixture.port, "127.0.0.1");
       sockets.push(socket);
       socket.on("error", () => undefined).on("data", (response) => responses.push(String(response)));
       await once(socket, "connect");
       socket.write(`PUT /slow HTTP/1.1\r\nHost: x\r\nContent-Length: ${part.length + 1}\r\n\r\n`);
-      await new Promise((resolve) => socket.write(part, resolve));
+      socket.write(part);
+      // An upload is stalled only once the server has read it from the socket's buffer.
+      await until(() => arrivedBytes === i * part.length);
     }
     const quick = await fixture.call("PUT", "/quick", { body: part });
     await until(() => responses.length > 0);
