@@ -26,11 +26,11 @@ const BATCH_RECORDS = 500;
 const DISK_BATCH_RECORDS = 200;
 const REMEMBERED_HASHES_MAX = 10;
 /**
- * Maximum number of stored key versions for which a compaction also computes the hash used in corruption
- * checks. Hashing reads every version, so in a larger store it would take longer than the compaction itself.
- * Both storage engines use this limit, so that all members behave alike.
+ * The largest store for which a compaction also computes a hash. Hashing reads every version with its value, so in
+ * a larger store it would take longer than the compaction itself. Both storage engines use these limits, so that all
+ * members behave alike.
  */
-const HASHED_RECORDS_MAX = 10_000;
+const HASHED_MAX = { records: 10_000, sizeBytes: 16 * 1_048_576 } as const;
 
 /**
  * A hash of the key history, computed during a compaction. As in etcd, the HashKV RPC returns this hash when
@@ -266,7 +266,9 @@ export class Compactor {
 
     const startMs = clock.nowMs();
     const compactRevision = this.#finishedRevision;
-    const isHashed = this.#isHistoryIntact && engine.stats().records <= HASHED_RECORDS_MAX;
+    const { records, sizeBytes } = engine.stats();
+    const isHashed =
+      this.#isHistoryIntact && records <= HASHED_MAX.records && sizeBytes <= HASHED_MAX.sizeBytes;
     const scope = { compactRevision, revision, keptTombstones: "recent" } as const;
     const ignoreIfReset = (error: unknown): undefined => {
       if (epoch === this.#epoch) throw error;

@@ -217,18 +217,20 @@ describe("Background compaction of the key history", () => {
     await assert.rejects(store.hashKv(3), { code: "compacted" });
   });
 
-  it("does not cache a HashKV result if the store has more than 10,000 records", async () => {
-    for (const [records, isLeft] of [
-      [10_000, true],
-      [10_001, false],
+  it("does not cache a HashKV result if the store has more than 10,000 records or 16 MiB", async () => {
+    for (const [records, valueBytes, isLeft] of [
+      [10_000, 4, true],
+      [10_001, 4, false],
+      [16, 1_000_000, true],
+      [17, 1_000_000, false],
     ] as const) {
       const { store } = createStore();
-      for (let i = 0; i < records; i++) store.put(putOf(`k${i % 7}`, String(i)));
-      store.compact(9_000);
+      for (let i = 0; i < records; i++) store.put(putOf(`k${i % 7}`, String(i).padEnd(valueBytes)));
+      store.compact(records - 5);
       await store.compactionFinished();
       assert.equal(store.compactionHashes.length, isLeft ? 1 : 0);
-      const { compactRevision } = await store.hashKv(9_000);
-      assert.equal(compactRevision, isLeft ? -1 : 9_000);
+      const { compactRevision } = await store.hashKv(records - 5);
+      assert.equal(compactRevision, isLeft ? -1 : records - 5);
     }
   });
 
