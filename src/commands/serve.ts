@@ -106,7 +106,8 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
     if (server === undefined) return;
     // Limit heap growth only after start-up. The data loaded until then stays live, so earlier collections
     // would free nothing.
-    limitHeapGrowth(process.execArgv);
+    const hasOnlyCache = config.engine === "rocksdb";
+    limitHeapGrowth(process.execArgv, hasOnlyCache ? config.cacheSizeBytes / config.memory.totalBytes : 1);
     collectNearLimit(config.memory.totalBytes);
     // If the user selected JSON logging, stderr must contain only JSON. The addresses are in the log too.
     if (!(config.log.isFormatSet && config.log.format === "json")) printAddresses(server);

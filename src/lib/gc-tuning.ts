@@ -12,6 +12,11 @@ const TASK_FLAG = "--incremental-marking-task";
  * previous one. V8's default can exceed 200 %: a member with 190 MB of live data used 800 MB.
  */
 export const heapGrowthPercentMax = 50;
+/**
+ * The same for a heap that holds only a cache and is small compared with the memory. Large values pass through such
+ * a heap so quickly that frequent collections take a tenth of the CPU time.
+ */
+const SMALL_HEAP = { growthPercentMax: 120, memoryShareMax: 1 / 16 } as const;
 
 /**
  * Stops V8 from scheduling the garbage collector's marking tasks on the event loop, where they delay
@@ -26,9 +31,13 @@ export function disableMarkingTasks(execArgv: readonly string[]): void {
  * Limits heap growth to `heapGrowthPercentMax`, at the cost of more frequent collections. Call this only in a
  * dedicated server process, not in one that embeds a server. Does nothing if `execArgv` (`process.execArgv`)
  * sets --heap-growing-percent, for which 0 selects V8's default.
+ *
+ * @param memoryShare - The share of the available memory that the data on the heap may take.
  */
-export function limitHeapGrowth(execArgv: readonly string[]): void {
-  if (!isGiven(GROWTH_FLAG, execArgv)) setFlagsFromString(`${GROWTH_FLAG}=${heapGrowthPercentMax}`);
+export function limitHeapGrowth(execArgv: readonly string[], memoryShare = 1): void {
+  const percent =
+    memoryShare > SMALL_HEAP.memoryShareMax ? heapGrowthPercentMax : SMALL_HEAP.growthPercentMax;
+  if (!isGiven(GROWTH_FLAG, execArgv)) setFlagsFromString(`${GROWTH_FLAG}=${percent}`);
 }
 
 /** Memory limit up to which V8's own thresholds for garbage are too high. Such a heap is collected in milliseconds. */

@@ -46,7 +46,7 @@ const READ_SHARE = 0.25;
 /** Fraction of --storage-cache-bytes that is used to cache the current values of recently used keys. */
 const RECORDS_SHARE = 0.5;
 /** Time for which a few applied commands wait for more, so that they share one write to RocksDB. */
-const FLUSH_DELAY_MS = 20;
+const FLUSH_DELAY_MS = 100;
 const WRITE_BUFFER_BYTES = 32 * 1024 * 1024;
 /**
  * The least that compactions must remove before RocksDB's files are rewritten. Otherwise a small store that is
@@ -54,6 +54,11 @@ const WRITE_BUFFER_BYTES = 32 * 1024 * 1024;
  * RocksDB's deletion markers until the rewrite.
  */
 const REWRITE_MIN = { records: 10_000, sizeBytes: WRITE_BUFFER_BYTES } as const;
+/**
+ * Minimum time between the starts of two background rewrites of RocksDB's files. If compactions follow each other
+ * faster, each rewrite would copy values that the next compaction removes.
+ */
+const REWRITE_INTERVAL_MS = 10_000;
 /**
  * If less memory than this is available for data, RocksDB is opened in a low-memory mode, because its usual
  * buffers would not fit (see config/DESIGN.md).
@@ -140,6 +145,7 @@ export async function createMemberState(
     database,
     cacheSizeBytes: recordBytes,
     rewriteMin: REWRITE_MIN,
+    delayNextRewrite: () => new Promise((resolve) => clock.after(REWRITE_INTERVAL_MS, resolve)),
     delayFlush: () => new Promise((resolve) => clock.after(FLUSH_DELAY_MS, resolve)),
     onFailure,
   });
@@ -173,6 +179,7 @@ export async function openDurableState(
     readonly partBytesMax?: number;
     readonly delayFlush?: () => Promise<void>;
     readonly rewriteMin?: typeof REWRITE_MIN;
+    readonly delayNextRewrite?: () => Promise<void>;
     readonly onFailure: (failure: Error) => void;
   },
 ): Promise<MemberState> {
@@ -184,6 +191,7 @@ export async function openDurableState(
       ...(partBytesMax === undefined ? {} : { partBytesMax }),
       readBytesMax: memoryBytesOf(options),
       rewriteMin: options.rewriteMin,
+      delayNextRewrite: options.delayNextRewrite,
       delayFlush: options.delayFlush,
       metrics: options.metrics,
       isReadOnly: options.isReadOnly ?? false,

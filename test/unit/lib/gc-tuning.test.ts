@@ -4,7 +4,7 @@ import { syncBuiltinESMExports } from "node:module";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import v8 from "node:v8";
-import { disableMarkingTasks } from "../../../src/lib/gc-tuning.ts";
+import { disableMarkingTasks, limitHeapGrowth } from "../../../src/lib/gc-tuning.ts";
 
 const run = promisify(execFile);
 const churn = fileURLToPath(new URL("heap-marking-churn.ts", import.meta.url));
@@ -41,6 +41,13 @@ describe("Limiting the growth of the V8 heap", () => {
     assert.ok(limited < 0.8 * free, `peak of ${limited} bytes with the limit and ${free} without`);
   });
 
+  it("allows more growth only if the data takes at most a sixteenth of the memory", () => {
+    const flags = [1 / 16, 1 / 15].flatMap((share) =>
+      flagsGiven([], (execArgv) => limitHeapGrowth(execArgv, share)),
+    );
+    assert.deepEqual(flags, ["--heap-growing-percent=120", "--heap-growing-percent=50"]);
+  });
+
   it("does not override a --heap_growing_percent flag that was passed to Node", async function () {
     this.timeout(60_000);
     const [limited, given] = [await peakWithLimit(), await peakBytes(["--heap_growing_percent=300"])];
@@ -48,13 +55,13 @@ describe("Limiting the growth of the V8 heap", () => {
   });
 });
 
-function flagsGiven(execArgv: readonly string[]): string[] {
+function flagsGiven(execArgv: readonly string[], tune = disableMarkingTasks): string[] {
   const { setFlagsFromString } = v8;
   const given: string[] = [];
   v8.setFlagsFromString = (flag) => given.push(flag);
   syncBuiltinESMExports();
   try {
-    disableMarkingTasks(execArgv);
+    tune(execArgv);
   } finally {
     v8.setFlagsFromString = setFlagsFromString;
     syncBuiltinESMExports();

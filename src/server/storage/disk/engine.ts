@@ -114,6 +114,8 @@ export interface DiskEngineOptions {
    * many bytes since the last rewrite. Default: no minimum.
    */
   readonly rewriteMin?: { readonly records: number; readonly sizeBytes: number } | undefined;
+  /** Called when a background rewrite starts. The next one waits until the result resolves. Default: no wait. */
+  readonly delayNextRewrite?: (() => Promise<void>) | undefined;
   /**
    * If true, opening writes nothing. The keys may then include those of an incomplete command, so only the metadata
    * may be used, and the engine must be closed without a flush.
@@ -157,6 +159,8 @@ export class DiskEngine implements Engine {
    */
   #rewrittenBytes = 0;
   #rewriting: Promise<void> | undefined;
+  /** Defined while the next background rewrite has to wait. `isRequested` says whether a compaction has asked for one. */
+  #rewriteDelay: { isRequested: boolean } | undefined;
   /** Resolves when no read or write is still using the old data that installing a snapshot has replaced. */
   #retired: Promise<unknown> = Promise.resolve();
   /**
@@ -420,10 +424,20 @@ export class DiskEngine implements Engine {
   }
 
   #rewriteSoon(): void {
+    if (this.#rewriteDelay !== undefined) {
+      this.#rewriteDelay.isRequested = true;
+      return;
+    }
     if (this.#rewriting !== undefined || this.#hasFailed || this.#isClosing) return;
-    this.#rewrite().catch((error: Error) => {
+    const rewritten = this.#rewrite().catch((error: Error) => {
       if (isDiskFull(error)) this.#options.onRewriteSkipped?.(error);
       else this.#fail(error);
+    });
+    const delay = { isRequested: false };
+    this.#rewriteDelay = delay;
+    void Promise.all([rewritten, this.#options.delayNextRewrite?.()]).then(() => {
+      this.#rewriteDelay = undefined;
+      if (delay.isRequested && this.#isRewriteDue()) this.#rewriteSoon();
     });
   }
 

@@ -14,7 +14,7 @@ import { type ReadPoint, scanKeys } from "./scan.ts";
 /** Number of records or keys to encode for the database before yielding to the event loop. */
 const ENCODE_RECORDS = 256;
 /** Number of records, or their size in bytes, from which a background flush does not wait for more. */
-const FLUSH_MIN = { records: 64, sizeBytes: 1_048_576 } as const;
+const FLUSH_MIN = { records: 64, sizeBytes: 4 * 1_048_576 } as const;
 
 /**
  * Schedules the flushes that nothing waits for. A flush has a fixed cost of several small puts, so a small write buffer

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { setImmediate as nextIteration } from "node:timers/promises";
+import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { DiskEngine } from "../../../../../src/server/storage/disk/engine.ts";
 import { costOf } from "../../../../../src/server/storage/record-cost.ts";
 import { put } from "../../../../contract/engine-fixture.ts";
@@ -115,6 +116,31 @@ describe("Compaction in the disk storage engine", () => {
       await engine.close();
     }
   });
+
+  for (const [ending, expected] of [
+    ["starts it when the delay ends", 2],
+    ["drops it if Defragment has rewritten the files", 2],
+    ["drops it if the engine has closed", 1],
+  ] as const) {
+    it(`postpones a rewrite that closely follows another, and ${ending}`, async () => {
+      const database = new PlainDiskDatabase();
+      const rewrites = countRewrites(database);
+      await openWithOldVersions(database, 500);
+      const delay = createDeferred<void>();
+      const options = { database, cacheSizeBytes: 0, yieldControl: nextIteration, onFailure: assert.fail };
+      const engine = await DiskEngine.open({ ...options, delayNextRewrite: () => delay.promise });
+      for (const revision of [801, 1_001]) {
+        while (!(await engine.compactStep(revision, 100)));
+        await nextIteration();
+        assert.equal(rewrites(), 1);
+      }
+      if (ending.includes("Defragment")) await engine.defragment();
+      if (ending.includes("closed")) await engine.close();
+      delay.resolve();
+      await nextIteration();
+      assert.equal(rewrites(), expected);
+    });
+  }
 
   it("keeps running if a full disk prevents rewriting the database files, and rewrites them on a later defragment()", async () => {
     const database = new PlainDiskDatabase();
