@@ -12,7 +12,7 @@ const filesRead = new Map<string, string>();
 
 /** Reads a text file that a command needs before `restartWithHeap`. The file may be a pipe, which can be read only once. */
 export function readFileOnce(config: object, path: string): string {
-  const text = (config as PackageConfig).filesRead?.get(path) ?? readFileSync(path, "utf8");
+  const text = ((config as PackageConfig).filesRead ?? filesRead).get(path) ?? readFileSync(path, "utf8");
   filesRead.set(path, text);
   return text;
 }

@@ -11,6 +11,7 @@ import {
 import { containUncaughtExceptions } from "../lib/exceptions/uncaught-exceptions.ts";
 import {
   collectNearLimit,
+  disableHeapShrinking,
   disableMarkingTasks,
   limitHeapGrowth,
   restoreGcDefaults,
@@ -80,13 +81,22 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
       await this.outputFor(others).line(versionText(this.config.version));
       return;
     }
-    const config = loadConfig({
+    const input = {
       flags: serverFlags,
       env: process.env,
-      readFile: (path) => readFileOnce(this.config, path),
+      readFile: (path: string) => readFileOnce(this.config, path),
       isTerminal: process.stderr.isTTY === true,
-    });
-    if (config.engine === "memory") restartWithHeap(this.config, largerHeapBytes());
+    };
+    const config = loadConfig(input);
+    const heapBytes = config.engine === "memory" ? largerHeapBytes() : undefined;
+    if (heapBytes !== undefined) {
+      const { quotaBytes } = loadConfig({
+        ...input,
+        memory: { totalBytes: config.memory.totalBytes, heapBytes },
+      });
+      disableHeapShrinking(process.execArgv, quotaBytes);
+      restartWithHeap(this.config, heapBytes);
+    }
     this.#isGcTuned = true;
     disableMarkingTasks(process.execArgv);
     // SIGHUP from log rotation must not kill a member that has not opened its audit log yet.

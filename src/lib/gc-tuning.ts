@@ -40,6 +40,21 @@ export function limitHeapGrowth(execArgv: readonly string[], memoryShare = 1): v
   if (!isGiven(GROWTH_FLAG, execArgv)) setFlagsFromString(`${GROWTH_FLAG}=${percent}`);
 }
 
+/** Amount of data on the heap above which a collection of the young generation takes more than about 10 ms. */
+const LARGE_HEAP_BYTES = 2 * 1_073_741_824;
+const REDUCER_FLAG = "--memory-reducer";
+
+/**
+ * Keeps V8 from shrinking a heap that may hold more than 2 GiB of data. V8 mistakes such a heap for an idle one, even
+ * under load. It then shrinks the young generation and compacts the old one, which paused a member with 6.4 GiB of
+ * data for 900 ms. Call this before the heap is created. Does nothing if `execArgv` sets --memory-reducer.
+ */
+export function disableHeapShrinking(execArgv: readonly string[], dataBytesMax: number): void {
+  if (dataBytesMax <= LARGE_HEAP_BYTES || isGiven(REDUCER_FLAG, execArgv)) return;
+  setFlagsFromString(REDUCER_FLAG.replace("--", "--no-"));
+  setFlagsFromString("--min-semi-space-size=16");
+}
+
 /** Memory limit up to which V8's own thresholds for garbage are too high. Such a heap is collected in milliseconds. */
 const SMALL_PROCESS_BYTES_MAX = 512 * 1_048_576;
 const PRESSURE_CHECK_MS = 50;

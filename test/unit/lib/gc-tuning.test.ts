@@ -4,7 +4,7 @@ import { syncBuiltinESMExports } from "node:module";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import v8 from "node:v8";
-import { disableMarkingTasks, limitHeapGrowth } from "../../../src/lib/gc-tuning.ts";
+import { disableHeapShrinking, disableMarkingTasks, limitHeapGrowth } from "../../../src/lib/gc-tuning.ts";
 
 const run = promisify(execFile);
 const churn = fileURLToPath(new URL("heap-marking-churn.ts", import.meta.url));
@@ -52,6 +52,20 @@ describe("Limiting the growth of the V8 heap", () => {
     this.timeout(60_000);
     const [limited, given] = [await peakWithLimit(), await peakBytes(["--heap_growing_percent=300"])];
     assert.ok(limited < 0.8 * given, `peak of ${limited} bytes with the limit and ${given} with 300 percent`);
+  });
+});
+
+describe("Disabling the shrinking of the V8 heap", () => {
+  const flagsFor = (dataBytes: number, execArgv: readonly string[] = []): string[] =>
+    flagsGiven(execArgv, () => disableHeapShrinking(execArgv, dataBytes));
+
+  it("applies only to a heap that may hold more than 2 GiB", () => {
+    assert.deepEqual(flagsFor(2 ** 31), []);
+    assert.deepEqual(flagsFor(2 ** 31 + 1), ["--no-memory-reducer", "--min-semi-space-size=16"]);
+  });
+
+  it("sets no V8 flag if Node was started with --memory-reducer", () => {
+    assert.deepEqual(flagsFor(2 ** 33, ["--memory-reducer"]), []);
   });
 });
 
