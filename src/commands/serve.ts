@@ -88,14 +88,15 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
       isTerminal: process.stderr.isTTY === true,
     };
     const config = loadConfig(input);
-    const heapBytes = config.engine === "memory" ? largerHeapBytes() : undefined;
-    if (heapBytes !== undefined) {
-      const { quotaBytes } = loadConfig({
-        ...input,
-        memory: { totalBytes: config.memory.totalBytes, heapBytes },
-      });
-      disableHeapShrinking(process.execArgv, quotaBytes);
-      restartWithHeap(this.config, heapBytes);
+    if (config.engine === "memory") {
+      const largerBytes = largerHeapBytes();
+      const { totalBytes, heapBytes } = config.memory;
+      const { quotaBytes } =
+        largerBytes === undefined
+          ? config
+          : loadConfig({ ...input, memory: { totalBytes, heapBytes: largerBytes } });
+      const needsNewHeap = disableHeapShrinking(process.execArgv, quotaBytes);
+      restartWithHeap(this.config, largerBytes ?? (needsNewHeap ? heapBytes : undefined));
     }
     this.#isGcTuned = true;
     disableMarkingTasks(process.execArgv);

@@ -47,12 +47,15 @@ const REDUCER_FLAG = "--memory-reducer";
 /**
  * Keeps V8 from shrinking a heap that may hold more than 2 GiB of data. V8 mistakes such a heap for an idle one, even
  * under load. It then shrinks the young generation and compacts the old one, which paused a member with 6.4 GiB of
- * data for 900 ms. Call this before the heap is created. Does nothing if `execArgv` sets --memory-reducer.
+ * data for 900 ms. Does nothing if `execArgv` sets --memory-reducer.
+ *
+ * @returns Whether it has set the flags. They affect only heaps that are created later.
  */
-export function disableHeapShrinking(execArgv: readonly string[], dataBytesMax: number): void {
-  if (dataBytesMax <= LARGE_HEAP_BYTES || isGiven(REDUCER_FLAG, execArgv)) return;
+export function disableHeapShrinking(execArgv: readonly string[], dataBytesMax: number): boolean {
+  if (dataBytesMax <= LARGE_HEAP_BYTES || isGiven(REDUCER_FLAG, execArgv)) return false;
   setFlagsFromString(REDUCER_FLAG.replace("--", "--no-"));
   setFlagsFromString("--min-semi-space-size=16");
+  return true;
 }
 
 /** Memory limit up to which V8's own thresholds for garbage are too high. Such a heap is collected in milliseconds. */

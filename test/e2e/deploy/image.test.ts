@@ -113,7 +113,7 @@ describe("The container image, run as user 54321 with a read-only root file syst
     await healthy(start());
     const metrics = await (await fetch(`http://${address}:2379/metrics`)).text();
     const quotaBytes = Number(/^etcd_server_quota_backend_bytes (.*)$/m.exec(metrics)?.[1]);
-    assert.equal(Math.floor(quotaBytes / MIB), 18);
+    assert.equal(Math.floor(quotaBytes / MIB), 22);
   });
 
   it("can be started as /usr/local/bin/etcd, like etcd's image, and stays healthy with TLS and authentication", async () => {

@@ -1,13 +1,12 @@
 /** The results of the Kubernetes scale test, and the report that is generated from them. */
 
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { formatNumber, markdownTable } from "../../../bench/report/table.ts";
 import { repositoryRoot } from "../../../support/harness/index.ts";
 import type { Latency } from "./store-requests.ts";
 
 const REPORT = join(repositoryRoot, "docs/reports/kubernetes.md");
-const RESULTS = join(repositoryRoot, "docs/reports/kubernetes.jsonl");
 const MIB = 1_048_576;
 
 /** The column titles, by value of `--server`. */
@@ -55,7 +54,7 @@ export function tablesOf(results: readonly ScaleResult[]): string[] {
     ...table("Whole run", [
       row("Store: CPU, s", ({ phases }) => seconds(phases, "storeCpuMs")),
       row("Store: peak resident memory, MiB", ({ residentBytesMax }) => residentBytesMax / MIB),
-      row("Store: database size, MiB", ({ sizeBytesMax }) => sizeBytesMax / MIB),
+      row("Store: use of the quota, MiB", ({ sizeBytesMax }) => sizeBytesMax / MIB),
       row("Store: revisions", ({ revisions }) => revisions),
       row("Kubernetes: CPU, s", ({ kubernetesCpuMs }) => kubernetesCpuMs / 1_000),
       row("Elapsed, s", ({ phases }) => seconds(phases, "elapsedMs")),
@@ -83,17 +82,9 @@ export function tablesOf(results: readonly ScaleResult[]): string[] {
   ];
 }
 
-/** Adds a result to the report. It keeps the other servers' results if they have the same size and setting. */
-export function addToReport(result: ScaleResult): void {
-  const { nodes, pods, setting } = result;
-  const lines = existsSync(RESULTS) ? readFileSync(RESULTS, "utf8").trimEnd().split("\n") : [];
-  const comparable = lines
-    .map((line) => JSON.parse(line) as ScaleResult)
-    .filter((saved) => saved.nodes === nodes && saved.pods === pods && saved.setting === setting);
-  const results = Object.keys(serverTitles).flatMap(
-    (name) => [result, ...comparable].find(({ server }) => server === name) ?? [],
-  );
-  writeFileSync(RESULTS, results.map((each) => `${JSON.stringify(each)}\n`).join(""));
+/** Replaces the report with the results of one run, of which there must be at least one. */
+export function writeReport(results: readonly ScaleResult[]): void {
+  const { nodes, pods, setting } = results[0]!;
   const report = [
     "# Kubernetes at scale",
     "",
@@ -109,8 +100,8 @@ export function addToReport(result: ScaleResult): void {
     "",
     ...tablesOf(results),
     "The latencies are kube-apiserver's `etcd_request_duration_seconds`, and p99 is interpolated within a bucket. Kubernetes shares the",
-    "host with the store and keeps its cores busy, so the latencies include the time that kube-apiserver waits for a core. The database",
-    "size is the largest `etcd_mvcc_db_total_size_in_bytes` at the end of a phase.",
+    "host with the store and keeps its cores busy, so the latencies include the time that kube-apiserver waits for a core. The size",
+    "is the largest `etcd_mvcc_db_total_size_in_bytes` at the end of a phase: etcd's file, and MetaStore's keys, values and history.",
     "",
   ];
   writeFileSync(REPORT, report.join("\n"));

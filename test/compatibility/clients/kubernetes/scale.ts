@@ -23,18 +23,18 @@ import { usageOf } from "../../../support/harness/server-process.ts";
 import type { ApiServer } from "./api-server.ts";
 import { ControlPlane, missingControlPlane, startApiServer } from "./control-plane.ts";
 import {
-  addToReport,
   type Phase,
   type ScaleResult,
   type ServerName,
   serverTitles,
   tablesOf,
+  writeReport,
 } from "./scale-report.ts";
 import { StoreRequests } from "./store-requests.ts";
 import { listRows, PODS, PODS_PER_NODE_MAX, Workload } from "./workload.ts";
 
 /** Interval at which kube-apiserver compacts the store. With the default of five minutes, a short run would never compact. */
-const COMPACTION = "1m";
+const COMPACTION = "5s";
 /** The page size of kubectl and of the controllers. */
 const PAGE_SIZE = 500;
 /** Time that a restarted API server may take to fill its watch cache. Until then, it rejects large lists. */
@@ -123,6 +123,11 @@ class Trial {
     await this.#assertKeys("/registry/pods/", 0);
     await this.#requests.collect(apiServer);
     assert.deepEqual(this.#requests.failures(), []);
+    assert.ok(this.#requests.latencies().length > 0, "the API server reported no requests to the store");
+    assert.ok(
+      (await this.#metric("etcd_debugging_mvcc_compact_revision")) > 0,
+      "the store was never compacted",
+    );
 
     const version =
       server === "etcd"
@@ -155,10 +160,13 @@ class Trial {
     const elapsedMs = Math.round(performance.now() - startMs);
     const storeCpuMs = this.#store.usage().cpuMs - startCpuMs;
     this.#phases.push({ title, elapsedMs, storeCpuMs });
-    const size = /^etcd_mvcc_db_total_size_in_bytes (\S+)$/m.exec(await this.#store.metrics());
-    this.#sizeBytesMax = Math.max(this.#sizeBytesMax, Number(size?.[1]));
+    this.#sizeBytesMax = Math.max(this.#sizeBytesMax, await this.#metric("etcd_mvcc_db_total_size_in_bytes"));
     console.log(`ok   ${title} (${elapsedMs} ms; the store used ${storeCpuMs} ms of CPU)`);
     return result;
+  }
+
+  async #metric(name: string): Promise<number> {
+    return Number(new RegExp(`^${name} (\\S+)$`, "m").exec(await this.#store.metrics())?.[1]);
   }
 
   async #assertKeys(prefix: string, expected: number): Promise<void> {
@@ -218,8 +226,8 @@ for (const server of servers) {
     continue;
   }
   results.push(result);
-  if (flags.write) addToReport(result);
 }
+if (flags.write && failed === 0 && results.length > 0) writeReport(results);
 console.log(
   ["", ...tablesOf(results), `${results.length} passed, ${failed} failed, ${skipped} skipped`].join("\n"),
 );
