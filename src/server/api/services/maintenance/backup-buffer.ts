@@ -111,10 +111,11 @@ export class BackupBuffer {
 
   /**
    * Closes the temporary file that buffers the backup, if there is one. Call this only after all writes to
-   * that file have finished.
+   * that file have finished. It does not wait, because the kernel may need longer to free a large file than the client
+   * waits for the end of the stream.
    */
-  async release(): Promise<void> {
-    await this.#file?.close();
+  release(): void {
+    this.#file?.close().catch(() => undefined);
   }
 
   async #waitForCapacity(): Promise<void> {

@@ -93,7 +93,7 @@ async function sendSnapshot(stream: ServerStream, context: ServiceContext): Prom
   } finally {
     buffer.close();
     await filled;
-    await buffer.release();
+    buffer.release();
   }
 }
 

@@ -162,6 +162,30 @@ describe("The Maintenance.Snapshot RPC, which streams a backup", () => {
     rmSync(directory, { recursive: true });
   });
 
+  it("ends the stream without waiting until the kernel has freed the temporary file", async () => {
+    const directory = mkdtempSync(join(tmpdir(), "backup-"));
+    const spillFiles = new SpillFiles(
+      new NodeFs(),
+      directory,
+      async () => Number.POSITIVE_INFINITY,
+      silentLogger,
+    );
+    const file = (await spillFiles.open(0))!;
+    let closes = 0;
+    stub(spillFiles, { open: async () => ({ ...file, close: () => new Promise<void>(() => closes++) }) });
+    const slowClock = new TestClock();
+    fill(100, 40_000);
+    const stream = new FakeApi(node, { clock: slowClock, spillFiles }).stream(PATH, empty, false);
+    await until(() => stream.queuedMessages >= 2);
+    await slowClock.advanceUntil(until(() => openViews === 0));
+    stream.take();
+    await until(() => closes === 1);
+    await settleIo();
+    assert.equal(stream.ended, "ok");
+    await file.close();
+    rmSync(directory, { recursive: true });
+  });
+
   it("buffers a backup on disk only if there is room for twice its size plus backupFreeBytesMin", async () => {
     const directory = mkdtempSync(join(tmpdir(), "backup-"));
     let free = limits.backupFreeBytesMin + 300;
