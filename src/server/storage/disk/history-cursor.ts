@@ -30,6 +30,8 @@ export interface History {
   layers(): readonly DiskLayer[];
   /** Returns the revision and sub-revision of the newest key change that has been written to RocksDB. */
   written(): RecordPosition;
+  /** Returns the number of records that compactions have removed so far. */
+  removedRecords(): number;
   /**
    * Returns why the RocksDB database is no longer in use, or undefined if it still is.
    * - "replaced": A snapshot has replaced the database. Unfinished reads of the key history return no more
@@ -58,7 +60,12 @@ export class HistoryCursor implements RecordCursor {
    * iterator was created. `ahead` holds the pairs that it has returned and that the cursor has not passed yet.
    */
   #open:
-    | { readonly iterator: DiskIterator; readonly upTo: RecordPosition; readonly ahead: DiskPair[] }
+    | {
+        readonly iterator: DiskIterator;
+        readonly upTo: RecordPosition;
+        readonly ahead: DiskPair[];
+        readonly removedRecords: number;
+      }
     | undefined;
   #reading: Promise<unknown> = Promise.resolve();
 
@@ -104,11 +111,13 @@ export class HistoryCursor implements RecordCursor {
   async #fromDatabase(countMax: number): Promise<readonly VersionedRecord[]> {
     // Check again after every await, because records may have moved from a layer to the database meanwhile.
     while (this.#history.end() === undefined && (this.#isInDatabase || this.#open !== undefined)) {
-      if (!this.#isInDatabase) {
+      // An old iterator returns removed records. Each lookup of such a key steps over all of RocksDB's deletion markers.
+      const removedRecords = this.#history.removedRecords();
+      if (!this.#isInDatabase || (this.#open !== undefined && this.#open.removedRecords !== removedRecords)) {
         await this.#closeIterator();
         continue;
       }
-      this.#open ??= { iterator: this.#iterate(), upTo: this.#history.written(), ahead: [] };
+      this.#open ??= { iterator: this.#iterate(), upTo: this.#history.written(), ahead: [], removedRecords };
       const { iterator, upTo, ahead } = this.#open;
       if (ahead.length === 0) for (const pair of await iterator.next(countMax, PAGE_BYTES)) ahead.push(pair);
       const found = this.#decode(ahead, countMax);

@@ -431,6 +431,7 @@ export class RecordStore {
       cache: this.cache,
       layers: () => this.#layers,
       written: () => this.#written,
+      removedRecords: () => this.removed.records,
       end: () => (this.#isClosed ? "closed" : this.#isRetired ? "replaced" : undefined),
       whileReading: <T>(work: () => Promise<T>) => this.#whileReading(Number.POSITIVE_INFINITY, work),
     } as const;

@@ -99,6 +99,19 @@ describe("Compaction in the disk storage engine", () => {
     await engine.close();
   });
 
+  it("lets a cursor that was opened earlier skip the records that it has removed", async () => {
+    const database = new PlainDiskDatabase();
+    await openWithOldVersions(database, 500);
+    const options = { database, cacheSizeBytes: 0, yieldControl: nextIteration, onFailure: assert.fail };
+    const engine = await DiskEngine.open(options);
+    const cursor = engine.records(0, 1_001);
+    assert.equal((await cursor.next(10)).length, 10);
+    while (!(await engine.compactStep(1_001, 100)));
+    assert.equal((await cursor.next(10))[0]?.modRevision, 502);
+    cursor.close();
+    await engine.close();
+  });
+
   it("does not rewrite the files until a minimum number of records or bytes has been removed", async () => {
     for (const rewriteMin of [
       { records: 400, sizeBytes: Number.POSITIVE_INFINITY },
