@@ -24,7 +24,7 @@ const layers = [
 ];
 
 /** The modules above the server's layers: the client library and the command-line program. */
-const applications = "^src/(client|cli|monitor|tui|playground|testing|commands|index\\.ts)";
+const applications = "^src/(client|cli|archive|monitor|tui|playground|testing|commands|index\\.ts)";
 
 const layerRules = layers.map(([name, path], position) => ({
   name: `${name}-imports-lower-layers`,
@@ -35,7 +35,7 @@ const layerRules = layers.map(([name, path], position) => ({
 }));
 
 const modules = [
-  ...["tls", "codec", "client", "monitor", "tui", "playground", "testing"],
+  ...["tls", "codec", "client", "archive", "archive/store", "monitor", "tui", "playground", "testing"],
   ...[
     ...["raft", "storage", "storage/disk", "storage/snapshot", "storage/wal", "auth", "mvcc", "lease", "watch"],
     ...["state", "backup-format", "node", "peer", "api", "config", "failpoints", "logging", "metrics"],
@@ -45,6 +45,8 @@ const modules = [
 
 /** Files other than index.ts through which a module may be imported. */
 const additionalEntryPoints = {
+  archive: ["store/index", "store/flags"],
+  "archive/store": ["flags"],
   codec: ["json/txn-document"],
   monitor: ["model/index"],
   "server/storage": ["cluster-version"],
@@ -95,8 +97,14 @@ module.exports = {
     {
       name: "only-commands-import-server",
       severity: "error",
-      from: { path: "^src/(client|cli|monitor|tui|playground)/" },
+      from: { path: "^src/(client|cli|archive|monitor|tui|playground)/" },
       to: { path: "^src/server/" },
+    },
+    {
+      name: "only-commands-import-archive",
+      severity: "error",
+      from: { path: "^src/", pathNot: "^src/(archive|commands)/" },
+      to: { path: "^src/archive/" },
     },
     {
       name: "testing-is-a-separate-entry-point",
@@ -122,7 +130,7 @@ module.exports = {
     {
       name: "cli-below-commands",
       severity: "error",
-      from: { path: "^src/(cli|monitor|tui|playground)/" },
+      from: { path: "^src/(cli|archive|monitor|tui|playground)/" },
       to: { path: "^src/commands/" },
     },
     {
@@ -166,6 +174,13 @@ module.exports = {
       severity: "error",
       from: { path: "^src/", pathNot: "^src/tls/x509\\.ts$" },
       to: { path: "^src/tls/x509\\.ts$|@peculiar/", dynamic: false },
+    },
+    {
+      name: "archive-libraries-on-demand",
+      comment: "The libraries for age and S3 are imported when they are needed, not at startup.",
+      severity: "error",
+      from: { path: "^src/", pathNot: "^src/archive/store/libraries\\.ts$" },
+      to: { path: "^src/archive/store/libraries\\.ts$|age-encryption|aws4fetch", dynamic: false },
     },
     {
       name: "txn-document-on-demand",

@@ -25,6 +25,16 @@ const externalX509 = {
     bundle.onResolve({ filter: /^\.\/x509\.ts$/ }, () => ({ path: "./x509.js", external: true })),
 };
 
+/** Does the same for the libraries that encrypt objects and sign S3 requests. */
+const externalArchiveLibraries = {
+  name: "external-archive-libraries",
+  setup: (bundle) =>
+    bundle.onResolve({ filter: /^\.\/libraries\.ts$/ }, () => ({
+      path: "./archive-libraries.js",
+      external: true,
+    })),
+};
+
 /** Writes the program and its web console to `root`/dist, and the oclif manifest from which help is rendered to `root`. */
 export async function buildProgram(root) {
   const dist = join(root, "dist");
@@ -50,7 +60,7 @@ export async function buildProgram(root) {
 const moduleUrl = require("node:url").pathToFileURL(__filename).href;`,
     },
     footer: { js: "})" },
-    plugins: [externalDashboard, externalX509, excludeUnusedModules],
+    plugins: [externalDashboard, externalX509, externalArchiveLibraries, excludeUnusedModules],
   });
   prepareForCodeCache(program);
   await build({
@@ -58,6 +68,7 @@ const moduleUrl = require("node:url").pathToFileURL(__filename).href;`,
     entryPoints: {
       "render-app": join(source, "tui/screen/render-app.tsx"),
       x509: join(source, "tls/x509.ts"),
+      "archive-libraries": join(source, "archive/store/libraries.ts"),
       "playground/lifeline": join(source, "playground/lifeline.ts"),
       "password-worker": join(source, "server/api/credentials/password-worker.js"),
     },

@@ -16,6 +16,10 @@ const writerPattern =
 
 /** The files that write without the helpers: the number of such places, and why each file is safe. */
 const writers: Record<string, readonly [count: number, reason: string]> = {
+  "archive/store/directory-store.ts": [
+    3,
+    "streams to a temporary file, syncs it, renames it, then syncs the directories",
+  ],
   "cli/browse/edit.ts": [2, "a temporary file for an editor"],
   "cli/certs/certificate-directory.ts": [
     9,

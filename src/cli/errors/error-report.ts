@@ -31,6 +31,14 @@ export interface ErrorReport {
   readonly outcome?: string;
 }
 
+/** The exit code for each reason of an object store's failure. A wrong location counts as invalid input. */
+const storeExitCodes: Readonly<Record<string, ExitCode>> = {
+  objectMissing: exitCode.usage,
+  storeMissing: exitCode.usage,
+  denied: exitCode.forbidden,
+  unavailable: exitCode.unavailable,
+};
+
 /** Returns true for a MetaStoreError or one of its subclasses, without loading the client library. */
 function isCallError(error: Error): error is MetaStoreError {
   return "etcdCode" in error;
@@ -58,6 +66,10 @@ export function toErrorReport(error: unknown): ErrorReport {
       };
     case "StorageFailure":
       return { ...plainReport(exitCode.storageFailure, "STORAGE", error.message), hint: hintOf(error) };
+    case "ObjectStoreError": {
+      const exit = storeExitCodes[(error as Error & { reason: string }).reason] ?? exitCode.storageFailure;
+      return { ...plainReport(exit, "OBJECT_STORE", error.message), hint: hintOf(error) };
+    }
     case "AssertionError":
       return {
         ...plainReport(exitCode.assertion, "INTERNAL", error.message),

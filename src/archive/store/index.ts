@@ -1,0 +1,23 @@
+/** Object stores (a directory or S3), and the compression and encryption of their objects. See DESIGN.md. */
+
+export { collect } from "./byte-streams.ts";
+export {
+  type DecodeOptions,
+  decodeObject,
+  decodeStream,
+  encodeObject,
+  encodeStream,
+  extensionOf,
+} from "./encoding.ts";
+export { encryptionFlags, identityFlags } from "./flags.ts";
+export { type Encryption, encryptionOf, generateKeyPair, identitiesOf, type KeyPair } from "./keys.ts";
+export {
+  assertValidKey,
+  compareKeys,
+  isObjectMissing,
+  type ObjectStore,
+  ObjectStoreError,
+  type StoredObject,
+  type StoreFailureReason,
+} from "./object-store.ts";
+export { openStore, parseLocation, type StoreOptions } from "./open-store.ts";
