@@ -1,16 +1,24 @@
 /** The client for etcd's Maintenance service, and the status and health checks of all endpoints. */
 
-import { alarmAction, alarmType } from "../codec/index.ts";
-import { errorTable } from "../lib/errors.ts";
+import {
+  alarmAction,
+  alarmType,
+  decodeFollowResponse,
+  encodeFollowRequest,
+  type FollowRequest,
+  type FollowResponse,
+} from "../codec/index.ts";
+import { errorTable, grpcCode } from "../lib/errors.ts";
+import { limits } from "../lib/limits.ts";
 import { MetaStoreError } from "./errors.ts";
 import { type Header, jsonable, toHeader } from "./kv/key-value.ts";
 import { toRangeRequest } from "./kv/requests.ts";
 import { type CallOptions, callOptionKinds, type ResolvedOptions, timeoutMsOf } from "./options.ts";
-import { SnapshotDownload } from "./snapshot-download.ts";
+import { Download, type DownloadOptions, SnapshotDownload } from "./snapshot-download.ts";
 import type { Authenticator } from "./transport/authenticator.ts";
 import type { Connection } from "./transport/connection.ts";
 import type { EndpointPool } from "./transport/endpoint-pool.ts";
-import { methods } from "./transport/methods.ts";
+import { followPath, methods } from "./transport/methods.ts";
 import type { CallTarget, UnaryCaller } from "./transport/unary-caller.ts";
 import { checkArgument, checkOptions, kinds, type OptionKinds, oneOf } from "./validate.ts";
 
@@ -338,14 +346,61 @@ export class MaintenanceClient {
    * ```
    */
   snapshot(options: MemberCallOptions = {}): SnapshotDownload {
-    return new SnapshotDownload({
+    return new SnapshotDownload(this.#downloadOptions(options));
+  }
+
+  /**
+   * @internal Yields the events of `metastorepb.Archive/Follow`, which proto/metastore.proto describes. The iteration
+   * ends only with a MetaStoreError, or when the caller leaves it.
+   *
+   * Without `endpointIndex`, every endpoint is tried until one sends an event. The code is `"OUT_OF_RANGE"` if none
+   * does and at least one has rejected the position. `timeoutMs` is how long a member may stay silent beyond the
+   * checkpoint interval.
+   */
+  async *follow(
+    request: FollowRequest,
+    options: MemberCallOptions = {},
+  ): AsyncGenerator<FollowResponse, void> {
+    const base = this.#downloadOptions(options);
+    const idleTimeoutMs = base.idleTimeoutMs + (request.checkpointIntervalMs || limits.checkpointMsDefault);
+    const first = this.#pool.endpoints.indexOf(this.#pool.current().endpoint);
+    const { size } = this.#pool;
+    const connections = base.connection
+      ? [base.connection]
+      : Array.from({ length: size }, (_, offset) => this.#pool.at((first + offset) % size));
+    let failure: MetaStoreError | undefined;
+    for (const connection of connections) {
+      const at = { ...base, connection, idleTimeoutMs };
+      const download = new Download(followPath, encodeFollowRequest(request), decodeFollowResponse, at);
+      let hasReceived = false;
+      try {
+        for await (const event of download) {
+          hasReceived = true;
+          yield event;
+        }
+        const { endpoint } = download;
+        throw new MetaStoreError({
+          grpc: grpcCode.unavailable,
+          message: "the server ended the stream",
+          endpoint,
+        });
+      } catch (error) {
+        if (!(error instanceof MetaStoreError) || hasReceived || options.signal?.aborted) throw error;
+        if (failure === undefined || failureRank(error) > failureRank(failure)) failure = error;
+      }
+    }
+    throw failure;
+  }
+
+  #downloadOptions(options: MemberCallOptions): DownloadOptions {
+    return {
       pool: this.#pool,
       authenticator: this.#authenticator,
       resolved: this.#resolved,
       connection: this.#connectionOf(options),
       idleTimeoutMs: timeoutMsOf(options, this.#resolved),
       signal: options.signal,
-    });
+    };
   }
 
   /**
@@ -391,6 +446,12 @@ export class MaintenanceClient {
       );
     return this.#pool.at(endpointIndex);
   }
+}
+
+/** Orders the failures of several members. The highest says the most about what the caller must do. */
+function failureRank({ code }: MetaStoreError): number {
+  if (code === "UNAVAILABLE" || code === "DEADLINE_EXCEEDED") return 0;
+  return code === "OUT_OF_RANGE" ? 2 : 1;
 }
 
 /** Resolves with the result of `call`, or with its MetaStoreError instead of rejecting. */

@@ -1,7 +1,7 @@
-/** Streams a backup from a member with Maintenance.Snapshot. */
+/** Reads long streams from one member: a backup (Maintenance.Snapshot), and the source of an archive (Archive.Follow). */
 
 import { Metadata, type ServiceError } from "@grpc/grpc-js";
-import { decodeSnapshotResponse } from "../codec/index.ts";
+import { decodeSnapshotResponse, type SnapshotResponse } from "../codec/index.ts";
 import { DecodeError, grpcCode } from "../lib/errors.ts";
 import { publishRetry } from "./diagnostics.ts";
 import { isMemberUnavailable } from "./errors.ts";
@@ -14,7 +14,7 @@ import type { Connection, ReadCall } from "./transport/connection.ts";
 import type { EndpointPool } from "./transport/endpoint-pool.ts";
 import { snapshotPath } from "./transport/methods.ts";
 
-interface SnapshotDownloadOptions {
+export interface DownloadOptions {
   readonly pool: EndpointPool;
   readonly authenticator: Authenticator;
   readonly resolved: ResolvedOptions;
@@ -23,7 +23,7 @@ interface SnapshotDownloadOptions {
    * one responds.
    */
   readonly connection: Connection | undefined;
-  /** Maximum time to wait for the next chunk, in milliseconds. */
+  /** Maximum time to wait for the next message, in milliseconds. */
   readonly idleTimeoutMs: number;
   readonly signal: AbortSignal | undefined;
 }
@@ -47,19 +47,16 @@ export class SnapshotDownload implements AsyncIterable<Buffer> {
    * report it.
    */
   version = "";
-  readonly #options: SnapshotDownloadOptions;
-  #endpoint: string;
-  #metadata = new Metadata();
+  readonly #download: Download<SnapshotResponse>;
 
   /** @internal Prepares the download of a backup. Nothing is sent until it is iterated. */
-  constructor(options: SnapshotDownloadOptions) {
-    this.#options = options;
-    this.#endpoint = (options.connection ?? options.pool.current()).endpoint.name;
+  constructor(options: DownloadOptions) {
+    this.#download = new Download(snapshotPath, noBytes, decodeSnapshotResponse, options);
   }
 
   /** The address, such as `host:port`, of the member that sends the backup. */
   get endpoint(): string {
-    return this.#endpoint;
+    return this.#download.endpoint;
   }
 
   /**
@@ -69,16 +66,45 @@ export class SnapshotDownload implements AsyncIterable<Buffer> {
    * @throws {@link MetaStoreError} if the download fails, times out or is cancelled.
    */
   async *[Symbol.asyncIterator](): AsyncGenerator<Buffer, void> {
+    for await (const message of this.#download) {
+      this.version = message.version;
+      this.remainingBytes = message.remainingBytes;
+      this.receivedBytes += message.blob.length;
+      if (message.blob.length > 0) yield message.blob;
+    }
+  }
+}
+
+/** A server-streaming call. It fails over to another endpoint only before its first message has arrived. */
+export class Download<Message> implements AsyncIterable<Message> {
+  /** The address of the member that the call was last sent to. */
+  endpoint: string;
+  readonly #path: string;
+  readonly #request: Buffer;
+  readonly #decode: (bytes: Buffer) => Message;
+  readonly #options: DownloadOptions;
+  #metadata = new Metadata();
+  #hasReceived = false;
+
+  constructor(path: string, request: Buffer, decode: (bytes: Buffer) => Message, options: DownloadOptions) {
+    this.#path = path;
+    this.#request = request;
+    this.#decode = decode;
+    this.#options = options;
+    this.endpoint = (options.connection ?? options.pool.current()).endpoint.name;
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<Message, void> {
     const { pool, authenticator, resolved, connection: chosen, signal } = this.#options;
     const deadlineMs = resolved.clock.nowMs() + resolved.timeoutMs;
     let triesLeft = chosen === undefined ? pool.size : 1;
     for (let retries = 0; ; retries++) {
       const connection = chosen === undefined ? pool.current() : pool.latest(chosen);
-      this.#endpoint = connection.endpoint.name;
+      this.endpoint = connection.endpoint.name;
       let failure: CallFailure;
       connection.hold();
       try {
-        yield* this.#download(connection);
+        yield* this.#read(connection);
         return;
       } catch (error) {
         if (!(error instanceof CallFailure)) throw error;
@@ -94,14 +120,14 @@ export class SnapshotDownload implements AsyncIterable<Buffer> {
       const delayMs = isLogin && retries > 0 ? backoffMs(retries) : 0;
       if (!isLogin) triesLeft--;
       const isLast = isLogin ? resolved.clock.nowMs() + delayMs >= deadlineMs : triesLeft === 0;
-      const error = failure.toError(this.#endpoint, false, signal?.reason);
-      if (this.receivedBytes > 0 || isLast || !isUnavailable) throw error;
-      publishRetry(snapshotPath, delayMs, () => error);
+      const error = failure.toError(this.endpoint, false, signal?.reason);
+      if (this.#hasReceived || isLast || !isUnavailable) throw error;
+      publishRetry(this.#path, delayMs, () => error);
       if (delayMs > 0) await pool.pause(delayMs, signal);
     }
   }
 
-  async *#download(connection: Connection): AsyncGenerator<Buffer, void> {
+  async *#read(connection: Connection): AsyncGenerator<Message, void> {
     const { authenticator, resolved, idleTimeoutMs, signal } = this.#options;
     if (signal?.aborted) throw abortedFailure(false);
     await unlessAborted(
@@ -110,7 +136,7 @@ export class SnapshotDownload implements AsyncIterable<Buffer> {
     );
     this.#metadata = await authenticator.metadata(connection, resolved.timeoutMs, signal);
     if (signal?.aborted) throw abortedFailure(false);
-    const call = connection.read(snapshotPath, noBytes, this.#metadata);
+    const call = connection.read(this.#path, this.#request, this.#metadata);
     // Cancelling the call emits an error, which would be uncaught without a listener.
     call.on("error", () => {});
     const stopListening = onAbort(signal, () => call.cancel());
@@ -119,15 +145,12 @@ export class SnapshotDownload implements AsyncIterable<Buffer> {
       for (;;) {
         const next = await this.#next(messages, call);
         if (next.done === true) return;
-        const message = decodeSnapshotResponse(next.value);
-        this.version = message.version;
-        this.remainingBytes = message.remainingBytes;
-        this.receivedBytes += message.blob.length;
-        if (message.blob.length > 0) yield message.blob;
+        this.#hasReceived = true;
+        yield this.#decode(next.value);
       }
     } catch (error) {
       if (error instanceof DecodeError) {
-        throw new CallFailure(grpcCode.internal, `cannot decode a snapshot response: ${error.message}`, true);
+        throw new CallFailure(grpcCode.internal, `cannot decode a response: ${error.message}`, true);
       }
       throw error instanceof CallFailure ? error : toCallFailure(error as ServiceError);
     } finally {

@@ -555,6 +555,326 @@ export type UnlockResponse = HeaderOnlyResponse;
 export const encodeUnlockResponse = encodeHeaderOnlyResponse;
 export const decodeUnlockResponse = decodeHeaderOnlyResponse;
 
+export interface FollowRequest {
+  /** The last position that the reader has. Not set to start with a base. */
+  readonly position: FollowPosition | undefined;
+  /** The interval between checkpoints. The member keeps it between 100 ms and one minute, and reads 0 as 5 s. */
+  readonly checkpointIntervalMs: number;
+}
+
+export function writeFollowRequest(writer: Writer, message: FollowRequest): void {
+  writer.int64(16, message.checkpointIntervalMs);
+  writer.message(10, message.position, writeFollowPosition);
+}
+
+export function readFollowRequest(reader: Reader): FollowRequest {
+  let position: FollowPosition | undefined;
+  let checkpointIntervalMs = 0;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) position = reader.message(readFollowPosition);
+    else if (tag === 16) checkpointIntervalMs = reader.clampedInt64();
+    else reader.skip(tag);
+  }
+  return { position, checkpointIntervalMs };
+}
+
+export const encodeFollowRequest = /* @__PURE__ */ encoder(writeFollowRequest);
+export const decodeFollowRequest = /* @__PURE__ */ decoder(readFollowRequest);
+
+/** Identifies one log entry of one cluster history. */
+export interface FollowPosition {
+  /** The value that distinguishes the cluster from others with the same id. */
+  readonly fingerprint: string;
+  readonly index: number;
+  readonly term: number;
+  /** The SHA-256 of the entry's data, in hexadecimal. Empty if the member has received the entry only as part of a snapshot. */
+  readonly entryHash: string;
+}
+
+export function writeFollowPosition(writer: Writer, message: FollowPosition): void {
+  writer.text(34, message.entryHash);
+  writer.int64(24, message.term);
+  writer.int64(16, message.index);
+  writer.text(10, message.fingerprint);
+}
+
+export function readFollowPosition(reader: Reader): FollowPosition {
+  let fingerprint = "";
+  let index = 0;
+  let term = 0;
+  let entryHash = "";
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) fingerprint = reader.text();
+    else if (tag === 16) index = reader.uint64();
+    else if (tag === 24) term = reader.uint64();
+    else if (tag === 34) entryHash = reader.text();
+    else reader.skip(tag);
+  }
+  return { fingerprint, index, term, entryHash };
+}
+
+export const encodeFollowPosition = /* @__PURE__ */ encoder(writeFollowPosition);
+export const decodeFollowPosition = /* @__PURE__ */ decoder(readFollowPosition);
+
+/** Times are in milliseconds since the Unix epoch. */
+export type FollowResponse =
+  | {
+      readonly kind: "baseStart";
+      readonly clusterId: bigint;
+      /** The last entry that the base includes. */
+      readonly position: FollowPosition;
+      readonly revision: number;
+      /** The time at which the member had this state. */
+      readonly timeMs: number;
+      /** An estimate, for showing progress. */
+      readonly sizeBytes: number;
+    }
+  | {
+      readonly kind: "baseData";
+      /** The next bytes of a snapshot in the members' own format, which has its own checksums. */
+      readonly data: Uint8Array;
+    }
+  | {
+      readonly kind: "baseEnd";
+      /** The total size of the base's data. */
+      readonly sizeBytes: number;
+    }
+  | {
+      readonly kind: "entries";
+      /** At least one entry. The indexes continue those of the previous event without a gap. */
+      readonly entries: readonly ArchivedEntry[];
+      /** The position of the last entry. */
+      readonly position: FollowPosition;
+    }
+  | {
+      readonly kind: "checkpoint";
+      readonly index: number;
+      /** The revision after that entry. */
+      readonly revision: number;
+      readonly timeMs: number;
+    };
+
+export function writeFollowResponse(writer: Writer, message: FollowResponse): void {
+  if (message.kind === "baseStart") writer.message(10, message, writeBaseStart);
+  else if (message.kind === "baseData") writer.message(18, message, writeBaseData);
+  else if (message.kind === "baseEnd") writer.message(26, message, writeBaseEnd);
+  else if (message.kind === "entries") writer.message(34, message, writeArchivedEntries);
+  else if (message.kind === "checkpoint") writer.message(42, message, writeCheckpoint);
+}
+
+export function readFollowResponse(reader: Reader): FollowResponse {
+  let event: FollowResponse | undefined;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) event = { kind: "baseStart", ...reader.message(readBaseStart) };
+    else if (tag === 18) event = { kind: "baseData", ...reader.message(readBaseData) };
+    else if (tag === 26) event = { kind: "baseEnd", ...reader.message(readBaseEnd) };
+    else if (tag === 34) event = { kind: "entries", ...reader.message(readArchivedEntries) };
+    else if (tag === 42) event = { kind: "checkpoint", ...reader.message(readCheckpoint) };
+    else reader.skip(tag);
+  }
+  if (event === undefined) throw new DecodeError("the member has sent an unknown kind of archive event");
+  return event;
+}
+
+export const encodeFollowResponse = /* @__PURE__ */ encoder(writeFollowResponse);
+export const decodeFollowResponse = /* @__PURE__ */ decoder(readFollowResponse);
+
+export interface BaseStart {
+  readonly clusterId: bigint;
+  /** The last entry that the base includes. */
+  readonly position: FollowPosition;
+  readonly revision: number;
+  /** The time at which the member had this state. */
+  readonly timeMs: number;
+  /** An estimate, for showing progress. */
+  readonly sizeBytes: number;
+}
+
+export function writeBaseStart(writer: Writer, message: BaseStart): void {
+  writer.int64(40, message.sizeBytes);
+  writer.int64(32, message.timeMs);
+  writer.int64(24, message.revision);
+  writer.message(18, message.position, writeFollowPosition);
+  writer.bigUint64(8, message.clusterId);
+}
+
+export function readBaseStart(reader: Reader): BaseStart {
+  let clusterId = 0n;
+  let position: FollowPosition | undefined;
+  let revision = 0;
+  let timeMs = 0;
+  let sizeBytes = 0;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 8) clusterId = reader.bigUint64();
+    else if (tag === 18) position = reader.message(readFollowPosition);
+    else if (tag === 24) revision = reader.int64();
+    else if (tag === 32) timeMs = reader.int64();
+    else if (tag === 40) sizeBytes = reader.uint64();
+    else reader.skip(tag);
+  }
+  return {
+    clusterId,
+    position: position ?? { fingerprint: "", index: 0, term: 0, entryHash: "" },
+    revision,
+    timeMs,
+    sizeBytes,
+  };
+}
+
+export const encodeBaseStart = /* @__PURE__ */ encoder(writeBaseStart);
+export const decodeBaseStart = /* @__PURE__ */ decoder(readBaseStart);
+
+export interface BaseData {
+  /** The next bytes of a snapshot in the members' own format, which has its own checksums. */
+  readonly data: Uint8Array;
+}
+
+export function writeBaseData(writer: Writer, message: BaseData): void {
+  writer.rawBytes(10, message.data);
+}
+
+export function readBaseData(reader: Reader): BaseData {
+  let data: Uint8Array = NO_BYTES;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) data = reader.view();
+    else reader.skip(tag);
+  }
+  return { data };
+}
+
+export const encodeBaseData = /* @__PURE__ */ encoder(writeBaseData);
+export const decodeBaseData = /* @__PURE__ */ decoder(readBaseData);
+
+export interface BaseEnd {
+  /** The total size of the base's data. */
+  readonly sizeBytes: number;
+}
+
+export function writeBaseEnd(writer: Writer, message: BaseEnd): void {
+  writer.int64(8, message.sizeBytes);
+}
+
+export function readBaseEnd(reader: Reader): BaseEnd {
+  let sizeBytes = 0;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 8) sizeBytes = reader.uint64();
+    else reader.skip(tag);
+  }
+  return { sizeBytes };
+}
+
+export const encodeBaseEnd = /* @__PURE__ */ encoder(writeBaseEnd);
+export const decodeBaseEnd = /* @__PURE__ */ decoder(readBaseEnd);
+
+export interface ArchivedEntries {
+  /** At least one entry. The indexes continue those of the previous event without a gap. */
+  readonly entries: readonly ArchivedEntry[];
+  /** The position of the last entry. */
+  readonly position: FollowPosition;
+}
+
+export function writeArchivedEntries(writer: Writer, message: ArchivedEntries): void {
+  writer.message(18, message.position, writeFollowPosition);
+  writer.messages(10, message.entries, writeArchivedEntry);
+}
+
+export function readArchivedEntries(reader: Reader): ArchivedEntries {
+  const entries: ArchivedEntry[] = [];
+  let position: FollowPosition | undefined;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) entries.push(reader.message(readArchivedEntry));
+    else if (tag === 18) position = reader.message(readFollowPosition);
+    else reader.skip(tag);
+  }
+  return { entries, position: position ?? { fingerprint: "", index: 0, term: 0, entryHash: "" } };
+}
+
+export const encodeArchivedEntries = /* @__PURE__ */ encoder(writeArchivedEntries);
+export const decodeArchivedEntries = /* @__PURE__ */ decoder(readArchivedEntries);
+
+export interface ArchivedEntry {
+  readonly index: number;
+  readonly term: number;
+  /** 0: a command, or nothing. 1: a membership change. */
+  readonly type: number;
+  readonly data: Uint8Array;
+  /**
+   * A time by which the entry was committed. It is the time at which the member applied the entry, or a later one
+   * if no reader was connected then. A restore to a time needs it.
+   */
+  readonly timeMs: number;
+}
+
+export function writeArchivedEntry(writer: Writer, message: ArchivedEntry): void {
+  writer.int64(40, message.timeMs);
+  writer.rawBytes(34, message.data);
+  writer.int64(24, message.type);
+  writer.int64(16, message.term);
+  writer.int64(8, message.index);
+}
+
+export function readArchivedEntry(reader: Reader): ArchivedEntry {
+  let index = 0;
+  let term = 0;
+  let type = 0;
+  let data: Uint8Array = NO_BYTES;
+  let timeMs = 0;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 8) index = reader.uint64();
+    else if (tag === 16) term = reader.uint64();
+    else if (tag === 24) type = reader.uint64();
+    else if (tag === 34) data = reader.view();
+    else if (tag === 40) timeMs = reader.int64();
+    else reader.skip(tag);
+  }
+  return { index, term, type, data, timeMs };
+}
+
+export const encodeArchivedEntry = /* @__PURE__ */ encoder(writeArchivedEntry);
+export const decodeArchivedEntry = /* @__PURE__ */ decoder(readArchivedEntry);
+
+/**
+ * States that the entries up to index, the last of which has just been sent, include every write that was acknowledged
+ * before time_ms.
+ */
+export interface Checkpoint {
+  readonly index: number;
+  /** The revision after that entry. */
+  readonly revision: number;
+  readonly timeMs: number;
+}
+
+export function writeCheckpoint(writer: Writer, message: Checkpoint): void {
+  writer.int64(24, message.timeMs);
+  writer.int64(16, message.revision);
+  writer.int64(8, message.index);
+}
+
+export function readCheckpoint(reader: Reader): Checkpoint {
+  let index = 0;
+  let revision = 0;
+  let timeMs = 0;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 8) index = reader.uint64();
+    else if (tag === 16) revision = reader.int64();
+    else if (tag === 24) timeMs = reader.int64();
+    else reader.skip(tag);
+  }
+  return { index, revision, timeMs };
+}
+
+export const encodeCheckpoint = /* @__PURE__ */ encoder(writeCheckpoint);
+export const decodeCheckpoint = /* @__PURE__ */ decoder(readCheckpoint);
+
 /**
  * The limits of one prefix. A limit of 0 does not apply. A version of a key counts as the size of its key, value and
  * note, plus 256 bytes.

@@ -193,6 +193,14 @@ export const limits = {
    */ backupFreeBytesMin: 268_435_456,
   /** A backup is aborted if its client reads nothing for this long, in milliseconds. */
   backupStallMsMax: 60_000,
+  /** Maximum number of archive streams (Archive.Follow) that one member serves concurrently. */
+  archiveReadersMax: 8,
+  /** Bounds and default of the interval between the checkpoints of an archive stream, in milliseconds. */
+  checkpointMsMin: 100,
+  checkpointMsDefault: 5_000,
+  checkpointMsMax: 60_000,
+  /** Size of the data, as the quota counts it, above which the replay of an archive moves to a temporary RocksDB. */
+  replayMemoryBytes: 67_108_864,
   /**
    * Highest revision at which a cluster restored from a backup may start (2^52). The limit leaves room for
    * later revisions within JavaScript's safe integer range.

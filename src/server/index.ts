@@ -9,6 +9,7 @@ export { NodeFs } from "../lib/fs/fs.ts";
 export { ETCD_API_VERSION } from "./api/index.ts";
 export { memberItself } from "./auth/index.ts";
 export {
+  type ArchiveSource,
   BackupFile,
   type BackupReport,
   backupOfStopped,
@@ -16,8 +17,12 @@ export {
   inspectBackup,
   type ListedKey,
   listBackup,
+  type ReplayedState,
+  type ReplayPoint,
+  type ReplayTarget,
   type RestoredMember,
   type RestoreOptions,
+  replayArchive,
   restoreSnapshot,
   saveAndRotate,
   saveBackup,

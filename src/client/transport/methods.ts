@@ -21,6 +21,7 @@ export interface UnaryMethod<Request, Response> {
 export const healthPath = "/grpc.health.v1.Health/Check";
 export const watchPath = "/etcdserverpb.Watch/Watch";
 export const snapshotPath = "/etcdserverpb.Maintenance/Snapshot";
+export const followPath = "/metastorepb.Archive/Follow";
 export const keepAlivePath = "/etcdserverpb.Lease/LeaseKeepAlive";
 
 const always = (): boolean => true;

@@ -5,6 +5,14 @@ export { importEtcdDirectory } from "./import-etcd-directory.ts";
 export { type ListedKey, listBackup } from "./listing.ts";
 export { backupOfStopped } from "./offline-backup.ts";
 export { type BackupReport, inspectBackup } from "./reader.ts";
+export {
+  type ArchiveRecord,
+  type ArchiveSource,
+  type ReplayedState,
+  type ReplayPoint,
+  type ReplayTarget,
+  replayArchive,
+} from "./replay/replay-archive.ts";
 export { type RestoredMember, type RestoreOptions, restoreSnapshot } from "./restore.ts";
 export { assertRestoredMembers } from "./restore-checks.ts";
 export { saveAndRotate } from "./rotation.ts";

@@ -9,11 +9,12 @@ import { PRODUCT_VERSION } from "../api/index.ts";
 import { encodeBackup } from "../backup-format/index.ts";
 import { createMemberState, type MemberState, recover } from "../bootstrap/index.ts";
 import { replayLog } from "../node/index.ts";
-import { clusterVersionText } from "../state/index.ts";
+import { clusterVersionText, type StateMachine } from "../state/index.ts";
 import {
   DataDir,
   type EngineKind,
   FileSnapshotStore,
+  type MemberIdentity,
   makeScratchCopy,
   readWal,
   usedByEtcd,
@@ -58,21 +59,31 @@ export async function* readStoppedMember(options: {
     await recover(state, durable, snapshots, { entries, snapshotRecord }, { log: silentLogger });
     await replayLog({ state, entries, clock, log: silentLogger });
     if (state.appliedIndex === 0) throw noMember(path);
-    const view = state.openView();
-    const note = {
-      storageVersion: clusterVersionText(state.clusterVersion),
-      productVersion: PRODUCT_VERSION,
-      takenAtMs: Math.floor(clock.wallMs()),
-      memberName: state.membership.get(identity.memberId)?.name ?? "",
-    };
-    try {
-      const header = { ...identity, metadata: state.position };
-      yield* encodeBackup({ header, state: view, note }, () => yieldToEventLoop(clock)).pieces;
-    } finally {
-      view.close();
-    }
+    yield* encodeStateBackup(state, identity, clock, Math.floor(clock.wallMs()));
   } finally {
     await close(false);
+  }
+}
+
+/** Yields a backup of a state machine that no member runs. The backup names `identity` as its origin. */
+export async function* encodeStateBackup(
+  state: StateMachine,
+  { clusterId, memberId }: Pick<MemberIdentity, "clusterId" | "memberId">,
+  clock: Clock,
+  takenAtMs: number,
+): AsyncGenerator<Uint8Array> {
+  const view = state.openView();
+  const note = {
+    storageVersion: clusterVersionText(state.clusterVersion),
+    productVersion: PRODUCT_VERSION,
+    takenAtMs,
+    memberName: state.membership.get(memberId)?.name ?? "",
+  };
+  try {
+    const header = { clusterId, memberId, metadata: state.position };
+    yield* encodeBackup({ header, state: view, note }, () => yieldToEventLoop(clock)).pieces;
+  } finally {
+    view.close();
   }
 }
 
@@ -97,6 +108,7 @@ export async function* backupOfStopped(
       path: scratch ?? database,
       cacheSizeBytes: limits.storageCacheBytesMin,
       clock,
+      isOffline: true,
       onFailure: (error) => {
         failure ??= error;
       },

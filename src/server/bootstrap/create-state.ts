@@ -87,6 +87,8 @@ export interface MemberStateOptions {
   readonly memoryBytes?: number;
   /** Opens an existing RocksDB database without changing it (see `DiskEngineOptions.isReadOnly`). */
   readonly isReadOnly?: boolean;
+  /** True if no clients are served, so that a compaction need not pause. */
+  readonly isOffline?: boolean;
 }
 
 /**
@@ -220,6 +222,7 @@ function createStateMachine(engine: Engine, options: MemberStateOptions): StateM
   const lessor = new Lessor(metrics);
   const pause = (ms: number): Promise<void> => new Promise((resolve) => clock.after(ms, resolve));
   const pauseCompaction = (batchMs: number, isBehind: boolean): Promise<void> => {
+    if (options.isOffline === true) return yieldToEventLoop(clock);
     if (config !== undefined && isCompactionUrgent(state, config.quotaBytes)) return pause(pauseMsMin);
     const factor = isBehind ? COMPACTION_PAUSE_FACTOR_BEHIND : COMPACTION_PAUSE_FACTOR;
     return pause(Math.max(pauseMsMin, Math.min(PAUSE_MS_MAX, factor * batchMs)));

@@ -18,6 +18,7 @@ export {
   defaultQuotaBytes,
   largerHeapBytes,
   type MemoryBudget,
+  memoryBudgetOf,
 } from "./memory-budget.ts";
 export { FlagValues } from "./parse/flag-values.ts";
 export { readGoFlags } from "./parse/go-flags.ts";

@@ -1,0 +1,231 @@
+/**
+ * Rebuilds a past state of a cluster from one chain of an archive: it loads the base, and applies the log entries that
+ * follow with the members' own state machine. See ../DESIGN.md.
+ */
+
+import { type ArchivedEntry, type Checkpoint, UnknownFieldError } from "../../../codec/index.ts";
+import { SystemClock } from "../../../lib/clock.ts";
+import { StorageFailure, UsageError } from "../../../lib/errors.ts";
+import type { Entry } from "../../raft/index.ts";
+import type { StateMachine } from "../../state/index.ts";
+import { readSnapshot } from "../../storage/index.ts";
+import { encodeStateBackup } from "../offline-backup.ts";
+import { type ScratchOptions, ScratchState } from "./scratch-state.ts";
+import { commitTimeOf, TimeCut } from "./time-cut.ts";
+
+/** Maximum number of entries that are applied between two checks of the memory and of cancellation. */
+const BATCH_ENTRIES_MAX = 1_000;
+/** If an archive shows no time for this long before the target, the replay checks that the clock has not skipped it. */
+const SILENCE_MS_MAX = 10_000;
+
+/** What follows a base. The `entries` and `checkpoint` events of Archive.Follow have this form. */
+export type ArchiveRecord =
+  | { readonly kind: "entries"; readonly entries: readonly ArchivedEntry[] }
+  | ({ readonly kind: "checkpoint" } & Checkpoint);
+
+/** One chain of an archive. `base` is read to its end before `records` is started. Errors of both propagate. */
+export interface ArchiveSource {
+  /** Identifies the chain in messages. */
+  readonly name: string;
+  /** The bytes of the `baseData` events. */
+  readonly base: AsyncIterable<Uint8Array>;
+  /** The time of the `baseStart` event. */
+  readonly baseTimeMs: number;
+  readonly records: AsyncIterable<ArchiveRecord>;
+}
+
+export type ReplayTarget =
+  | { readonly kind: "latest" }
+  | { readonly kind: "time"; readonly timeMs: number }
+  | { readonly kind: "revision"; readonly revision: number };
+
+/** How far a replay has come. */
+export interface ReplayPoint {
+  readonly index: number;
+  readonly revision: number;
+  /** The latest time that the archive shows up to this point. */
+  readonly timeMs: number;
+}
+
+/** The result of a replay. It can be used only until the callback that receives it has finished. */
+export interface ReplayedState {
+  readonly clusterId: bigint;
+  readonly point: ReplayPoint;
+  readonly state: StateMachine;
+  /** Yields an ordinary backup of the state, for `saveBackup`. */
+  backup(): AsyncIterable<Uint8Array>;
+}
+
+export interface ReplayOptions extends ScratchOptions {
+  readonly source: ArchiveSource;
+  readonly target: ReplayTarget;
+  /** Called after each batch of entries. */
+  readonly onProgress?: (point: ReplayPoint) => void;
+}
+
+/**
+ * Replays a chain up to the target, and passes the result to `use`. Temporary files are removed in any case.
+ *
+ * @throws UsageError if the chain does not contain the target, is from a newer release or does not fit in memory.
+ * @throws StorageFailure if the chain is corrupt or has a gap.
+ */
+export async function replayArchive<Result>(
+  options: ReplayOptions,
+  use: (replayed: ReplayedState) => Promise<Result>,
+): Promise<Result> {
+  const { source, clock } = options;
+  const scratch = new ScratchState(options);
+  const hold = clock instanceof SystemClock ? clock.holdProcess() : undefined;
+  try {
+    const { header, chunks } = await readSnapshot(source.base, `the base of ${source.name}`);
+    await scratch.load(chunks, header.metadata).finally(() => chunks.return());
+    const point = await new Replay(scratch, options).run();
+    const { state } = scratch;
+    async function* backup(): AsyncGenerator<Uint8Array> {
+      for await (const piece of encodeStateBackup(state, header, clock, point.timeMs)) {
+        scratch.assertIntact();
+        yield piece;
+      }
+      scratch.assertIntact();
+    }
+    return await use({ clusterId: header.clusterId, point, state, backup });
+  } catch (error) {
+    if (!(error instanceof UnknownFieldError)) throw error;
+    throw new UsageError(
+      `${source.name} contains a command from a newer MetaStore release: ${error.message}`,
+      "Use the release that the cluster ran, or a later one.",
+    );
+  } finally {
+    await scratch.close().finally(() => hold?.cancel());
+  }
+}
+
+/** Applies the records that follow a loaded base. */
+class Replay {
+  readonly #scratch: ScratchState;
+  readonly #options: ReplayOptions;
+  readonly #revisionMax: number;
+  readonly #cut: TimeCut | undefined;
+  /** The index of the last entry that has been read. It may not be applied yet. */
+  #readIndex: number;
+  #timeMs: number;
+
+  constructor(scratch: ScratchState, options: ReplayOptions) {
+    const { target, source } = options;
+    const { appliedIndex, commitTimes } = scratch.state;
+    this.#scratch = scratch;
+    this.#options = options;
+    this.#revisionMax = target.kind === "revision" ? target.revision : Number.POSITIVE_INFINITY;
+    this.#cut =
+      target.kind === "time"
+        ? new TimeCut(target.timeMs, source.baseTimeMs, commitTimes.latestTimeMs)
+        : undefined;
+    this.#readIndex = appliedIndex;
+    this.#timeMs = source.baseTimeMs;
+  }
+
+  async run(): Promise<ReplayPoint> {
+    const { target, source } = this.#options;
+    if (this.#revision > this.#revisionMax || (target.kind === "time" && target.timeMs < source.baseTimeMs))
+      throw this.#outOfRange("starts");
+    if (this.#revision === this.#revisionMax) return this.#point;
+    const records = source.records[Symbol.asyncIterator]();
+    try {
+      while (this.#revision < this.#revisionMax && this.#cut?.passedMs === undefined) {
+        const { done, value: record } = await records.next();
+        this.#scratch.assertIntact();
+        if (done === true) {
+          if (target.kind === "latest") break;
+          throw this.#outOfRange("ends");
+        }
+        if (record.kind === "entries") await this.#applyEntries(record.entries);
+        else this.#verifyCheckpoint(record);
+      }
+      if (target.kind === "time" && target.timeMs - this.#point.timeMs > SILENCE_MS_MAX)
+        await this.#assertNotSkipped(records, target.timeMs);
+    } finally {
+      await records.return?.();
+    }
+    return this.#point;
+  }
+
+  get #revision(): number {
+    return this.#scratch.state.store.currentRevision;
+  }
+
+  get #point(): ReplayPoint {
+    const timeMs = this.#cut?.reachedMs ?? this.#timeMs;
+    return { index: this.#scratch.state.appliedIndex, revision: this.#revision, timeMs };
+  }
+
+  async #applyEntries(entries: readonly ArchivedEntry[]): Promise<void> {
+    for (const { index } of entries) {
+      if (index !== ++this.#readIndex)
+        throw this.#corrupt(`entry ${index} follows entry ${this.#readIndex - 1}`);
+    }
+    const selected = this.#cut?.select(entries) ?? entries;
+    for (let at = 0; at < selected.length && this.#revision < this.#revisionMax; ) {
+      // An entry creates at most one revision, so this batch cannot pass the target.
+      const batch = selected.slice(at, at + Math.min(BATCH_ENTRIES_MAX, this.#revisionMax - this.#revision));
+      await this.#scratch.apply(batch as readonly Entry[]);
+      at += batch.length;
+      this.#timeMs = batch.at(-1)!.timeMs;
+      this.#options.onProgress?.(this.#point);
+    }
+  }
+
+  #verifyCheckpoint({ index, revision, timeMs }: Checkpoint): void {
+    if (index !== this.#readIndex)
+      throw this.#corrupt(`the checkpoint of entry ${index} follows entry ${this.#readIndex}`);
+    if (index === this.#scratch.state.appliedIndex && revision !== this.#revision)
+      throw this.#corrupt(
+        `entry ${index} gives revision ${this.#revision}, but the member had revision ${revision}`,
+      );
+    this.#cut?.onCheckpoint(timeMs);
+    this.#timeMs = timeMs;
+  }
+
+  /**
+   * Throws if the clock returns to before the target later in the chain. The replay has then stopped where the clock
+   * jumped ahead, which can be hours before the time that the user means.
+   */
+  async #assertNotSkipped(records: AsyncIterator<ArchiveRecord>, targetMs: number): Promise<void> {
+    for (let next = await records.next(); next.done !== true; next = await records.next()) {
+      this.#scratch.assertIntact();
+      const record = next.value;
+      const timesMs = record.kind === "entries" ? record.entries.map(commitTimeOf) : [record.timeMs];
+      // Two clocks may differ slightly without having jumped.
+      const earlierMs = timesMs.find(
+        (timeMs) =>
+          timeMs !== undefined && timeMs < Math.min(targetMs, this.#cut!.passedMs! - SILENCE_MS_MAX),
+      );
+      if (earlierMs === undefined) continue;
+      throw new UsageError(
+        `the time ${timeText(targetMs)} is ambiguous in ${this.#options.source.name}: after revision ${this.#revision}, the cluster's clock jumped from ${timeText(this.#point.timeMs)} to ${timeText(this.#cut!.passedMs!)}, and later back to ${timeText(earlierMs)}`,
+        "Select the state with --rev instead.",
+      );
+    }
+  }
+
+  #outOfRange(edge: "starts" | "ends"): UsageError {
+    const { target, source } = this.#options;
+    const wanted = target.kind === "time" ? timeText(target.timeMs) : `revision ${this.#revisionMax}`;
+    return new UsageError(
+      `cannot restore ${wanted}: ${source.name} ${edge} at revision ${this.#revision} (${timeText(this.#point.timeMs)})`,
+      edge === "starts"
+        ? "Select a later point."
+        : "Select an earlier point, or omit --at and --rev for the latest one.",
+    );
+  }
+
+  #corrupt(what: string): StorageFailure {
+    return new StorageFailure(
+      `${this.#options.source.name} is corrupt: ${what}`,
+      `Restore an earlier point, or use another chain.`,
+    );
+  }
+}
+
+function timeText(timeMs: number): string {
+  return new Date(timeMs).toISOString();
+}
