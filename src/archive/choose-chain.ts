@@ -1,0 +1,182 @@
+/** Chooses the chain from which a point is restored. */
+
+import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
+import { StorageFailure, UsageError } from "../lib/errors.ts";
+import {
+  type Catalog,
+  type Chain,
+  comparePoints,
+  type History,
+  isContinuedBy,
+  isRestorable,
+  periodsOf,
+  type RestorableChain,
+} from "./catalog.ts";
+import { damaged, FORMAT_VERSION, type Point } from "./format.ts";
+
+export type Target =
+  | { readonly kind: "latest" }
+  | { readonly kind: "time"; readonly timeMs: number }
+  | { readonly kind: "revision"; readonly revision: number };
+
+export interface Choice {
+  readonly chain: RestorableChain;
+  /**
+   * The target to replay to. It is "latest" instead of a time after the chain's end, if a later chain shows that the log
+   * did not grow until then.
+   */
+  readonly target: Target;
+  /** The highest revision that any chain names. A restored cluster should start above it. */
+  readonly revisionMax: number;
+  /** Sentences to show to the user. */
+  readonly warnings: readonly string[];
+}
+
+const STATUS_HINT = "metastore archive status shows the periods that can be restored.";
+
+/**
+ * Chooses a chain that contains `target`, among all chains or the one with the id `chainId`. Every history has a latest
+ * point, so that target needs `chainId` if there are several histories.
+ *
+ * @throws CommandError (not found) if the archive is empty or the target is in a gap, UsageError if several histories
+ *   contain the target, and StorageFailure if the target is in a damaged part.
+ */
+export function chooseChain(catalog: Catalog, target: Target, chainId?: string): Choice {
+  const chains = catalog.chains.filter(({ id, folder }) => [undefined, id, folder].includes(chainId));
+  if (chainId !== undefined && chains.length === 0) throw notFound(`${catalog.url} has no chain ${chainId}`);
+  const unknown = chains.find(({ version }) => version !== FORMAT_VERSION);
+  if (unknown !== undefined) {
+    const hint = "Use the release that wrote the chain, or choose another chain with --chain.";
+    throw new StorageFailure(`cannot read chain ${unknown.id}: ${unknown.damage}`, hint);
+  }
+  const histories = catalog.histories
+    .map((history) => history.filter((chain) => chains.includes(chain)))
+    .filter((history) => history.length > 0);
+  if (histories.length === 0) throw notFound(`${catalog.url} contains no chain with a complete base`);
+  const covering = histories.filter((history) => history.some((chain) => namesTarget(chain, target)));
+  if (covering.length > 1) throw ambiguous(catalog, covering, target);
+  const history = covering[0] ?? histories.findLast((each) => chooseIn(each, target) !== undefined);
+  const found = history && chooseIn(history, target);
+  if (found === undefined) throw unreachable(catalog, covering[0], histories, target);
+  const { end } = found.chain.restorable;
+  const warnings = catalog.chains
+    .filter((chain) => target.kind === "latest" && chain.points.length === 0 && chain.startMs > end.timeMs)
+    .map(({ startMs }) => `The base from ${timeText(startMs)} is newer, but incomplete.`);
+  const revisionMax = catalog.chains.reduce(
+    (max, { points }) => Math.max(max, points.at(-1)?.revision ?? 0),
+    0,
+  );
+  return { ...found, revisionMax, warnings };
+}
+
+/**
+ * Returns the history that was written last, which is normally that of the running cluster. Undefined if the archive is
+ * empty.
+ */
+export function currentHistory({ histories }: Catalog): History | undefined {
+  const endMs = (history: History) =>
+    history
+      .map(({ points }) => points.at(-1)!)
+      .sort(comparePoints)
+      .at(-1)!.timeMs;
+  return histories.toSorted((left, right) => endMs(left) - endMs(right)).at(-1);
+}
+
+/** Chooses the latest point of {@link currentHistory}. Throws like {@link chooseChain}. */
+export function chooseNewest(catalog: Catalog): Choice {
+  const history = currentHistory(catalog);
+  return chooseChain({ ...catalog, histories: history === undefined ? [] : [history] }, { kind: "latest" });
+}
+
+/** Formats a point, for example as "revision 12 at 2026-01-31T09:00:00Z". */
+export function pointText({ revision, timeMs }: Pick<Point, "revision" | "timeMs">): string {
+  return `revision ${revision} at ${timeText(timeMs)}`;
+}
+
+export function timeText(timeMs: number): string {
+  return new Date(timeMs).toISOString().replace(/\.\d+/, "");
+}
+
+/** Returns whether the names in a chain span the target, even if the chain is damaged. */
+function namesTarget({ points }: Chain, target: Target): boolean {
+  return spans(points[0]!, points.at(-1)!, target);
+}
+
+function spans(start: Point, end: Point, target: Target): boolean {
+  if (target.kind === "time") return start.timeMs <= target.timeMs && target.timeMs <= end.timeMs;
+  return target.kind === "latest" || (start.revision <= target.revision && target.revision <= end.revision);
+}
+
+/** Chooses the chain of one history that reaches the target with the shortest replay. */
+function chooseIn(history: History, target: Target): Pick<Choice, "chain" | "target"> | undefined {
+  const chains = history.filter(isRestorable);
+  const lastIndex = Math.max(...history.map((chain) => chain.lastIndex));
+  const newest = chains
+    .filter(({ restorable }) => restorable.lastIndex === lastIndex)
+    .sort((left, right) => comparePoints(left.restorable.end, right.restorable.end))
+    .at(-1);
+  if (target.kind === "latest") return newest && { chain: newest, target };
+  const chain = chains.findLast(({ restorable }) => spans(restorable.start, restorable.end, target));
+  if (chain !== undefined) return { chain, target };
+  if (target.kind === "revision") {
+    // Only a replay shows which revisions the entries after the last checkpoint create.
+    const { end, lastIndex: last = 0 } = newest?.restorable ?? {};
+    const isPossible =
+      end && target.revision > end.revision && target.revision - end.revision <= last - end.index;
+    return isPossible ? { chain: newest!, target } : undefined;
+  }
+  const idle = chains.findLast(({ restorable: { end } }) =>
+    chains.some(({ restorable: { start } }) => isContinuedBy(end, start) && spans(end, start, target)),
+  );
+  return idle && { chain: idle, target: { kind: "latest" } };
+}
+
+function ambiguous(catalog: Catalog, histories: readonly History[], target: Target): UsageError {
+  const options = histories.map((history) => {
+    const { id, points } = chooseIn(history, target)?.chain ?? history.at(-1)!;
+    return `--chain ${id} (${pointText(points[0]!)} to ${pointText(points.at(-1)!)})`;
+  });
+  return new UsageError(
+    `${catalog.url} contains ${targetText(target)} of ${histories.length} histories, because the cluster was restored, created again or started with --force-new-cluster`,
+    `Choose one with ${options.join(" or ")}.`,
+  );
+}
+
+/** Explains why no chain reaches the target. `covering` is the history whose names span the target, if there is one. */
+function unreachable(
+  catalog: Catalog,
+  covering: History | undefined,
+  all: readonly History[],
+  target: Target,
+): Error {
+  const periods = (covering === undefined ? all : [covering]).flatMap(periodsOf);
+  const valueOf = (point: Point) => (target.kind === "revision" ? point.revision : point.timeMs);
+  const wanted =
+    target.kind === "latest" ? Infinity : target.kind === "time" ? target.timeMs : target.revision;
+  const before = periods.findLast(({ end }) => valueOf(end) < wanted)?.end;
+  const after = periods.find(({ start }) => valueOf(start) > wanted)?.start;
+  const nearest = [
+    before && `; the nearest earlier point is ${pointText(before)}`,
+    after && `; the nearest later point is ${pointText(after)}`,
+  ].join("");
+  const prefix = `cannot restore ${targetText(target)} from ${catalog.url}`;
+  const broken = covering
+    ?.filter((chain) => namesTarget(chain, target))
+    .sort((left, right) => left.lastIndex - right.lastIndex)
+    .at(-1);
+  if (broken !== undefined)
+    return damaged(
+      `${prefix}: chain ${broken.id} is damaged: ${broken.damage ?? "its manifest is missing"}${nearest}`,
+    );
+  const place = before && after ? "in a gap of" : before ? "after the end of" : "before the start of";
+  return notFound(`${prefix}: it is ${place} the archive${nearest}`);
+}
+
+function targetText(target: Target): string {
+  if (target.kind === "latest") return "the latest point";
+  return target.kind === "time" ? `the time ${timeText(target.timeMs)}` : `revision ${target.revision}`;
+}
+
+function notFound(message: string): CommandError {
+  return new CommandError("NOT_FOUND", exitCode.notFound, message, STATUS_HINT);
+}

@@ -1,0 +1,6 @@
+/** The continuous archive: its format, the archiver that writes it, and the reader that verifies it. See DESIGN.md. */
+
+export { type Catalog, type Chain, type RestorableChain, readCatalog } from "./catalog.ts";
+export { ChainReader, type ChainReaderOptions, type LogEvent } from "./chain-reader.ts";
+export { type Choice, chooseChain, chooseNewest, pointText, type Target } from "./choose-chain.ts";
+export type { Point } from "./format.ts";
