@@ -150,11 +150,11 @@ function unreachable(
   target: Target,
 ): Error {
   const periods = (covering === undefined ? all : [covering]).flatMap(periodsOf);
-  const valueOf = (point: Point) => (target.kind === "revision" ? point.revision : point.timeMs);
+  const placeOf = (point: Point) => (target.kind === "revision" ? point.revision : point.timeMs);
   const wanted =
     target.kind === "latest" ? Infinity : target.kind === "time" ? target.timeMs : target.revision;
-  const before = periods.findLast(({ end }) => valueOf(end) < wanted)?.end;
-  const after = periods.find(({ start }) => valueOf(start) > wanted)?.start;
+  const before = periods.findLast(({ end }) => placeOf(end) < wanted)?.end;
+  const after = periods.find(({ start }) => placeOf(start) > wanted)?.start;
   const nearest = [
     before && `; the nearest earlier point is ${pointText(before)}`,
     after && `; the nearest later point is ${pointText(after)}`,
