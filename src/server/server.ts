@@ -246,6 +246,7 @@ async function closeGracefully(parts: Components): Promise<void> {
   await backgroundTasks?.stop();
   await versions?.stop();
   await node?.resign(LEADER_TRANSFER_TIMEOUT_MS);
+  node?.archiveFeed.stop();
   await listeners?.close(STOP_GRACE_MS, () => node!.drainProposals(limits.stopWritesMsMax));
   await close(parts);
   log.info("closed etcd server");

@@ -82,6 +82,7 @@ export async function startTestNode(options: TestNodeOptions = {}): Promise<Test
       identity: { memberId, clusterId: 0x0123_4567_89ab_cdefn },
       state,
       durable: undefined,
+      committedLog: { readCommitted: async function* () {} },
       wal: {
         append: (_batch, done) => queueMicrotask(done),
         appendSnapshotRecord: noSnapshots,

@@ -104,6 +104,7 @@ export function createNode(
     {
       ...storage,
       wal: failpointHooks?.log(opened.wal, diskActivity) ?? opened.wal,
+      committedLog: opened.wal,
       snapshots: failpointHooks?.snapshots(snapshots) ?? snapshots,
     },
     {

@@ -14,6 +14,12 @@ import type { MemberIdentity, OpenedWal } from "../storage/index.ts";
 import type { FetchMembers } from "./cluster-bootstrap.ts";
 import type { InspectedMember, MemberStorage } from "./open-storage.ts";
 
+/**
+ * Amount by which the term is raised. The lost members may have reached the next few terms, and an archive of their log
+ * must not find one of its entries at the same index and term in the new log.
+ */
+const TERM_STEP = 1_000;
+
 /** The Raft hard state and log entries that a member has recovered from its write-ahead log at startup. */
 export type RecoveredLog = Pick<OpenedWal, "hardState" | "entries">;
 
@@ -123,7 +129,7 @@ async function writeChanges(
 ): Promise<RecoveredLog> {
   const { wal, hardState, entries, snapshotRecord } = opened;
   const last = entries.at(-1)?.index ?? snapshotRecord?.index ?? 0;
-  const term = hardState.term + 1;
+  const term = hardState.term + TERM_STEP;
   const added = changes.map(
     (change, i): Entry => ({
       term,

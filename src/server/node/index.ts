@@ -3,6 +3,7 @@
  * the peers. See DESIGN.md.
  */
 
+export type { ArchiveBase, ArchiveReader } from "./archive/archive-reader.ts";
 export { DurableState } from "./durable-state.ts";
 export { replayLog } from "./log-replay.ts";
 export { AutoCompactor } from "./maintenance/auto-compactor.ts";

@@ -18,6 +18,7 @@ import type { Authorizer, CommitTimeReader, StateMachine } from "../state/index.
 import type { DiskActivity } from "../storage/index.ts";
 import type { WatchHub } from "../watch/index.ts";
 import { Applier } from "./applier.ts";
+import { ArchiveFeed } from "./archive/archive-feed.ts";
 import { DiskFailover } from "./disk/disk-failover.ts";
 import { DiskProgress } from "./disk/disk-progress.ts";
 import type { DurableState } from "./durable-state.ts";
@@ -89,6 +90,7 @@ export class MemberNode {
   readonly state: StateMachine;
   readonly durable: DurableState | undefined;
   readonly wal: MemberWal;
+  readonly committedLog: NodeStorage["committedLog"];
   readonly snapshots: SnapshotStore;
   readonly diskActivity: DiskActivity;
 
@@ -113,6 +115,7 @@ export class MemberNode {
   readonly identityInfo: IdentityChecks;
   readonly snapshotter: Snapshotter;
   readonly snapshotTransfer: SnapshotTransfer;
+  readonly archiveFeed = new ArchiveFeed(this);
   readonly defragmenter: Defragmenter;
   readonly writeThrottle: WriteThrottle;
   readonly diskProgress: DiskProgress;
@@ -160,6 +163,7 @@ export class MemberNode {
     this.state = storage.state;
     this.durable = storage.durable;
     this.wal = storage.wal;
+    this.committedLog = storage.committedLog;
     this.snapshots = storage.snapshots;
     this.diskActivity = storage.diskActivity;
     this.#isRestored = snapshot !== undefined;
@@ -388,6 +392,7 @@ export class MemberNode {
     for (const timer of this.#timers) timer.cancel();
     this.fastElection.stop();
     this.leases.stop();
+    this.archiveFeed.stop();
     this.reads.stop();
     this.prefixQuotas.tick();
     this.proposals.rejectAll(new RequestError("stopped"));
@@ -422,6 +427,7 @@ export class MemberNode {
     this.applier.stop();
     this.proposals.rejectAll(new RequestError("stopped"));
     this.reads.stop();
+    this.archiveFeed.stop();
     this.#onFatal(error);
   }
 
@@ -493,6 +499,7 @@ export class MemberNode {
     return andThen(this.applier.applyEntries(entries), () => {
       this.reads.completeRoundIfApplied();
       this.snapshotter.onEntriesApplied(entries);
+      this.archiveFeed.onEntriesApplied(entries);
       this.commitTimeProposer.afterApply();
       if (this.state.sizeBytes > bytesBefore) this.quotaMonitor?.onGrown();
     });

@@ -10,7 +10,7 @@ import type { Prng } from "../../lib/prng.ts";
 import type { Config } from "../config/index.ts";
 import type { ConfChange, Entry, HardState, SnapshotMetadata } from "../raft/index.ts";
 import type { ApplyResults, StateMachine } from "../state/index.ts";
-import type { DiskActivity, MemberIdentity } from "../storage/index.ts";
+import type { DiskActivity, MemberIdentity, Wal } from "../storage/index.ts";
 import type { WatchHub } from "../watch/index.ts";
 import type { DurableState } from "./durable-state.ts";
 import type { Peer, PeerNetwork } from "./peer-network.ts";
@@ -62,6 +62,8 @@ export interface NodeStorage {
   /** Saves the state machine to RocksDB. Undefined with the memory engine. */
   readonly durable: DurableState | undefined;
   readonly wal: MemberWal;
+  /** Reads the entries that the in-memory log has dropped. */
+  readonly committedLog: Pick<Wal, "readCommitted">;
   readonly snapshots: SnapshotStore;
   /** The operations in flight on the WAL, the snapshot files and the database. */
   readonly diskActivity: DiskActivity;

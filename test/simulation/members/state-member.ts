@@ -103,7 +103,7 @@ export function createSimNode(
     ...given,
     watchHub,
   };
-  return new MemberNode(settings, all, { ...storage, wal, snapshots }, all);
+  return new MemberNode(settings, all, { ...storage, wal, committedLog: opened.wal, snapshots }, all);
 }
 
 export interface SimMember {

@@ -16,6 +16,7 @@ import { createHealthService } from "../services/health-service.ts";
 import { createHistoryService } from "../services/history-service.ts";
 import { createKvService } from "../services/kv/kv-service.ts";
 import { createLeaseService } from "../services/lease/lease-service.ts";
+import { createArchiveService } from "../services/maintenance/archive-service.ts";
 import { createMaintenanceService } from "../services/maintenance/maintenance-service.ts";
 import { createQuotaService } from "../services/quota-service.ts";
 import type { ServiceContext } from "../services/shared/service-context.ts";
@@ -63,6 +64,7 @@ export function createMethodTable(operations: Operations, options: MethodTableOp
     "v3electionpb.Election": createElectionService(context),
     "metastorepb.History": createHistoryService(context),
     "metastorepb.Quota": createQuotaService(context),
+    "metastorepb.Archive": createArchiveService(context),
     "grpc.health.v1.Health": createHealthService(),
   };
   const { auditLog, tracer } = options;

@@ -115,6 +115,7 @@ const services = {
     QuotaRemove: unary("root", codec.decodeQuotaRemoveRequest),
     QuotaList: unary("user", noFields),
   },
+  "metastorepb.Archive": { Follow: serverStream("root", codec.decodeFollowRequest) },
   "grpc.health.v1.Health": {
     Check: unary("anyone", codec.decodeHealthCheckRequest, "always"),
     List: unary("anyone", noFields, "always"),

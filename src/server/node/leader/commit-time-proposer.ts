@@ -80,6 +80,11 @@ export class CommitTimeProposer {
     raftLoop.wake();
   }
 
+  /** Returns the time that this member would record as the leader, in whole milliseconds since the Unix epoch. */
+  clusterTimeMs(): number {
+    return Math.floor(this.#agreedTimeMs(this.#node.clock.wallMs()));
+  }
+
   /**
    * On the leader, appends the current time to the Raft log if the cluster has not recorded any time yet. Clients can
    * then read keys as of a point in time without waiting for the next write.

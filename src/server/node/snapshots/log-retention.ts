@@ -1,4 +1,7 @@
-/** Delays the truncation of the leader's Raft log while a follower is catching up from a snapshot. */
+/**
+ * Delays the truncation of the in-memory Raft log while a follower is catching up from a snapshot, or while an archive
+ * has not received the entries.
+ */
 
 import type { MemberNode } from "../node.ts";
 
@@ -42,13 +45,13 @@ export class LogRetention {
    * Returns the index up to which the leader may discard old log entries. The result is `index`, or lower if
    * a follower that is catching up from a snapshot still needs the entries. Entries are retained for each
    * follower for a limited time. If the log exceeds its memory limit, each call also stops retaining entries
-   * for the follower whose transfer began first.
+   * for the follower whose transfer began first, and retains none for archives, which then read the WAL.
    */
   droppable(index: number): number {
     const { clock, stableLog, raft, settings } = this.#node;
     const entries = stableLog.lastIndex() - stableLog.firstIndex() + 1;
     let isTooLarge = stableLog.sizeBytes + entries * ENTRY_OVERHEAD_BYTES > settings.memory.catchUpLogBytes;
-    let droppable = index;
+    let droppable = isTooLarge ? index : this.#node.archiveFeed.droppable(index);
     for (const [peer, retained] of this.#retained) {
       const matchIndex = raft.matchIndexOf(peer);
       const isNeeded = matchIndex !== undefined && matchIndex < Math.max(index, retained.index);

@@ -267,7 +267,9 @@ export class Snapshotter {
       return;
     }
     await this.#node.wal.appendSnapshotRecord(metadata);
-    this.#node.wal.release(metadata.index);
+    // An archive that is slightly behind needs the entries just before this snapshot. A lower index releases only
+    // what the previous snapshot covers.
+    this.#node.wal.release(this.#node.archiveFeed.isInUse ? metadata.index - 1 : metadata.index);
     const durationMs = this.#node.clock.nowMs() - startMs;
     await this.#removeBefore(metadata.index);
     this.saveSeconds.observe(durationMs / 1e3);

@@ -10,7 +10,8 @@ import type { Timer } from "../../../lib/clock.ts";
 import type { StorageFailure } from "../../../lib/errors.ts";
 import { freeInSteps, retire } from "../../../lib/fs/file-operations.ts";
 import { doublingBounds, type Histogram, noMetrics } from "../../../lib/metrics/metrics.ts";
-import type { HardState, SnapshotMetadata } from "../../raft/index.ts";
+import type { Entry, HardState, SnapshotMetadata } from "../../raft/index.ts";
+import { readCommitted } from "./committed-reader.ts";
 import { walFailure } from "./failure.ts";
 import { FrameBuilder } from "./format/frame-builder.ts";
 import { entriesRecordBytes } from "./format/record.ts";
@@ -201,6 +202,14 @@ export class Wal {
   release(index: number): void {
     this.#assertUsable();
     this.#releasing = this.#releasing.then(() => this.#releaseNow(index));
+  }
+
+  /** Yields committed entries from the log's files, starting at index `from` (see committed-reader.ts). */
+  readCommitted(
+    from: number,
+    isCommitted: (entry: Entry) => boolean,
+  ): AsyncGenerator<readonly Entry[], void> {
+    return readCommitted(this.#options.fs, this.#segments, from, isCommitted);
   }
 
   /**

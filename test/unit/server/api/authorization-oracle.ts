@@ -204,6 +204,7 @@ export const casesOf: Readonly<Record<string, (cluster: ClusterState) => Case[]>
   "Maintenance/Hash": () => rootOnly(),
   "Maintenance/HashKV": () => rootOnly(),
   "Maintenance/Snapshot": () => [{ request: {}, access: "root", returnsData: true }],
+  "Archive/Follow": () => [{ request: {}, access: "root", returnsData: true }],
   "Maintenance/MoveLeader": ({ memberId }) => rootOnly({ targetID: memberId }),
   "Maintenance/Downgrade": () => rootOnly({ action: "VALIDATE", version: "1.0" }, /downgrade/i),
   "Auth/AuthEnable": () => rootOnly(),

@@ -109,6 +109,18 @@ const scenarios: Readonly<Record<string, (scene: Scenario) => Promise<void>>> = 
     await revoke();
     assert.ok((await restOf(call)).every((piece) => Number(piece["remaining_bytes"]) > 0));
   },
+  "Archive/Follow": async ({ open, revoke, name }) => {
+    // A position keeps the large base out of the stream.
+    const first = open({});
+    const { position } = (await next(first))["base_start"];
+    first.close();
+    const call = open({ position });
+    await next(call);
+    await revoke();
+    await put(name, "secret");
+    const entries = (await restOf(call)).flatMap((event) => event["entries"]?.entries ?? []);
+    assert.ok(entries.every(({ data = "" }) => !Buffer.from(data, "base64").includes("secret")));
+  },
   "Lock/Lock": waiting,
   "Election/Campaign": waiting,
 };
@@ -148,7 +160,7 @@ describe("Access control for long-running calls", () => {
   for (const [rpc, play] of Object.entries(scenarios))
     for (const clientName of rpc in routes ? clientNames : (["gRPC"] as const))
       it(`stops ${rpc} over ${clientName} when, for example, the user's role is revoked or password is changed (etcd THREAT_MODEL)`, async () => {
-        const needsRoot = rpc === "Maintenance/Snapshot";
+        const needsRoot = rpc === "Maintenance/Snapshot" || rpc === "Archive/Follow";
         for (const [lost, revocation] of Object.entries(revocations)) {
           if (needsRoot && lost === "permission") continue;
           const name = `user${++users}-`;

@@ -101,7 +101,7 @@ async function sendSnapshot(stream: ServerStream, context: ServiceContext): Prom
  * Returns a function that throws if the user who is downloading a backup no longer has the root role. The
  * user's auth token is verified only once, because it may expire during a long download.
  */
-function rootCheck(stream: ServerStream, { node, credentials }: ServiceContext): () => Promise<void> {
+export function rootCheck(stream: ServerStream, { node, credentials }: ServiceContext): () => Promise<void> {
   let caller: Caller | undefined;
   return async () => {
     caller ??= await credentials.identifyCaller(stream.context);
@@ -147,7 +147,7 @@ function takeBytes(pieces: Uint8Array[], count: number): Buffer {
  * Waits for a client that is downloading a backup to accept more data. Throws StatusError if the wait exceeds
  * `limits.backupStallMsMax`.
  */
-async function withStallTimeout(wait: Promise<void>, clock: ServiceContext["clock"]): Promise<void> {
+export async function withStallTimeout(wait: Promise<void>, clock: ServiceContext["clock"]): Promise<void> {
   await new Promise<void>((resolve, reject) => {
     const timer = clock.after(limits.backupStallMsMax, () => {
       const seconds = limits.backupStallMsMax / 1_000;

@@ -8,6 +8,8 @@ import type { ServerStream } from "../../transport/transport.ts";
 /** Waits until a stream is writable again or its call is cancelled. */
 export interface WritableWaiter {
   untilWritable(): Promise<void>;
+  /** Ends the current wait early. */
+  wake(): void;
 }
 
 /**
@@ -23,6 +25,7 @@ export function createWritableWaiter(stream: ServerStream): WritableWaiter {
   stream.onDrain(wake);
   stream.context.onCancel(wake);
   return {
+    wake,
     untilWritable: () => {
       if (stream.context.isCancelled) return Promise.resolve();
       waiting ??= createDeferred<void>();

@@ -1,0 +1,44 @@
+/**
+ * Removes the key that signs tokens from what an archive receives, as backups do. Whoever had the key could act as root
+ * in the running cluster, even after losing the root role. A restored cluster creates a new key.
+ */
+
+import { decodeAuthRecords, encodeAuthRecords } from "../../../codec/index.ts";
+import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
+import { EMPTY, fromBytes, toBytes } from "../../../lib/bytes.ts";
+import { type Entry, entryType } from "../../raft/index.ts";
+import {
+  decodeCommandEntry,
+  decodeStateChunk,
+  encodeProposed,
+  encodeStateChunk,
+  hasCommandKind,
+} from "../../state/index.ts";
+
+/** Returns an entry's data, without the key if the entry enables authentication. */
+export function dataWithoutTokenKey({ type, data }: Entry): Uint8Array {
+  if (type !== entryType.normal || !hasCommandKind(data, "auth")) return data;
+  const proposed = decodeCommandEntry(data);
+  if (proposed?.command.kind !== "auth" || proposed.command.change.tokenKey === EMPTY) return data;
+  const change = { ...proposed.command.change, tokenKey: EMPTY };
+  return encodeProposed({ ...proposed, command: { kind: "auth", change } });
+}
+
+/** Yields the chunks of a snapshot, without the key in its metadata. */
+export async function* chunksWithoutTokenKey(
+  chunks: MaybeAsyncIterable<Uint8Array>,
+): AsyncGenerator<Uint8Array> {
+  let isFirst = true;
+  for await (const bytes of chunks) {
+    const chunk = isFirst ? decodeStateChunk(bytes) : undefined;
+    isFirst = false;
+    if (chunk?.meta === undefined || chunk.meta.auth === EMPTY) {
+      yield bytes;
+      continue;
+    }
+    const auth = fromBytes(
+      encodeAuthRecords({ ...decodeAuthRecords(toBytes(chunk.meta.auth)), tokenKey: EMPTY }),
+    );
+    yield encodeStateChunk({ ...chunk, meta: { ...chunk.meta, auth } });
+  }
+}
