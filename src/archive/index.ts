@@ -2,5 +2,7 @@
 
 export { type Catalog, type Chain, type RestorableChain, readCatalog } from "./catalog.ts";
 export { ChainReader, type ChainReaderOptions, type LogEvent } from "./chain-reader.ts";
+export { chainSource } from "./chain-source.ts";
 export { type Choice, chooseChain, chooseNewest, pointText, type Target } from "./choose-chain.ts";
 export type { Point } from "./format.ts";
+export { verifyArchive } from "./verify.ts";

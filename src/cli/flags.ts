@@ -331,9 +331,10 @@ export function formatOf(
   let format: string | undefined;
   flags.forEach((flag, index) => {
     const match = /^(?:-[ow]=?|--(?:output|write-out)=)(.+)$/.exec(flag);
-    if (match) format = match[1];
-    else if (/^(?:-[ow]|--(?:output|write-out))$/.test(flag)) format = flags[index + 1];
-    else if (flag === "--json") format = "json";
+    const isSeparate = /^(?:-[ow]|--(?:output|write-out))$/.test(flag);
+    const value = flag === "--json" ? "json" : (match?.[1] ?? (isSeparate ? flags[index + 1] : undefined));
+    // In `archive restore`, --output names a file.
+    format = outputFormats.find((each) => each === value) ?? format;
   });
   return defaultFormat(format, isTerminal, environment);
 }

@@ -20,6 +20,7 @@ export { findMember, hasStarted, memberLabel, parsePeerUrls, toMemberRecord } fr
 export {
   alarmRecord,
   alarmText,
+  defaultRevisionBump,
   type SnapshotSummary,
   snapshotLine,
   snapshotRecord,
@@ -34,7 +35,14 @@ export { ExplainedError } from "./errors/explained-error.ts";
 export { tooLargeHint } from "./errors/request-errors.ts";
 export { noteFlag, toConnectOptions, toConnectOptionsFor } from "./flags.ts";
 export { readFileOnce, restartWithHeap } from "./heap-limit.ts";
-export { parseTime, pointFlags, resolveRevision, timeFlag, timeHelp } from "./history/points.ts";
+export {
+  localTimeFlag,
+  parseTime,
+  pointFlags,
+  resolveRevision,
+  timeFlag,
+  timeHelp,
+} from "./history/points.ts";
 export {
   parseSize,
   parseWholeNumber,

@@ -8,6 +8,8 @@ import { ExplainedError } from "../errors/explained-error.ts";
 import { parseWholeNumber, wholeNumberFlag } from "../input/key-range-flags.ts";
 
 const rfc3339 = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d:\d\d)(\.\d+)?(Z|[+-]\d\d:\d\d)$/;
+const looseTime = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(:\d\d(?:\.\d+)?)?(Z|[+-]\d\d:\d\d)?$/;
+const DAY_MS = 86_400_000;
 
 /**
  * Parses a time such as "10m", "10m ago" or "2026-01-31T09:00:00Z".
@@ -31,6 +33,32 @@ export function parseTime(text: string, flag: string, nowMs = Date.now()): Date 
 export const timeFlag = Flags.custom<Date>({
   helpValue: "<time>",
   parse: async (text, _context, { name }) => parseTime(text, `--${name}`),
+});
+
+/**
+ * Parses a time like {@link parseTime}, and also a date and time without a zone, such as "2026-01-31 09:00", in this
+ * host's time zone.
+ * @throws UsageError also for a local time that a change of the zone's offset skips or repeats.
+ */
+export function parseLocalTime(text: string, flag: string): Date {
+  const [, day, minute, seconds = ":00", zone] = looseTime.exec(text.toUpperCase()) ?? [];
+  if (day === undefined) return parseTime(text, flag);
+  const time = parseTime(`${day}T${minute}${seconds}${zone ?? "Z"}`, flag);
+  if (zone !== undefined) return time;
+  const offsetMsAt = (timeMs: number): number => new Date(timeMs).getTimezoneOffset() * 60_000;
+  const offsetsMs = new Set([-DAY_MS, DAY_MS].map((shiftMs) => offsetMsAt(time.getTime() + shiftMs)));
+  const matches = [...offsetsMs].filter((offsetMs) => offsetMsAt(time.getTime() + offsetMs) === offsetMs);
+  if (matches.length === 1) return new Date(time.getTime() + matches[0]!);
+  throw new UsageError(
+    `${flag} ${JSON.stringify(text)} ${matches.length === 0 ? "does not exist" : "occurs twice"} in this host's time zone`,
+    "add the offset from UTC, as in 2026-01-31T09:00:00+01:00",
+  );
+}
+
+/** Defines a flag that {@link parseLocalTime} reads. It suits only a command that changes no cluster and prints the time. */
+export const localTimeFlag = Flags.custom<Date>({
+  helpValue: "<time>",
+  parse: async (text, _context, { name }) => parseLocalTime(text, `--${name}`),
 });
 
 /** The sentences that end the description of every {@link timeFlag}. */

@@ -1,5 +1,6 @@
 /** Shows the progress of a long operation on stderr if that is a terminal, except with `--quiet` or JSON output. */
 
+import { formatSize } from "../../lib/text/format.ts";
 import type { Output } from "../output/output.ts";
 
 /**
@@ -72,6 +73,16 @@ export async function withProgress<T>(
   } finally {
     progress.clear();
   }
+}
+
+/** Returns a function that shows how many bytes are done, as in "replaying: 1 MiB of 4 MiB". The caller erases the line. */
+export function byteProgress(out: Output, label: string): (doneBytes: number, totalBytes?: number) => void {
+  let drawnMs = performance.now();
+  return (doneBytes, totalBytes) => {
+    if (performance.now() - drawnMs < REDRAW_INTERVAL_MS) return;
+    drawnMs = performance.now();
+    out.progress(`${label}: ${formatSize(doneBytes)}${totalBytes ? ` of ${formatSize(totalBytes)}` : ""}`);
+  };
 }
 
 function grouped(count: number): string {

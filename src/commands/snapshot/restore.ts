@@ -11,6 +11,7 @@ import {
   alarmText,
   BaseCommand,
   countText,
+  defaultRevisionBump,
   hexId,
   programName,
   shellFlag,
@@ -22,12 +23,6 @@ import { clientFlagsAmong } from "../../lib/client-flags.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
 import type { RestoredMember } from "../../server/index.ts";
-
-/**
- * Default for --bump-revision, the amount added to the revision when a backup is restored. It should exceed
- * the number of writes made since the backup, so that clients do not see the revision go backwards.
- */
-const defaultRevisionBump = 1_000_000_000;
 
 const memberFlags = {
   name: Flags.string({ description: 'Name of this member. Default: "default".', helpValue: "<name>" }),

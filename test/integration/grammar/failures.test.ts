@@ -42,6 +42,7 @@ const exempt = [
     "playground",
   ],
   ...["context add", "context list", "context remove", "context show", "context use"],
+  "archive restore",
   ...["serve", "snapshot ls", "snapshot restore", "snapshot status", "wal dump"],
 ];
 
@@ -49,6 +50,7 @@ const exempt = [
 const rows: Record<string, Row> = {
   "alarm disarm": { args: "", noPermission: succeeds },
   "alarm list": { args: "", noPermission: succeeds },
+  "archive verify": { args: "DIR" },
   "auth disable": { args: "" },
   "auth enable": { args: "" },
   "auth status": { args: "", noCredentials: succeeds, noPermission: succeeds },

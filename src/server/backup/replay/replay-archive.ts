@@ -54,6 +54,11 @@ export interface ReplayedState {
   readonly state: StateMachine;
   /** Yields an ordinary backup of the state, for `saveBackup`. */
   backup(): AsyncIterable<Uint8Array>;
+  /**
+   * Compacts the state up to `compactRevision`, and returns its hash as HashKV computes it. Returns undefined if the
+   * state is already compacted further, or ends before that revision.
+   */
+  hashKv(compactRevision: number): Promise<number | undefined>;
 }
 
 export interface ReplayOptions extends ScratchOptions {
@@ -88,7 +93,16 @@ export async function replayArchive<Result>(
       }
       scratch.assertIntact();
     }
-    return await use({ clusterId: header.clusterId, point, state, backup });
+    const hashKv = async (compactRevision: number): Promise<number | undefined> => {
+      const { store } = state;
+      if (compactRevision < store.compactRevision || compactRevision > point.revision) return undefined;
+      if (compactRevision > store.compactRevision) store.compact(compactRevision);
+      await store.compactionFinished();
+      const { hash } = await store.hashKv(0);
+      scratch.assertIntact();
+      return hash;
+    };
+    return await use({ clusterId: header.clusterId, point, state, backup, hashKv });
   } catch (error) {
     if (!(error instanceof UnknownFieldError)) throw error;
     throw new UsageError(
