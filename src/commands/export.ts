@@ -4,7 +4,9 @@ import { rmSync } from "node:fs";
 import { open, realpath, rename, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { Flags } from "@oclif/core";
-import type { OutputFlagValues } from "../cli/flags.ts";
+import { identityFlags } from "../archive/store/flags.ts";
+import { selectContext } from "../cli/contexts/selection.ts";
+import type { ConnectionFlagValues, OutputFlagValues } from "../cli/flags.ts";
 import {
   CommandError,
   ConnectedCommand,
@@ -17,10 +19,18 @@ import {
 import { escapeControls, quotedKey } from "../cli/output/escape.ts";
 import type { Output } from "../cli/output/output.ts";
 import { withProgress } from "../cli/terminal/progress.ts";
+import type { ExportedKey } from "../cli/transfer/formats/entry.ts";
 import { loadFormat, type TextFormat } from "../cli/transfer/formats/index.ts";
-import { type ExportPoint, namespacedId } from "../cli/transfer/formats/source.ts";
-import { directoryTraits, formatOfFile, textFormats, writeDirectory } from "../cli/transfer/index.ts";
-import type { KeyValue } from "../client/index.ts";
+import { BACKUP_ID, type ExportPoint, namespacedId } from "../cli/transfer/formats/source.ts";
+import {
+  BackupKeys,
+  type BackupRecord,
+  directoryTraits,
+  formatOfFile,
+  Spool,
+  textFormats,
+  writeDirectory,
+} from "../cli/transfer/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { NodeFs } from "../lib/fs/fs.ts";
 import { limits } from "../lib/limits.ts";
@@ -33,6 +43,8 @@ export default class Export extends ConnectedCommand {
 
 All formats but json record the cluster and the revision, so that an import into the same cluster skips the keys that have changed since. Only jsonl records leases, so the other formats leave out the keys that have one.
 
+With --snapshot, the keys come from a backup of MetaStore or etcd, and no server is contacted. The whole backup is verified before anything is written, and the selected keys are sorted in TMPDIR. Importing the result creates the missing keys, and skips those that have changed since unless you add --force.
+
 If there is no key to export, nothing is written and the exit code is 3. If the export fails, stdout is empty or ends with a syntax error, --file is left unchanged, and --dir is unchanged or contains a file named %incomplete. Import also detects an export that was cut off. An export has no history, leases or users; for a backup, use snapshot save.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> /config/ --prefix > config.jsonl",
@@ -40,6 +52,7 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     "<%= config.bin %> <%= command.id %> /config/app/ --prefix --format env",
     "<%= config.bin %> <%= command.id %> /config/ --prefix --dir config",
     "<%= config.bin %> <%= command.id %> /config/ --prefix --at 20m --file before.jsonl",
+    "<%= config.bin %> <%= command.id %> --snapshot backup.snap /config/ --prefix | <%= config.bin %> import -",
   ];
   static override flags = {
     prefix: prefixFlag({ description: "Export the keys that start with this text. Default: all keys." }),
@@ -60,9 +73,20 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
       exclusive: ["file", "format"],
     }),
     ...pointFlags("Export the keys as they were"),
+    snapshot: Flags.string({
+      description: "Read from this backup instead of a server: a file, an s3:// URL, or - for stdin.",
+      helpValue: "<file>",
+    }),
+    ...identityFlags,
+    "skip-hash-check": Flags.boolean({
+      description:
+        "Accept a backup with a missing or wrong SHA-256 checksum, such as member/snap/db from a stopped etcd.",
+      dependsOn: ["snapshot"],
+    }),
   };
 
   protected override readsPastRevisions = true;
+  #spool: Spool | undefined;
 
   protected override async execute(): Promise<void> {
     const { flags } = await this.parse(Export);
@@ -73,17 +97,20 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     const prefix = flags.prefix ?? Buffer.alloc(0);
     const format = formatFor(flags, file);
     const traits = flags.dir === undefined ? await loadFormat(format) : directoryTraits;
-    const { client, library, options } = await this.connect(flags, {
-      responseBytesMax: limits.bulkResponseBytesMax,
-    });
-    const revision = (await resolveRevision(client, flags)) ?? 0;
+    const { snapshot } = flags;
+    if (snapshot === undefined && flags.identity !== undefined)
+      throw new UsageError("--identity requires --snapshot", "specify the backup to decrypt with --snapshot");
+    const pages =
+      snapshot === undefined
+        ? await this.#readServer(flags, prefix)
+        : await this.#readBackup(snapshot, flags, prefix, out);
     const point = { clusterId: 0n, revision: 0 };
     let count = 0;
     let leased = 0;
     await withProgress(out, "exporting", async (progress) => {
       async function* kvs() {
-        for await (const page of client.list(library.prefix(prefix), { revision }).pages()) {
-          point.clusterId = namespacedId(page.clusterId, Buffer.from(options.namespace ?? "").toString());
+        for await (const page of pages) {
+          point.clusterId = page.clusterId;
           point.revision = page.revision;
           progress.total = page.count;
           const kept = page.kvs.filter((kv) => traits.recordsLeases || kv.lease === 0n);
@@ -97,7 +124,7 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
       const source = { kvs: kvs(), prefix, point, format };
       return file === undefined ? exportToStdout(out, source) : exportToFile(file, source);
     });
-    if (count === 0) throw nothingToExport(prefix, leased);
+    if (count === 0) throw nothingToExport(prefix, leased, snapshot);
     if (leased > 0) out.notice(`Left out ${countText(leased, "key")} with a lease; ${LEASE_HINT}.`);
     if (!traits.recordsSource) {
       out.notice(
@@ -108,6 +135,84 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
       await out.json({ revision: point.revision, count, ...(leased > 0 && { leased }) });
     out.remark(`exported ${countText(count, "key")} · rev ${point.revision}`);
   }
+
+  async #readServer(flags: SourceFlags, prefix: Buffer): Promise<AsyncIterable<Page>> {
+    const { client, library, options } = await this.connect(flags, {
+      responseBytesMax: limits.bulkResponseBytesMax,
+    });
+    const revision = (await resolveRevision(client, flags)) ?? 0;
+    const namespace = Buffer.from(options.namespace ?? "").toString();
+    async function* pages(): AsyncGenerator<Page> {
+      for await (const page of client.list(library.prefix(prefix), { revision }).pages()) {
+        const { revision, count, kvs } = page;
+        yield { clusterId: namespacedId(page.clusterId, namespace), revision, count, kvs };
+      }
+    }
+    return pages();
+  }
+
+  /** Reads and verifies the whole backup before it returns, so that a damaged one causes no output. */
+  async #readBackup(
+    location: string,
+    flags: SourceFlags,
+    prefix: Buffer,
+    out: Output,
+  ): Promise<Iterable<Page>> {
+    if (flags.at !== undefined) {
+      throw new UsageError(
+        "--at cannot be used with --snapshot, because a backup has no commit times",
+        "use --rev, or make a backup of that time with metastore archive restore --at",
+      );
+    }
+    const { namespace = "" } = (await selectContext(flags, process.env)).context;
+    const { openBackup } = await import("../archive/store/index.ts");
+    const server = await import("../server/index.ts");
+    this.#spool = new Spool();
+    const keys = new BackupKeys(this.#spool, { namespace, prefix, revision: flags.rev || undefined });
+    const backup = await openBackup(server.BackupFile, location, { identity: flags.identity, out });
+    const report = await withProgress(out, "verifying", (progress) => {
+      const onRecord = (record: BackupRecord): void => {
+        keys.add(record);
+        progress.advance();
+      };
+      return server.inspectBackup(backup, onRecord, flags["skip-hash-check"]);
+    }).finally(() => backup.close());
+    const revision = flags.rev || report.revision;
+    assertContains(report, revision);
+    function* pages(): Generator<Page> {
+      for (const kv of keys) yield { clusterId: BACKUP_ID, revision, count: undefined, kvs: [kv] };
+    }
+    return pages();
+  }
+
+  protected override async dispose(): Promise<void> {
+    this.#spool?.close();
+    await super.dispose();
+  }
+}
+
+interface SourceFlags extends ConnectionFlagValues {
+  readonly rev: number | undefined;
+  readonly at: Date | undefined;
+  readonly identity: readonly string[] | undefined;
+  readonly "skip-hash-check": boolean;
+}
+
+/** Consecutive keys of an export. */
+interface Page extends ExportPoint {
+  /** Number of keys in all pages, if it is known. */
+  readonly count: number | undefined;
+  readonly kvs: readonly ExportedKey[];
+}
+
+function assertContains(backup: { revision: number; compactRevision: number }, revision: number): void {
+  const oldest = Math.max(1, backup.compactRevision);
+  if (revision >= oldest && revision <= backup.revision) return;
+  const message = `the backup does not contain revision ${revision}`;
+  const hint = `specify a revision from ${oldest} to ${backup.revision}, or use another backup`;
+  throw revision < oldest
+    ? new CommandError("OUT_OF_RANGE", exitCode.compacted, message, hint)
+    : new CommandError("OUT_OF_RANGE", exitCode.runtime, message, hint);
 }
 
 const LEASE_HINT = "only --format jsonl records leases";
@@ -122,12 +227,15 @@ function formatFor(
   return flags.format ?? implied ?? "jsonl";
 }
 
-function nothingToExport(prefix: Buffer, leased: number): CommandError {
+function nothingToExport(prefix: Buffer, leased: number, snapshot: string | undefined): CommandError {
   const scope = prefix.length > 0 ? ` with the prefix ${quotedKey(prefix)}` : "";
   const [problem, hint] =
     leased > 0
       ? [`every key${scope} has a lease`, LEASE_HINT]
-      : [`there is no key${scope}`, 'list the keys with "metastore ls"'];
+      : [
+          `there is no key${scope}`,
+          `list the keys with "metastore ${snapshot === undefined ? "ls" : "snapshot ls FILE"}"`,
+        ];
   return new CommandError("NOT_FOUND", exitCode.notFound, `nothing was exported: ${problem}`, hint);
 }
 
@@ -142,7 +250,7 @@ const FAILURE_LINE = '\n"the export failed, and this output is incomplete\n';
 
 /** The keys to export and how to write them. */
 interface ExportSource {
-  readonly kvs: AsyncIterable<KeyValue>;
+  readonly kvs: AsyncIterable<ExportedKey>;
   readonly prefix: Buffer;
   /** Where the keys are read. It is valid once `kvs` has yielded a key. */
   readonly point: ExportPoint;
@@ -192,7 +300,7 @@ export async function exportToFile(path: string, source: ExportSource): Promise<
 async function* chunksOf({ kvs, prefix, point, format: name }: ExportSource): AsyncGenerator<string> {
   const format = await loadFormat(name);
   let chunk = "";
-  let held: KeyValue | undefined;
+  let held: ExportedKey | undefined;
   for await (const kv of kvs) {
     if (held === undefined) chunk = format.opening(point);
     else chunk += format.write(held, { prefix, point, isLast: false }) + format.separator;

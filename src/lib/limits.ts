@@ -181,6 +181,8 @@ export const limits = {
   compactionBacklogMsMax: 300_000,
   /** Maximum number of backups that one member streams concurrently. */
   backupsMax: 8,
+  /** Maximum size of a compressed backup after decompression, in bytes. A forged file could otherwise expand without end. */
+  decodedBackupBytesMax: 128 * 2 ** 30,
   /**
    * How long a backup may wait for a slow client in total, in milliseconds. After that, the server writes the rest of
    * the backup to a temporary file and streams it from there, because a backup that is still reading the store keeps

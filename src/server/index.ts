@@ -22,10 +22,13 @@ export {
   type ReplayTarget,
   type RestoredMember,
   type RestoreOptions,
+  type RotationResult,
   replayArchive,
   restoreSnapshot,
   saveAndRotate,
   saveBackup,
+  saveValidated,
+  uploadAndRotate,
 } from "./backup/index.ts";
 export type { ConfigInput, FlagSpec } from "./config/index.ts";
 export {

@@ -20,6 +20,7 @@ const writers: Record<string, readonly [count: number, reason: string]> = {
     3,
     "streams to a temporary file, syncs it, renames it, then syncs the directories",
   ],
+  "archive/store/key-file.ts": [2, "syncs the new file and its directory before the public key is shown"],
   "cli/browse/edit.ts": [2, "a temporary file for an editor"],
   "cli/certs/certificate-directory.ts": [
     9,

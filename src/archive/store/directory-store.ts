@@ -39,6 +39,13 @@ export class DirectoryStore implements ObjectStore {
     const attempt = <T>(work: () => Promise<T>): Promise<T> => this.#attempt("write", path, work, signal);
     const file = await attempt(async () => {
       await this.#assertExists("write", path);
+      // The rename would replace a device or a pipe.
+      if (((await this.#fs.stat(path))?.kind ?? "file") !== "file")
+        throw new ObjectStoreError(
+          "failed",
+          `cannot write ${path}: it is not a regular file`,
+          "Choose another path.",
+        );
       await this.#fs.createDirectory(dirname(path));
       return await this.#fs.open(temporary, { access: "create" });
     });

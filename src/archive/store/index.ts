@@ -1,5 +1,6 @@
 /** Object stores (a directory or S3), and the compression and encryption of their objects. See DESIGN.md. */
 
+export { openBackup, StoredBackups, splitLocation } from "./backups.ts";
 export { collect } from "./byte-streams.ts";
 export {
   type DecodeOptions,
@@ -10,7 +11,15 @@ export {
   extensionOf,
 } from "./encoding.ts";
 export { encryptionFlags, identityFlags } from "./flags.ts";
-export { type Encryption, encryptionOf, generateKeyPair, identitiesOf, type KeyPair } from "./keys.ts";
+export { createKeyFile } from "./key-file.ts";
+export {
+  type Encryption,
+  type EncryptionFlagValues,
+  encryptionOf,
+  generateKeyPair,
+  identitiesOf,
+  type KeyPair,
+} from "./keys.ts";
 export {
   assertValidKey,
   compareKeys,
@@ -20,4 +29,4 @@ export {
   type StoredObject,
   type StoreFailureReason,
 } from "./object-store.ts";
-export { openStore, parseLocation, type StoreOptions } from "./open-store.ts";
+export { type Location, openStore, parseLocation, type StoreOptions } from "./open-store.ts";

@@ -34,8 +34,9 @@ export interface S3Request {
 interface S3Response {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
-  /** The body. It must be iterated, because that releases the connection. */
+  /** The body. Iterating it, or calling `cancel`, releases the connection. */
   readonly blocks: AsyncIterable<Buffer>;
+  cancel(): void;
 }
 
 export class S3Client {
@@ -79,18 +80,19 @@ export class S3Client {
         const response = await this.#send(request, offset === 0 ? {} : { range: `bytes=${offset}-` });
         if (response.status >= 300) throw this.#rejection(request, response, await textOf(request, response));
         if (offset === 0) etag = response.headers.etag;
-        const range = response.headers["content-range"] ?? "bytes 0-";
-        const isContinuation = offset === 0 || (etag !== undefined && response.headers.etag === etag);
-        let isChecked = false;
+        const range = response.headers["content-range"] ?? "";
+        const isRest =
+          etag !== undefined && response.headers.etag === etag && range.startsWith(`bytes ${offset}-`);
+        if (offset > 0 && !isRest) {
+          response.cancel();
+          throw failure(
+            request,
+            "failed",
+            "the download was interrupted and cannot be resumed",
+            "Try again.",
+          );
+        }
         for await (const block of response.blocks) {
-          if (!isChecked && !(isContinuation && range.startsWith(`bytes ${offset}-`)))
-            throw failure(
-              request,
-              "failed",
-              "the download was interrupted and cannot be resumed",
-              "Try again.",
-            );
-          isChecked = true;
           offset += block.length;
           failures = 0;
           yield block;
@@ -168,7 +170,12 @@ export class S3Client {
         if (!outgoing.writableEnded) outgoing.destroy();
       }
     }
-    return { status: incoming.statusCode ?? 0, headers: incoming.headers, blocks: blocks() };
+    return {
+      status: incoming.statusCode ?? 0,
+      headers: incoming.headers,
+      blocks: blocks(),
+      cancel: () => void outgoing.destroy(),
+    };
   }
 
   /** Describes an error response. Only its code is shown, because the rest can repeat the request's credentials. */

@@ -60,10 +60,11 @@ export class S3Store implements ObjectStore {
       const { text } = await this.#client.call({ ...request, query });
       const isUrlEncoded = textIn(text, "EncodingType") === "url";
       for (const entry of elementsOf(text, "Contents")) {
-        const listed = textIn(entry, "Key") ?? "";
-        const name = isUrlEncoded ? decodeURIComponent(listed.replaceAll("+", " ")) : listed;
+        const listed = textIn(entry, "Key");
+        const name = isUrlEncoded ? decodeKey(listed) : listed;
         const sizeBytes = Number(textIn(entry, "Size"));
-        if (!name.startsWith(start) || !Number.isSafeInteger(sizeBytes)) throw notS3Error(request);
+        if (name === undefined || !name.startsWith(start) || !Number.isSafeInteger(sizeBytes))
+          throw notS3Error(request);
         const key = name.slice(this.#prefix.length);
         // Web consoles create objects that end with a slash to represent folders.
         if (isValidKey(key)) yield { key, sizeBytes };
@@ -123,6 +124,15 @@ export class S3Store implements ObjectStore {
         .catch(() => undefined);
       throw error;
     }
+  }
+}
+
+/** Decodes a key in a listing that is URL-encoded. Returns undefined if the encoding is invalid. */
+function decodeKey(text: string | undefined): string | undefined {
+  try {
+    return text && decodeURIComponent(text.replaceAll("+", " "));
+  } catch {
+    return undefined;
   }
 }
 

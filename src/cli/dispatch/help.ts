@@ -86,6 +86,7 @@ export const commandGroups: Readonly<Record<string, readonly string[]>> = {
     "member",
     "leader",
     "snapshot",
+    "archive",
     "compact",
     "defrag",
     "alarm",

@@ -1,6 +1,7 @@
 /** The logic of `export` and `import`. */
 
 export { Spool } from "../plan/spool.ts";
+export { BackupKeys, type BackupRecord } from "./backup-keys.ts";
 export { directoryTraits, readDirectory, writeDirectory } from "./formats/directory.ts";
 export type { EntrySink } from "./formats/entry.ts";
 export { formatOfFile, readEntries, type TextFormat, textFormats } from "./formats/index.ts";

@@ -11,7 +11,7 @@ import { inBatches } from "../plan/batches.ts";
 import { type Candidate, contentOf, Plan, type PlanBase } from "../plan/plan.ts";
 import { findDeletions, readBase, readKeys } from "../plan/reads.ts";
 import { inputError } from "./formats/entry.ts";
-import { isSameCluster, namespacedId } from "./formats/source.ts";
+import { isBackup, isSameCluster, namespacedId } from "./formats/source.ts";
 import type { InputKey, SortedInput } from "./sorted-input.ts";
 
 /**
@@ -71,14 +71,18 @@ export async function planImport(
   const isGuarded = !options.overridesExport;
   const ownId = hexId(namespacedId(BigInt(`0x${plan.base.clusterId}`), options.namespace));
   const findNew = newKeyFinder(client, input, plan.base);
-  const isExported = ({ clusterId }: InputKey): boolean => isGuarded && isSameCluster(clusterId, ownId);
+  // A backup is imported to bring deleted keys back, so only its existing keys can be conflicts.
+  const isExported = ({ clusterId }: InputKey, current: KeyValue | undefined): boolean =>
+    isGuarded && isSameCluster(clusterId, ownId) && !(current === undefined && isBackup(clusterId));
   const knownLeases = new Set(["0"]);
   let leasesDropped = 0;
   let blocked = 0;
   const add = async (batch: readonly InputKey[]): Promise<void> => {
     if (options.leases === "keep") await assertLeasesExist(client, batch, knownLeases);
     const states = await readKeys(client, batch);
-    const absent = batch.filter((entry, index) => isExported(entry) && states[index] === undefined);
+    const absent = batch.filter(
+      (entry, index) => states[index] === undefined && isExported(entry, undefined),
+    );
     const added = await findNew(absent);
     for (const [index, entry] of batch.entries()) {
       const { key, origin } = entry;
@@ -93,7 +97,9 @@ export async function planImport(
       };
       const lease = { skip: undefined, ignore: "current", keep: entry.lease ?? "current" }[options.leases];
       const seen =
-        isExported(entry) && !added.has(entry) ? exportedState(entry, current, plan.base) : undefined;
+        isExported(entry, current) && !added.has(entry)
+          ? exportedState(entry, current, plan.base)
+          : undefined;
       const action = plan.add({ key, wanted, current, seen, lease, origin });
       if (action === "create" && wanted.hasLease && lease === "current") leasesDropped++;
       if (action === "leased" && !wanted.hasLease) blocked++;

@@ -4,7 +4,7 @@ import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
 import { quotedKey } from "../output/escape.ts";
 import { type Extent, SortedList, type Spool } from "../plan/spool.ts";
 import { type Entry, type EntrySink, inputError, type Origin, originText } from "./formats/entry.ts";
-import { isSameCluster, type Source } from "./formats/source.ts";
+import { isBackup, isSameCluster, type Source } from "./formats/source.ts";
 
 /**
  * A key that `import` has read. Its value is kept in a temporary file, and `value` is the position in that
@@ -64,7 +64,13 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
 
   /** Returns the oldest revision at which a part of the input was exported from a cluster, if any part was. */
   exportRevisionOf(clusterId: string): number | undefined {
-    return [...this.#exportRevisions].find(([inputId]) => isSameCluster(inputId, clusterId))?.[1];
+    const own = [...this.#exportRevisions].filter(([inputId]) => isSameCluster(inputId, clusterId));
+    return own.length === 0 ? undefined : Math.min(...own.map(([, revision]) => revision));
+  }
+
+  /** True if a part of the input was exported from a backup. */
+  get isFromBackup(): boolean {
+    return [...this.#exportRevisions.keys()].some(isBackup);
   }
 
   /**

@@ -1,6 +1,7 @@
 /** Implements `metastore snapshot ls`, which lists the keys in a backup file without contacting a server. */
 
 import { Args } from "@oclif/core";
+import { identityFlags, openBackup } from "../../archive/store/index.ts";
 import {
   BaseCommand,
   countText,
@@ -9,11 +10,9 @@ import {
   type JsonRecord,
   keyText,
   prefixArg,
-  takeStdin,
   toPutRecord,
 } from "../../cli/index.ts";
 import { fromBytes, toBytes } from "../../lib/bytes.ts";
-import { NodeFs } from "../../lib/fs/fs.ts";
 import type { ListedKey } from "../../server/index.ts";
 
 export default class SnapshotLs extends BaseCommand {
@@ -26,12 +25,17 @@ In a pipe, prints one key per line, escaped as by ls. With -o json or -o jsonl, 
     "<%= config.bin %> <%= command.id %> backup.snap",
     "<%= config.bin %> <%= command.id %> backup.snap /config/ -o jsonl | jq .modRevision",
     "gunzip < backup.snap.gz | <%= config.bin %> <%= command.id %> -",
+    "<%= config.bin %> <%= command.id %> s3://bucket/backup.snap.gz.age --identity key.txt",
   ];
   static override args = {
-    file: Args.string({ required: true, ignoreStdin: true, description: "Snapshot file (- for stdin)." }),
+    file: Args.string({
+      required: true,
+      ignoreStdin: true,
+      description: "Snapshot file or s3:// URL (- for stdin).",
+    }),
     prefix: prefixArg,
   };
-  static override flags = { prefix: impliedPrefixFlag };
+  static override flags = { prefix: impliedPrefixFlag, ...identityFlags };
 
   protected override exitsOnBrokenPipe = true;
 
@@ -39,7 +43,7 @@ In a pipe, prints one key per line, escaped as by ls. With -o json or -o jsonl, 
     const { args, flags } = await this.parse(SnapshotLs);
     const out = this.outputFor(flags);
     const server = await import("../../server/index.ts");
-    const backup = await server.BackupFile.named(new NodeFs(), args.file, takeStdin);
+    const backup = await openBackup(server.BackupFile, args.file, { identity: flags.identity, out });
     const { revision, keys } = await server
       .listBackup(backup, fromBytes(args.prefix ?? Buffer.alloc(0)))
       .finally(() => backup.close());

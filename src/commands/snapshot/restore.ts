@@ -6,6 +6,7 @@
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { Args, Flags } from "@oclif/core";
+import { identityFlags, openBackup } from "../../archive/store/index.ts";
 import {
   alarmRecord,
   alarmText,
@@ -16,7 +17,6 @@ import {
   programName,
   shellFlag,
   shellWord,
-  takeStdin,
   wholeNumberFlag,
 } from "../../cli/index.ts";
 import { clientFlagsAmong } from "../../lib/client-flags.ts";
@@ -58,7 +58,7 @@ export default class SnapshotRestore extends BaseCommand {
 
 To restore a cluster of several members, restore the same file once per member with the same MetaStore version. Give each member its own --name and the same --initial-cluster and --bump-revision, then start them all. The member flags and their environment variables are those of serve. To recover a single member of a running cluster, use member remove and member add instead.
 
-FILE is a snapshot from metastore snapshot save or etcdctl snapshot save. Snapshots of etcd are supported, including their users and roles. The whole file is verified before anything is created; input from stdin is first copied to the temporary directory (TMPDIR). The data directory must be empty or not exist. If a restore is interrupted, no server will start from the incomplete directory; run the restore again.
+FILE is a snapshot from metastore snapshot save or etcdctl snapshot save. Snapshots of etcd are supported, including their users and roles. The whole file is verified before anything is created; a snapshot that is encrypted or comes from S3 or stdin is first copied to the temporary directory (TMPDIR). The data directory must be empty or not exist. If a restore is interrupted, no server will start from the incomplete directory; run the restore again.
 
 A key whose lease is missing from the snapshot is restored without a lease, with a warning. Another warning is printed if the data exceeds the storage quota that serve would use on this host.
 
@@ -70,9 +70,14 @@ Clients may have seen revisions newer than the snapshot. To avoid reusing those,
     "<%= config.bin %> <%= command.id %> backup.snap --data-dir as-it-was.metastore --bump-revision 0",
     "<%= config.bin %> <%= command.id %> backup.snap --data-dir on-disk.metastore --storage rocksdb",
     "gunzip < backup.snap.gz | <%= config.bin %> <%= command.id %> - --data-dir restored.metastore",
+    "<%= config.bin %> <%= command.id %> s3://bucket/backup.snap.gz.age --identity key.txt --data-dir restored.metastore",
   ];
   static override args = {
-    file: Args.string({ required: true, ignoreStdin: true, description: "Snapshot file (- for stdin)." }),
+    file: Args.string({
+      required: true,
+      ignoreStdin: true,
+      description: "Snapshot file or s3:// URL (- for stdin).",
+    }),
   };
   static override flags = {
     "data-dir": Flags.string({
@@ -80,6 +85,7 @@ Clients may have seen revisions newer than the snapshot. To avoid reusing those,
       description: "Data directory to create. It must be empty or not exist.",
       helpValue: "<dir>",
     }),
+    ...identityFlags,
     ...memberFlags,
     "bump-revision": wholeNumberFlag(
       `Advance the revision by this amount; 0 keeps the revision and the history. Default: ${defaultRevisionBump}.`,
@@ -111,7 +117,11 @@ Clients may have seen revisions newer than the snapshot. To avoid reusing those,
     const fs = new NodeFs();
     const { signal } = this.#abort;
     const given = Object.entries(flags).filter(([name]) => name in memberFlags);
-    const restoring = server.BackupFile.named(fs, args.file, takeStdin, signal).then((backup) =>
+    const restoring = openBackup(server.BackupFile, args.file, {
+      identity: flags.identity,
+      out,
+      signal,
+    }).then((backup) =>
       server
         .restoreSnapshot({
           fs,

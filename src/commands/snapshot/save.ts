@@ -1,8 +1,19 @@
 /** Implements `metastore snapshot save`, which writes a backup of a running or stopped member. */
 
 import { tmpdir } from "node:os";
-import { dirname } from "node:path";
 import { Args, Flags } from "@oclif/core";
+import {
+  type Encryption,
+  type EncryptionFlagValues,
+  encodeStream,
+  encryptionFlags,
+  encryptionOf,
+  type Location,
+  openStore,
+  parseLocation,
+  StoredBackups,
+  splitLocation,
+} from "../../archive/store/index.ts";
 import {
   ConnectedCommand,
   formatSize,
@@ -15,6 +26,7 @@ import {
 import type { SnapshotDownload } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
+import type { BackupReport, RotationResult } from "../../server/index.ts";
 
 const progressIntervalMs = 200;
 
@@ -27,24 +39,30 @@ The --endpoints are tried in random order, and the snapshot is taken from the fi
 
 With --dir instead of FILE, the snapshot is saved in that directory as metastore-SEQUENCE-TIME.snap. --keep then removes the files with such a name that have the lowest sequence numbers, but only after the new snapshot is verified and synced to disk. If the cluster id changes or the revision goes back from one snapshot to the next, all earlier snapshots are kept, with a warning. Only one process at a time can save to a directory. Use a separate directory for each cluster.
 
-With --data-dir, the snapshot is made from the data directory of a stopped member, such as the last survivor of a cluster that has lost its quorum. It includes every entry in that member's log. The directory is not modified, and may be a copy or on a read-only file system. For RocksDB, temporary files are written next to FILE, in --dir, or in TMPDIR if FILE is -.`;
+FILE and --dir can be s3:// URLs, which use the AWS_* variables and require --encrypt-to or --plaintext. With --encrypt-to, the snapshot is compressed with gzip and encrypted with age. In both cases it is first verified in a temporary file, which is next to a local destination and otherwise in TMPDIR, and names in --dir also contain the cluster id, revision, term and index.
+
+With --data-dir, the snapshot is made from the data directory of a stopped member, such as the last survivor of a cluster that has lost its quorum. It includes every entry in that member's log. The directory is not modified, and may be a copy or on a read-only file system. For RocksDB, temporary files are written next to FILE, in --dir, or in TMPDIR for stdout and S3.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> backup.snap",
     "<%= config.bin %> <%= command.id %> backup-$(date +%F).snap --endpoints 10.0.0.2:2379 -o json",
     "<%= config.bin %> <%= command.id %> --dir backups --keep 48",
+    "<%= config.bin %> <%= command.id %> s3://bucket/backup.snap.gz.age --encrypt-to age1...",
+    "<%= config.bin %> <%= command.id %> --dir s3://bucket/backups --keep 48 --encrypt-to age1...",
     "<%= config.bin %> <%= command.id %> - | gzip > backup.snap.gz",
     "<%= config.bin %> <%= command.id %> rescued.snap --data-dir n1.metastore",
   ];
   static override args = {
     file: Args.string({
       ignoreStdin: true,
-      description: "File to write (- for stdout). An existing file is replaced. Required without --dir.",
+      description:
+        "File or s3:// URL to write (- for stdout). An existing file is replaced. Required without --dir.",
     }),
   };
 
   static override flags = {
     dir: Flags.string({
-      description: "Save in this directory under a generated name. The directory is created if necessary.",
+      description:
+        "Save in this directory or under this s3:// URL, with a generated name. A directory is created if necessary.",
       helpValue: "<dir>",
     }),
     keep: Flags.integer({
@@ -53,6 +71,7 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
       min: 1,
       dependsOn: ["dir"],
     }),
+    ...encryptionFlags,
     "data-dir": Flags.string({
       description: "Read from the data directory of a stopped member instead of --endpoints.",
       helpValue: "<dir>",
@@ -73,6 +92,7 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
     const out = this.outputFor(flags);
     const { dir, keep } = flags;
     const target = targetOf(args.file, dir);
+    const location = parseLocation(target);
     const isStdout = args.file === "-";
     if (isStdout && out.isTerminal) {
       throw new UsageError(
@@ -86,30 +106,51 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
     const dataDir = flags["data-dir"];
     if (dataDir !== undefined) restartWithHeap(this.config, server.largerHeapBytes());
     const fs = new NodeFs();
+    const destination = await destinationOf(location, { ...flags, isStdout }, out);
     let source: Source;
     if (dataDir === undefined) {
       const { client, timeoutMs } = await this.connect(flags);
       const download = client.maintenance.snapshot({ timeoutMs, signal });
       source = { bytes: download, name: () => download.endpoint, progress: () => progressOf(download) };
     } else {
-      const scratchParent = dir ?? (isStdout ? tmpdir() : dirname(target));
-      const bytes = server.backupOfStopped(fs, dataDir, scratchParent, flags["wal-dir"]);
+      const bytes = server.backupOfStopped(fs, dataDir, destination.scratchDirectory, flags["wal-dir"]);
       source = { bytes, name: () => dataDir, progress: () => undefined };
     }
-    const blocks = withProgress(source, out, isStdout, signal);
+    const { encryption, store, key, scratchDirectory } = destination;
+    const isEncrypted = encryption.kind === "age";
+    const blocks = withProgress(source, out, isStdout && !isEncrypted, signal);
+    const piped = { name: dataDir ?? "the member", blocks, signal };
     if (isStdout) {
       const name = `the snapshot from ${source.name()}`;
-      const whole = await server.checkDigest(blocks, name).finally(() => out.progress(undefined));
+      const writing = isEncrypted
+        ? server.saveValidated(fs, scratchDirectory, piped, async (valid) => {
+            for await (const bytes of encodeStream(valid, encryption)) await out.bytes(bytes);
+          })
+        : server.checkDigest(blocks, name);
+      const whole = await writing.finally(() => out.progress(undefined));
       const sha256 = whole.sha256.toString("hex");
       out.notice(`snapshot of ${source.name()}: size ${formatSize(whole.sizeBytes)}, sha256 ${sha256}`);
       return;
     }
-    const saving =
-      dir === undefined
-        ? server
-            .saveBackup(fs, target, blocks, signal)
-            .then((report) => ({ file: target, report, removed: undefined, protectedFiles: [] }))
-        : server.saveAndRotate(fs, blocks, { directory: dir, keep, now: new Date(), signal });
+    const rotation = { keep, now: new Date(), signal };
+    const alone = (report: BackupReport) => ({
+      file: target,
+      report,
+      removed: undefined,
+      protectedFiles: [],
+    });
+    let saving: Promise<RotationResult | ReturnType<typeof alone>>;
+    if (dir === undefined && store === undefined) {
+      saving = server.saveBackup(fs, location.path, blocks, signal).then(alone);
+    } else if (dir === undefined && store !== undefined) {
+      saving = server
+        .saveValidated(fs, scratchDirectory, piped, (valid) => store.put(key, valid, signal))
+        .then(alone);
+    } else if (store !== undefined && location.bucket !== undefined) {
+      saving = server.uploadAndRotate(fs, blocks, { ...rotation, store });
+    } else {
+      saving = server.saveAndRotate(fs, blocks, { ...rotation, directory: location.path, store });
+    }
     this.#saving = saving.catch(() => undefined);
     const { file, report, removed, protectedFiles } = await saving.finally(() => out.progress(undefined));
     if (protectedFiles.length > 0) {
@@ -147,11 +188,39 @@ function targetOf(file: string | undefined, dir: string | undefined): string {
   const hint = "specify a file, - for stdout, or a directory with --dir";
   if (file !== undefined && dir !== undefined)
     throw new UsageError("FILE and --dir cannot be combined", hint);
+  if (file?.endsWith("/") && file.startsWith("s3:"))
+    throw new UsageError("the S3 URL ends with a slash", hint);
   const target = file ?? dir;
   if (target === undefined) throw new UsageError("no destination for the snapshot was given", hint);
   if (target === "")
     throw new UsageError(`the ${dir === undefined ? "file" : "directory"} name is empty`, hint);
   return target;
+}
+
+interface Destination {
+  readonly encryption: Encryption;
+  /** The directory or bucket to write through. It is undefined for a plain local file, and unused for stdout. */
+  readonly store: StoredBackups | undefined;
+  /** The name of FILE in `store`. */
+  readonly key: string;
+  readonly scratchDirectory: string;
+}
+
+/** Validates the encryption flags and the S3 settings. Only a local destination may be plaintext without `--plaintext`. */
+async function destinationOf(
+  location: Location,
+  flags: EncryptionFlagValues & { readonly dir: string | undefined; readonly isStdout: boolean },
+  out: Output,
+): Promise<Destination> {
+  const isLocal = location.bucket === undefined;
+  const { folder, key } = flags.dir === undefined ? splitLocation(location) : { folder: location, key: "" };
+  const scratchDirectory = isLocal && !flags.isStdout ? folder.path : tmpdir();
+  if (isLocal && flags["encrypt-to"] === undefined)
+    return { encryption: { kind: "plaintext" }, store: undefined, key, scratchDirectory };
+  const encryption = await encryptionOf(flags);
+  // As for a plain file, the directory of FILE must exist. Rotation creates --dir.
+  const store = new StoredBackups(await openStore(folder, { access: "read" }), encryption, out);
+  return { encryption, store, key, scratchDirectory };
 }
 
 interface Source {

@@ -1,8 +1,8 @@
 /** Implements `metastore snapshot status`, which verifies a backup file and prints a summary of it. */
 
 import { Args } from "@oclif/core";
-import { BaseCommand, snapshotLine, snapshotRecord, snapshotRows, takeStdin } from "../../cli/index.ts";
-import { NodeFs } from "../../lib/fs/fs.ts";
+import { identityFlags, openBackup } from "../../archive/store/index.ts";
+import { BaseCommand, snapshotLine, snapshotRecord, snapshotRows } from "../../cli/index.ts";
 
 export default class SnapshotStatus extends BaseCommand {
   static override summary = "Verify a snapshot file and show its summary.";
@@ -14,16 +14,22 @@ In a pipe, prints one line of names and values; -o json has more fields. The has
     "<%= config.bin %> <%= command.id %> backup.snap",
     "<%= config.bin %> <%= command.id %> backup.snap -o json | jq .revision",
     "gunzip < backup.snap.gz | <%= config.bin %> <%= command.id %> -",
+    "<%= config.bin %> <%= command.id %> s3://bucket/backup.snap.gz.age --identity key.txt",
   ];
   static override args = {
-    file: Args.string({ required: true, ignoreStdin: true, description: "Snapshot file (- for stdin)." }),
+    file: Args.string({
+      required: true,
+      ignoreStdin: true,
+      description: "Snapshot file or s3:// URL (- for stdin).",
+    }),
   };
+  static override flags = identityFlags;
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(SnapshotStatus);
     const out = this.outputFor(flags);
     const server = await import("../../server/index.ts");
-    const backup = await server.BackupFile.named(new NodeFs(), args.file, takeStdin);
+    const backup = await openBackup(server.BackupFile, args.file, { identity: flags.identity, out });
     const report = await server.inspectBackup(backup).finally(() => backup.close());
     if (out.isJson) await out.json(snapshotRecord(report));
     else if (out.format === "table") await out.table(["SNAPSHOT", args.file], snapshotRows(report));

@@ -3,13 +3,16 @@
  * same way.
  */
 
+import { type Cipher, createCipheriv } from "node:crypto";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Readable } from "node:stream";
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { writeFully } from "../../lib/fs/file-operations.ts";
 import { errorCode, type Fs, type FsFile } from "../../lib/fs/fs.ts";
-import { secretUint32 } from "../../lib/secure-random.ts";
+import { secretBytes, secretUint32 } from "../../lib/secure-random.ts";
+import { blocksOf } from "../storage/index.ts";
+
+const AES_BLOCK_BYTES = 16;
 
 /** Random access to the bytes of a backup, from a file or from stdin. The caller must close it. */
 export class BackupFile {
@@ -30,22 +33,6 @@ export class BackupFile {
     this.sizeBytes = sizeBytes;
     this.#file = file;
     this.#signal = signal;
-  }
-
-  /**
-   * Opens the backup named on the command line: a file path, or "-" for stdin. Throws if the backup cannot be
-   * read.
-   */
-  static async named(
-    fs: Fs,
-    path: string,
-    takeStdin: () => Readable,
-    signal?: AbortSignal,
-  ): Promise<BackupFile> {
-    if (path !== "-") return BackupFile.open(fs, path, signal);
-    const stdin = takeStdin();
-    signal?.addEventListener("abort", () => stdin.destroy(), { once: true });
-    return BackupFile.ofPipe(fs, tmpdir(), { name: "stdin", blocks: stdin, signal });
   }
 
   /**
@@ -84,26 +71,33 @@ export class BackupFile {
    * Copies a piped backup to a temporary file in `directory`, because reading a bbolt database needs random
    * access. Throws StorageFailure on a system error, such as a full disk. Other errors of the input stream
    * are rethrown.
+   *
+   * The copy is encrypted with a key that is never stored, so that a backup which is otherwise kept encrypted
+   * does not remain in the free blocks of a disk.
    */
   static async ofPipe(fs: Fs, directory: string, { name, blocks, signal }: PipedBackup): Promise<BackupFile> {
     const path = join(directory, `metastore-${secretUint32().toString(16).padStart(8, "0")}.tmp`);
     let file: FsFile | undefined;
     let sizeBytes = 0;
+    const key = secretBytes(32);
     try {
+      const cipher = cipherAt(key, 0);
       file = await fs.open(path, { access: "create" });
       await fs.unlink(path);
       for await (const block of blocks) {
         signal?.throwIfAborted();
-        await writeFully(file, [block], sizeBytes);
+        await writeFully(file, [cipher.update(block)], sizeBytes);
         sizeBytes += block.length;
       }
-      return new BackupFile(name, sizeBytes, file, signal);
+      return new BackupFile(name, sizeBytes, decrypting(file, key), signal);
     } catch (error) {
       await file?.close();
       if (errorCode(error) === undefined || signal?.aborted === true) throw error;
       throw new StorageFailure(
         `cannot buffer the snapshot from ${name} in ${directory}: ${(error as Error).message}`,
-        "Free space in that directory, set TMPDIR to another one, or save the snapshot to a file and pass its path.",
+        directory === tmpdir()
+          ? "Free space in that directory, or set TMPDIR to another one."
+          : "Check that the directory exists, that this user can write to it, and that it has space for two backups.",
         { cause: error },
       );
     }
@@ -122,6 +116,11 @@ export class BackupFile {
     }
   }
 
+  /** Yields the bytes of the backup in order. */
+  blocks(): AsyncIterable<Uint8Array> {
+    return blocksOf(this, this.sizeBytes);
+  }
+
   async close(): Promise<void> {
     await this.#file.close();
   }
@@ -131,6 +130,26 @@ export interface PipedBackup {
   readonly name: string;
   readonly blocks: AsyncIterable<Uint8Array>;
   readonly signal?: AbortSignal | undefined;
+}
+
+/** Returns AES in counter mode, advanced to a position in a file. In this mode, decrypting is the same as encrypting. */
+function cipherAt(key: Buffer, position: number): Cipher {
+  const counter = Buffer.alloc(AES_BLOCK_BYTES);
+  counter.writeBigUInt64BE(BigInt(Math.floor(position / AES_BLOCK_BYTES)), 8);
+  const cipher = createCipheriv("aes-256-ctr", key, counter);
+  cipher.update(Buffer.alloc(position % AES_BLOCK_BYTES));
+  return cipher;
+}
+
+function decrypting(file: FsFile, key: Buffer): Pick<FsFile, "read" | "close"> {
+  return {
+    async read(target, position) {
+      const count = await file.read(target, position);
+      target.set(cipherAt(key, position).update(target.subarray(0, count)));
+      return count;
+    },
+    close: () => file.close(),
+  };
 }
 
 function cannotRead(name: string, error: unknown): unknown {

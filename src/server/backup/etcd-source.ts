@@ -31,7 +31,7 @@ export async function openEtcdSource(file: BackupFile, skipsHashCheck: boolean):
   if (!hasHash && !skipsHashCheck) {
     throw new StorageFailure(
       `cannot verify the snapshot ${name}: there is no SHA-256 at its end`,
-      "If it is the member/snap/db file of a stopped etcd, run metastore snapshot restore with --skip-hash-check. Otherwise the file is truncated or corrupt: copy it again or use another backup.",
+      "If it is the member/snap/db file of a stopped etcd, run metastore snapshot restore or export with --skip-hash-check. Otherwise the file is truncated or corrupt: copy it again or use another backup.",
     );
   }
   const database = await HashedFile.of(file, databaseBytes);

@@ -15,5 +15,5 @@ export {
 } from "./replay/replay-archive.ts";
 export { type RestoredMember, type RestoreOptions, restoreSnapshot } from "./restore.ts";
 export { assertRestoredMembers } from "./restore-checks.ts";
-export { saveAndRotate } from "./rotation.ts";
-export { saveBackup } from "./save.ts";
+export { type RotationResult, saveAndRotate, uploadAndRotate } from "./rotation.ts";
+export { saveBackup, saveValidated } from "./save.ts";

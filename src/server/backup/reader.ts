@@ -141,8 +141,9 @@ export class BackupReader {
 export async function inspectBackup(
   file: BackupFile,
   onRecord?: (record: VersionedRecord) => void,
+  skipsHashCheck = false,
 ): Promise<BackupReport> {
-  return await readToEnd((await BackupReader.open(file)).chunks(onRecord));
+  return await readToEnd((await BackupReader.open(file, skipsHashCheck)).chunks(onRecord));
 }
 
 /** Reads a backup's remaining chunks and returns the summary of the backup. */

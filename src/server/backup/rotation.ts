@@ -1,23 +1,37 @@
-/** Saves backups in a directory under generated names and removes the oldest ones (`snapshot save --dir`). */
+/** Saves backups in a directory or a bucket under generated names and removes the oldest ones (`snapshot save --dir`). */
 
-import { dirname, join } from "node:path";
+import { tmpdir } from "node:os";
+import { basename, dirname, join } from "node:path";
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { createDirectoryDurably } from "../../lib/fs/file-operations.ts";
 import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs/fs.ts";
+import { hexId } from "../../lib/text/format.ts";
 import { BackupFile } from "./backup-file.ts";
 import { BackupReader, type BackupReport } from "./reader.ts";
-import { cannotCreate, saveBackup } from "./save.ts";
+import { cannotCreate, saveBackup, saveValidated } from "./save.ts";
 
 /**
- * Matches the file names that `snapshot save --dir` generates. The capture group is the sequence number,
- * which alone determines the order of backups.
+ * Matches the file names that `snapshot save --dir` generates. The first group is the sequence number, which
+ * alone determines the order of backups. A backup that is encrypted or in a bucket cannot be read by a later run, so
+ * its name also has its cluster id, revision, Raft term and Raft index.
  */
-const BACKUP_NAME = /^metastore-(\d{6,})-\d{8}T\d{6}Z\.snap$/;
+const BACKUP_NAME =
+  /^metastore-(\d{6,})-\d{8}T\d{6}Z(?:\.snap|-c([0-9a-f]{1,16})-r(\d+)-t(\d+)-i(\d+)\.snap(?:\.gz\.age)?)$/;
 /** Matches the suffix of the temporary file that `saveBackup` leaves behind if its process is killed. */
 const TEMPORARY_SUFFIX = /\.[0-9a-f]{8}\.part$/;
 
+/** A directory or a prefix in a bucket, which may encrypt the backups that are put in it. */
+export interface BackupStore {
+  readonly url: string;
+  /** What follows `.snap` in the name of a backup. */
+  readonly extension: string;
+  /** Stores a backup atomically and durably. */
+  put(name: string, blocks: AsyncIterable<Uint8Array>, signal?: AbortSignal): Promise<void>;
+  names(prefix: string, signal?: AbortSignal): Promise<string[]>;
+  delete(name: string, signal?: AbortSignal): Promise<void>;
+}
+
 export interface RotationOptions {
-  readonly directory: string;
   /** Number of backups to keep, including the new one. Must be at least 1. By default, all are kept. */
   readonly keep?: number | undefined;
   /** The timestamp to put in the new backup's file name. */
@@ -52,8 +66,13 @@ type Position = Pick<BackupReport, "clusterId" | "revision" | "term" | "index">;
 export async function saveAndRotate(
   fs: Fs,
   blocks: AsyncIterable<Uint8Array>,
-  { directory, keep = Number.POSITIVE_INFINITY, now, signal }: RotationOptions,
+  options: RotationOptions & {
+    readonly directory: string;
+    /** The same directory as a store. If it is given, the backup is written through it. */
+    readonly store?: BackupStore | undefined;
+  },
 ): Promise<RotationResult> {
+  const { directory, store, now, signal } = options;
   const lock = await lockDirectory(fs, directory);
   try {
     // Only files in this listing are removed. The newest backup therefore survives even if a process on
@@ -63,18 +82,21 @@ export async function saveAndRotate(
       // A leftover that cannot be removed must not prevent the backup. The next run tries again.
       await fs.unlink(join(directory, name)).catch(() => undefined);
     }
-    const older = await backupsAmong(fs, directory, names);
-    const sequence = String((older.at(-1)?.sequence ?? 0n) + 1n).padStart(6, "0");
-    const time = now.toISOString().replace(/[-:]|\.\d+/g, "");
-    const file = join(directory, `metastore-${sequence}-${time}.snap`);
-    const report = await saveBackup(fs, file, blocks, signal);
-    const paths = older.map(({ path }) => path);
-    const count = Number.isFinite(keep) ? await countBeforeBreak(fs, paths, report) : 0;
-    // The first backup after the protected ones stays too. Without it, later runs could not detect them once the new
-    // cluster's revision has passed that of the old one.
-    const removed = paths.slice(count === 0 ? 0 : count + 1, Math.max(0, paths.length + 1 - keep));
-    for (const path of removed) await removeBackup(fs, path, file);
-    return { file, report, removed, protectedFiles: paths.slice(0, count) };
+    const older = [];
+    for (const name of backupsAmong(names)) {
+      const path = join(directory, name);
+      if ((await fs.stat(path))?.kind === "file") older.push(path);
+    }
+    const stem = nextStem(older, now);
+    const file = join(directory, `${stem}.snap`);
+    const saved =
+      store === undefined
+        ? { file, report: await saveBackup(fs, file, blocks, signal) }
+        : await saveInStore(fs, blocks, { store, stem, scratchDirectory: directory, signal });
+    return await rotate(saved, older, options, {
+      positionOf: async (path) => positionInName(path) ?? (await positionInFile(fs, path)),
+      remove: (path) => fs.unlink(path),
+    });
   } finally {
     // A lock file that remains is stale once this process exits, and the next run removes it.
     await lock.release().catch(() => undefined);
@@ -82,14 +104,87 @@ export async function saveAndRotate(
 }
 
 /**
+ * Does the same as {@link saveAndRotate} in a bucket, which has no lock. Concurrent runs can choose the same sequence
+ * number, but each removes only backups that it listed before it saved its own.
+ */
+export async function uploadAndRotate(
+  fs: Fs,
+  blocks: AsyncIterable<Uint8Array>,
+  options: RotationOptions & { readonly store: BackupStore },
+): Promise<RotationResult> {
+  const { store, now, signal } = options;
+  const older = backupsAmong(await store.names("metastore-", signal)).map((name) => `${store.url}/${name}`);
+  const saved = await saveInStore(fs, blocks, {
+    store,
+    stem: nextStem(older, now),
+    scratchDirectory: tmpdir(),
+    signal,
+  });
+  return await rotate(saved, older, options, {
+    positionOf: async (url) => positionInName(url),
+    remove: (url) => store.delete(basename(url), signal),
+  });
+}
+
+type SavedBackup = Pick<RotationResult, "file" | "report">;
+
+/** Access to the older backups, by their paths or URLs. */
+interface OlderBackups {
+  positionOf(path: string): Promise<Position | undefined>;
+  remove(path: string): Promise<void>;
+}
+
+/** Returns the name of the next backup, up to its time. `older` holds the paths of the existing ones, oldest first. */
+function nextStem(older: readonly string[], now: Date): string {
+  const sequence = String(sequenceOf(older.at(-1) ?? "") + 1n).padStart(6, "0");
+  return `metastore-${sequence}-${now.toISOString().replace(/[-:]|\.\d+/g, "")}`;
+}
+
+async function saveInStore(
+  fs: Fs,
+  blocks: AsyncIterable<Uint8Array>,
+  options: { store: BackupStore; stem: string; scratchDirectory: string; signal: AbortSignal | undefined },
+): Promise<SavedBackup> {
+  const { store, stem, scratchDirectory, signal } = options;
+  const nameOf = ({ clusterId, revision, term, index }: Position): string =>
+    `${stem}-c${hexId(clusterId)}-r${revision}-t${term}-i${index}.snap${store.extension}`;
+  const report = await saveValidated(
+    fs,
+    scratchDirectory,
+    { name: "the member", blocks, signal },
+    (valid, at) => store.put(nameOf(at), valid, signal),
+  );
+  return { file: `${store.url}/${nameOf(report)}`, report };
+}
+
+/** Removes the oldest of the backups in `paths` after a new one has been saved. */
+async function rotate(
+  { file, report }: SavedBackup,
+  paths: readonly string[],
+  { keep = Number.POSITIVE_INFINITY }: RotationOptions,
+  older: OlderBackups,
+): Promise<RotationResult> {
+  const count = Number.isFinite(keep) ? await countBeforeBreak(older, paths, report) : 0;
+  // The first backup after the protected ones stays too. Without it, later runs could not detect them once the new
+  // cluster's revision has passed that of the old one.
+  const removed = paths.slice(count === 0 ? 0 : count + 1, Math.max(0, paths.length + 1 - keep));
+  for (const path of removed) await removeBackup(older, path, file);
+  return { file, report, removed, protectedFiles: paths.slice(0, count) };
+}
+
+/**
  * Returns how many of the oldest backups in `paths` may belong to another cluster or precede a restore.
  * Walking back from the newest backup, it finds the first one that is unreadable, has another cluster id, or
  * has a higher revision, term or index than its successor. That backup and all older ones are counted.
  */
-async function countBeforeBreak(fs: Fs, paths: readonly string[], newest: Position): Promise<number> {
+async function countBeforeBreak(
+  older: OlderBackups,
+  paths: readonly string[],
+  newest: Position,
+): Promise<number> {
   let next = newest;
   for (const [i, path] of [...paths.entries()].reverse()) {
-    const at = await positionOf(fs, path).catch(() => undefined);
+    const at = await older.positionOf(path).catch(() => undefined);
     if (at === undefined || at.clusterId !== next.clusterId) return i + 1;
     // The id alone is not enough, because a cluster that is created again with the same flags has the same id.
     if (at.revision > next.revision || at.term > next.term || at.index > next.index) return i + 1;
@@ -102,7 +197,7 @@ async function countBeforeBreak(fs: Fs, paths: readonly string[], newest: Positi
  * Reads the cluster id, revision, Raft term and Raft index from a backup's metadata, without verifying the
  * rest of the file.
  */
-async function positionOf(fs: Fs, path: string): Promise<Position> {
+async function positionInFile(fs: Fs, path: string): Promise<Position> {
   const file = await BackupFile.open(fs, path);
   try {
     const { header, meta } = await BackupReader.ofDatabase(file);
@@ -113,6 +208,21 @@ async function positionOf(fs: Fs, path: string): Promise<Position> {
   }
 }
 
+function positionInName(path: string): Position | undefined {
+  const [, , clusterId, revision, term, index] = BACKUP_NAME.exec(basename(path)) ?? [];
+  if (clusterId === undefined) return undefined;
+  return {
+    clusterId: BigInt(`0x${clusterId}`),
+    revision: Number(revision),
+    term: Number(term),
+    index: Number(index),
+  };
+}
+
+function sequenceOf(path: string): bigint {
+  return BigInt(BACKUP_NAME.exec(basename(path))?.[1] ?? 0);
+}
+
 function isTemporary(name: string): boolean {
   return TEMPORARY_SUFFIX.test(name) && BACKUP_NAME.test(name.replace(TEMPORARY_SUFFIX, ""));
 }
@@ -121,20 +231,8 @@ function isTemporary(name: string): boolean {
  * Returns the backups among `names`, oldest first. Only the file names that `snapshot save --dir` generates
  * count.
  */
-async function backupsAmong(
-  fs: Fs,
-  directory: string,
-  names: readonly string[],
-): Promise<{ path: string; sequence: bigint }[]> {
-  const backups = [];
-  for (const name of names) {
-    const sequence = BACKUP_NAME.exec(name)?.[1];
-    const path = join(directory, name);
-    if (sequence !== undefined && (await fs.stat(path))?.kind === "file") {
-      backups.push({ path, sequence: BigInt(sequence) });
-    }
-  }
-  return backups.sort((a, b) => Number(a.sequence - b.sequence));
+function backupsAmong(names: readonly string[]): string[] {
+  return names.filter((name) => BACKUP_NAME.test(name)).sort((a, b) => Number(sequenceOf(a) - sequenceOf(b)));
 }
 
 async function lockDirectory(fs: Fs, directory: string): Promise<FsLock> {
@@ -159,9 +257,9 @@ async function createDurably(fs: Fs, directory: string): Promise<void> {
   await fs.syncDirectory(parent);
 }
 
-async function removeBackup(fs: Fs, path: string, savedPath: string): Promise<void> {
+async function removeBackup(older: OlderBackups, path: string, savedPath: string): Promise<void> {
   try {
-    await fs.unlink(path);
+    await older.remove(path);
   } catch (error) {
     if (errorCode(error) === "ENOENT") return;
     throw new StorageFailure(

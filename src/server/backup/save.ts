@@ -1,11 +1,11 @@
-/** Writes a backup stream to a file, atomically and only after validating it. */
+/** Writes a backup stream to a file or another destination, atomically and only after validating it. */
 
 import { dirname } from "node:path";
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { writeFully } from "../../lib/fs/file-operations.ts";
 import { errorCode, type Fs, type FsFile } from "../../lib/fs/fs.ts";
 import { secretUint32 } from "../../lib/secure-random.ts";
-import { BackupFile } from "./backup-file.ts";
+import { BackupFile, type PipedBackup } from "./backup-file.ts";
 import { type BackupReport, inspectBackup } from "./reader.ts";
 
 /**
@@ -58,6 +58,26 @@ export async function saveBackup(
     // Report the original error, even if the cleanup fails too.
     await fs.unlink(tempPath).catch(() => undefined);
     throw error;
+  }
+}
+
+/**
+ * Buffers a backup in `scratchDirectory`, validates it, and only then passes it to `write`. This serves a destination from
+ * which the backup cannot be read back, such as an encrypted one. A slow destination then does not delay the member either.
+ */
+export async function saveValidated(
+  fs: Fs,
+  scratchDirectory: string,
+  backup: PipedBackup,
+  write: (blocks: AsyncIterable<Uint8Array>, report: BackupReport) => Promise<void>,
+): Promise<BackupReport> {
+  const copy = await BackupFile.ofPipe(fs, scratchDirectory, backup);
+  try {
+    const report = await inspectBackup(copy);
+    await write(copy.blocks(), report);
+    return report;
+  } finally {
+    await copy.close();
   }
 }
 

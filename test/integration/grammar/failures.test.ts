@@ -43,7 +43,7 @@ const exempt = [
   ],
   ...["context add", "context list", "context remove", "context show", "context use"],
   "archive restore",
-  ...["serve", "snapshot ls", "snapshot restore", "snapshot status", "wal dump"],
+  ...["archive keygen", "serve", "snapshot ls", "snapshot restore", "snapshot status", "wal dump"],
 ];
 
 /** In `args`, DIR is a temporary directory, LEASE a lease with a key, and MEMBER the name of a running member. */

@@ -76,12 +76,7 @@ export class Seaweed {
     const args = [
       ...["-logtostderr", "server", "-filer", "-s3", "-s3.config=s3.json", `-dir=${this.#directory}`],
       ...["-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-s3.port.iceberg=0"],
-      ...[
-        "-volume.max=40",
-        "-master.volumeSizeLimitMB=256",
-        "-volume.minFreeSpace=0",
-        "-master.raftHashicorp",
-      ],
+      ...["-volume.max=40", "-master.volumeSizeLimitMB=256", "-volume.minFreeSpace=0", "-master.peers=none"],
       ...["filer", "s3"].map((name) => `-${name}.localSocket=${join(this.#directory, `${name}.sock`)}`),
       ...portFlags.map((flag, i) => `${flag}=${this.#ports[i]}`),
     ];

@@ -121,6 +121,7 @@ export const extendedSteps = (seed: string): readonly Step[] => [
     command: atFullSize(mocha("test/integration/commands/snapshot-of-etcd.test.ts")),
     requires: ["etcd"],
   },
+  { name: "Backups in S3", command: suite("s3"), requires: ["weed", "age", "etcd"] },
   { name: "Release check", command: npmRun("release:check"), isOneTest: true },
   ...["22", "24", "26"].flatMap((major) => [
     {

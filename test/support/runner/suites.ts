@@ -149,6 +149,12 @@ export const suites = {
     needs: "etcd",
     command: mocha(...matching(/^test\/e2e\/rotation\//)),
   },
+  s3: {
+    summary: "The S3 store, and backups in S3, against a real server",
+    time: "1 min",
+    needs: "SeaweedFS, age, etcd",
+    command: mocha("test/compatibility/s3/s3.test.ts"),
+  },
   "changes-view": {
     summary: "The web console's Changes view and Revert",
     time: "1 min",

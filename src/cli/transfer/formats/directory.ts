@@ -7,10 +7,10 @@ import { isUtf8 } from "node:buffer";
 import * as fs from "node:fs";
 import { basename, dirname, join, sep } from "node:path";
 import { setImmediate as nextLoopIteration } from "node:timers/promises";
-import type { KeyValue } from "../../../client/index.ts";
 import { type ByteString, toBytes, toUtf8 } from "../../../lib/bytes.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import { quotedKey, shellWord } from "../../output/escape.ts";
+import type { ExportedKey } from "./entry.ts";
 import {
   assertEntrySize,
   type EntrySink,
@@ -46,7 +46,7 @@ const FILES_PER_BATCH = 256;
 export async function writeDirectory(
   root: string,
   prefix: Buffer,
-  kvs: AsyncIterable<KeyValue>,
+  kvs: AsyncIterable<ExportedKey>,
   point: ExportPoint,
 ): Promise<void> {
   assertWholeLevels(prefix);

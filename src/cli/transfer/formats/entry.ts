@@ -26,6 +26,12 @@ export interface Entry extends Source {
   readonly origin: Origin;
 }
 
+/** A key in an export. */
+export type ExportedKey = Pick<
+  KeyValue,
+  "key" | "value" | "createRevision" | "modRevision" | "version" | "lease"
+>;
+
 export type Origin = number | string;
 
 /** Receives the keys and values that a parser reads from the input of `import`. */
@@ -67,7 +73,7 @@ export interface Format extends FormatTraits {
    * Returns the text that `export` writes for one key and its value.
    * @throws CommandError if the format cannot represent the key or its value.
    */
-  write(kv: KeyValue, context: { prefix: Buffer; point: ExportPoint; isLast: boolean }): string;
+  write(kv: ExportedKey, context: { prefix: Buffer; point: ExportPoint; isLast: boolean }): string;
   /**
    * Parses the input of `import`, and adds each key and its value to `sink`.
    * @throws UsageError if the input is invalid.

@@ -10,7 +10,7 @@ import { hexId } from "../../../lib/text/format.ts";
 
 /** The cluster and the revision that an export reads. */
 export interface ExportPoint {
-  /** The result of {@link namespacedId}. */
+  /** The result of {@link namespacedId}, or {@link BACKUP_ID}. */
   readonly clusterId: bigint;
   readonly revision: number;
 }
@@ -32,11 +32,21 @@ export interface Source {
 }
 
 /**
- * Returns true if the cluster ID in an input is the given one. They are compared as floating-point numbers,
- * because jq 1.6 rounds the ID in etcdctl's JSON.
+ * The ID that an export of a backup records instead of a cluster's. The real ID would not show whether the importing cluster
+ * is related, because etcd's backups have none and a restore changes it.
+ */
+export const BACKUP_ID = 0n;
+
+export function isBackup(inputId: string | undefined): boolean {
+  return inputId === hexId(BACKUP_ID);
+}
+
+/**
+ * Returns true if the cluster ID in an input is the given one, or may be because the input is from a backup. IDs are
+ * compared as floating-point numbers, because jq 1.6 rounds the ID in etcdctl's JSON.
  */
 export function isSameCluster(inputId: string | undefined, clusterId: string): boolean {
-  return inputId !== undefined && Number(`0x${inputId}`) === Number(`0x${clusterId}`);
+  return isBackup(inputId) || (inputId !== undefined && Number(`0x${inputId}`) === Number(`0x${clusterId}`));
 }
 
 /**

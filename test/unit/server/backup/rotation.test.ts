@@ -20,8 +20,11 @@ describe("Saving a backup and removing old ones (saveAndRotate)", () => {
   before(async () => {
     bytes = await backupOf(busyState(1, 30));
   });
-  const save = (fs: Fs, options: Partial<RotationOptions> = {}, blocks = blocksOf(bytes)) =>
-    saveAndRotate(fs, blocks, { directory, now, keep: 1, ...options });
+  const save = (
+    fs: Fs,
+    options: Partial<RotationOptions & { directory: string }> = {},
+    blocks = blocksOf(bytes),
+  ) => saveAndRotate(fs, blocks, { directory, now, keep: 1, ...options });
 
   /** Returns a disk that holds backups 1 and 2. */
   async function withTwoBackups(options: Partial<SimFsOptions> = {}): Promise<SimFs> {

@@ -1,0 +1,65 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { collect, openStore } from "../../../../src/archive/store/index.ts";
+import { SimFs } from "../../../simulation/environment/disk.ts";
+import { describeStoreContract, keysIn } from "../../../support/archive/store-contract.ts";
+
+describe("DirectoryStore", () => {
+  let folder: string;
+  beforeEach(() => {
+    folder = mkdtempSync(join(tmpdir(), "metastore-store-"));
+  });
+  afterEach(() => rmSync(folder, { recursive: true }));
+  const open = (name: string) => openStore(join(folder, name), { access: "write" });
+
+  describeStoreContract(open);
+
+  it("gives only the owner access, and removes a subdirectory with its last object", async () => {
+    const store = await open("new");
+    await store.put("a/b", Buffer.from("x"));
+    const modes = ["new", "new/a", "new/a/b"].map((path) => statSync(join(folder, path)).mode & 0o777);
+    assert.deepEqual(modes, [0o700, 0o700, 0o600]);
+    await store.delete("a/b");
+    assert.deepEqual(readdirSync(store.url), []);
+  });
+
+  it("fails every operation if its directory is missing, instead of creating it or looking empty", async () => {
+    const store = await openStore(join(folder, "missing"), { access: "read" });
+    const error = { reason: "storeMissing", message: /there is no directory .*missing$/ };
+    await assert.rejects(keysIn(store), error);
+    await assert.rejects(collect(store.get("a")), error);
+    await assert.rejects(store.put("a/b", Buffer.from("x")), error);
+    await assert.rejects(store.delete("a"), error);
+    assert.deepEqual(readdirSync(folder), []);
+  });
+
+  it("does not list the temporary file of a killed writer", async () => {
+    writeFileSync(join(folder, "a.0123abcd.part"), "x");
+    assert.deepEqual(await keysIn(await open(".")), []);
+  });
+
+  it("does not replace a device", async () => {
+    symlinkSync("/dev/null", join(folder, "null"));
+    await assert.rejects((await open(".")).put("null", Buffer.from("x")), /not a regular file/);
+  });
+
+  it("keeps an acknowledged object through a power failure, and never shows a partial one, whichever operation fails", async () => {
+    const bytes = Buffer.alloc((1 << 20) + 1, "x");
+    for (let operation = 1, isStored = false; !isStored; operation++) {
+      const fs = new SimFs({ seed: operation, failAt: { operation, code: "EIO" } });
+      const storing = openStore("/var/archive", { access: "write", fs }).then((store) =>
+        store.put("a/b/c", bytes),
+      );
+      isStored = await storing.then(
+        () => true,
+        (error) => assert.equal(error.name, "ObjectStoreError") ?? false,
+      );
+      const rebooted = fs.reboot("dropped", { seed: 1 });
+      const store = await openStore("/var/archive", { access: "write", fs: rebooted });
+      if (isStored || (await keysIn(store)).length > 0)
+        assert.ok(bytes.equals(await collect(store.get("a/b/c"))), `failure of operation ${operation}`);
+    }
+  });
+});
