@@ -198,8 +198,11 @@ function canShareLog(earlier: Chain, later: Chain): boolean {
   const end = earlier.points.at(-1)!;
   const start = later.points[0]!;
   if (end.index <= start.index) return canPrecede(end, start);
-  // The log was shorter at a later time.
-  if (earlier.points.every(({ timeMs }) => start.timeMs > timeMs + SKEW_MS_MAX)) return false;
+  if (later.points.at(-1)!.index < earlier.points[0]!.index)
+    return canPrecede(later.points.at(-1)!, earlier.points[0]!);
+  // One log cannot have passed the same index at two distant times.
+  const endMs = earlier.points.reduce((max, { timeMs }) => Math.max(max, timeMs), 0);
+  if (later.points.every(({ timeMs }) => timeMs > endMs + SKEW_MS_MAX)) return false;
   const merged = [...earlier.points, ...later.points].sort(comparePoints);
   return merged.every((point, at) => at === 0 || canPrecede(merged[at - 1]!, point));
 }

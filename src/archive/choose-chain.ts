@@ -22,8 +22,8 @@ export type Target =
 export interface Choice {
   readonly chain: RestorableChain;
   /**
-   * The target to replay to. It is "latest" instead of a time after the chain's end, if a later chain shows that the log
-   * did not grow until then.
+   * The target to replay to. For a time between two chains in which the log did not grow, it is the revision of the later
+   * base.
    */
   readonly target: Target;
   /** The highest revision that any chain names. A restored cluster should start above it. */
@@ -125,10 +125,10 @@ function chooseIn(history: History, target: Target): Pick<Choice, "chain" | "tar
       end && target.revision > end.revision && target.revision - end.revision <= last - end.index;
     return isPossible ? { chain: newest!, target } : undefined;
   }
-  const idle = chains.findLast(({ restorable: { end } }) =>
-    chains.some(({ restorable: { start } }) => isContinuedBy(end, start) && spans(end, start, target)),
+  const next = chains.find(({ restorable: { start } }) =>
+    chains.some(({ restorable: { end } }) => isContinuedBy(end, start) && spans(end, start, target)),
   );
-  return idle && { chain: idle, target: { kind: "latest" } };
+  return next && { chain: next, target: { kind: "revision", revision: next.restorable.start.revision } };
 }
 
 function ambiguous(catalog: Catalog, histories: readonly History[], target: Target): UsageError {

@@ -17,7 +17,7 @@ export const FORMAT_VERSION = 1;
 /** Maximum size of an object's decoded content. It is far above what the archiver writes, and limits a reader's memory. */
 const CONTENT_BYTES_MAX = 512 * 1024 * 1024;
 /** Size of the fields before an entry's data: the term (6), the time (6), the type (1) and the length (4). */
-export const ENTRY_HEADER_BYTES = 17;
+const ENTRY_HEADER_BYTES = 17;
 
 /** A state of the cluster. It includes every write that was acknowledged before `timeMs`. */
 export interface Point {

@@ -80,5 +80,6 @@ export { type JsonRecord, toEventRecord, toPutRecord } from "./output/json-recor
 export { type Output, wantsColor } from "./output/output.ts";
 export { programName, withProgramName } from "./program-name.ts";
 export { stopRequested } from "./signals.ts";
+export { stateDirectory } from "./state-directory.ts";
 export { notifySystemdReady } from "./systemd.ts";
 export { type ClusterLabel, currentCluster } from "./terminal/cluster-label.ts";

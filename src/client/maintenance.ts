@@ -370,7 +370,7 @@ export class MaintenanceClient {
       : Array.from({ length: size }, (_, offset) => this.#pool.at((first + offset) % size));
     let failure: MetaStoreError | undefined;
     for (const connection of connections) {
-      const at = { ...base, connection, idleTimeoutMs };
+      const at = { ...base, connection, idleTimeoutMs, movesOnFailure: base.connection === undefined };
       const download = new Download(followPath, encodeFollowRequest(request), decodeFollowResponse, at);
       let hasReceived = false;
       try {

@@ -26,6 +26,8 @@ export interface DownloadOptions {
   /** Maximum time to wait for the next message, in milliseconds. */
   readonly idleTimeoutMs: number;
   readonly signal: AbortSignal | undefined;
+  /** Whether a failure of `connection` makes later calls start with another endpoint, as it does without `connection`. */
+  readonly movesOnFailure?: boolean;
 }
 
 const noBytes = Buffer.alloc(0);
@@ -113,8 +115,8 @@ export class Download<Message> implements AsyncIterable<Message> {
         connection.release();
       }
       const isUnavailable = isMemberUnavailable(failure.grpc);
-      if (chosen === undefined && isUnavailable && !failure.isAboutCredentials)
-        pool.failOver(connection, failure);
+      const movesOn = chosen === undefined || this.#options.movesOnFailure === true;
+      if (movesOn && isUnavailable && !failure.isAboutCredentials) pool.failOver(connection, failure);
       // Authentication is retried until the deadline, because it fails during an election or a change of password.
       const isLogin = failure.isAboutCredentials || failure.isNoLeader;
       const delayMs = isLogin && retries > 0 ? backoffMs(retries) : 0;

@@ -197,6 +197,8 @@ export const limits = {
   backupStallMsMax: 60_000,
   /** Maximum number of archive streams (Archive.Follow) that one member serves concurrently. */
   archiveReadersMax: 8,
+  /** Default size limit of the segments in an archiver's spool, in bytes. */
+  archiveSpoolBytesDefault: 1_073_741_824,
   /** Bounds and default of the interval between the checkpoints of an archive stream, in milliseconds. */
   checkpointMsMin: 100,
   checkpointMsDefault: 5_000,

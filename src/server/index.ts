@@ -39,6 +39,8 @@ export {
   readGoFlags,
   serveFlags,
 } from "./config/index.ts";
+export { createServerLog } from "./logging/index.ts";
+export { MetricsRegistry } from "./metrics/index.ts";
 export { FROM_HEADER } from "./peer/index.ts";
 export { type RunningServer, startServer } from "./server.ts";
 export { type DumpedEntry, dumpWal, type WalDump } from "./wal-dump.ts";

@@ -21,6 +21,7 @@ import { createInterface } from "node:readline";
 import { UsageError } from "../../lib/errors.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
+import { stateDirectory } from "../state-directory.ts";
 import { Journal, type JournalEntry } from "./journal.ts";
 import { Plan, type PlanBase, type Witness } from "./plan.ts";
 import type { Spool } from "./spool.ts";
@@ -189,9 +190,8 @@ export async function listPlans(): Promise<(Header & { readonly path: string })[
 }
 
 function planDirectories(): string[] {
-  const { XDG_STATE_HOME, LOCALAPPDATA, HOME } = process.env;
-  const state = XDG_STATE_HOME || LOCALAPPDATA || (HOME && join(HOME, ".local", "state"));
-  return state ? [join(state, "metastore", "plans"), tmpdir()] : [tmpdir()];
+  const state = stateDirectory(process.env);
+  return state === undefined ? [tmpdir()] : [join(state, "plans"), tmpdir()];
 }
 
 function namesIn(directory: string): string[] {

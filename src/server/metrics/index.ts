@@ -1,2 +1,3 @@
 /** Prometheus metrics of a member. */
 export { ServerMetrics } from "./metrics.ts";
+export { MetricsRegistry } from "./registry.ts";

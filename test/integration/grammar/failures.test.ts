@@ -44,6 +44,8 @@ const exempt = [
   ...["context add", "context list", "context remove", "context show", "context use"],
   "archive restore",
   ...["archive keygen", "serve", "snapshot ls", "snapshot restore", "snapshot status", "wal dump"],
+  ...["archive run", "archive status"],
+  ...["serve", "snapshot ls", "snapshot restore", "snapshot status", "wal dump"],
 ];
 
 /** In `args`, DIR is a temporary directory, LEASE a lease with a key, and MEMBER the name of a running member. */

@@ -1,0 +1,153 @@
+/** The report of `archive status`: the restorable periods, the chains, and whether the archive is healthy. */
+
+import { CommandError, exitCode, formatSize, type Output } from "../cli/index.ts";
+import { type Catalog, type Chain, type Period, periodsOf } from "./catalog.ts";
+import { currentHistory, pointText, timeText } from "./choose-chain.ts";
+import type { Point } from "./format.ts";
+
+const TIMELINE_COLUMNS = 36;
+
+/**
+ * Prints the report.
+ * @throws CommandError if the archive is damaged, empty or stale.
+ */
+export async function printStatus(
+  out: Output,
+  catalog: Catalog,
+  { nowMs, ageMsMax }: { readonly nowMs: number; readonly ageMsMax: number },
+): Promise<void> {
+  const newest = periodsOf(currentHistory(catalog) ?? []).at(-1)?.end;
+  const problem = problemOf(catalog, newest, nowMs, ageMsMax);
+  if (out.isJson) {
+    await out.json({
+      url: catalog.url,
+      status: problem?.code.toLowerCase() ?? "ok",
+      newest: newest === undefined ? null : pointRecord(newest),
+      ageSeconds: newest === undefined ? null : (nowMs - newest.timeMs) / 1_000,
+      histories: catalog.histories.map((history) => ({
+        periods: periodsOf(history).map(periodRecord),
+        chains: history.map(({ id }) => id),
+      })),
+      chains: catalog.chains.map((chain) => ({
+        id: chain.id,
+        folder: chain.folder,
+        state: stateOf(chain),
+        ...(chain.restorable && periodRecord(chain.restorable)),
+        ...(chain.damage !== undefined && { damage: chain.damage }),
+        objects: chain.objects.length,
+        sizeBytes: chain.sizeBytes,
+      })),
+    });
+  } else if (catalog.chains.length > 0) {
+    await printTimelines(out, catalog, nowMs);
+    await out.table(["CHAIN", "STATE", "FROM", "REVISIONS", "SIZE"], catalog.chains.map(chainRow));
+    if (newest !== undefined && newest.timeMs <= nowMs + ageMsMax)
+      await out.line(`\nThe newest point is ${pointText(newest)}, ${spanText(nowMs - newest.timeMs)} ago.`);
+  }
+  if (problem !== undefined) throw problem;
+}
+
+function problemOf(
+  { url, chains }: Catalog,
+  newest: Point | undefined,
+  nowMs: number,
+  ageMsMax: number,
+): CommandError | undefined {
+  const damaged = chains.filter(({ damage }) => damage !== undefined);
+  if (damaged.length > 0) {
+    const message = damaged.map(({ id, damage }) => `chain ${id} is damaged: ${damage}`).join("; ");
+    const hint = `Put the original objects back. To give up the chain instead, delete ${url}/${damaged[0]!.folder}/.`;
+    return new CommandError("DAMAGED", exitCode.storageFailure, message, hint);
+  }
+  const hint = "Check the URL, and the log of metastore archive run.";
+  if (newest === undefined)
+    return new CommandError(
+      "EMPTY",
+      exitCode.notFound,
+      `${url} has no complete base of the current cluster`,
+      hint,
+    );
+  const ageMs = nowMs - newest.timeMs;
+  if (Math.abs(ageMs) <= ageMsMax) return undefined;
+  if (ageMs < 0) {
+    const message = `the age of the archive is unknown: its newest point is ${spanText(-ageMs)} in the future`;
+    return new CommandError(
+      "STALE",
+      exitCode.conditionFailed,
+      message,
+      "Correct the clock of this host or of the members.",
+    );
+  }
+  const message = `the archive is stale: its newest point is ${spanText(ageMs)} old, and --max-age is ${spanText(ageMsMax)}`;
+  return new CommandError("STALE", exitCode.conditionFailed, message, hint);
+}
+
+/** Prints each history as a bar from the start of the archive until now, followed by its periods and gaps. */
+async function printTimelines(out: Output, { histories, chains }: Catalog, nowMs: number): Promise<void> {
+  const startMs = chains[0]!.startMs;
+  for (const [at, history] of histories.entries()) {
+    const periods = periodsOf(history);
+    if (histories.length > 1)
+      await out.line(`History ${at + 1} of ${histories.length}, up to chain ${history.at(-1)!.id}`);
+    await out.line(`${timeText(startMs)} ${bar(periods, startMs, nowMs)} now`);
+    for (const [number, { start, end }] of periods.entries()) {
+      const before = periods[number - 1]?.end;
+      if (before !== undefined) await out.line(`  gap of ${spanText(start.timeMs - before.timeMs)}`);
+      await out.line(
+        `  ${timeText(start.timeMs)} to ${timeText(end.timeMs)}  revisions ${start.revision} to ${end.revision}`,
+      );
+    }
+    await out.line("");
+  }
+}
+
+/** Draws a column as full if all of it can be restored, and as shaded if a period starts or ends in it. */
+function bar(periods: readonly Period[], startMs: number, nowMs: number): string {
+  const columnOf = ({ timeMs }: Point) =>
+    Math.min(
+      Math.floor((TIMELINE_COLUMNS * (timeMs - startMs)) / Math.max(1, nowMs - startMs)),
+      TIMELINE_COLUMNS - 1,
+    );
+  const ranges = periods.map(({ start, end }) => [columnOf(start), columnOf(end)] as const);
+  return Array.from({ length: TIMELINE_COLUMNS }, (_, column) => {
+    const touching = ranges.filter(([first, last]) => first <= column && column <= last);
+    if (touching.length === 0) return "·";
+    const [first, last] = touching[0]!;
+    const isFull = (first < column || column === 0) && (column < last || column === TIMELINE_COLUMNS - 1);
+    return isFull && touching.length === 1 ? "█" : "▒";
+  }).join("");
+}
+
+function chainRow(chain: Chain): string[] {
+  const { id, startMs, restorable, sizeBytes } = chain;
+  const revisions =
+    restorable === undefined ? "" : `${restorable.start.revision} to ${restorable.end.revision}`;
+  return [id, stateOf(chain), timeText(startMs), revisions, formatSize(sizeBytes)];
+}
+
+function stateOf({ damage, restorable }: Chain): "damaged" | "incomplete" | "ok" {
+  if (damage !== undefined) return "damaged";
+  return restorable === undefined ? "incomplete" : "ok";
+}
+
+function periodRecord({ start, end }: Period) {
+  return { from: pointRecord(start), to: pointRecord(end) };
+}
+
+function pointRecord({ revision, timeMs }: Point) {
+  return { revision, time: new Date(timeMs).toISOString() };
+}
+
+/** Formats a duration with at most two units, such as "45s" or "3h20m". */
+function spanText(durationMs: number): string {
+  const seconds = Math.max(0, Math.round(durationMs / 1_000));
+  const counts = [
+    Math.floor(seconds / 86_400),
+    Math.floor(seconds / 3_600) % 24,
+    Math.floor(seconds / 60) % 60,
+    seconds % 60,
+  ];
+  const first = counts.findIndex((count) => count > 0);
+  if (first < 0) return "0s";
+  return counts.map((count, at) => (count > 0 && at <= first + 1 ? `${count}${"dhms"[at]}` : "")).join("");
+}
