@@ -112,7 +112,10 @@ export async function describeState(state: StateMachine): Promise<object> {
   const { users } = state.authorizer;
   const accounts = users.userNames().map((name) => users.user(name));
   const auth = [users.isEnabled, users.revision, accounts, users.roleNames()];
-  return structuredClone({ ...meta, auth, index: state.appliedIndex, digest: await digestOf(state) });
+  const described = structuredClone({ ...meta, auth, index: state.appliedIndex });
+  // A member on RocksDB has its leases in another order after a restart.
+  const digest = (await digestOf(state)).split("|").map((part) => part.split(" ").sort().join(" "));
+  return { ...described, digest };
 }
 
 /** Starts a cluster that runs at the newest cluster version, unless `isUpgraded` is false. */
