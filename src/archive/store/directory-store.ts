@@ -1,6 +1,6 @@
 /** An object store in a directory. An object is a file with mode 0600, and the slashes in its key are subdirectories. */
 
-import { rmdir } from "node:fs/promises";
+import { opendir, rmdir, unlink } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { createDirectoryDurably, writeFully } from "../../lib/fs/file-operations.ts";
 import { errorCode, type Fs } from "../../lib/fs/fs.ts";
@@ -118,10 +118,8 @@ export class DirectoryStore implements ObjectStore {
       await this.#fs.syncDirectory(dirname(path)).catch(ignoreMissing);
     };
     await this.#attempt("delete", path, remove, signal);
-    for (const directory of this.#parentsOf(key)) {
-      // This fails for a directory that has entries, which is the only test that cannot race with a writer.
-      await rmdir(directory).catch(() => undefined);
-    }
+    // A directory that remains is harmless.
+    for (const directory of this.#parentsOf(key)) await removeIfUnused(directory).catch(() => undefined);
   }
 
   #pathOf(key: string): string {
@@ -176,6 +174,20 @@ export class DirectoryStore implements ObjectStore {
       throw new ObjectStoreError("failed", message, "Check the path, the disk and its free space.");
     }
   }
+}
+
+/**
+ * Removes a directory that has at most temporary files. A concurrent put may fail as a result, but it cannot lose an object,
+ * because `rmdir` fails if one has appeared.
+ */
+async function removeIfUnused(directory: string): Promise<void> {
+  const temporaries: string[] = [];
+  for await (const { name } of await opendir(directory)) {
+    if (!TEMPORARY_SUFFIX.test(name)) return;
+    temporaries.push(name);
+  }
+  for (const name of temporaries) await unlink(join(directory, name));
+  await rmdir(directory);
 }
 
 function ignoreMissing(error: unknown): undefined {

@@ -57,7 +57,7 @@ export async function encryptionOf(flags: EncryptionFlagValues): Promise<Encrypt
       await encrypter.encrypt("");
     } catch {
       // Any other text could be a part of a secret.
-      const value = recipient.startsWith("age1") ? recipient : "a value";
+      const value = recipient === "" || recipient.startsWith("age1") ? `"${recipient}"` : "a value";
       throw new UsageError(
         `--encrypt-to was given ${value}, which is not a valid age public key`,
         `${hint}.`,

@@ -3,6 +3,7 @@
 import { inBatches } from "./byte-streams.ts";
 import {
   assertValidKey,
+  compareKeys,
   isObjectMissing,
   isValidKey,
   type ObjectStore,
@@ -56,6 +57,7 @@ export class S3Store implements ObjectStore {
     };
     const query: Record<string, string> = { "list-type": "2", "encoding-type": "url", prefix: start };
     const tokens = new Set<string>();
+    const objects: StoredObject[] = [];
     for (;;) {
       const { text } = await this.#client.call({ ...request, query });
       const isUrlEncoded = textIn(text, "EncodingType") === "url";
@@ -67,14 +69,16 @@ export class S3Store implements ObjectStore {
           throw notS3Error(request);
         const key = name.slice(this.#prefix.length);
         // Web consoles create objects that end with a slash to represent folders.
-        if (isValidKey(key)) yield { key, sizeBytes };
+        if (isValidKey(key)) objects.push({ key, sizeBytes });
       }
-      if (textIn(text, "IsTruncated") === "false") return;
+      if (textIn(text, "IsTruncated") === "false") break;
       const token = textIn(text, "NextContinuationToken");
       if (!token || tokens.has(token)) throw notS3Error(request);
       tokens.add(token);
       query["continuation-token"] = token;
     }
+    // SeaweedFS lists `a/b` before `a-b`, unlike Amazon S3.
+    yield* objects.sort((left, right) => compareKeys(left.key, right.key));
   }
 
   async delete(key: string, signal?: AbortSignal): Promise<void> {

@@ -1,5 +1,5 @@
 /**
- * The input layer for reading backups. It lets the backup code treat a file and data piped to stdin in the
+ * The input layer for reading backups. It lets the backup code treat a file and a stream, such as stdin, in the
  * same way.
  */
 
@@ -14,9 +14,9 @@ import { blocksOf } from "../storage/index.ts";
 
 const AES_BLOCK_BYTES = 16;
 
-/** Random access to the bytes of a backup, from a file or from stdin. The caller must close it. */
+/** Random access to the bytes of a backup, from a file or a stream. The caller must close it. */
 export class BackupFile {
-  /** Name of the backup in error messages: its path, or "stdin". */
+  /** Name of the backup in error messages: its path, its URL or "stdin". */
   readonly name: string;
   readonly sizeBytes: number;
   readonly #file: Pick<FsFile, "read" | "close">;

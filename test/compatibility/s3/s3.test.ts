@@ -107,7 +107,7 @@ describe("S3 with SeaweedFS", function () {
       metastore get config/a`,
       endpoint,
     );
-    assert.match(output, /Restored revision \d+ with 21 keys.*a known value\n$/s);
+    assert.match(output, /Restored revision \d+ with 21 keys.*a known value$/s);
   });
 
   it("saves a backup of etcd that etcdutl reads, and exports the same keys from it and from etcd's database as from etcd", async function () {

@@ -21,6 +21,7 @@ describe("DirectoryStore", () => {
     await store.put("a/b", Buffer.from("x"));
     const modes = ["new", "new/a", "new/a/b"].map((path) => statSync(join(folder, path)).mode & 0o777);
     assert.deepEqual(modes, [0o700, 0o700, 0o600]);
+    writeFileSync(join(store.url, "a/c.0123abcd.part"), "left by a killed writer");
     await store.delete("a/b");
     assert.deepEqual(readdirSync(store.url), []);
   });

@@ -2,11 +2,18 @@ import assert from "node:assert/strict";
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
+import { StoredBackups } from "../../../../src/archive/store/index.ts";
+import { Output } from "../../../../src/cli/output/output.ts";
 import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { StorageFailure } from "../../../../src/lib/errors.ts";
 import { type Fs, NodeFs } from "../../../../src/lib/fs/fs.ts";
-import { type RotationOptions, saveAndRotate } from "../../../../src/server/backup/rotation.ts";
+import {
+  type RotationOptions,
+  saveAndRotate,
+  uploadAndRotate,
+} from "../../../../src/server/backup/rotation.ts";
 import { SimFs, SimFsError, type SimFsOptions } from "../../../simulation/environment/disk.ts";
+import { MemoryStore } from "../../../support/archive/memory-store.ts";
 import { backupOf, blocksOf, busyState, header } from "./backup-fixture.ts";
 
 const directory = "/var/backups";
@@ -37,6 +44,27 @@ describe("Saving a backup and removing old ones (saveAndRotate)", () => {
     const fs = new SimFs({ seed: 1 });
     await save(fs);
     assert.deepEqual(fs.reboot("dropped", { seed: 1 }).contentOf(pathOf(1)), bytes);
+  });
+
+  it("rotates in a bucket, where a corrupt backup or a failed upload stores and removes nothing", async () => {
+    const bucket = new MemoryStore();
+    const out = new Output(
+      { format: "simple", isColored: false, isQuiet: true },
+      process.stdout,
+      process.stderr,
+    );
+    const store = new StoredBackups(bucket, { kind: "plaintext" }, out);
+    const upload = (content: Buffer) =>
+      uploadAndRotate(new NodeFs(), blocksOf(content), { store, now, keep: 1 });
+    const { file } = await upload(bytes);
+    const stored = [...bucket.objects];
+    await assert.rejects(upload(bytes.subarray(0, -1)), StorageFailure);
+    bucket.faultOf = ({ kind }) => (kind === "put" ? "unavailable" : undefined);
+    await assert.rejects(upload(bytes), /injected fault/);
+    assert.deepEqual([...bucket.objects], stored);
+    bucket.faultOf = () => undefined;
+    assert.deepEqual((await upload(bytes)).removed, [file]);
+    assert.deepEqual([...bucket.objects.values()], [bytes]);
   });
 
   it("removes the oldest backups, so that the given number remain", async () => {

@@ -3,6 +3,7 @@ import { mkdtempSync, readdirSync, rmdirSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { StorageFailure, UsageError } from "../../../../src/lib/errors.ts";
+import { readWhole } from "../../../../src/lib/fs/file-operations.ts";
 import { NodeFs } from "../../../../src/lib/fs/fs.ts";
 import { BackupFile } from "../../../../src/server/backup/backup-file.ts";
 import { checkDigest } from "../../../../src/server/backup/digest-check.ts";
@@ -158,6 +159,21 @@ describe("BackupFile.ofPipe", () => {
     assert.equal(file.sizeBytes, bytes.length);
     assert.deepEqual(await inspectBackup(file), await inspectBackup(fileOf(bytes)));
     await file.close();
+  });
+
+  it("never writes the plain bytes to the disk, and reads them back from any position", async () => {
+    const bytes = Buffer.from("a known value, ".repeat(100));
+    const fs = new SimFs({ seed: 1 });
+    await fs.createDirectory("/tmp");
+    fs.unlink = async () => undefined;
+    const file = await BackupFile.ofPipe(fs, "/tmp", { name: "stdin", blocks: blocksOf(bytes, 7) });
+    const stored = await readWhole(fs, join("/tmp", (await fs.readDirectory("/tmp"))[0]!));
+    assert.deepEqual([stored.length, stored.includes("known")], [bytes.length, false]);
+    for (const position of [0, 15, 16, 1_490]) {
+      const target = Buffer.alloc(40);
+      const count = await file.read(target, position);
+      assert.deepEqual(target.subarray(0, count), bytes.subarray(position, position + 40));
+    }
   });
 
   it("stops when the signal is aborted and leaves no file behind", async () => {
