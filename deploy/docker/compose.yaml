@@ -5,7 +5,7 @@
 # There is no TLS and no authentication, so all ports are published on the loopback address only.
 name: metastore
 
-x-member: &member
+x-container: &container
   build:
     context: ../..
     dockerfile: deploy/docker/Dockerfile
@@ -15,6 +15,9 @@ x-member: &member
   security_opt: ["no-new-privileges:true"]
   mem_limit: 1g
   stop_grace_period: 30s
+
+x-member: &member
+  <<: *container
   environment:
     ETCD_DATA_DIR: /var/lib/metastore/data
     ETCD_INITIAL_CLUSTER: n1=http://n1:2380,n2=http://n2:2380,n3=http://n3:2380
@@ -40,6 +43,30 @@ services:
     command: [--name=n3, "--initial-advertise-peer-urls=http://n3:2380", "--advertise-client-urls=http://n3:2379"]
     ports: ["127.0.0.1:32379:2379"]
     volumes: ["n3:/var/lib/metastore"]
+
+  # This service starts only with --profile archive. ARCHIVE_RECIPIENT is the public key from metastore archive keygen.
+  archiver:
+    <<: *container
+    profiles: [archive]
+    depends_on: [n1, n2, n3]
+    command:
+      - metastore
+      - archive
+      - run
+      - ${ARCHIVE_URL:-/var/lib/metastore/archive}
+      - --encrypt-to=${ARCHIVE_RECIPIENT:-}
+      - --endpoints=n1:2379,n2:2379,n3:2379
+      - --spool=/var/lib/metastore/spool
+      - --metrics-addr=0.0.0.0:2382
+    environment: [AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN, AWS_REGION, AWS_DEFAULT_REGION, AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_S3]
+    # This replaces the image's check, which is for a member.
+    healthcheck:
+      test: [CMD, metastore, archive, status, "${ARCHIVE_URL:-/var/lib/metastore/archive}"]
+      interval: 5m
+      start_period: 5m
+      start_interval: 5s
+      timeout: 1m
+    volumes: ["archiver:/var/lib/metastore"]
 
   prometheus:
     image: docker.io/prom/prometheus:v3.5.0
@@ -67,4 +94,5 @@ volumes:
   n1:
   n2:
   n3:
+  archiver:
   prometheus:

@@ -7,3 +7,7 @@ scrape_configs:
   - job_name: metastore
     static_configs:
       - targets: ["n1:2381", "n2:2381", "n3:2381"]
+  # The archiver is optional. Its name resolves only while it runs.
+  - job_name: metastore-archiver
+    dns_sd_configs:
+      - { names: [archiver], type: A, port: 2382 }

@@ -324,3 +324,101 @@ tests:
             exp_annotations:
               summary: "n1 has closed a connection after an unexpected exception. Find the stack in its log and report the bug."
               runbook_url: docs/operations/troubleshooting.md#a-connection-was-closed-after-an-exception
+
+  - name: MetaStoreArchiveStale fires after the archive has been stale for two minutes, until it has caught up
+    interval: 1m
+    input_series:
+      - series: 'up{job="metastore-archiver", instance="a"}'
+        values: 1x6
+      - series: 'metastore_archive_age_seconds{job="metastore-archiver", instance="a"}'
+        values: 5 5 65 125 185 5 5
+      - series: 'metastore_archive_revision{job="metastore-archiver", instance="a"}'
+        values: 7x6
+    alert_rule_test:
+      - { alertname: MetaStoreArchiveStale, eval_time: 3m, exp_alerts: [] }
+      - alertname: MetaStoreArchiveStale
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: metastore-archiver, instance: a }
+            exp_annotations:
+              summary: "The archive is more than a minute behind, or its archiver is down. A disaster would lose the latest writes."
+              runbook_url: docs/operations/troubleshooting.md#the-archive-is-stale
+      - { alertname: MetaStoreArchiveStale, eval_time: 5m, exp_alerts: [] }
+
+  - name: MetaStoreArchiveStale fires if the archiver is down
+    interval: 1m
+    input_series:
+      - series: 'up{job="metastore-archiver", instance="a"}'
+        values: 1 1 0 0 0
+      - series: 'metastore_archive_age_seconds{job="metastore-archiver", instance="a"}'
+        values: 5 5 stale
+      - series: 'metastore_archive_revision{job="metastore-archiver", instance="a"}'
+        values: 7 7 stale
+    alert_rule_test:
+      - { alertname: MetaStoreArchiveStale, eval_time: 3m, exp_alerts: [] }
+      - alertname: MetaStoreArchiveStale
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: metastore-archiver, instance: a }
+            exp_annotations:
+              summary: "The archive is more than a minute behind, or its archiver is down. A disaster would lose the latest writes."
+              runbook_url: docs/operations/troubleshooting.md#the-archive-is-stale
+
+  - name: MetaStoreArchiveStale fires if the archiver keeps restarting without an upload
+    interval: 1m
+    input_series:
+      - series: 'up{job="metastore-archiver", instance="a"}'
+        values: 1 1 0 1 0 1
+      - series: 'metastore_archive_age_seconds{job="metastore-archiver", instance="a"}'
+        values: 5 5 stale 3 stale 3
+      - series: 'metastore_archive_revision{job="metastore-archiver", instance="a"}'
+        values: 7 7 stale 0 stale 0
+    alert_rule_test:
+      - alertname: MetaStoreArchiveStale
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: metastore-archiver, instance: a }
+            exp_annotations:
+              summary: "The archive is more than a minute behind, or its archiver is down. A disaster would lose the latest writes."
+              runbook_url: docs/operations/troubleshooting.md#the-archive-is-stale
+      - alertname: MetaStoreArchiveStale
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: metastore-archiver, instance: a }
+            exp_annotations:
+              summary: "The archive is more than a minute behind, or its archiver is down. A disaster would lose the latest writes."
+              runbook_url: docs/operations/troubleshooting.md#the-archive-is-stale
+
+  - name: MetaStoreArchiveStale fires if the archiver is no longer a target
+    interval: 1m
+    input_series:
+      - series: 'up{job="metastore-archiver", instance="a"}'
+        values: 1 1 stale
+      - series: 'metastore_archive_age_seconds{job="metastore-archiver", instance="a"}'
+        values: 5 5 stale
+      - series: 'metastore_archive_revision{job="metastore-archiver", instance="a"}'
+        values: 7 7 stale
+    alert_rule_test:
+      - { alertname: MetaStoreArchiveStale, eval_time: 3m, exp_alerts: [] }
+      - alertname: MetaStoreArchiveStale
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: metastore-archiver }
+            exp_annotations:
+              summary: "The archive is more than a minute behind, or its archiver is down. A disaster would lose the latest writes."
+              runbook_url: docs/operations/troubleshooting.md#the-archive-is-stale
+      - alertname: MetaStoreArchiveStale
+        eval_time: 600m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: metastore-archiver }
+            exp_annotations:
+              summary: "The archive is more than a minute behind, or its archiver is down. A disaster would lose the latest writes."
+              runbook_url: docs/operations/troubleshooting.md#the-archive-is-stale
+
+  - name: MetaStoreArchiveStale does not fire for a cluster without an archiver
+    interval: 1m
+    input_series:
+      - series: 'up{job="metastore", instance="n1"}'
+        values: 1x6
+    alert_rule_test:
+      - { alertname: MetaStoreArchiveStale, eval_time: 6m, exp_alerts: [] }

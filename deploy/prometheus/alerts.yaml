@@ -126,3 +126,22 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has closed a connection after an unexpected exception. Find the stack in its log and report the bug."
           runbook_url: docs/operations/troubleshooting.md#a-connection-was-closed-after-an-exception
+  # These rules select a job of their own, because the archiver must not count as a member. Without that job they never fire.
+  - name: metastore-archiver
+    rules:
+      # The first part selects each archiver that does not prove a recent upload. One that keeps restarting reports a low age,
+      # but no revision. The second part notices, for a day, that service discovery no longer finds any archiver.
+      - alert: MetaStoreArchiveStale
+        expr: |-
+          (
+            up{job="metastore-archiver"}
+            unless (metastore_archive_age_seconds{job="metastore-archiver"} <= 60 and metastore_archive_revision{job="metastore-archiver"} > 0)
+          ) or (
+            count by (job) (max_over_time(up{job="metastore-archiver"}[1d])) unless count by (job) (up{job="metastore-archiver"})
+          )
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The archive is more than a minute behind, or its archiver is down. A disaster would lose the latest writes."
+          runbook_url: docs/operations/troubleshooting.md#the-archive-is-stale

@@ -26,6 +26,6 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels: {{ merge (include "metastore.labels" . | fromYaml) .Values.prometheusRule.labels | toJson }}
 {{- /* files/alerts.yaml is a link to deploy/prometheus/alerts.yaml. Each release has a job label of its own. */}}
-{{- $rules := .Files.Get "files/alerts.yaml" | replace `job="metastore"` (printf `job="%s/%s"` .Release.Namespace $name) }}
+{{- $rules := .Files.Get "files/alerts.yaml" | replace `job="metastore` (printf `job="%s/%s` .Release.Namespace $name) }}
 spec: {{- $rules | replace "runbook_url: " (print "runbook_url: " .Values.prometheusRule.runbookBaseUrl) | nindent 2 }}
 {{- end }}

@@ -87,7 +87,7 @@ describe("The Helm chart", function () {
     assert.ok(rules.includes('job="metastore"'));
     assert.deepEqual(
       objectOf(manifests, "PrometheusRule").spec,
-      parse(rules.replaceAll('job="metastore"', `job="${job}"`)),
+      parse(rules.replaceAll('job="metastore', `job="${job}`)),
     );
   });
 

@@ -22,7 +22,13 @@ interface ComposeService {
 
 async function composeServices(): Promise<Record<string, ComposeService>> {
   return JSON.parse(
-    await run("docker-compose", "--file=deploy/docker/compose.yaml", "config", "--format=json"),
+    await run(
+      "docker-compose",
+      "--file=deploy/docker/compose.yaml",
+      "--profile=archive",
+      "config",
+      "--format=json",
+    ),
   ).services;
 }
 
@@ -30,7 +36,7 @@ describe("The Compose file", () => {
   it("passes docker-compose config, and mounts only files that exist", async function () {
     skipIf(this, missingPrograms("docker-compose"));
     const services = await composeServices();
-    assert.deepEqual(Object.keys(services).sort(), ["grafana", "n1", "n2", "n3", "prometheus"]);
+    assert.deepEqual(Object.keys(services).sort(), ["archiver", "grafana", "n1", "n2", "n3", "prometheus"]);
     const files = Object.values(services).flatMap(({ volumes }) =>
       volumes.filter(({ type }) => type === "bind"),
     );

@@ -40,7 +40,11 @@ const expressionPattern =
 
 /** Rules that this file does not trigger on real members. test/e2e/cluster/prometheus.test.ts checks that their queries find data. */
 const untriggered = ["AllMembersDown", "RequestsFailing", "SlowDisk", "EventLoopBlocked", "CorruptAlarm"];
-const rules = allRules.filter(({ alert }) => !untriggered.includes(alert.replace("MetaStore", "")));
+/** The rules for members. operations.test.ts checks the metrics of the archiver's rule. */
+const rules = allRules.filter(
+  ({ alert, expr }) =>
+    !untriggered.includes(alert.replace("MetaStore", "")) && !expr.includes("metastore-archiver"),
+);
 
 /** Returns the metrics of a member, with the `up` metric that Prometheus adds to each scrape. */
 async function scrape(server: ServerProcess): Promise<string> {

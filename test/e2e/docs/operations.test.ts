@@ -1,9 +1,11 @@
 /** Runs the commands of the operations guides, which all work on the TLS cluster that deployment.md creates. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { parse } from "yaml";
+import { Seaweed, seaweedMissing } from "../../support/archive/seaweed.ts";
 import { findProgram, repositoryRoot } from "../../support/harness/programs.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { readCommandBlocks, Terminal } from "../cluster/harness/index.ts";
@@ -70,7 +72,7 @@ describe("The shell commands in the operations guides", () => {
     await terminal.type(stubs);
     for (const [heading, blocks] of sections) {
       // This section needs rclone, and has a test of its own.
-      if (heading === "Upload backups") continue;
+      if (heading === "Upload backups with rclone") continue;
       // A reader is never fast enough to change the membership within five seconds of a member's start.
       if (/^(Replace|Add) a member$/.test(heading)) await terminal.type("sleep 6");
       let output = "";
@@ -111,7 +113,7 @@ describe("The shell commands in the operations guides", () => {
       metastore serve --grpc-addr 127.0.0.1:2379 --listen-peer-urls http://127.0.0.1:2380 2>>member.log &
       export METASTORE_ENDPOINTS=127.0.0.1:2379
       until metastore put greeting hello; do sleep 0.1; done`);
-    for (const block of blocksOf("Upload backups")) await terminal.type(block);
+    for (const block of blocksOf("Upload backups with rclone")) await terminal.type(block);
     assert.match(await terminal.type("metastore snapshot ls downloaded.snap"), /greeting/);
     const uploaded = (): string[] => readdirSync(join(terminal.folder, "offsite", "metastore"));
     const before = uploaded();
@@ -123,6 +125,88 @@ describe("The shell commands in the operations guides", () => {
       bash upload.sh || echo "exit code $?"`);
     assert.match(output, /exit code 74/);
     assert.deepEqual(uploaded(), before);
+  });
+});
+
+describe("The archive guide", function () {
+  this.timeout(420_000);
+  const guide = readCommandBlocks("docs/operations/archive.md");
+  const [startMember = "", startArchiver = ""] = guide.get("Start archiving") ?? [];
+  const read = (path: string): string => readFileSync(join(repositoryRoot, path), "utf8");
+  let terminal: Terminal;
+  let s3: Seaweed | undefined;
+  beforeEach(async function () {
+    skipIf(this, !(findProgram("bash") && findProgram("curl")) && "bash or curl is not installed");
+    terminal = new Terminal(mkdtempSync(join(tmpdir(), "metastore-archive-guide-")));
+    await terminal.type(
+      "export METASTORE_ENDPOINTS=127.0.0.1:2379 ETCD_LISTEN_CLIENT_URLS=http://127.0.0.1:2379 ETCD_LISTEN_PEER_URLS=http://127.0.0.1:2380",
+    );
+  });
+  afterEach(async () => {
+    await s3?.stop();
+    await terminal.close();
+    rmSync(terminal.folder, { recursive: true, force: true });
+  });
+
+  for (const destination of ["a directory", "S3"]) {
+    it(`recovers a deleted prefix after a compaction, and a lost cluster, from ${destination}`, async function () {
+      if (destination === "S3") {
+        skipIf(this, seaweedMissing);
+        s3 = await Seaweed.start();
+        for (const [name, value] of Object.entries(s3.env)) await terminal.type(`export ${name}=${value}`);
+      }
+      const url = destination === "S3" ? `s3://${s3?.bucket}/prod` : "$PWD/archive";
+      const outputs = new Map<string, string>();
+      for (const [heading, blocks] of guide) {
+        for (const block of blocks.filter((each) => !usesSystemd(each)))
+          outputs.set(
+            heading,
+            (outputs.get(heading) ?? "") + (await terminal.type(block.replace("$PWD/archive", () => url))),
+          );
+      }
+      assert.match(outputs.get("Recover keys from before the history")!, /1 created.*^db1$/ms);
+      assert.match(outputs.get("Recover a lost cluster")!, /^a later write$/m);
+    });
+  }
+
+  it("installs a unit whose command archives the cluster and serves the metrics that the alert reads", async () => {
+    await terminal.type(startMember);
+    mkdirSync(join(terminal.folder, "global"));
+    symlinkSync(repositoryRoot, join(terminal.folder, "global", "metastore-kv"));
+    await terminal.type(`${stubs}
+      mkdir -p var/metastore etc/systemd/system
+      touch admin.pem admin.key
+      echo METASTORE_ENDPOINTS=127.0.0.1:2379 > admin.env
+      ${startArchiver.split("\n", 2).join("\n")}`);
+    const localize = (text = ""): string =>
+      text.replaceAll("/var/lib/", `${terminal.folder}/var/`).replaceAll("/etc/", `${terminal.folder}/etc/`);
+    const unit = localize(read("deploy/systemd/metastore-archiver.service"));
+    const setting = (name: string): string =>
+      [...unit.matchAll(new RegExp(`^${name}=(.*)`, "gm"))].map(([, value]) => value).join(" ");
+    await terminal.type(`systemctl() {
+      [ "$1" = enable ] || return 0
+      env -i "PATH=$PATH" $(cat ${setting("EnvironmentFile")}) bash -c 'cd ${setting("WorkingDirectory")}; exec ${setting("ExecStart")}' &
+    }`);
+    await terminal.type(localize(guide.get("Run it as a service")?.[0]));
+    const metrics = await terminal.type(`
+      until curl -s 127.0.0.1:2382/metrics | grep '^metastore_archive_revision [1-9]'; do kill -0 $!; sleep 0.2; done
+      curl -s 127.0.0.1:2382/metrics`);
+    for (const name of read("deploy/prometheus/alerts.yaml").match(/metastore_archive_\w+/g)!)
+      assert.match(metrics, new RegExp(`^${name} \\d`, "m"));
+  });
+
+  it("links to a Compose service whose command makes its health check pass", async () => {
+    await terminal.type(startMember);
+    const { command, healthcheck } = parse(read("deploy/docker/compose.yaml")).services.archiver;
+    const localize = (words: string[]): string =>
+      words
+        .join(" ")
+        .replaceAll("/var/lib/metastore", "$PWD")
+        .replace(/\b(n\d|0\.0\.0\.0):/g, "127.0.0.1:");
+    await terminal.type(`
+      ARCHIVE_RECIPIENT=$(metastore archive keygen key.txt)
+      ${localize(command)} &
+      until ${localize(healthcheck.test.slice(1))}; do kill -0 $!; sleep 0.2; done`);
   });
 });
 
