@@ -40,6 +40,8 @@ export interface ArchiverOptions {
   readonly keepMs: number;
   /** The size of a base's parts, and the size at which a segment is written early. Default: 16 MiB. */
   readonly objectBytes?: number;
+  /** The size of a log that makes a new base due, unless the base is larger. Default: 512 MiB. */
+  readonly replayBytesMin?: number;
   readonly fs: Fs;
   readonly clock: Clock;
   readonly log: Logger;

@@ -14,8 +14,7 @@ import { Spool, type SpooledChain } from "./spool.ts";
 const CHECK_EVERY_INTERVALS = 12;
 /** Longest interval between two runs of retention, each of which lists the whole archive. */
 const RETENTION_INTERVAL_MS_MAX = 3_600_000;
-/** The size of a log that makes a new base due, unless the base is larger. */
-const REPLAY_BYTES_MIN = 512 * 1024 * 1024;
+const REPLAY_BYTES_MIN_DEFAULT = 512 * 1024 * 1024;
 /** Maximum time that a member may be silent while it sends a base. */
 const BASE_SILENCE_MS = 10_000;
 /** Longest pause after a failed base. Each attempt costs a member a snapshot. */
@@ -154,7 +153,8 @@ export class Archiver {
     const { folder, baseBytes = 0 } = current.chain;
     if (Math.abs(point.timeMs - parseChainFolder(folder)!.startMs) >= this.#options.baseEveryMs)
       return "--base-every has passed";
-    return replayBytes >= Math.max(REPLAY_BYTES_MIN, baseBytes) ? "the log has grown" : undefined;
+    const { replayBytesMin = REPLAY_BYTES_MIN_DEFAULT } = this.#options;
+    return replayBytes >= Math.max(replayBytesMin, baseBytes) ? "the log has grown" : undefined;
   }
 
   async #startChains(): Promise<void> {

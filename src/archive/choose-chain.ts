@@ -120,10 +120,11 @@ function chooseIn(history: History, target: Target): Pick<Choice, "chain" | "tar
   if (chain !== undefined) return { chain, target };
   if (target.kind === "revision") {
     // Only a replay shows which revisions the entries after the last checkpoint create.
-    const { end, lastIndex: last = 0 } = newest?.restorable ?? {};
-    const isPossible =
-      end && target.revision > end.revision && target.revision - end.revision <= last - end.index;
-    return isPossible ? { chain: newest!, target } : undefined;
+    const possible = chains.findLast(
+      ({ restorable: { end, lastIndex } }) =>
+        target.revision > end.revision && target.revision - end.revision <= lastIndex - end.index,
+    );
+    return possible && { chain: possible, target };
   }
   const next = chains.find(({ restorable: { start } }) =>
     chains.some(({ restorable: { end } }) => isContinuedBy(end, start) && spans(end, start, target)),

@@ -42,10 +42,8 @@ const exempt = [
     "playground",
   ],
   ...["context add", "context list", "context remove", "context show", "context use"],
-  "archive restore",
   ...["archive keygen", "serve", "snapshot ls", "snapshot restore", "snapshot status", "wal dump"],
-  ...["archive run", "archive status"],
-  ...["serve", "snapshot ls", "snapshot restore", "snapshot status", "wal dump"],
+  ...["archive restore", "archive run", "archive status"],
 ];
 
 /** In `args`, DIR is a temporary directory, LEASE a lease with a key, and MEMBER the name of a running member. */

@@ -1,0 +1,457 @@
+/** Tests everything that reads an archive, on chains whose points the test chooses. */
+
+import assert from "node:assert/strict";
+import { periodsOf } from "../../../src/archive/catalog.ts";
+import {
+  encodeEntries,
+  newChainFolder,
+  type ObjectName,
+  type Point,
+  sealObject,
+} from "../../../src/archive/format.ts";
+import {
+  ChainReader,
+  chooseChain,
+  printStatus,
+  readCatalog,
+  type Target,
+} from "../../../src/archive/index.ts";
+import { expiredChains, removeChain } from "../../../src/archive/retention.ts";
+import { collect, type Encryption, generateKeyPair } from "../../../src/archive/store/index.ts";
+import { Output, type OutputFormat } from "../../../src/cli/output/output.ts";
+import { MemoryStore } from "../../support/archive/memory-store.ts";
+
+const HOUR_MS = 3_600_000;
+const START_MS = Date.parse("2026-01-01T00:00:00Z");
+const latest: Target = { kind: "latest" };
+const timeAt = (hours: number) => START_MS + hours * HOUR_MS;
+const atHour = (hours: number): Target => ({ kind: "time", timeMs: timeAt(hours) });
+const atRevision = (revision: number): Target => ({ kind: "revision", revision });
+
+/** A point whose revision equals its index. */
+type Step = readonly [hours: number, index: number, term?: number];
+
+describe("An archive", () => {
+  let store: MemoryStore;
+  let encryption: Encryption;
+  beforeEach(() => {
+    store = new MemoryStore();
+    encryption = { kind: "plaintext" };
+  });
+
+  async function put(
+    folder: string,
+    name: ObjectName,
+    previous: string,
+    body: Uint8Array[] = [],
+  ): Promise<string> {
+    const { key, bytes, digest } = await sealObject({ folder, name, previous }, body, encryption);
+    store.objects.set(key, bytes);
+    return digest;
+  }
+
+  /** Stores a chain with a base at the first step and a segment up to each later index, and returns its id. */
+  async function addChain(steps: readonly Step[], fingerprint = "first"): Promise<string> {
+    const points = steps.map(
+      ([hours, index, term = 2]): Point => ({ index, term, revision: index, timeMs: timeAt(hours) }),
+    );
+    const folder = newChainFolder(fingerprint, points[0]!.timeMs);
+    let previous = "";
+    for (const number of [1, 2])
+      previous = await put(folder, { kind: "part", number }, previous, [Buffer.from("base")]);
+    await put(folder, { kind: "manifest", parts: 2, point: points[0]! }, previous);
+    previous = "";
+    for (const [at, point] of points.entries()) {
+      const firstIndex = (points[at - 1] ?? point).index + 1;
+      if (firstIndex > point.index) continue;
+      const entries = Array(point.index - firstIndex + 1).fill({
+        ...point,
+        type: 0,
+        data: Buffer.from("entry"),
+      });
+      previous = await put(
+        folder,
+        { kind: "segment", firstIndex, lastIndex: point.index, point },
+        previous,
+        encodeEntries(entries),
+      );
+    }
+    await put(folder, { kind: "head", lastIndex: points.at(-1)!.index, point: points.at(-1)! }, previous);
+    return folder.slice(-16);
+  }
+
+  const addUsualChain = (fingerprint?: string) =>
+    addChain(
+      [
+        [0, 10],
+        [1, 20],
+        [2, 30],
+        [3, 40],
+      ],
+      fingerprint,
+    );
+  const keysOf = (id: string, kind: string) =>
+    [...store.objects.keys()].filter((key) => key.includes(`${id}/${kind}`));
+  const choose = async (target: Target, chainId?: string) =>
+    chooseChain(await readCatalog(store), target, chainId);
+  const chosenId = async (target: Target, chainId?: string) => (await choose(target, chainId)).chain.id;
+
+  /** Reads a whole chain, and returns the number of its entries. */
+  async function read(target = latest, identities: string[] = []): Promise<number> {
+    const reader = new ChainReader({ store, chain: (await choose(target)).chain, identities });
+    assert.equal((await collect(reader.base())).toString(), "basebase");
+    let count = 0;
+    for await (const event of reader.log()) if (event.kind === "entries") count += event.entries.length;
+    return count;
+  }
+
+  describe("that is damaged", () => {
+    const objects = [
+      ["part", 0],
+      ["part", 1],
+      ["manifest", 0],
+      ["segment", 0],
+      ["segment", 1],
+      ["segment", 2],
+    ] as const;
+    const damages: Record<string, (key: string) => unknown> = {
+      missing: (key) => store.objects.delete(key),
+      truncated: (key) => store.objects.set(key, store.objects.get(key)!.subarray(0, -1)),
+      corrupt: (key) => (store.objects.get(key)![30]! ^= 1),
+    };
+    for (const [damage, cause] of Object.entries(damages)) {
+      it(`fails to restore the latest point if any object is ${damage}`, async () => {
+        for (const [kind, at] of objects) {
+          store = new MemoryStore();
+          const id = await addUsualChain();
+          assert.equal(await read(), 30);
+          cause(keysOf(id, kind)[at]!);
+          await assert.rejects(
+            read(),
+            { name: "StorageFailure", message: new RegExp(damage) },
+            `${kind} ${at}`,
+          );
+        }
+      });
+    }
+
+    it("detects objects that are swapped or come from another chain, even if their names get the right sizes", async () => {
+      for (const isForeign of [false, true]) {
+        for (const [at, [kind, number]] of objects.entries()) {
+          store = new MemoryStore();
+          const other = await addUsualChain();
+          const id = isForeign ? await addUsualChain() : other;
+          const [otherKind, otherNumber] = objects[isForeign ? at : (at + 1) % objects.length]!;
+          const bytes = store.objects.get(keysOf(other, otherKind)[otherNumber]!)!;
+          if (isForeign) for (const key of keysOf(other, "")) store.objects.delete(key);
+          const key = keysOf(id, kind)[number]!;
+          store.objects.delete(key);
+          store.objects.set(key.replace(/\d+b\.gz$/, `${bytes.length}b.gz`), bytes);
+          await assert.rejects(read(), /is a foreign object: it was written as/);
+        }
+      }
+    });
+
+    it("detects a segment with the right name that does not link to its predecessor", async () => {
+      await addUsualChain();
+      const { folder, restorable } = (await choose(latest)).chain;
+      const segment = restorable.segments[1]!;
+      store.objects.delete(segment.key);
+      await put(
+        folder,
+        segment,
+        "0".repeat(64),
+        encodeEntries(Array(10).fill({ ...segment.point, type: 0, data: Buffer.alloc(1) })),
+      );
+      await assert.rejects(read(), /does not follow the object before it/);
+    });
+
+    it("names the last intact point if the last segment is missing, and restores that point on request", async () => {
+      store.objects.delete(keysOf(await addUsualChain(), "segment")[2]!);
+      await assert.rejects(
+        read(),
+        /entries 31 to 40 are missing; the nearest earlier point is revision 30 at 2026-01-01T02/,
+      );
+      assert.equal(await read(atRevision(30)), 20);
+    });
+
+    it("does not fall back to an older chain that ends earlier, but to one that has the same entries", async () => {
+      await addChain([
+        [0, 10],
+        [1, 20],
+      ]);
+      const newer = await addChain([
+        [1, 20],
+        [2, 30],
+      ]);
+      for (const kind of ["manifest", "head"]) {
+        store.objects.delete(keysOf(newer, kind)[0]!);
+        await assert.rejects(
+          choose(latest),
+          /its manifest is missing; the nearest earlier point is revision 20/,
+        );
+      }
+      const complete = await addChain([
+        [0.5, 15],
+        [2, 30],
+      ]);
+      assert.equal(await chosenId(latest), complete);
+    });
+
+    it("tolerates a head that is replaced after the listing, but no other object that disappears", async () => {
+      const id = await addUsualChain();
+      for (const kind of ["head", "segment"]) {
+        store.faultOf = ({ key }) => void (key.includes(`${id}/${kind}`) && store.objects.delete(key));
+        if (kind === "head") assert.equal(await read(), 30);
+        else await assert.rejects(read(), /segment-.* is missing/);
+      }
+    });
+
+    it("rejects a wrong key", async () => {
+      const [key, other] = [await generateKeyPair(), await generateKeyPair()];
+      encryption = { kind: "age", recipients: [key.recipient] };
+      await addUsualChain();
+      assert.equal(await read(latest, [key.identity]), 30);
+      await assert.rejects(read(latest, [other.identity]), /the key is wrong/);
+    });
+
+    it("rejects a later format version, unless another chain is chosen", async () => {
+      const id = await addUsualChain();
+      store.objects.set(`${newChainFolder("first", timeAt(4)).replace("v1", "v2")}/new`, Buffer.alloc(1));
+      await assert.rejects(choose(latest), /format version 2/);
+      assert.equal(await chosenId(latest, id), id);
+    });
+  });
+
+  describe("with several chains", () => {
+    it("chooses the newest base before the target, and rejects a target in a gap", async () => {
+      const first = await addUsualChain();
+      const second = await addChain([
+        [2.5, 35],
+        [4, 50],
+      ]);
+      const third = await addChain([
+        [6, 70],
+        [7, 80],
+      ]);
+      const targets = [atHour(2), atRevision(34), atHour(2.5), atRevision(50), atRevision(70), latest];
+      assert.deepEqual(await Promise.all(targets.map((target) => chosenId(target))), [
+        first,
+        first,
+        second,
+        second,
+        third,
+        third,
+      ]);
+      for (const target of [atHour(5), atRevision(60)])
+        await assert.rejects(
+          choose(target),
+          /in a gap .* earlier point is revision 50 .* later point is revision 70/,
+        );
+      await assert.rejects(choose(atHour(-1)), /before the start/);
+      await assert.rejects(choose(atRevision(81)), /after the end/);
+      await assert.rejects(choose(latest, "abc"), /has no chain abc/);
+    });
+
+    it("has no gap between two chains if the log did not grow", async () => {
+      await addUsualChain();
+      const id = await addChain([
+        [5, 40],
+        [6, 50],
+      ]);
+      assert.equal(periodsOf((await readCatalog(store)).histories[0]!).length, 1);
+      const { chain, target } = await choose(atHour(4));
+      assert.deepEqual([chain.id, target], [id, atRevision(40)]);
+    });
+
+    it("warns of a newer base that is incomplete", async () => {
+      await addUsualChain();
+      await put(newChainFolder("first", timeAt(4)), { kind: "part", number: 1 }, "");
+      assert.match((await choose(latest)).warnings.join(), /04:00:00Z is newer, but incomplete/);
+    });
+
+    const otherHistories: Record<string, [readonly Step[], fingerprint?: string]> = {
+      "a cluster that was created again": [
+        [
+          [4, 25],
+          [5, 45],
+        ],
+        "second",
+      ],
+      "a fork with a higher term": [
+        [
+          [3, 25, 3],
+          [5, 45, 3],
+        ],
+      ],
+      "a fork with the same term": [
+        [
+          [4, 25],
+          [5, 45],
+        ],
+      ],
+    };
+    for (const [title, [steps, fingerprint]] of Object.entries(otherHistories)) {
+      it(`needs --chain only for the points that it shares with ${title}`, async () => {
+        const old = await addUsualChain();
+        const other = await addChain(steps, fingerprint);
+        for (const target of [latest, atRevision(30)]) {
+          await assert.rejects(choose(target), {
+            message: /2 histories/,
+            hint: new RegExp(`${old}.*${other}`),
+          });
+          assert.equal(await chosenId(target, old), old);
+        }
+        assert.deepEqual([await chosenId(atHour(1)), await chosenId(atRevision(45))], [old, other]);
+        assert.equal((await choose(latest, old)).revisionMax, 45);
+      });
+    }
+
+    it("remains one history if the clock jumps back", async () => {
+      await addChain([
+        [100, 10],
+        [101, 20],
+      ]);
+      await addChain([
+        [101, 20],
+        [102, 30],
+        [1, 40],
+      ]);
+      const id = await addChain([
+        [0.99, 39],
+        [2, 50],
+      ]);
+      assert.equal(await chosenId(latest), id);
+    });
+  });
+
+  describe("under retention", () => {
+    /** Stores one chain that starts at each of the hours and lasts until the next, and returns their ids. */
+    async function addChains(hours: readonly number[]): Promise<string[]> {
+      const ids = [];
+      for (const [at, start] of hours.entries())
+        ids.push(
+          await addChain([
+            [start, 100 + 10 * at],
+            [hours[at + 1] ?? start + 1, 110 + 10 * at],
+          ]),
+        );
+      return ids;
+    }
+
+    async function expiredIds(ownId: string, nowHours: number, keepHours = 12): Promise<string[]> {
+      const catalog = await readCatalog(store);
+      const { folder } = catalog.chains.find(({ id }) => id === ownId)!;
+      const policy = {
+        folder,
+        keepMs: keepHours * HOUR_MS,
+        baseEveryMs: 6 * HOUR_MS,
+        nowMs: timeAt(nowHours),
+      };
+      return expiredChains(catalog, policy).map(({ id }) => id);
+    }
+
+    it("loses only the chains that ended before --keep", async () => {
+      const ids = await addChains([0, 6, 12, 18, 24]);
+      assert.deepEqual(await expiredIds(ids[4]!, 25), ids.slice(0, 2));
+      assert.deepEqual(await expiredIds(ids[4]!, 25, 0), ids.slice(0, 4));
+      assert.deepEqual(await expiredIds(ids[1]!, 25, 0), ids.slice(0, 1));
+    });
+
+    it("loses nothing more if the archiver's clock or all clocks jump forward", async () => {
+      const ids = await addChains([0, 6, 12, 9_000]);
+      assert.deepEqual(await expiredIds(ids[2]!, 9_001), []);
+      assert.deepEqual(await expiredIds(ids[3]!, 9_001), []);
+      assert.deepEqual(await expiredIds(ids[1]!, 9_001), []);
+    });
+
+    it("loses nothing while the archiver's own chain is damaged", async () => {
+      const ids = await addChains([0, 6, 12, 18, 24]);
+      store.objects.delete(keysOf(ids[4]!, "segment")[0]!);
+      assert.deepEqual(await expiredIds(ids[4]!, 25), []);
+    });
+
+    it("keeps other histories, and the first chain after a fork as its evidence", async () => {
+      await addChain(
+        [
+          [-9, 1],
+          [-8, 5],
+        ],
+        "another",
+      );
+      await addChain([
+        [-7, 90, 1],
+        [-6, 105, 1],
+      ]);
+      const ids = await addChains([0, 6, 12, 18, 24]);
+      assert.deepEqual(await expiredIds(ids[4]!, 25), [ids[1]]);
+    });
+
+    it("loses an unfinished base after a day", async () => {
+      const folders = [-30, -1].map((hours) => newChainFolder("first", timeAt(hours)));
+      for (const folder of folders) await put(folder, { kind: "part", number: 1 }, "");
+      assert.deepEqual(await expiredIds((await addChains([0]))[0]!, 1), [folders[0]!.slice(-16)]);
+    });
+
+    it("is never damaged by an interrupted removal, which is completed later and touches no other object", async () => {
+      const ids = await addChains([0, 6, 12, 18]);
+      const unrelated = ["notes.txt", keysOf(ids[0]!, "part")[0]!.replace("part", "copy-of-part")];
+      for (const key of unrelated) store.objects.set(key, Buffer.alloc(1));
+      while (keysOf(ids[0]!, "").length > 1) {
+        assert.deepEqual(await expiredIds(ids[3]!, 19), [ids[0]]);
+        let deletions = 0;
+        store.faultOf = ({ kind }) => (kind === "delete" && ++deletions > 1 ? "unavailable" : undefined);
+        const { chains } = await readCatalog(store);
+        assert.ok(chains.every(({ damage }) => damage === undefined));
+        await removeChain(store, chains[0]!.objects, new AbortController().signal).catch(() => undefined);
+      }
+      assert.ok(unrelated.every((key) => store.objects.has(key)));
+    });
+  });
+
+  describe("in archive status", () => {
+    async function status(nowHours: number, format: OutputFormat = "simple") {
+      const chunks: unknown[] = [];
+      const stdout = { write: (chunk: string | Uint8Array) => chunks.push(chunk) > 0 };
+      const out = new Output({ format, isColored: false, isQuiet: false }, stdout, stdout);
+      const options = { nowMs: timeAt(nowHours), ageMsMax: 60_000 };
+      const exitCode = await printStatus(out, await readCatalog(store), options).then(
+        () => 0,
+        (error) => error.exitCode,
+      );
+      return { text: chunks.join(""), exitCode };
+    }
+
+    it("shows a timeline with the periods and gaps", async () => {
+      await addUsualChain();
+      await addChain([
+        [6, 70],
+        [9, 80],
+      ]);
+      const { text, exitCode } = await status(9);
+      assert.deepEqual(text.split("\n").slice(0, 4), [
+        `2026-01-01T00:00:00Z ${"█".repeat(12)}▒${"·".repeat(11)}▒${"█".repeat(11)} now`,
+        "  2026-01-01T00:00:00Z to 2026-01-01T03:00:00Z  revisions 10 to 40",
+        "  gap of 3h",
+        "  2026-01-01T06:00:00Z to 2026-01-01T09:00:00Z  revisions 70 to 80",
+      ]);
+      assert.equal(exitCode, 0);
+    });
+
+    it("is reported as empty, current, stale, ahead of the clock or damaged, without reading an object", async () => {
+      const outcome = async (nowHours: number) => {
+        const { text, exitCode } = await status(nowHours, "json");
+        return `${JSON.parse(text).status} ${exitCode}`;
+      };
+      assert.equal(await outcome(3), "empty 3");
+      const id = await addUsualChain();
+      assert.deepEqual(
+        [await outcome(3), await outcome(3.1), await outcome(2)],
+        ["ok 0", "stale 6", "stale 6"],
+      );
+      store.objects.delete(keysOf(id, "segment")[2]!);
+      assert.equal(await outcome(3), "damaged 74");
+      assert.ok(store.operations.every(({ kind }) => kind === "list"));
+    });
+  });
+});
