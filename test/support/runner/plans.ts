@@ -112,6 +112,11 @@ export const extendedSteps = (seed: string): readonly Step[] => [
     isOneTest: true,
   },
   {
+    name: "Restores from an archive under faults",
+    command: suite("archive", `--parallel --seed ${seed}`),
+    requires: ["etcd", "weed"],
+  },
+  {
     name: "mirror from etcd with 100,000 keys",
     command: atFullSize(mocha("test/integration/mirror/from-etcd.test.ts")),
     requires: ["etcd"],

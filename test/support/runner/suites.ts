@@ -177,6 +177,12 @@ export const suites = {
     needs: "etcd",
     command: tsx("test/e2e/cluster/stamps.ts"),
   },
+  archive: {
+    summary: "Restores from an archive in S3 after kills of every process, and after the loss of all disks",
+    time: "14 min for each engine; set by --minutes",
+    needs: "SeaweedFS, etcd",
+    command: tsx("test/e2e/archive/run.ts"),
+  },
   quotas: {
     summary: "Quotas per prefix under floods, crashes, snapshots, backups and an upgrade, and their counters",
     time: "3 min",
