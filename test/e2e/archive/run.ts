@@ -149,7 +149,7 @@ class Scenario {
       for (const prng = createPrng(this.#prng.below(2 ** 31)); !isOver(); await sleep(WRITE_PAUSE_MS))
         await work(prng);
     };
-    const isTimeOver = () => performance.now() >= endMs;
+    const isTimeOver = () => performance.now() >= endMs && kinds.every((kind) => kills[kind] > 0);
     const isOver = () => isTimeOver() && this.#states.length >= Number(flags.points);
     await Promise.all([
       repeat(injectFault, isTimeOver),
@@ -332,7 +332,9 @@ class Scenario {
     rmSync(folder, { recursive: true, force: true });
     const restore = ["snapshot", "restore", "backup.snap", ...member];
     await this.#succeed(
-      server === "etcd" ? ["etcdutl", ...restore] : metastoreCommand([...restore, "--bump-revision", "0"]),
+      server === "etcd"
+        ? ["etcdutl", ...restore]
+        : metastoreCommand([...restore, "--bump-revision", "0", "--storage", this.#engine]),
     );
     const serve = server === "etcd" ? ["etcd"] : metastoreCommand(["serve", "--storage", this.#engine]);
     const bareCommand = (port: number) => [

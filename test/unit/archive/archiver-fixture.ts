@@ -135,7 +135,7 @@ export class Fixture {
   readonly store = new MemoryStore();
   identities: string[] = [];
 
-  /** Starts an archiver. After a crash of its disk, it can no longer reach the store, like a killed process. */
+  /** Starts an archiver. After a crash of its disk, it can no longer reach the cluster or the store, like a killed process. */
   start(options: Partial<ArchiverOptions> & { readonly fs?: SimFs } = {}): Process {
     const { fs = new SimFs({ seed: 1 }) } = options;
     const { clock, cluster, store } = this;
@@ -150,7 +150,10 @@ export class Fixture {
     const record = (message: string, fields = {}) => void lines.push(`${message} ${JSON.stringify(fields)}`);
     const metrics = new MetricsRegistry();
     const archiver = new Archiver({
-      follow: (request, { signal }) => cluster.follow(request, signal),
+      async *follow(request, { signal }) {
+        if (fs.isCrashed) await forever;
+        yield* cluster.follow(request, signal);
+      },
       store: reachable,
       destination: store.url,
       encryption: { kind: "plaintext" },

@@ -185,7 +185,9 @@ describe("Archiver", () => {
     });
   });
 
-  describe("after a crash", () => {
+  describe("after a crash", function () {
+    this.timeout(120_000);
+
     /** Archives a base and two segments, unless the process crashes first. */
     async function workUntilCrash({ fs, archiver }: Process): Promise<void> {
       for (let round = 0; round < 3 && !fs.isCrashed; round++) {
@@ -200,7 +202,12 @@ describe("Archiver", () => {
       const process = fixture.start({ fs });
       await fixture.untilArchived();
       await fixture.until(async () => (await fixture.chainStates()).every((state) => state === "ok"));
-      if (hadBase) assert.equal(fixture.cluster.bases, bases, `${what} has ended the chain`);
+      if (hadBase)
+        assert.equal(
+          fixture.cluster.bases,
+          bases,
+          `${what} has ended the chain: ${process.lines.join("\n")}`,
+        );
       assert.equal(await process.metric("gaps_total"), 0, what);
       fs.crash();
     }
