@@ -1,8 +1,9 @@
 /** The names and the contents of an archive's objects. DESIGN.md describes the format. */
 
-import { createHash, randomBytes } from "node:crypto";
+import { createHash } from "node:crypto";
 import type { ArchivedEntry } from "../codec/index.ts";
 import { StorageFailure } from "../lib/errors.ts";
+import { secretBytes } from "../lib/secure-random.ts";
 import {
   decodeObject,
   type Encryption,
@@ -71,7 +72,7 @@ const STEM = new RegExp(
 /** Returns the folder of a new chain. */
 export function newChainFolder(fingerprint: string, startMs: number): string {
   const cluster = digestOf(Buffer.from(fingerprint)).slice(0, 12);
-  return `v${FORMAT_VERSION}-${timeInName(startMs)}-${cluster}-${randomBytes(8).toString("hex")}`;
+  return `v${FORMAT_VERSION}-${timeInName(startMs)}-${cluster}-${secretBytes(8).toString("hex")}`;
 }
 
 /** Returns undefined if `folder` is not the folder of a chain. */

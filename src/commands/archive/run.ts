@@ -18,8 +18,10 @@ import {
 import { listenOn, parseListenAddress } from "../../cli/input/listen-address.ts";
 import { SystemClock } from "../../lib/clock.ts";
 import { errorCode, UsageError } from "../../lib/errors.ts";
+import { guardServer } from "../../lib/exceptions/guard-server.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
 import { limits } from "../../lib/limits.ts";
+import type { Logger } from "../../lib/logger.ts";
 import { createServerLog, MetricsRegistry } from "../../server/index.ts";
 
 const METRICS_CONNECTIONS_MAX = 64;
@@ -99,7 +101,9 @@ The log goes to stderr, as JSON with --json.`;
       metrics,
     });
     const server =
-      flags["metrics-addr"] === undefined ? undefined : await serveMetrics(metrics, flags["metrics-addr"]);
+      flags["metrics-addr"] === undefined
+        ? undefined
+        : await serveMetrics(metrics, flags["metrics-addr"], log);
     const hold = clock.holdProcess();
     try {
       const isUploaded = await archiver.run(stop, () => {
@@ -147,7 +151,7 @@ function durationOf(flag: string, text: string): number {
   throw new UsageError(`${flag} is too short: ${text}`, hint);
 }
 
-async function serveMetrics(metrics: MetricsRegistry, address: string): Promise<Server> {
+async function serveMetrics(metrics: MetricsRegistry, address: string, log: Logger): Promise<Server> {
   const { host, port } = parseListenAddress(address);
   metrics.collectProcessMetrics();
   const server = createServer((request, response) => {
@@ -157,6 +161,7 @@ async function serveMetrics(metrics: MetricsRegistry, address: string): Promise<
       () => response.writeHead(500).end(),
     );
   });
+  guardServer(server, log);
   server.maxConnections = METRICS_CONNECTIONS_MAX;
   server.timeout = METRICS_IDLE_TIMEOUT_MS;
   await listenOn(server, host, port).catch((error: Error) => {
