@@ -1,6 +1,6 @@
 /** Implements `metastore archive restore`, which turns a point of an archive into an ordinary backup. */
 
-import { access, constants } from "node:fs/promises";
+import { access, constants, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { Args, Flags } from "@oclif/core";
 import { chainSource, chooseChain, pointText, readCatalog, type Target } from "../../archive/index.ts";
@@ -149,13 +149,14 @@ async function* counted(
 
 /** Rejects an unusable file name before the replay, which can take long. */
 async function assertWritable(file: string): Promise<void> {
-  if (["", "-", ...outputFormats].includes(file) || /^s3:\/\//i.test(file)) {
+  const found = await stat(file).catch(() => undefined);
+  if (found?.isFile() === false || ["", "-", ...outputFormats].includes(file) || /^s3:\/\//i.test(file)) {
     throw new UsageError(
       `--output must name a local file, but it is ${JSON.stringify(file)}`,
       "use --output backup.snap for the snapshot, and -o json for the format of the result",
     );
   }
-  await access(dirname(file), constants.W_OK).catch((error: Error) => {
+  await access(`${dirname(file)}/`, constants.W_OK).catch((error: Error) => {
     throw new UsageError(
       `cannot create ${file}: ${error.message}`,
       "check that the directory exists and that this user can write to it",

@@ -69,6 +69,12 @@ export class AuditEntry {
     return response;
   }
 
+  /** Writes a record for a stream that has started, because its end may be weeks away or be lost in a crash. */
+  writeStart(): void {
+    const { json: request } = this.#request ?? {};
+    this.#sink.write({ msg: this.#method, user: clip(this.user), from: this.#peer, request, started: true });
+  }
+
   /** Writes the audit record with its outcome, then resets it for the next request of the same stream. */
   finish(outcome: LogFields): void {
     const common = { msg: this.#method, user: clip(this.user), from: this.#peer };

@@ -22,7 +22,9 @@ import { chunksWithoutTokenKey, dataWithoutTokenKey } from "./token-key.ts";
 /** Size of the entries in one event, in bytes. A single larger entry is still sent. */
 const BATCH_BYTES_MAX = 262_144;
 /** Time for which new entries wait for more, because each event costs a hash and a system call. */
-const BATCH_DELAY_MS = 100;
+const BATCH_DELAY_MS = 500;
+/** Number of new entries that end that wait. Entries that stay in memory for longer make garbage collection slower. */
+const BATCH_ENTRIES = 500;
 /** Maximum number of checkpoints that wait for a reader that is behind. Further ones are left out. */
 const CHECKPOINTS_MAX = 1_000;
 /** Number of leader changes after which a read barrier fails. */
@@ -115,7 +117,8 @@ export class ArchiveReader {
 
   onEntriesApplied(): void {
     if (this.#wake === undefined) return;
-    this.#batchTimer ??= this.#node.clock.after(BATCH_DELAY_MS, () => this.#resumeNext());
+    if (this.#node.appliedIndex - this.sentIndex >= BATCH_ENTRIES) this.#resumeNext();
+    else this.#batchTimer ??= this.#node.clock.after(BATCH_DELAY_MS, () => this.#resumeNext());
   }
 
   /** Makes the pending call and all later ones throw `error`. */

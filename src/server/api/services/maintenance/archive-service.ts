@@ -31,6 +31,7 @@ async function follow(request: FollowRequest, stream: ServerStream, context: Ser
   stream.context.onCancel(() => reader.fail(new StatusError(grpcCode.canceled, "the client has left")));
   try {
     const base = await reader.begin();
+    stream.context.audit?.writeStart();
     context.log.info("started an archive stream", {
       to,
       index: reader.sentIndex,

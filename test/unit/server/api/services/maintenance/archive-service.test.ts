@@ -63,16 +63,31 @@ describe("The Archive.Follow RPC", () => {
     const [fastest, usual, slowest] = [open(1), open(0), open(1e12)] as const;
     await cluster.until(() => countOf(usual, "checkpoint") === 1);
     for (let i = 0; i < 3; i++) await cluster.settle(put(cluster.leader, "k"));
-    await cluster.pass(200);
+    await cluster.pass(600);
     const kinds = new Set(eventsOf(usual).map(({ kind }) => kind));
     assert.deepEqual([...kinds], ["baseStart", "baseData", "baseEnd", "checkpoint", "entries"]);
     assert.equal(countOf(usual, "entries"), 1);
-    assert.ok(countOf(fastest, "checkpoint") <= 4);
+    assert.ok(countOf(fastest, "checkpoint") <= 8);
     fastest.context.cancel();
     cluster.stepMs = 500;
     await cluster.pass(limits.checkpointMsMax + 2_000);
     assert.equal(countOf(slowest, "checkpoint"), 2);
     assert.ok(countOf(usual, "checkpoint") >= 10);
+  });
+
+  it("writes an audit record before it sends any data, and another when it ends", async () => {
+    const records: Record<string, unknown>[] = [];
+    const stream = open(1_000, true, { auditLog: { write: (record) => void records.push(record) } });
+    await cluster.until(() => stream.sent.length > 0);
+    assert.equal(records.length, 1);
+    stream.context.cancel();
+    assert.deepEqual(
+      records.map(({ msg, started, code }) => [msg, started ?? code]),
+      [
+        [PATH, true],
+        [PATH, "Canceled"],
+      ],
+    );
   });
 
   it("serves at most archiveReadersMax streams, and frees the place of one that is cancelled", async () => {

@@ -1,0 +1,144 @@
+import assert from "node:assert/strict";
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { chainSource, chooseChain, readCatalog, type Target } from "../../../src/archive/index.ts";
+import { generateKeyPair, identitiesOf, openStore } from "../../../src/archive/store/index.ts";
+import { exitCode } from "../../../src/cli/errors/exit-codes.ts";
+import { NodeFs } from "../../../src/lib/fs/fs.ts";
+import type { ReplayedState } from "../../../src/server/index.ts";
+import { run } from "../../integration/grammar/in-process.ts";
+import { replay } from "../../support/archive/recording.ts";
+import type { RecordedPoint } from "../../support/fixtures/archive/record.ts";
+import { repositoryRoot } from "../../support/harness/index.ts";
+
+const fixtures = join(repositoryRoot, "test/support/fixtures/archive");
+const pointsOf = (name: string): RecordedPoint[] =>
+  JSON.parse(readFileSync(join(fixtures, name, "points.json"), "utf8"));
+
+async function describePoint({ state }: ReplayedState): Promise<Omit<RecordedPoint, "timeMs">> {
+  const { hashRevision: revision, compactRevision, hash } = await state.store.hashKv(0);
+  const { users } = state.authorizer;
+  const view = state.lessor.openSnapshot();
+  const leases = Array.from(view.leases, ({ id }) => String(id)).sort();
+  view.close();
+  const quotas = state.quotas.stored?.rules.length ?? 0;
+  return {
+    revision,
+    compactRevision,
+    hash,
+    leases,
+    users: users.userNames(),
+    isAuthEnabled: users.isEnabled,
+    quotas,
+  };
+}
+
+describe("The archives that earlier builds have written", () => {
+  for (const name of new Set(["v1", ...readdirSync(fixtures).filter((each) => each !== "record.ts")]))
+    it(`${name} restores each recorded point by revision and by time, and the last one as the latest`, async () => {
+      const store = await openStore(join(fixtures, name, "objects"), { access: "read", fs: new NodeFs() });
+      const identities = await identitiesOf({ identity: [join(fixtures, name, "identity.txt")] });
+      const catalog = await readCatalog(store);
+      const points = pointsOf(name);
+      for (const [at, { timeMs, ...expected }] of points.entries()) {
+        const targets: Target[] = [
+          { kind: "time", timeMs },
+          { kind: "revision", revision: expected.revision },
+        ];
+        if (at === points.length - 1) targets.push({ kind: "latest" });
+        for (const wanted of targets) {
+          const { chain, target } = chooseChain(catalog, wanted);
+          assert.deepEqual(
+            await replay(chainSource({ store, chain, identities }), target, describePoint),
+            expected,
+          );
+        }
+      }
+    });
+});
+
+describe("archive restore", () => {
+  const identity = join(fixtures, "v1/identity.txt");
+  let directory: string;
+  let url: string;
+  let output: string;
+
+  beforeEach(() => {
+    directory = mkdtempSync(join(tmpdir(), "metastore-archive-"));
+    url = join(directory, "objects");
+    output = join(directory, "backup.snap");
+    cpSync(join(fixtures, "v1/objects"), url, { recursive: true });
+    writeFileSync(output, "an earlier backup");
+  });
+  afterEach(() => rmSync(directory, { recursive: true }));
+
+  const restore = (flags: readonly string[] = [], key = identity, file = output) =>
+    run(["archive", "restore", url, "--identity", key, "--output", file, ...flags]);
+
+  function segmentPath(number: number): string {
+    const chain = join(url, readdirSync(url)[0]!);
+    return join(
+      chain,
+      readdirSync(chain)
+        .filter((name) => name.startsWith("segment"))
+        .sort()[number]!,
+    );
+  }
+
+  async function assertFails(
+    restoring: ReturnType<typeof run>,
+    code: number,
+    message: RegExp,
+  ): Promise<void> {
+    const ran = await restoring;
+    assert.match(ran.stderr, message);
+    assert.equal(ran.exitCode, code);
+    assert.deepEqual(
+      readdirSync(directory)
+        .filter((name) => name !== "key.txt")
+        .sort(),
+      ["backup.snap", "objects"],
+    );
+    assert.equal(readFileSync(output, "utf8"), "an earlier backup");
+  }
+
+  it("replaces the file with a private backup, and prints a bump that exceeds every archived revision", async () => {
+    const points = pointsOf("v1");
+    const { revision } = points[1]!;
+    const { exitCode: code, stdout, stderr } = await restore(["--rev", `${revision}`]);
+    assert.equal(code, 0, stderr);
+    assert.match(
+      stdout,
+      new RegExp(`^Restored revision ${revision} .*--bump-revision ${1e9 + points.at(-1)!.revision}\n$`, "s"),
+    );
+    assert.equal(statSync(output).mode & 0o777, 0o600);
+    const exported = await run(["export", "--snapshot", output, "config/", "--prefix"]);
+    assert.equal(exported.stdout.trim().split("\n").length, 14);
+  });
+
+  it("writes nothing if a segment is corrupt or missing, and still restores a point before it", async () => {
+    const path = segmentPath(2);
+    const bytes = readFileSync(path);
+    bytes[bytes.length - 1]! ^= 1;
+    writeFileSync(path, bytes);
+    await assertFails(restore(), exitCode.storageFailure, /segment-.* is corrupt/);
+    rmSync(path);
+    await assertFails(restore(), exitCode.storageFailure, /entries \d+ to \d+ are missing/);
+    assert.equal((await restore(["--rev", `${pointsOf("v1")[0]!.revision}`])).exitCode, 0);
+  });
+
+  it("writes nothing with a wrong key, or for a point before the base or in the future", async () => {
+    writeFileSync(join(directory, "key.txt"), (await generateKeyPair()).identity);
+    await assertFails(restore([], join(directory, "key.txt")), exitCode.usage, /cannot decrypt/);
+    await assertFails(restore(["--rev", "2"]), exitCode.notFound, /before the start/);
+    await assertFails(restore(["--at", "2999-12-24 09:30"]), exitCode.notFound, /after the end/);
+  });
+
+  it("rejects an output that is a format, a directory or in a missing directory before it reads the archive", async () => {
+    rmSync(segmentPath(0));
+    await assertFails(restore([], identity, "json"), exitCode.usage, /must name a local file/);
+    await assertFails(restore([], identity, url), exitCode.usage, /must name a local file/);
+    await assertFails(restore([], identity, join(output, "x")), exitCode.usage, /cannot create/);
+  });
+});
