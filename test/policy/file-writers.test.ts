@@ -44,6 +44,7 @@ const writers: Record<string, readonly [count: number, reason: string]> = {
   "server/backup-format/bolt/writer.ts": [2, "its own function writeFile, which only yields bytes"],
   "server/backup/backup-file.ts": [1, "a temporary file"],
   "server/backup/import-etcd-directory.ts": [1, "renames etcd's files, then syncs the directory"],
+  "server/backup/replay/scratch-state.ts": [1, "a temporary database"],
   "server/backup/save.ts": [2, "streams to a temporary file, syncs it, renames it, then syncs the directory"],
   "server/storage/data-dir.ts": [
     6,

@@ -118,7 +118,7 @@ describe("archive restore", () => {
   });
 
   it("writes nothing if a segment is corrupt or missing, and still restores a point before it", async () => {
-    const path = segmentPath(2);
+    const path = segmentPath(5);
     const bytes = readFileSync(path);
     bytes[bytes.length - 1]! ^= 1;
     writeFileSync(path, bytes);

@@ -114,7 +114,7 @@ export class ScratchState {
   ): Promise<void> {
     this.#opened = await createMemberState({
       kind,
-      path: kind === "rocksdb" ? await this.#createDirectory() : "",
+      path: kind === "rocksdb" ? await this.#newScratchPath() : "",
       cacheSizeBytes: limits.storageCacheBytesMin,
       clock: this.#options.clock,
       isOffline: true,
@@ -134,7 +134,7 @@ export class ScratchState {
     await this.#opened.durable?.sync();
   }
 
-  async #createDirectory(): Promise<string> {
+  async #newScratchPath(): Promise<string> {
     const { fs, scratchParent } = this.#options;
     const directory = join(
       scratchParent,
