@@ -90,17 +90,16 @@ export function parseObject(object: StoredObject): ChainObject | undefined {
   if (size === undefined || kind === undefined) return undefined;
   if ((kind === "part") !== (time === undefined) || (kind === "segment") !== (second !== undefined))
     return undefined;
-  const listed = {
-    key: object.key,
-    sizeBytes: object.sizeBytes,
-    hasRightSize: object.sizeBytes === Number(size),
-  };
-  if (time === undefined) return { ...listed, kind: "part", number: Number(first) };
+  // A week's listing has over 100,000 objects, and spreading a common part into each would be several times slower.
+  const { key, sizeBytes } = object;
+  const hasRightSize = sizeBytes === Number(size);
+  if (time === undefined) return { key, sizeBytes, hasRightSize, kind: "part", number: Number(first) };
   const timeMs = parseTimeInName(time);
   const point = { index: Number(index), term: Number(term), revision: Number(revision), timeMs };
-  if (kind === "manifest") return { ...listed, kind, parts: Number(first), point };
-  if (kind === "head") return { ...listed, kind, lastIndex: Number(first), point };
-  return { ...listed, kind: "segment", firstIndex: Number(first), lastIndex: Number(second), point };
+  if (kind === "manifest") return { key, sizeBytes, hasRightSize, kind, parts: Number(first), point };
+  const lastIndex = Number(second ?? first);
+  if (kind === "head") return { key, sizeBytes, hasRightSize, kind, lastIndex, point };
+  return { key, sizeBytes, hasRightSize, kind: "segment", firstIndex: Number(first), lastIndex, point };
 }
 
 /** An object that is ready to be stored. */

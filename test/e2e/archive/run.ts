@@ -257,7 +257,10 @@ class Scenario {
       this.#client.setEndpoints(endpoints);
       const { revision } = await untilSucceeds(() => this.#client.put("probe", ""), LIMIT_MS);
       const writtenMs = performance.now();
-      await untilSucceeds(async () => assert.ok((await metric("revision")) >= revision), LIMIT_MS);
+      await untilSucceeds(
+        async () => assert.ok((await metric("revision")) >= revision, `revision ${revision} is not archived`),
+        LIMIT_MS,
+      );
       return Math.round(performance.now() - writtenMs);
     };
     await delayMs();
