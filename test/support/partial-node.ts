@@ -35,5 +35,6 @@ export function partialNode(parts: NodeParts): MemberNode {
   parts.log ??= silentLogger;
   parts.metrics ??= noMetrics;
   parts.raftLoop ??= { wake() {} };
+  parts.archiveFeed ??= { isInUse: false, droppable: (index: number) => index };
   return parts as unknown as MemberNode;
 }

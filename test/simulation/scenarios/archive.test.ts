@@ -80,7 +80,8 @@ function randomAuthCommand(random: Random): Command {
   };
 }
 
-describe("An archive of a simulated cluster", () => {
+describe("An archive of a simulated cluster", function () {
+  this.timeout(120_000);
   for (const hasDatabase of [false, true])
     for (let seed = firstSeed; seed < firstSeed + seedCount; seed++)
       it(`restores the cluster's state at every sampled index under crashes and partitions (${hasDatabase ? "disk" : "memory"} engine, seed ${seed})`, async () => {

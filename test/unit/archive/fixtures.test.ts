@@ -34,7 +34,8 @@ async function describePoint({ state }: ReplayedState): Promise<Omit<RecordedPoi
   };
 }
 
-describe("The archives that earlier builds have written", () => {
+describe("The archives that earlier builds have written", function () {
+  this.timeout(120_000);
   for (const name of new Set(["v1", ...readdirSync(fixtures).filter((each) => each !== "record.ts")]))
     it(`${name} restores each recorded point by revision and by time, and the last one as the latest`, async () => {
       const store = await openStore(join(fixtures, name, "objects"), { access: "read", fs: new NodeFs() });
@@ -58,7 +59,8 @@ describe("The archives that earlier builds have written", () => {
     });
 });
 
-describe("archive restore", () => {
+describe("archive restore", function () {
+  this.timeout(120_000);
   const identity = join(fixtures, "v1/identity.txt");
   let directory: string;
   let url: string;

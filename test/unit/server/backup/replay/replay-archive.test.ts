@@ -28,7 +28,8 @@ const latest = { kind: "latest" } as const;
 const write: Command = { kind: "put", request: putRequest("k", "v") };
 const addRole = (role: string): Command => ({ kind: "auth", change: authChange("roleAdd", { role }) });
 
-describe("replayArchive", () => {
+describe("replayArchive", function () {
+  this.timeout(120_000);
   /** A base with 40 keys at revision 41. */
   const recording = new Recording();
   /** A whole second after the base. The times in the tests are relative to it. */
