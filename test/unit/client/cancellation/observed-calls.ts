@@ -35,7 +35,7 @@ export class ObservedCalls {
 
   #observe(call: ReturnType<Channel["createCall"]>, method: string): void {
     const { start, sendMessageWithContext } = call;
-    const isStream = ["Watch", "LeaseKeepAlive", "Snapshot", "Follow"].includes(method);
+    const isStream = ["Watch", "LeaseKeepAlive", "Snapshot"].includes(method);
     let isLost = false;
     const deliver = (toClient: () => void, lose: () => void): void => {
       isLost = this.onStep({ kind: "arrival", method }) === "lose";

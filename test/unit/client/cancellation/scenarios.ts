@@ -301,9 +301,6 @@ const administration: Record<string, Run | Scenario> = {
   ),
   "MaintenanceClient.hashKv": denied(({ client, signal }) => client.maintenance.hashKv(0, { signal })),
   "MaintenanceClient.defragment": denied(({ client, signal }) => client.maintenance.defragment({ signal })),
-  "MaintenanceClient.follow": asRoot(({ client, signal }) =>
-    take(client.maintenance.follow({ position: undefined, checkpointIntervalMs: 0 }, { signal }), 1),
-  ),
   "MaintenanceClient.snapshot": asRoot(({ client, signal }) => take(client.maintenance.snapshot({ signal }))),
   "SnapshotDownload.[Symbol.asyncIterator]": asRoot(({ client, signal }) =>
     take(client.maintenance.snapshot({ signal }), 1),
