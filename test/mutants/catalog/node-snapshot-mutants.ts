@@ -56,8 +56,8 @@ export const nodeSnapshotMutants: readonly Mutant[] = [
     number: 157,
     rule: "WAL segments are released only after the snapshot record is durable",
     file: "snapshots/snapshotter.ts",
-    from: "    await this.#node.wal.appendSnapshotRecord(metadata);\n    this.#node.wal.release(metadata.index);",
-    to: "    this.#node.wal.release(metadata.index);\n    await this.#node.wal.appendSnapshotRecord(metadata);",
+    from: "    await this.#node.wal.appendSnapshotRecord(metadata);\n    // An archive that is slightly behind needs the entries just before this snapshot. A lower index releases only\n    // what the previous snapshot covers.\n    this.#node.wal.release(this.#node.archiveFeed.isInUse ? metadata.index - 1 : metadata.index);",
+    to: "    this.#node.wal.release(this.#node.archiveFeed.isInUse ? metadata.index - 1 : metadata.index);\n    await this.#node.wal.appendSnapshotRecord(metadata);",
   },
   {
     number: 158,
