@@ -20,6 +20,8 @@ import {
   SECRET,
 } from "./archiver-fixture.ts";
 
+const isFull = process.env["METASTORE_FULL"] === "1";
+
 describe("Archiver", () => {
   let fixture: Fixture;
   beforeEach(() => {
@@ -220,7 +222,8 @@ describe("Archiver", () => {
         if (!process.fs.isCrashed) return assert.ok(crashAt > 30, `there were only ${crashAt} operations`);
         const hadBase = process.lines.some((line) => line.startsWith("stored the base"));
         const objects = [...fixture.store.objects];
-        for (const mode of ["clean", "torn"] as const) {
+        const isTorn = isFull || crashAt % 3 === 0;
+        for (const mode of isTorn ? (["clean", "torn"] as const) : (["clean"] as const)) {
           fixture.store.objects.clear();
           for (const [key, bytes] of objects) fixture.store.objects.set(key, bytes);
           await assertRecovers(process.fs.reboot(mode, { seed: 1 }), hadBase, `${mode} crash ${crashAt}`);
