@@ -197,7 +197,7 @@ function canShareLog(earlier: Chain, later: Chain): boolean {
   if (earlier.cluster !== later.cluster) return false;
   const end = earlier.points.at(-1)!;
   const start = later.points[0]!;
-  if (end.index <= start.index) return canPrecede(end, start);
+  if (earlier.lastIndex <= start.index) return canPrecede(end, start);
   if (later.points.at(-1)!.index < earlier.points[0]!.index)
     return canPrecede(later.points.at(-1)!, earlier.points[0]!);
   // One log cannot have passed the same index at two distant times.

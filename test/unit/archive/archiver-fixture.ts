@@ -10,7 +10,7 @@ import { MetricsRegistry } from "../../../src/server/index.ts";
 import { SimClock } from "../../simulation/environment/clock.ts";
 import { SimFs } from "../../simulation/environment/disk.ts";
 import { MemoryStore } from "../../support/archive/memory-store.ts";
-import { until, untilSucceeds } from "../../support/harness/polling.ts";
+import { settleIo, until, untilSucceeds } from "../../support/harness/polling.ts";
 import { sampleOf } from "../../support/metrics.ts";
 
 export const SECRET = "secret/key=secret-value";
@@ -171,11 +171,11 @@ export class Fixture {
     });
     const stopped = createDeferred<void>();
     const result = archiver.run(stopped.promise);
-    let isSettled = false;
-    void Promise.allSettled([result]).then(() => (isSettled = true));
     const stop = async () => {
       stopped.resolve();
-      await this.until(() => isSettled);
+      await settleIo();
+      // This brings the last checkpoint. More time could end the wait for the uploads on a busy host.
+      clock.advance(INTERVAL_MS);
       return await result;
     };
     return {
