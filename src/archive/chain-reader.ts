@@ -1,7 +1,8 @@
 /** Reads a chain, and verifies each object before it yields any of that object's content. */
 
 import type { ArchivedEntry } from "../codec/index.ts";
-import type { RestorableChain } from "./catalog.ts";
+import { StorageFailure, UsageError } from "../lib/errors.ts";
+import type { Catalog, RestorableChain } from "./catalog.ts";
 import {
   type ChainObject,
   damaged,
@@ -14,6 +15,9 @@ import { isObjectMissing, type ObjectStore } from "./store/index.ts";
 
 /** Number of objects that are downloaded ahead of the one in use. */
 const READ_AHEAD_OBJECTS = 3;
+
+/** Number of a chain's last objects that {@link highestRevision} tries to open. */
+const CONFIRMING_OBJECTS_MAX = 3;
 
 /** A checkpoint directly follows the entry with its index. */
 export type LogEvent =
@@ -104,4 +108,38 @@ export class ChainReader {
   #locationOf({ key }: ChainObject): string {
     return `${this.#options.store.url}/${key}`;
   }
+}
+
+/**
+ * Returns the highest revision in any chain, above which a restored cluster should start. Anyone who can write to the
+ * store can choose a name, so a revision counts only if its object can be decrypted and was written under that name.
+ *
+ * @param onIgnored - Called for the highest revision that does not count, if it exceeds the result.
+ */
+export async function highestRevision(
+  { chains }: Catalog,
+  { store, identities, signal }: Pick<ChainReaderOptions, "store" | "identities" | "signal">,
+  onIgnored: (revision: number, reason: string) => void,
+): Promise<number> {
+  const highestFirst = (objects: readonly ChainObject[]) =>
+    objects
+      .filter((object) => object.kind !== "part")
+      .sort((left, right) => right.point.revision - left.point.revision);
+  const candidates = chains.flatMap(({ objects }) => highestFirst(objects).slice(0, CONFIRMING_OBJECTS_MAX));
+  let ignored: { revision: number; reason: string } | undefined;
+  let confirmed = 0;
+  for (const { key, point } of highestFirst(candidates)) {
+    try {
+      await openObject({ url: store.url, key }, store.get(key, signal), identities);
+      confirmed = point.revision;
+      break;
+    } catch (error) {
+      // A running archiver replaces its head, and removes expired chains.
+      if (isObjectMissing(error)) continue;
+      if (!(error instanceof StorageFailure || error instanceof UsageError)) throw error;
+      ignored ??= { revision: point.revision, reason: error.message };
+    }
+  }
+  if (ignored !== undefined && ignored.revision > confirmed) onIgnored(ignored.revision, ignored.reason);
+  return confirmed;
 }

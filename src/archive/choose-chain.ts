@@ -26,8 +26,6 @@ export interface Choice {
    * base.
    */
   readonly target: Target;
-  /** The highest revision that any chain names. A restored cluster should start above it. */
-  readonly revisionMax: number;
   /** Sentences to show to the user. */
   readonly warnings: readonly string[];
 }
@@ -62,11 +60,7 @@ export function chooseChain(catalog: Catalog, target: Target, chainId?: string):
   const warnings = catalog.chains
     .filter((chain) => target.kind === "latest" && chain.points.length === 0 && chain.startMs > end.timeMs)
     .map(({ startMs }) => `The base from ${timeText(startMs)} is newer, but incomplete.`);
-  const revisionMax = catalog.chains.reduce(
-    (max, { points }) => Math.max(max, points.at(-1)?.revision ?? 0),
-    0,
-  );
-  return { ...found, revisionMax, warnings };
+  return { ...found, warnings };
 }
 
 /**

@@ -63,10 +63,12 @@ export type ChainObject<Kind extends ObjectName["kind"] = ObjectName["kind"]> = 
   };
 
 const TIME = String.raw`\d{8}T\d{6}\.\d{3}Z`;
+/** A number with at most as many digits as the largest safe integer. */
+const NUMBER = String.raw`(\d{1,16})`;
 const FOLDER = new RegExp(`^v(\\d+)-(${TIME})-([0-9a-f]{12})-([0-9a-f]{16})$`);
 const SUFFIX = /-(\d+)b\.gz(?:\.age)?$/;
 const STEM = new RegExp(
-  `^(part|manifest|segment|head)-(\\d+)(?:-(\\d+))?(?:-(${TIME})-r(\\d+)-i(\\d+)-t(\\d+))?$`,
+  `^(part|manifest|segment|head)-${NUMBER}(?:-${NUMBER})?(?:-(${TIME})-r${NUMBER}-i${NUMBER}-t${NUMBER})?$`,
 );
 
 /** Returns the folder of a new chain. */
@@ -79,7 +81,9 @@ export function newChainFolder(fingerprint: string, startMs: number): string {
 export function parseChainFolder(folder: string): ChainName | undefined {
   const [, version, time, cluster, id] = FOLDER.exec(folder) ?? [];
   if (id === undefined) return undefined;
-  return { folder, version: Number(version), startMs: parseTimeInName(time!), cluster: cluster!, id };
+  const startMs = parseTimeInName(time!);
+  if (Number.isNaN(startMs)) return undefined;
+  return { folder, version: Number(version), startMs, cluster: cluster!, id };
 }
 
 /** Returns undefined if an archiver does not write a file with the name of `object`. */
@@ -95,6 +99,7 @@ export function parseObject(object: StoredObject): ChainObject | undefined {
   const hasRightSize = sizeBytes === Number(size);
   if (time === undefined) return { key, sizeBytes, hasRightSize, kind: "part", number: Number(first) };
   const timeMs = parseTimeInName(time);
+  if (Number.isNaN(timeMs)) return undefined;
   const point = { index: Number(index), term: Number(term), revision: Number(revision), timeMs };
   if (kind === "manifest") return { key, sizeBytes, hasRightSize, kind, parts: Number(first), point };
   const lastIndex = Number(second ?? first);

@@ -3,7 +3,14 @@
 import { access, constants, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { Args, Flags } from "@oclif/core";
-import { chainSource, chooseChain, pointText, readCatalog, type Target } from "../../archive/index.ts";
+import {
+  chainSource,
+  chooseChain,
+  highestRevision,
+  pointText,
+  readCatalog,
+  type Target,
+} from "../../archive/index.ts";
 import { identitiesOf, identityFlags, openStore } from "../../archive/store/index.ts";
 import { outputFlags } from "../../cli/flags.ts";
 import {
@@ -80,13 +87,18 @@ The file appears only once it is complete, verified and synced to disk; an exist
     const { signal } = this.#abort;
     const identities = await identitiesOf(flags);
     const store = await openStore(args.url, { access: "read" });
-    const choice = chooseChain(await readCatalog(store, { signal }), targetOf(flags), flags.chain);
+    const catalog = await readCatalog(store, { signal });
+    const choice = chooseChain(catalog, targetOf(flags), flags.chain);
     for (const warning of choice.warnings) out.notice(`warning: ${warning}`);
     const { chain, target } = choice;
+    let bumpWarning: string | undefined;
+    const revisionMax = await highestRevision(catalog, { store, identities, signal }, (revision, reason) => {
+      bumpWarning = `warning: the suggested --bump-revision ignores revision ${revision}, which only the name of an object states: ${reason}`;
+    });
     const fs = new NodeFs();
     const onProgress = byteProgress(out, "replaying");
     const source = chainSource({ store, chain, identities, signal, onProgress });
-    const options = { fs, clock: new SystemClock(), scratchParent: dirname(file), signal, source, target };
+    const options = { clock: new SystemClock(), scratchParent: dirname(file), signal, source, target };
     signal.throwIfAborted();
     const restoring = server.replayArchive(options, async ({ point, backup }) => ({
       point,
@@ -99,8 +111,9 @@ The file appears only once it is complete, verified and synced to disk; an exist
     }));
     this.#restoring = restoring.catch(() => undefined);
     const { point, report } = await restoring.finally(() => out.progress(undefined));
+    if (bumpWarning !== undefined) out.notice(bumpWarning);
     // The default leaves room for the writes that the archive lacks.
-    const bumpRevision = Math.max(choice.revisionMax, point.revision) + defaultRevisionBump;
+    const bumpRevision = Math.max(revisionMax, point.revision) + defaultRevisionBump;
     if (out.isJson) {
       const time = new Date(point.timeMs).toISOString();
       await out.json({ file, chain: chain.id, time, bumpRevision, ...snapshotRecord(report) });

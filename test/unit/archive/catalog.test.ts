@@ -105,6 +105,19 @@ describe("An archive", () => {
     return count;
   }
 
+  it("ignores names with an impossible time or number", async () => {
+    const id = await addUsualChain();
+    const before = await readCatalog(store);
+    const head = keysOf(id, "head")[0]!;
+    for (const key of [
+      head.replace(/^v1-\d{8}/, "v1-99999999"),
+      head.replace(/\d{8}(T[\d.]+Z-r)/, "99999999$1"),
+      head.replace("-r40-", `-r${"9".repeat(20)}-`),
+    ])
+      store.objects.set(key, store.objects.get(head)!);
+    assert.deepEqual(await readCatalog(store), before);
+  });
+
   describe("that is damaged", () => {
     const objects = [
       ["part", 0],
@@ -303,7 +316,6 @@ describe("An archive", () => {
           assert.equal(await chosenId(target, old), old);
         }
         assert.deepEqual([await chosenId(atHour(1)), await chosenId(atRevision(45))], [old, other]);
-        assert.equal((await choose(latest, old)).revisionMax, 45);
       });
     }
 

@@ -1,7 +1,17 @@
 import assert from "node:assert/strict";
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { newChainFolder, sealObject } from "../../../src/archive/format.ts";
 import { chainSource, chooseChain, readCatalog, type Target } from "../../../src/archive/index.ts";
 import { generateKeyPair, identitiesOf, openStore } from "../../../src/archive/store/index.ts";
 import { exitCode } from "../../../src/cli/errors/exit-codes.ts";
@@ -117,6 +127,30 @@ describe("archive restore", function () {
     assert.equal(statSync(output).mode & 0o777, 0o600);
     const exported = await run(["export", "--snapshot", output, "config/", "--prefix"]);
     assert.equal(exported.stdout.trim().split("\n").length, 14);
+  });
+
+  it("takes the bump from another chain only if the key confirms the name of its object", async () => {
+    const chain = readdirSync(url)[0]!.slice(-16);
+    const { identity: unknown, recipient } = await generateKeyPair();
+    writeFileSync(join(directory, "key.txt"), unknown);
+    const folder = newChainFolder("another cluster", 0);
+    const point = { index: 1, term: 1, revision: 5e9, timeMs: 0 };
+    const { key, bytes } = await sealObject(
+      { folder, name: { kind: "head", lastIndex: 1, point }, previous: "" },
+      [],
+      { kind: "age", recipients: [recipient] },
+    );
+    mkdirSync(join(url, folder));
+    writeFileSync(join(url, key), bytes);
+    writeFileSync(join(url, key.replace("r5000000000", "r9007199254740000")), bytes);
+    for (const [flags, revision] of [
+      [[], pointsOf("v1").at(-1)!.revision],
+      [["--identity", join(directory, "key.txt")], 5e9],
+    ] as const) {
+      const { stdout, stderr } = await restore(["--chain", chain, ...flags]);
+      assert.match(stdout, new RegExp(`--bump-revision ${1e9 + revision}\n$`));
+      assert.match(stderr, /warning: .* ignores revision 9007199254740000/);
+    }
   });
 
   it("writes nothing if a segment is corrupt or missing, and still restores a point before it", async () => {
