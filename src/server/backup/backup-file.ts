@@ -3,16 +3,19 @@
  * same way.
  */
 
-import { type Cipher, createCipheriv } from "node:crypto";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
+import { type FileCipher, newFileCipher } from "../../lib/fs/file-cipher.ts";
 import { writeFully } from "../../lib/fs/file-operations.ts";
 import { errorCode, type Fs, type FsFile } from "../../lib/fs/fs.ts";
-import { secretBytes, secretUint32 } from "../../lib/secure-random.ts";
+import { secretUint32 } from "../../lib/secure-random.ts";
+import { isBolt, metaPageBytes } from "../backup-format/index.ts";
 import { blocksOf } from "../storage/index.ts";
+import { corruptBackupError } from "./chunk-source.ts";
 
-const AES_BLOCK_BYTES = 16;
+/** Maximum percentage of a disk's free space that the copy of a piped backup uses. A member may share that disk. */
+const FREE_SPACE_PERCENT_MAX = 90;
 
 /** Random access to the bytes of a backup, from a file or a stream. The caller must close it. */
 export class BackupFile {
@@ -69,37 +72,38 @@ export class BackupFile {
 
   /**
    * Copies a piped backup to a temporary file in `directory`, because reading a bbolt database needs random
-   * access. Throws StorageFailure on a system error, such as a full disk. Other errors of the input stream
-   * are rethrown.
-   *
-   * The copy is encrypted with a key that is never stored, so that a backup which is otherwise kept encrypted
-   * does not remain in the free blocks of a disk.
+   * access. The copy is encrypted. Throws StorageFailure on a system error, if the stream is not a database, or if
+   * it would nearly fill the disk, as a small compressed file can. Other errors of the input stream are rethrown.
    */
   static async ofPipe(fs: Fs, directory: string, { name, blocks, signal }: PipedBackup): Promise<BackupFile> {
     const path = join(directory, `metastore-${secretUint32().toString(16).padStart(8, "0")}.tmp`);
     let file: FsFile | undefined;
     let sizeBytes = 0;
-    const key = secretBytes(32);
+    let start = Buffer.alloc(0);
+    const cipher = newFileCipher();
     try {
-      const cipher = cipherAt(key, 0);
       file = await fs.open(path, { access: "create" });
       await fs.unlink(path);
+      // Some file systems report no size, or a size of 0.
+      const freeBytes = (await fs.freeBytes(directory).catch(() => 0)) || Number.POSITIVE_INFINITY;
       for await (const block of blocks) {
         signal?.throwIfAborted();
-        await writeFully(file, [cipher.update(block)], sizeBytes);
+        if (start.length < metaPageBytes) {
+          start = Buffer.concat([start, block.subarray(0, metaPageBytes)]);
+          if (start.length >= metaPageBytes) assertDatabaseHeader(name, start);
+        }
+        if (sizeBytes + block.length > (freeBytes * FREE_SPACE_PERCENT_MAX) / 100) {
+          const reason = `it needs more than ${FREE_SPACE_PERCENT_MAX}% of the ${freeBytes} free bytes`;
+          throw cannotBuffer(name, directory, new Error(reason));
+        }
+        await writeFully(file, [cipher(block, sizeBytes)], sizeBytes);
         sizeBytes += block.length;
       }
-      return new BackupFile(name, sizeBytes, decrypting(file, key), signal);
+      return new BackupFile(name, sizeBytes, decrypting(file, cipher), signal);
     } catch (error) {
       await file?.close();
       if (errorCode(error) === undefined || signal?.aborted === true) throw error;
-      throw new StorageFailure(
-        `cannot buffer the snapshot from ${name} in ${directory}: ${(error as Error).message}`,
-        directory === tmpdir()
-          ? "Free space in that directory, or set TMPDIR to another one."
-          : "Check that the directory exists, that this user can write to it, and that it has space for two backups.",
-        { cause: error },
-      );
+      throw cannotBuffer(name, directory, error as Error);
     }
   }
 
@@ -132,20 +136,27 @@ export interface PipedBackup {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Returns AES in counter mode, advanced to a position in a file. In this mode, decrypting is the same as encrypting. */
-function cipherAt(key: Buffer, position: number): Cipher {
-  const counter = Buffer.alloc(AES_BLOCK_BYTES);
-  counter.writeBigUInt64BE(BigInt(Math.floor(position / AES_BLOCK_BYTES)), 8);
-  const cipher = createCipheriv("aes-256-ctr", key, counter);
-  cipher.update(Buffer.alloc(position % AES_BLOCK_BYTES));
-  return cipher;
+/** Throws StorageFailure unless `start`, the first bytes of the backup `name`, are those of a bbolt database. */
+export function assertDatabaseHeader(name: string, start: Buffer): void {
+  if (!isBolt(start))
+    throw corruptBackupError(name, "the file does not start with the header of an etcd database");
 }
 
-function decrypting(file: FsFile, key: Buffer): Pick<FsFile, "read" | "close"> {
+function cannotBuffer(name: string, directory: string, cause: Error): StorageFailure {
+  return new StorageFailure(
+    `cannot buffer the snapshot from ${name} in ${directory}: ${cause.message}`,
+    directory === tmpdir()
+      ? "Free space in that directory, or set TMPDIR to another one."
+      : "Check that the directory exists, that this user can write to it, and that it has space for two backups.",
+    { cause },
+  );
+}
+
+function decrypting(file: FsFile, cipher: FileCipher): Pick<FsFile, "read" | "close"> {
   return {
     async read(target, position) {
       const count = await file.read(target, position);
-      target.set(cipherAt(key, position).update(target.subarray(0, count)));
+      target.set(cipher(target.subarray(0, count), position));
       return count;
     },
     close: () => file.close(),

@@ -6,10 +6,10 @@
 import type { AlarmMember, Member } from "../../codec/index.ts";
 import { toUtf8 } from "../../lib/bytes.ts";
 import { crc32c } from "../../lib/hash/crc32c.ts";
-import { isBolt, metaPageBytes } from "../backup-format/index.ts";
+import { metaPageBytes } from "../backup-format/index.ts";
 import type { StateMeta } from "../state/index.ts";
 import type { SnapshotHeader, VersionedRecord } from "../storage/index.ts";
-import type { BackupFile } from "./backup-file.ts";
+import { assertDatabaseHeader, type BackupFile } from "./backup-file.ts";
 import { type BackupEnd, type ChunkSource, corruptBackupError } from "./chunk-source.ts";
 import { ChunkStats, type OrphanedKey } from "./chunk-stats.ts";
 import { openEtcdDatabase, openEtcdSource } from "./etcd-source.ts";
@@ -72,9 +72,7 @@ export class BackupReader {
   static async open(file: BackupFile, skipsHashCheck = false): Promise<BackupReader> {
     const start = Buffer.alloc(metaPageBytes);
     const read = await file.read(start, 0);
-    if (!isBolt(start.subarray(0, read))) {
-      throw corruptBackupError(file.name, "the file does not start with the header of an etcd database");
-    }
+    assertDatabaseHeader(file.name, start.subarray(0, read));
     return new BackupReader(file.name, await openEtcdSource(file, skipsHashCheck));
   }
 

@@ -162,18 +162,39 @@ describe("BackupFile.ofPipe", () => {
   });
 
   it("never writes the plain bytes to the disk, and reads them back from any position", async () => {
-    const bytes = Buffer.from("a known value, ".repeat(100));
+    const header = (await backupOf(busyState(1))).subarray(0, 100);
+    const bytes = Buffer.concat([header, Buffer.from("a known value, ".repeat(100))]);
     const fs = new SimFs({ seed: 1 });
     await fs.createDirectory("/tmp");
     fs.unlink = async () => undefined;
     const file = await BackupFile.ofPipe(fs, "/tmp", { name: "stdin", blocks: blocksOf(bytes, 7) });
     const stored = await readWhole(fs, join("/tmp", (await fs.readDirectory("/tmp"))[0]!));
     assert.deepEqual([stored.length, stored.includes("known")], [bytes.length, false]);
-    for (const position of [0, 15, 16, 1_490]) {
+    for (const position of [0, 15, 16, 1_590]) {
       const target = Buffer.alloc(40);
       const count = await file.read(target, position);
       assert.deepEqual(target.subarray(0, count), bytes.subarray(position, position + 40));
     }
+  });
+
+  it("stops at the first bytes of a stream that is not a database", async () => {
+    let count = 0;
+    async function* zeros(): AsyncGenerator<Uint8Array> {
+      while (++count < 100) yield Buffer.alloc(50);
+    }
+    await assert.rejects(pipe(zeros()), /does not start with the header of an etcd database/);
+    assert.equal(count, 2);
+  });
+
+  it("stops before it fills the disk if the stream has a valid header", async () => {
+    const bytes = await backupOf(busyState(1));
+    const fs = new SimFs({ seed: 1 });
+    await fs.createDirectory("/tmp");
+    fs.freeBytes = async () => bytes.length;
+    await assert.rejects(
+      BackupFile.ofPipe(fs, "/tmp", { name: "stdin", blocks: blocksOf(bytes, 1_000) }),
+      /cannot buffer the snapshot from stdin in \/tmp: it needs more than 90% of the \d+ free bytes/,
+    );
   });
 
   it("stops when the signal is aborted and leaves no file behind", async () => {
