@@ -44,14 +44,12 @@ const writers: Record<string, readonly [count: number, reason: string]> = {
   "server/backup-format/bolt/writer.ts": [2, "its own function writeFile, which only yields bytes"],
   "server/backup/backup-file.ts": [1, "a temporary file"],
   "server/backup/import-etcd-directory.ts": [1, "renames etcd's files, then syncs the directory"],
-  "server/backup/replay/scratch-state.ts": [1, "a temporary database"],
   "server/backup/save.ts": [2, "streams to a temporary file, syncs it, renames it, then syncs the directory"],
   "server/storage/data-dir.ts": [
     6,
     "builds and syncs `member` under a staging name, renames it, then syncs the directory",
   ],
   "server/storage/disk-activity.ts": [2, "only forwards the calls of others"],
-  "server/storage/disk/rocks/rocks-copy.ts": [1, "a temporary copy"],
   "server/storage/disk/rocks/rocks-database.ts": [1, "syncs the parent of the directory at every start"],
   "server/storage/etcd-files.ts": [1, "syncs the directory after each rename"],
   "server/storage/snapshot/file.ts": [

@@ -4,6 +4,7 @@ import { closeSync, openSync, readSync, unlinkSync, writeFileSync } from "node:f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type ByteString, compare } from "../../lib/bytes.ts";
+import { type FileCipher, newFileCipher } from "../../lib/fs/file-cipher.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 
@@ -27,7 +28,11 @@ export class Spool {
   #writtenBytes = 0;
   #sizeBytes = 0;
 
-  constructor() {
+  readonly #cipher: FileCipher | undefined;
+
+  /** @param options - `isEncrypted` is for data that is otherwise stored only with encryption. It slows down reads. */
+  constructor({ isEncrypted = false } = {}) {
+    this.#cipher = isEncrypted ? newFileCipher() : undefined;
     const path = join(tmpdir(), `metastore-spool-${secretBytes(16).toString("hex")}`);
     this.#descriptor = explained(() => openSync(path, "wx+", 0o600));
     unlinkSync(path);
@@ -42,7 +47,8 @@ export class Spool {
   }
 
   flush(): void {
-    explained(() => writeFileSync(this.#descriptor, Buffer.concat(this.#pending)));
+    const bytes = Buffer.concat(this.#pending);
+    explained(() => writeFileSync(this.#descriptor, this.#cipher?.(bytes, this.#writtenBytes) ?? bytes));
     this.#pending = [];
     this.#writtenBytes = this.#sizeBytes;
   }
@@ -54,7 +60,7 @@ export class Spool {
       if (readSync(this.#descriptor, bytes, 0, length, offset) < length)
         throw new Error("the file is truncated");
     });
-    return bytes;
+    return this.#cipher?.(bytes, offset) ?? bytes;
   }
 
   close(): void {

@@ -8,7 +8,6 @@ import { identitiesOf, identityFlags, openStore } from "../../archive/store/inde
 import { ConnectedCommand, restartWithHeap } from "../../cli/index.ts";
 import { byteProgress } from "../../cli/terminal/progress.ts";
 import { SystemClock } from "../../lib/clock.ts";
-import { NodeFs } from "../../lib/fs/fs.ts";
 
 /** Minimum timeout for the cluster's hash, for which a member reads its whole store. */
 const HASH_TIMEOUT_MS_MIN = 600_000;
@@ -20,7 +19,7 @@ export default class ArchiveVerify extends ConnectedCommand {
 
 The exit code is 0 only if the hashes are equal, 6 if they differ, 8 if a compaction has prevented the comparison, and 74 if the chain is damaged. An old archive can still match, so also check its age with archive status.
 
-More than 64 MiB of data is replayed in a temporary directory in TMPDIR if RocksDB is installed, and otherwise in memory.`;
+More than 64 MiB of data is replayed in a temporary directory in TMPDIR if RocksDB is installed, and otherwise in memory. That directory is private but not encrypted. If the command is killed, the next run removes it.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> s3://bucket/prod --identity key.txt --endpoints 10.0.0.1:2379",
   ];
@@ -48,7 +47,7 @@ More than 64 MiB of data is replayed in a temporary directory in TMPDIR if Rocks
     // This call needs the root role and reads little, so that a missing permission is reported before the replay.
     await client.auth.roleList({ signal });
     const onProgress = byteProgress(out, "replaying");
-    const scratch = { fs: new NodeFs(), clock: new SystemClock(), scratchParent: tmpdir(), signal };
+    const scratch = { clock: new SystemClock(), scratchParent: tmpdir(), signal };
     signal.throwIfAborted();
     const verifying = verifyArchive({
       store,

@@ -41,7 +41,7 @@ With --dir instead of FILE, the snapshot is saved in that directory as metastore
 
 FILE and --dir can be s3:// URLs, which use the AWS_* variables and require --encrypt-to or --plaintext. With --encrypt-to, the snapshot is compressed with gzip and encrypted with age. In both cases it is first verified in a temporary file, which is next to a local destination and otherwise in TMPDIR, and names in --dir also contain the cluster id, revision, term and index.
 
-With --data-dir, the snapshot is made from the data directory of a stopped member, such as the last survivor of a cluster that has lost its quorum. It includes every entry in that member's log. The directory is not modified, and may be a copy or on a read-only file system. For RocksDB, temporary files are written next to FILE, in --dir, or in TMPDIR for stdout and S3.`;
+With --data-dir, the snapshot is made from the data directory of a stopped member, such as the last survivor of a cluster that has lost its quorum. It includes every entry in that member's log. The directory is not modified, and may be a copy or on a read-only file system. For RocksDB, unencrypted temporary files are written next to FILE or in --dir, but in TMPDIR for stdout, S3 and --encrypt-to.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> backup.snap",
     "<%= config.bin %> <%= command.id %> backup-$(date +%F).snap --endpoints 10.0.0.2:2379 -o json",
@@ -113,7 +113,9 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
       const download = client.maintenance.snapshot({ timeoutMs, signal });
       source = { bytes: download, name: () => download.endpoint, progress: () => progressOf(download) };
     } else {
-      const bytes = server.backupOfStopped(fs, dataDir, destination.scratchDirectory, flags["wal-dir"]);
+      // A temporary RocksDB is not encrypted, so it must stay out of a destination that is trusted only with ciphertext.
+      const scratchParent = destination.encryption.kind === "age" ? tmpdir() : destination.scratchDirectory;
+      const bytes = server.backupOfStopped(fs, dataDir, scratchParent, flags["wal-dir"]);
       source = { bytes, name: () => dataDir, progress: () => undefined };
     }
     const { encryption, store, key, scratchDirectory } = destination;

@@ -3,6 +3,7 @@
 import { type Clock, SystemClock, yieldToEventLoop } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
+import type { ScratchDirectory } from "../../lib/fs/scratch-directory.ts";
 import { limits } from "../../lib/limits.ts";
 import { silentLogger } from "../../lib/logger.ts";
 import { PRODUCT_VERSION } from "../api/index.ts";
@@ -100,12 +101,12 @@ export async function* backupOfStopped(
   const clock = new SystemClock();
   const hold = clock.holdProcess();
   let failure: Error | undefined;
-  let scratch: string | undefined;
+  let scratch: ScratchDirectory | undefined;
   const openState = async (database: string, kind: EngineKind): Promise<MemberState> => {
     if (kind === "rocksdb") scratch = await makeScratchCopy(fs, database, scratchParent);
     return await createMemberState({
       kind,
-      path: scratch ?? database,
+      path: scratch?.path ?? database,
       cacheSizeBytes: limits.storageCacheBytesMin,
       clock,
       isOffline: true,
@@ -118,7 +119,7 @@ export async function* backupOfStopped(
     yield* readStoppedMember({ fs, clock, path, walDir, openState });
   } finally {
     hold.cancel();
-    if (scratch !== undefined) await fs.removeTree(scratch);
+    await scratch?.remove();
   }
   if (failure !== undefined) throw failure;
 }

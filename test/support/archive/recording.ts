@@ -2,7 +2,6 @@
 
 import type { ArchivedEntry, BaseStart, FollowPosition } from "../../../src/codec/index.ts";
 import { SystemClock } from "../../../src/lib/clock.ts";
-import { NodeFs } from "../../../src/lib/fs/fs.ts";
 import {
   type ArchiveRecord,
   type ArchiveSource,
@@ -102,7 +101,7 @@ export function replay<Result>(
   use: (replayed: ReplayedState) => Result | Promise<Result>,
   options: Partial<ReplayOptions> = {},
 ): Promise<Result> {
-  const defaults = { fs: new NodeFs(), clock: new SystemClock(), scratchParent: "/nonexistent" };
+  const defaults = { clock: new SystemClock(), scratchParent: "/nonexistent" };
   return replayArchive({ ...defaults, source, target, ...options }, async (replayed) => await use(replayed));
 }
 

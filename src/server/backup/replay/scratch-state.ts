@@ -1,13 +1,11 @@
 /** Holds the state machine of an archive replay: in memory while it is small, and in a temporary RocksDB afterwards. */
 
-import { join } from "node:path";
 import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { UsageError } from "../../../lib/errors.ts";
-import type { Fs } from "../../../lib/fs/fs.ts";
+import { createScratchDirectory, type ScratchDirectory } from "../../../lib/fs/scratch-directory.ts";
 import { limits } from "../../../lib/limits.ts";
 import { silentLogger } from "../../../lib/logger.ts";
-import { secretUint32 } from "../../../lib/secure-random.ts";
 import { createMemberState, type MemberState } from "../../bootstrap/index.ts";
 import { availableMemory, memoryBudgetOf } from "../../config/index.ts";
 import { replayLog, snapshotSizeCheck } from "../../node/index.ts";
@@ -17,7 +15,6 @@ import { assertRocksModule, type EngineKind } from "../../storage/index.ts";
 import { cannotCreate } from "../save.ts";
 
 export interface ScratchOptions {
-  readonly fs: Fs;
   readonly clock: Clock;
   /** The directory in which a temporary RocksDB is created if the state becomes large. */
   readonly scratchParent: string;
@@ -34,7 +31,7 @@ export class ScratchState {
   readonly #loadableBytes: number;
   readonly #memoryBytes: number;
   #opened: MemberState | undefined;
-  #directory: string | undefined;
+  #directory: ScratchDirectory | undefined;
   #failure: Error | undefined;
   #hasRocks: Promise<boolean> | undefined;
 
@@ -103,7 +100,7 @@ export class ScratchState {
     try {
       await this.#opened?.close(false);
     } finally {
-      if (this.#directory !== undefined) await this.#options.fs.removeTree(this.#directory);
+      await this.#directory?.remove();
     }
   }
 
@@ -135,16 +132,11 @@ export class ScratchState {
   }
 
   async #newScratchPath(): Promise<string> {
-    const { fs, scratchParent } = this.#options;
-    const directory = join(
-      scratchParent,
-      `metastore-scratch-${secretUint32().toString(16)}${secretUint32().toString(16)}`,
-    );
-    await fs.createDirectory(directory).catch((error: unknown) => {
-      throw cannotCreate(directory, error);
+    const { scratchParent } = this.#options;
+    this.#directory = await createScratchDirectory(scratchParent).catch((error: unknown) => {
+      throw cannotCreate(`a temporary directory in ${scratchParent}`, error);
     });
-    this.#directory = directory;
-    return directory;
+    return this.#directory.path;
   }
 
   #canUseRocks(): Promise<boolean> {

@@ -3,7 +3,7 @@
 import { join, resolve } from "node:path";
 import { StorageFailure } from "../../../../lib/errors.ts";
 import { copyOrLink, type Fs } from "../../../../lib/fs/fs.ts";
-import { secretUint32 } from "../../../../lib/secure-random.ts";
+import { createScratchDirectory, type ScratchDirectory } from "../../../../lib/fs/scratch-directory.ts";
 import { holdsRocksDatabase } from "./rocks-files.ts";
 
 /**
@@ -13,19 +13,19 @@ import { holdsRocksDatabase } from "./rocks-files.ts";
  *
  * @throws {@link StorageFailure} if the copy cannot be made.
  */
-export async function makeScratchCopy(fs: Fs, path: string, parent: string): Promise<string> {
+export async function makeScratchCopy(fs: Fs, path: string, parent: string): Promise<ScratchDirectory> {
   // A member that was restored and never started has no database yet.
   const hasDatabase = await holdsRocksDatabase(fs, path);
-  const copy = join(parent, `metastore-scratch-${secretUint32().toString(16)}${secretUint32().toString(16)}`);
+  let copy: ScratchDirectory | undefined;
   try {
-    await fs.createDirectory(copy);
+    copy = await createScratchDirectory(parent);
     const names = hasDatabase ? await fs.readDirectory(path) : [];
     for (const name of names.filter((each) => /\.sst$|^CURRENT$|^MANIFEST-/.test(each))) {
-      await copyOrLink(resolve(path, name), join(copy, name), name.endsWith(".sst"));
+      await copyOrLink(resolve(path, name), join(copy.path, name), name.endsWith(".sst"));
     }
     return copy;
   } catch (error) {
-    await fs.removeTree(copy).catch(() => undefined);
+    await copy?.remove().catch(() => undefined);
     throw new StorageFailure(
       `cannot make a temporary copy of the database ${path} in ${parent}: ${(error as Error).message}`,
       "Check the permissions of both directories and the free disk space.",
