@@ -38,7 +38,7 @@ export interface ImportOptions {
   readonly onProgress: (count: number) => void;
 }
 
-/** The state that the user saw of a key that has certainly changed since. */
+/** The state that the user saw of a key that must be treated as changed since. */
 const superseded = { modRevision: 0, isSuperseded: true };
 
 export interface PlannedImport {
@@ -133,7 +133,8 @@ function assertUsable(input: SortedInput, { prunes, acceptsPartial, acceptsEmpty
 /** Returns the state that the user saw of a key in an export of this cluster. */
 function exportedState(entry: InputKey, current: KeyValue | undefined, base: PlanBase): Candidate["seen"] {
   const { modRevision, valueHash, exportRevision } = entry;
-  if (current === undefined) return superseded;
+  // The revisions of a backup may be those of an unrelated cluster, so they cannot show that a key is unchanged.
+  if (current === undefined || isBackup(entry.clusterId)) return superseded;
   if (modRevision === undefined) return stateAt(exportRevision!, current, base);
   // A cluster that was restored from a backup uses the same revisions again, for other values.
   return valueHash === undefined || valueHash === crc32(current.value) ? { modRevision } : superseded;
@@ -197,13 +198,16 @@ async function planDeletions(
   input: SortedInput,
   exportRevision: number | undefined,
 ): Promise<void> {
+  const { isFromBackup } = input;
   const wanted = input[Symbol.iterator]();
   let next = wanted.next();
   for await (const current of client.list(prefix(input.prefix))) {
     const { key } = current.message;
     while (!next.done && next.value.key < key) next = wanted.next();
     if (!next.done && next.value.key === key) continue;
-    const seen = exportRevision === undefined ? undefined : stateAt(exportRevision, current, plan.base);
+    let seen: Candidate["seen"];
+    if (exportRevision !== undefined)
+      seen = isFromBackup ? superseded : stateAt(exportRevision, current, plan.base);
     plan.add({ key, wanted: undefined, current, seen });
   }
 }

@@ -1,11 +1,16 @@
 /** Tests encrypted backups and `export --snapshot`, with the commands and the servers in the test process. */
 
 import assert from "node:assert/strict";
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import fs, { existsSync, mkdirSync, readdirSync, readFileSync, watch, writeFileSync } from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
+import { mock } from "node:test";
 import { exitCode } from "../../../src/cli/errors/exit-codes.ts";
 import { type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
+import { rocksSkipReason } from "../../contract/rocks-module.ts";
+import { until } from "../../support/harness/polling.ts";
+import { skipIf } from "../../support/harness/skip.ts";
 import { type Ran, run } from "../grammar/in-process.ts";
 import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
 
@@ -141,6 +146,20 @@ describe("Encrypted backups and export --snapshot", function () {
     }
   });
 
+  it("writes no plain value to a temporary file while it exports an encrypted backup", async () => {
+    const write = mock.method(fs, "writeFileSync");
+    syncBuiltinESMExports();
+    try {
+      assert.match(await ok("export --snapshot @secret.age --identity @key.txt"), /a known value/);
+    } finally {
+      write.mock.restore();
+      syncBuiltinESMExports();
+    }
+    const spooled = write.mock.calls.filter((call) => typeof call.arguments[0] === "number");
+    assert.ok(spooled.length > 0);
+    assert.doesNotMatch(spooled.map((call) => call.arguments[1]).join(), /a known value/);
+  });
+
   it("requires a choice of encryption for S3", async () => {
     for (const target of ["s3://bucket/backup.snap", "--dir s3://bucket/backups"]) {
       const ran = await cli(`snapshot save ${target} LIVE`);
@@ -176,5 +195,48 @@ describe("Encrypted backups and export --snapshot", function () {
     }
     await ok("import @keys.jsonl --force LIVE");
     assert.deepEqual(await values(), ["ns/app/a=a known value", "ns/app/z=\xff\0"]);
+  });
+
+  it("lets import overwrite or prune only with --force in a cluster whose revisions are unrelated to the backup", async () => {
+    const other = await startCluster({ members: 1 });
+    try {
+      const target = other.connect({ timeoutMs: 60_000 });
+      for (const key of ["ns/apq", "ns/apq-new"]) await target.put(key, "newer");
+      for (let i = 0; i < 12; i++) await target.put("filler", "");
+      const values = async () => (await target.kv.range(prefix("ns/"))).kvs.map((kv) => `${kv.value}`);
+      const flags = `--prefix ns/apq --prune --yes --timeout 1m --endpoints ${other.endpoints[0]}`;
+      for (const name of ["unrelated.jsonl", "unrelated.yaml"]) {
+        await ok(`export --snapshot @plain.snap ns/apq --prefix --file @${name}`);
+        const ran = await cli(`import @${name} ${flags}`);
+        assert.deepEqual(
+          [ran.exitCode, await values()],
+          [exitCode.conditionFailed, ["newer", "newer"]],
+          name,
+        );
+      }
+      await ok(`import @unrelated.yaml ${flags} --force`);
+      assert.deepEqual(await values(), ["old"]);
+    } finally {
+      await other.close();
+    }
+  });
+
+  it("creates no temporary database in the destination of an encrypted backup of a stopped member", async function () {
+    skipIf(this, rocksSkipReason);
+    await ok("snapshot restore @plain.snap --data-dir @stopped --storage rocksdb");
+    const destination = join(folder, "offsite");
+    mkdirSync(destination);
+    const names: string[] = [];
+    const watcher = watch(destination, (_, name) => names.push(`${name}`));
+    try {
+      await ok(`snapshot save --data-dir @stopped --dir @offsite --encrypt-to ${recipient}`);
+      await until(() => names.some((name) => name.endsWith(".age")), "the backup is reported", 60_000);
+    } finally {
+      watcher.close();
+    }
+    assert.deepEqual(
+      names.filter((name) => name.includes("scratch")),
+      [],
+    );
   });
 });
