@@ -364,6 +364,12 @@ export async function copyOrLink(from: string, to: string, isImmutable: boolean)
   await (isImmutable ? nodeFs.promises.symlink(from, to).catch(copy) : copy());
 }
 
+/** Returns whether `path` is a directory, and not a link to one, that belongs to this process's user. */
+export async function isOwnDirectory(path: string): Promise<boolean> {
+  const found = await nodeFs.promises.lstat(path);
+  return found.isDirectory() && found.uid === (process.getuid?.() ?? found.uid);
+}
+
 /** Returns the bytes available to this process on the file system that contains `path`. */
 export async function freeBytesAt(path: string): Promise<number> {
   const { bavail, bsize } = await nodeFs.promises.statfs(path);

@@ -3,12 +3,11 @@
  * that is killed leaves its directory, so the next one removes it.
  */
 
-import { lstat, mkdir, readdir, rm } from "node:fs/promises";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import { crc32 } from "../hash/crc32.ts";
 import { secretBytes } from "../secure-random.ts";
-import { assertUnlocked, type HeldLock, lockFile } from "./file-lock.ts";
+import { type Fs, type FsLock, isOwnDirectory, NodeFs } from "./fs.ts";
 
 export interface ScratchDirectory {
   /** The directory to use, which is empty at first. */
@@ -18,22 +17,23 @@ export interface ScratchDirectory {
 
 /** Creates a temporary directory below `parent`, and removes those that this user's killed processes have left there. */
 export async function createScratchDirectory(parent: string): Promise<ScratchDirectory> {
+  const fs = new NodeFs();
   // A lock does not show whether a process on another host is running, so each host removes only its own directories.
   const prefix = `metastore-scratch-${crc32(Buffer.from(hostname())).toString(16)}-`;
   // A leftover that cannot be listed or removed must not prevent the work.
-  for (const name of await readdir(parent).catch(() => []))
-    if (name.startsWith(prefix)) await removeIfAbandoned(join(parent, name)).catch(() => undefined);
+  for (const name of await fs.readDirectory(parent).catch(() => []))
+    if (name.startsWith(prefix)) await removeIfAbandoned(fs, join(parent, name)).catch(() => undefined);
   const root = join(parent, prefix + secretBytes(8).toString("hex"));
-  await mkdir(root, { recursive: true, mode: 0o700 });
+  await fs.createDirectory(root);
   const path = join(root, "data");
-  let lock: HeldLock | undefined;
+  let lock: FsLock | undefined;
   const remove = async (): Promise<void> => {
-    await rm(path, { recursive: true, force: true }).finally(() => lock?.release());
-    await rm(root, { recursive: true, force: true });
+    await fs.removeTree(path).finally(() => lock?.release());
+    await fs.removeTree(root);
   };
   try {
-    lock = await lockFile(join(root, "lock"));
-    await mkdir(path, { mode: 0o700 });
+    lock = await fs.lock(join(root, "lock"));
+    await fs.createDirectory(path);
   } catch (error) {
     await remove().catch(() => undefined);
     throw error;
@@ -42,11 +42,9 @@ export async function createScratchDirectory(parent: string): Promise<ScratchDir
 }
 
 /** Rejects if the directory is in use. */
-async function removeIfAbandoned(root: string): Promise<void> {
-  const found = await lstat(root);
-  if (!found.isDirectory() || found.uid !== (process.getuid?.() ?? found.uid)) return;
+async function removeIfAbandoned(fs: Fs, root: string): Promise<void> {
   // Until `data` exists, the owner may not have taken the lock yet.
-  await lstat(join(root, "data"));
-  await assertUnlocked(join(root, "lock"));
-  await rm(root, { recursive: true, force: true });
+  if (!(await isOwnDirectory(root)) || (await fs.stat(join(root, "data"))) === undefined) return;
+  await fs.assertUnlocked(join(root, "lock"));
+  await fs.removeTree(root);
 }
