@@ -1,5 +1,6 @@
 /** Derives an archive's chains, histories and restorable periods from its listing, without decrypting anything. */
 
+import { eraOf } from "../lib/identity/era.ts";
 import {
   type ChainName,
   type ChainObject,
@@ -178,15 +179,25 @@ function wrongSize({ key, sizeBytes }: ChainObject): string {
   return `${key} is truncated or replaced, because it has ${sizeBytes} bytes`;
 }
 
-/** Adds each chain to the most recent history that it does not contradict. */
+/** Adds each chain to the most recent history that has reached its era and that it does not contradict. */
 function toHistories(chains: readonly Chain[]): History[] {
   const histories: Chain[][] = [];
   for (const chain of chains.filter(({ points }) => points.length > 0)) {
-    const history = histories.findLast((each) => each.every((other) => canShareLog(other, chain)));
+    const history = histories.findLast(
+      (each) =>
+        each.some((other) => haveCommonEra(other, chain)) && each.every((other) => canShareLog(other, chain)),
+    );
     if (history === undefined) histories.push([chain]);
     else history.push(chain);
   }
   return histories.map((history) => history.sort((a, b) => comparePoints(a.points[0]!, b.points[0]!)));
+}
+
+/** Returns false if the era changed between two chains. Only a chain that spans the change proves that no entry was lost. */
+function haveCommonEra(left: Chain, right: Chain): boolean {
+  const startsBy = (first: Chain, second: Chain) =>
+    eraOf(first.points[0]!.term) <= eraOf(second.points.at(-1)!.term);
+  return startsBy(left, right) && startsBy(right, left);
 }
 
 /**

@@ -57,9 +57,14 @@ export function chooseChain(catalog: Catalog, target: Target, chainId?: string):
   const found = history && chooseIn(history, target);
   if (found === undefined) throw unreachable(catalog, covering[0], histories, target);
   const { end } = found.chain.restorable;
+  if (target.kind === "revision") assertNotReused(catalog, histories, found.chain, target.revision);
   const warnings = catalog.chains
     .filter((chain) => target.kind === "latest" && chain.points.length === 0 && chain.startMs > end.timeMs)
     .map(({ startMs }) => `The base from ${timeText(startMs)} is newer, but incomplete.`);
+  if (chainId === undefined && !currentHistory(catalog)!.includes(found.chain))
+    warnings.push(
+      `Chain ${found.chain.id} belongs to an earlier history, which the cluster may not have continued.`,
+    );
   return { ...found, warnings };
 }
 
@@ -124,6 +129,24 @@ function chooseIn(history: History, target: Target): Pick<Choice, "chain" | "tar
     chains.some(({ restorable: { end } }) => isContinuedBy(end, start) && spans(end, start, target)),
   );
   return next && { chain: next, target: { kind: "revision", revision: next.restorable.start.revision } };
+}
+
+/** Throws if a later fork of the chain's cluster has passed `revision` too, although none of its chains contains it. */
+function assertNotReused(
+  catalog: Catalog,
+  histories: readonly History[],
+  chain: Chain,
+  revision: number,
+): void {
+  const fork = histories
+    .slice(histories.findIndex((history) => history.includes(chain)) + 1)
+    .flat()
+    .find(({ cluster, points }) => cluster === chain.cluster && points.at(-1)!.revision >= revision);
+  if (fork === undefined) return;
+  throw new UsageError(
+    `${catalog.url} contains revision ${revision} only in an earlier history: the cluster was started with --force-new-cluster or from a copy of its data before ${timeText(fork.startMs)}, and may have used that revision for another write`,
+    `To restore it from the earlier history, add --chain ${chain.id}.`,
+  );
 }
 
 function ambiguous(catalog: Catalog, histories: readonly History[], target: Target): UsageError {

@@ -6,6 +6,7 @@
 import type { Member } from "../../codec/index.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { eraOf, termsPerEra } from "../../lib/identity/era.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { replayLog } from "../node/index.ts";
 import { type ConfChange, confChangeType, type Entry, encodeConfChange, entryType } from "../raft/index.ts";
@@ -13,12 +14,6 @@ import { encodeProposedChange, type Membership, membershipInLog } from "../state
 import type { MemberIdentity, OpenedWal } from "../storage/index.ts";
 import type { FetchMembers } from "./cluster-bootstrap.ts";
 import type { InspectedMember, MemberStorage } from "./open-storage.ts";
-
-/**
- * Amount by which the term is raised. The lost members may have reached the next few terms, and an archive of their log
- * must not find one of its entries at the same index and term in the new log.
- */
-const TERM_STEP = 1_000;
 
 /** The Raft hard state and log entries that a member has recovered from its write-ahead log at startup. */
 export type RecoveredLog = Pick<OpenedWal, "hardState" | "entries">;
@@ -120,7 +115,7 @@ function changesToSingleMember(members: Membership, memberId: bigint): ConfChang
 }
 
 /**
- * Writes the membership changes of --force-new-cluster directly to the WAL, in a new term. Marks these
+ * Writes the membership changes of --force-new-cluster directly to the WAL, in a new era. Marks these
  * changes and all earlier entries as committed.
  */
 async function writeChanges(
@@ -129,7 +124,9 @@ async function writeChanges(
 ): Promise<RecoveredLog> {
   const { wal, hardState, entries, snapshotRecord } = opened;
   const last = entries.at(-1)?.index ?? snapshotRecord?.index ?? 0;
-  const term = hardState.term + TERM_STEP;
+  // The lost members may have just reached the next era. Another survivor that is forced later has another rank.
+  const rank = changes.filter(({ nodeId }) => nodeId < identity.memberId).length;
+  const term = (eraOf(hardState.term) + 2 + rank) * termsPerEra;
   const added = changes.map(
     (change, i): Entry => ({
       term,

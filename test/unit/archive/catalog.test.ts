@@ -319,6 +319,39 @@ describe("An archive", () => {
       });
     }
 
+    describe("after --force-new-cluster", () => {
+      const forced = 50_001;
+      const addForcedChain = (hours: number, index: number, term = forced) =>
+        addChain([
+          [hours, index, term],
+          [hours + 1, index + 10, term],
+        ]);
+
+      it("keeps the old history, and needs --chain for its revisions, if the new chain starts beyond its end", async () => {
+        const old = await addUsualChain();
+        for (const hours of [4, 5, 6]) await addForcedChain(hours, 10 * hours + 10);
+        for (const target of [latest, atRevision(30)])
+          await assert.rejects(choose(target), { name: "UsageError", hint: new RegExp(`--chain ${old}`) });
+        assert.equal(await chosenId(atRevision(30), old), old);
+        assert.match((await choose(atHour(1))).warnings.join(), /earlier history/);
+        assert.deepEqual((await choose(atRevision(55))).warnings, []);
+        const catalog = await readCatalog(store);
+        const { folder } = catalog.chains.at(-1)!;
+        const expired = expiredChains(catalog, { folder, keepMs: 0, baseEveryMs: HOUR_MS, nowMs: timeAt(7) });
+        assert.ok(expired.every(({ id }) => id !== old));
+      });
+
+      it("remains one history if a chain has followed the log through it, or if only elections raised the term", async () => {
+        await addUsualChain();
+        await addChain([
+          [4, 50, 1_500],
+          [5, 60, forced],
+        ]);
+        const id = await addForcedChain(6, 70, forced + 1);
+        assert.equal(await chosenId(latest), id);
+      });
+    });
+
     it("remains one history if the clock jumps back", async () => {
       await addChain([
         [100, 10],

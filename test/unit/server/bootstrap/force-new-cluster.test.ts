@@ -42,7 +42,7 @@ describe("Starting a member with --force-new-cluster", () => {
         3,
         "the write that was not known to be committed is kept",
       );
-      assert.deepEqual(hardState, { term: 1_002, vote: self, commit: 7 });
+      assert.deepEqual(hardState, { term: 20_000, vote: self, commit: 7 });
       assert.equal(entries.length, 7);
       for (const id of others) assert.ok(storage.state.membership.isRemoved(id));
       await storage.close();
