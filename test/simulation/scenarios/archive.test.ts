@@ -284,6 +284,38 @@ describe("An archive of a simulated cluster", function () {
     await assert.rejects(catchUp(cluster, recording, cluster.leader), outOfRange(/another cluster/));
   });
 
+  it("restores the changes to roles and leases before a time, and no later ones, if it received them after a restart", async () => {
+    const cluster = await startCluster(1);
+    const member = cluster.leader;
+    const recording = await catchUp(cluster, new Recording(), member);
+    recording.disconnect();
+    const commands: Command[] = [
+      { kind: "auth", change: authChange("roleAdd", { role: "a" }) },
+      { kind: "leaseGrant", id: 7n, ttl: 3_600, leaseTimeMs: 0 },
+      { kind: "auth", change: authChange("roleDelete", { role: "a" }) },
+    ];
+    const timesMs: number[] = [];
+    for (const command of commands) {
+      await cluster.pass(1_000);
+      await cluster.settle(member.node.proposer.propose(command, memberItself));
+      await cluster.pass(1_000);
+      timesMs.push(cluster.clock.wallMs());
+    }
+    await restart(cluster, member);
+    await catchUp(cluster, recording, member);
+    const restoring = timesMs.map((timeMs) =>
+      replay(recording.source(), { kind: "time", timeMs }, ({ state }) => [
+        state.authorizer.users.roleNames(),
+        state.lessor.size,
+      ]),
+    );
+    assert.deepEqual(await Promise.all(restoring), [
+      [["a"], 0],
+      [["a"], 1],
+      [[], 1],
+    ]);
+  });
+
   it("rejects a position with another term or hash, or beyond the end of the log", async () => {
     const cluster = await startCluster(1);
     const { position } = await catchUp(cluster, new Recording(), cluster.leader);

@@ -2,7 +2,7 @@
 
 import type { ArchivedEntry } from "../../../codec/index.ts";
 import { entryType } from "../../raft/index.ts";
-import { decodeCommandEntry, hasCommandKind, specOf } from "../../state/index.ts";
+import { commitTimeId, decodeCommandEntry, hasCommandKind, specOf } from "../../state/index.ts";
 
 /** Returns the time that a `commitTime` entry records, or undefined for any other entry. */
 export function commitTimeOf({ type, data }: ArchivedEntry): number | undefined {
@@ -19,6 +19,8 @@ export class TimeCut {
   passedMs: number | undefined;
   readonly #targetMs: number;
   #commitMs: number | undefined;
+  /** The last term whose leader is known to record a time before commands that create no revision. */
+  #fullyTimedTerm: number | undefined;
   /** Entries that may be too late. They are selected if a following entry is not. */
   #undecided: ArchivedEntry[] = [];
 
@@ -38,6 +40,8 @@ export class TimeCut {
         this.passedMs = commitMs;
         break;
       }
+      if (commitMs !== undefined && decodeCommandEntry(entry.data)?.id.sequence === commitTimeId.sequence)
+        this.#fullyTimedTerm = entry.term;
       this.#commitMs = commitMs ?? this.#commitMs;
       this.#undecided.push(entry);
       const timeMs = commitMs ?? this.#latestTimeOf(entry);
@@ -55,7 +59,7 @@ export class TimeCut {
   }
 
   /** Returns a time by which the leader had accepted the entry. */
-  #latestTimeOf({ type, data, timeMs }: ArchivedEntry): number {
+  #latestTimeOf({ term, type, data, timeMs }: ArchivedEntry): number {
     if (this.#commitMs === undefined) return timeMs;
     // The leader records a new commit time before the first write of each second.
     const secondEndMs = this.#commitMs - (this.#commitMs % 1_000) + 999;
@@ -63,8 +67,9 @@ export class TimeCut {
     if (timeMs < this.#commitMs) return secondEndMs;
     if (timeMs <= this.#targetMs || type !== entryType.normal || data.length === 0) return timeMs;
     const command = decodeCommandEntry(data)?.command;
-    return command !== undefined && specOf(command).mayCreateRevision
-      ? Math.min(timeMs, secondEndMs)
-      : timeMs;
+    if (command === undefined) return timeMs;
+    const spec = specOf(command);
+    const isTimed = term === this.#fullyTimedTerm ? spec.needsCommitTime : spec.mayCreateRevision;
+    return isTimed ? Math.min(timeMs, secondEndMs) : timeMs;
   }
 }

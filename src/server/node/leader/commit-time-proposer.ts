@@ -3,7 +3,7 @@
  * See `docs/internals/adr/0012-commit-times.md`.
  */
 
-import { clusterVersionCommitTimes, encodeCommand } from "../../state/index.ts";
+import { clusterVersionCommitTimes, commitTimeId, encodeCommand } from "../../state/index.ts";
 import type { MemberNode } from "../node.ts";
 
 /** Interval between two readings of a peer's clock. */
@@ -15,12 +15,6 @@ const POLL_TIMEOUT_MS = 1_000;
  * the leader timestamps writes with the median instead of its own time.
  */
 const SKEW_MS_MAX = 2_000;
-
-/**
- * Placeholder id for the commands that record the current time in the Raft log. They need no unique id, because they
- * are never retried and no caller waits for their result.
- */
-const noId = { proposer: 0n, incarnationId: 0, sequence: 0 };
 
 interface PeerClock {
   /**
@@ -62,7 +56,7 @@ export class CommitTimeProposer {
 
   /**
    * On the leader, appends the current time to the Raft log, unless it has already done so in this second. Call this
-   * before passing a write to Raft, so that the write's revision gets a timestamp.
+   * before passing a write to Raft, so that the write gets a timestamp.
    */
   beforeWrite(): void {
     const { raft, clock, state, raftLoop } = this.#node;
@@ -73,7 +67,10 @@ export class CommitTimeProposer {
     if (state.clusterVersion < clusterVersionCommitTimes || state.isBeforeFirstCommand) return;
     const timeMs = Math.max(1, Math.floor(this.#agreedTimeMs(wallMs)));
     this.#correctionMs = timeMs - wallMs;
-    if (this.#isRecorded(timeMs) || !raft.propose(encodeCommand(noId, { kind: "commitTime", timeMs })))
+    if (
+      this.#isRecorded(timeMs) ||
+      !raft.propose(encodeCommand(commitTimeId, { kind: "commitTime", timeMs }))
+    )
       return;
     this.#term = raft.term;
     this.#second = Math.floor(timeMs / 1_000);

@@ -110,7 +110,7 @@ export class Proposer {
     const isBehind = raft.committed - state.appliedIndex > limits.applyLagEntriesMax;
     const mustQueue = raft.leader === 0n || proposals.hasQueued;
     let { term } = raft;
-    if (!isBehind && !mustQueue && spec.mayCreateRevision) this.#node.commitTimeProposer.beforeWrite();
+    if (!isBehind && !mustQueue && spec.needsCommitTime) this.#node.commitTimeProposer.beforeWrite();
     if (isBehind || mustQueue || !raft.propose(data)) {
       if (isBehind || !this.#isLeaderAwaited()) {
         proposals.failedTotal.value++;

@@ -13,6 +13,7 @@ export const auth: CommandSpec<"auth", HeaderOnlyResponse> = {
   validateForwarded: () => undefined,
   authorize: (_command, authorizer, caller) => authorizer.assertRoot(caller),
   hasId: true,
+  needsCommitTime: true,
   mayCreateRevision: false,
   keyOperations: () => [],
   isCachedByProposer: false,

@@ -40,7 +40,9 @@ export interface CommandSpec<K extends CommandKind, Result> {
 
   /** Whether the command has an id, by which duplicates are skipped. */
   readonly hasId: boolean;
-  /** Whether the leader must record a commit time before the command, and the command needs a stamp. */
+  /** Whether the leader must record a commit time before the command, because a restore to a time depends on it. */
+  readonly needsCommitTime: boolean;
+  /** Whether the command can create a revision, and therefore needs a stamp. */
   readonly mayCreateRevision: boolean;
   /** Returns the command as operations of a transaction. The quotas per prefix apply to the puts among them. */
   readonly keyOperations: (command: CommandOf<K>) => readonly RequestOp[];

@@ -165,6 +165,7 @@ describe("The table of commands", () => {
       const before = state.store.currentRevision;
       state.apply(command, true, true, userNamed("root"));
       assert.equal(specOf(command).mayCreateRevision, state.store.currentRevision > before, command.kind);
+      assert.ok(specOf(command).needsCommitTime || !specOf(command).mayCreateRevision, command.kind);
     }
   });
 });

@@ -123,6 +123,11 @@ describe("replayArchive", function () {
     assert.deepEqual(await atEach(steps, [998, 999, 1_998, 1_999, 9_000]), ["0", "2a", "2a", "3a", "3ab"]);
   });
 
+  it("includes no later user change if the leader records times only for writes to keys", async () => {
+    const steps: Step[] = [{ commitMs: 100 }, [write, 105], [addRole("a"), 9_000], { commitMs: 9_500 }];
+    assert.deepEqual(await atEach(steps, [5_000, 9_000]), ["1", "1a"]);
+  });
+
   it("includes no later write if the member's clock is behind the leader's", async () => {
     const steps: Step[] = [
       { commitMs: 5_100 },
