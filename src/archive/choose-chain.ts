@@ -96,6 +96,11 @@ export function timeText(timeMs: number): string {
   return new Date(timeMs).toISOString().replace(/\.\d+/, "");
 }
 
+/** Rounds the start of a period up to a second, so that the printed time lies within the period. */
+export function startTimeText(timeMs: number): string {
+  return timeText(Math.ceil(timeMs / 1_000) * 1_000);
+}
+
 /** Returns whether the names in a chain span the target, even if the chain is damaged. */
 function namesTarget({ points }: Chain, target: Target): boolean {
   return spans(points[0]!, points.at(-1)!, target);
@@ -175,7 +180,7 @@ function unreachable(
   const after = periods.find(({ start }) => placeOf(start) > wanted)?.start;
   const nearest = [
     before && `; the nearest earlier point is ${pointText(before)}`,
-    after && `; the nearest later point is ${pointText(after)}`,
+    after && `; the nearest later point is revision ${after.revision} at ${startTimeText(after.timeMs)}`,
   ].join("");
   const prefix = `cannot restore ${targetText(target)} from ${catalog.url}`;
   const broken = covering

@@ -2,7 +2,7 @@
 
 import { CommandError, exitCode, formatSize, type Output } from "../cli/index.ts";
 import { type Catalog, type Chain, type Period, periodsOf } from "./catalog.ts";
-import { currentHistory, pointText, timeText } from "./choose-chain.ts";
+import { currentHistory, pointText, startTimeText, timeText } from "./choose-chain.ts";
 import type { Point } from "./format.ts";
 
 const TIMELINE_COLUMNS = 36;
@@ -89,12 +89,12 @@ async function printTimelines(out: Output, { histories, chains }: Catalog, nowMs
     const periods = periodsOf(history);
     if (histories.length > 1)
       await out.line(`History ${at + 1} of ${histories.length}, up to chain ${history.at(-1)!.id}`);
-    await out.line(`${timeText(startMs)} ${bar(periods, startMs, nowMs)} now`);
+    await out.line(`${startTimeText(startMs)} ${bar(periods, startMs, nowMs)} now`);
     for (const [number, { start, end }] of periods.entries()) {
       const before = periods[number - 1]?.end;
       if (before !== undefined) await out.line(`  gap of ${spanText(start.timeMs - before.timeMs)}`);
       await out.line(
-        `  ${timeText(start.timeMs)} to ${timeText(end.timeMs)}  revisions ${start.revision} to ${end.revision}`,
+        `  ${startTimeText(start.timeMs)} to ${timeText(end.timeMs)}  revisions ${start.revision} to ${end.revision}`,
       );
     }
     await out.line("");
@@ -122,7 +122,7 @@ function chainRow(chain: Chain): string[] {
   const { id, startMs, restorable, sizeBytes } = chain;
   const revisions =
     restorable === undefined ? "" : `${restorable.start.revision} to ${restorable.end.revision}`;
-  return [id, stateOf(chain), timeText(startMs), revisions, formatSize(sizeBytes)];
+  return [id, stateOf(chain), startTimeText(startMs), revisions, formatSize(sizeBytes)];
 }
 
 function stateOf({ damage, restorable }: Chain): "damaged" | "incomplete" | "ok" {

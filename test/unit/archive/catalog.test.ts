@@ -483,6 +483,15 @@ describe("An archive", () => {
       assert.equal(exitCode, 0);
     });
 
+    it("rounds a start up to a time that can be restored, as does the error for an earlier time", async () => {
+      await addChain([
+        [260 / HOUR_MS, 10],
+        [1, 20],
+      ]);
+      assert.doesNotMatch((await status(1)).text, /T00:00:00Z/);
+      await assert.rejects(choose(atHour(0)), /later point is revision 10 at 2026-01-01T00:00:01Z/);
+    });
+
     it("is reported as empty, current, stale, ahead of the clock or damaged, without reading an object", async () => {
       const outcome = async (nowHours: number) => {
         const { text, exitCode } = await status(nowHours, "json");
