@@ -92,7 +92,7 @@ async function sendBase(
     monitor.cancel();
     buffer.close();
     await filled;
-    await buffer.release();
+    buffer.release();
   }
 }
 
