@@ -112,7 +112,7 @@ The file appears only once it is complete, verified and synced to disk; an exist
     this.#restoring = restoring.catch(() => undefined);
     const { point, report } = await restoring.finally(() => out.progress(undefined));
     if (bumpWarning !== undefined) out.notice(bumpWarning);
-    // The default leaves room for the writes that the archive lacks.
+    // The default allows for the writes that the archive lacks.
     const bumpRevision = Math.max(revisionMax, point.revision) + defaultRevisionBump;
     if (out.isJson) {
       const time = new Date(point.timeMs).toISOString();

@@ -1,5 +1,5 @@
 /**
- * Divides the Raft terms into eras. `--force-new-cluster` starts a new era, so that an archive can tell the new log from
+ * Divides the Raft terms into eras. `--force-new-cluster` starts a new era, so that an archive can distinguish the new log from
  * that of the lost members.
  */
 

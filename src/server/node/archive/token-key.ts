@@ -1,5 +1,5 @@
 /**
- * Removes the key that signs tokens from what an archive receives, as backups do. Whoever had the key could act as root
+ * Removes the key that signs tokens from what an archive receives, as backups do. With the key, a reader could act as root
  * in the running cluster, even after losing the root role. A restored cluster creates a new key.
  */
 
