@@ -206,6 +206,7 @@ function haveCommonEra(left: Chain, right: Chain): boolean {
  */
 function canShareLog(earlier: Chain, later: Chain): boolean {
   if (earlier.cluster !== later.cluster) return false;
+  if (mayBeAbandonedBy(earlier, later) || mayBeAbandonedBy(later, earlier)) return false;
   const end = earlier.points.at(-1)!;
   const start = later.points[0]!;
   if (earlier.lastIndex <= start.index) return canPrecede(end, start);
@@ -216,6 +217,13 @@ function canShareLog(earlier: Chain, later: Chain): boolean {
   if (later.points.every(({ timeMs }) => timeMs > endMs + SKEW_MS_MAX)) return false;
   const merged = [...earlier.points, ...later.points].sort(comparePoints);
   return merged.every((point, at) => at === 0 || canPrecede(merged[at - 1]!, point));
+}
+
+/** Returns whether `other` leaves the era in which `chain` ends before it is known to have all entries of `chain`. */
+function mayBeAbandonedBy(chain: Chain, other: Chain): boolean {
+  const era = eraOf(chain.points.at(-1)!.term);
+  const last = other.points.findLast(({ term }) => eraOf(term) <= era);
+  return last !== undefined && last !== other.points.at(-1) && last.index < chain.lastIndex;
 }
 
 function canPrecede(first: Point, second: Point): boolean {

@@ -46,7 +46,7 @@ export default class Import extends PlanCommand {
   static override description =
     `Reads every format of export, and the output of get -o json, get -o jsonl, etcdctl get -w json and consul kv export. The whole input is validated and compared with the store before the first write.
 
-If the input is an export of the same cluster, a key that was changed, deleted or created after the export is a conflict. To restore an old export on purpose, use --force. From export --snapshot, missing keys are created, and any other difference from the backup is a conflict in any cluster. The command asks before it deletes keys.
+If the input is an export of the same cluster, a key that was changed, deleted or created after the export is a conflict. To restore an old export on purpose, use --force. From export --snapshot in any format but json, missing keys are created, and any other difference from the backup is a conflict in any cluster. The command asks before it deletes keys.
 
 ${planHelp}`;
   static override examples = [

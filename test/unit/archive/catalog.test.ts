@@ -341,6 +341,24 @@ describe("An archive", () => {
         assert.ok(expired.every(({ id }) => id !== old));
       });
 
+      for (const isSpanningFirst of [true, false]) {
+        it(`keeps a second archiver's chain apart if it is ahead of ${isSpanningFirst ? "an older" : "a newer"} chain that spans the change`, async () => {
+          const spanning = await addChain([
+            [isSpanningFirst ? 0 : 0.5, 10],
+            [1, 20],
+            [3, 60, forced],
+          ]);
+          const ahead = await addChain([
+            [0.25, 10],
+            [2, 40],
+          ]);
+          await assert.rejects(choose(atRevision(30)), { name: "UsageError" });
+          const catalog = await readCatalog(store);
+          const histories = catalog.histories.map((history) => history.map(({ id }) => id).join());
+          assert.deepEqual(histories.sort(), [spanning, ahead].sort());
+        });
+      }
+
       it("remains one history if a chain has followed the log through it, or if only elections raised the term", async () => {
         await addUsualChain();
         await addChain([
