@@ -2,6 +2,7 @@
 
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { StorageFailure, UsageError } from "../lib/errors.ts";
+import { eraOf } from "../lib/identity/era.ts";
 import {
   type Catalog,
   type Chain,
@@ -143,9 +144,12 @@ function assertNotReused(
   chain: Chain,
   revision: number,
 ): void {
+  const own = histories.findIndex((history) => history.includes(chain));
+  const lastEraOf = ({ points }: Chain): number => eraOf(points.at(-1)!.term);
   const fork = histories
-    .slice(histories.findIndex((history) => history.includes(chain)) + 1)
-    .flat()
+    .flatMap((history, at) =>
+      history.filter((other) => at > own || (at < own && lastEraOf(other) > lastEraOf(chain))),
+    )
     .find(({ cluster, points }) => cluster === chain.cluster && points.at(-1)!.revision >= revision);
   if (fork === undefined) return;
   throw new UsageError(

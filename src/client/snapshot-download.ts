@@ -14,6 +14,7 @@ import type { Connection, ReadCall } from "./transport/connection.ts";
 import type { EndpointPool } from "./transport/endpoint-pool.ts";
 import { snapshotPath } from "./transport/methods.ts";
 
+/** @internal */
 export interface DownloadOptions {
   readonly pool: EndpointPool;
   readonly authenticator: Authenticator;
@@ -77,7 +78,7 @@ export class SnapshotDownload implements AsyncIterable<Buffer> {
   }
 }
 
-/** A server-streaming call. It fails over to another endpoint only before its first message has arrived. */
+/** @internal A server-streaming call. It fails over to another endpoint only before its first message has arrived. */
 export class Download<Message> implements AsyncIterable<Message> {
   /** The address of the member that the call was last sent to. */
   endpoint: string;

@@ -184,8 +184,7 @@ export class UnaryCaller {
         if (tries % endpoints === 0) delayMs = backoffMs(tries / endpoints);
       }
       const { name } = connection.endpoint;
-      const isCutShort =
-        failure.grpc === grpcCode.deadlineExceeded && call.deadlineMs - startedMs < timeoutMs / 2;
+      const isCutShort = isTimeout(failure) && call.deadlineMs - startedMs < timeoutMs / 2;
       failures.add(failure, name, isSafe && (isCutShort || failure.message === tooLateText), isSafe);
       // A member that has no leader yet is waited for, as the member itself would do with an ordinary request.
       const isOutOfRounds =
@@ -290,6 +289,10 @@ class FailureLog {
     const cause = signal?.reason ?? this.#other?.failure.toError(this.#other.endpoint);
     return failure.toError(endpoint, !this.#isRead, cause);
   }
+}
+
+function isTimeout({ grpc, message }: CallFailure): boolean {
+  return grpc === grpcCode.deadlineExceeded || reasonOf(grpc, message) === "connectTimeout";
 }
 
 function isConnectionFailure({ grpc, message }: CallFailure): boolean {

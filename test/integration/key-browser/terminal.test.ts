@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import * as library from "../../../src/client/index.ts";
 import { ClusterObserver } from "../../../src/monitor/index.ts";
+import { until } from "../../support/harness/polling.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { PseudoTerminal } from "../../unit/tui/pty.ts";
 import { buildCli } from "../support/cli-build.ts";
@@ -85,6 +86,9 @@ describe("metastore browse", function () {
     try {
       await observer.sample();
       server.process.kill("SIGSTOP");
+      // On Linux, the other threads keep running until the main thread has received the signal.
+      if (process.platform === "linux")
+        await until(() => readFileSync(`/proc/${server.process.pid}/stat`, "utf8").includes(") T "));
       const [member] = (await observer.sample()).members;
       assert.deepEqual([member?.status, member?.isLate], [undefined, true], member?.failure);
     } finally {

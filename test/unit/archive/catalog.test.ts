@@ -346,8 +346,9 @@ describe("An archive", () => {
           const spanning = await addChain([
             [isSpanningFirst ? 0 : 0.5, 10],
             [1, 20],
-            [3, 60, forced],
+            [3, 25, forced],
           ]);
+          const later = await addForcedChain(5, 50);
           const ahead = await addChain([
             [0.25, 10],
             [2, 40],
@@ -355,7 +356,7 @@ describe("An archive", () => {
           await assert.rejects(choose(atRevision(30)), { name: "UsageError" });
           const catalog = await readCatalog(store);
           const histories = catalog.histories.map((history) => history.map(({ id }) => id).join());
-          assert.deepEqual(histories.sort(), [spanning, ahead].sort());
+          assert.deepEqual(histories.sort(), [`${spanning},${later}`, ahead].sort());
         });
       }
 
