@@ -89,10 +89,7 @@ export interface RecordStoreOptions {
   readonly checkpoint: () => Checkpoint;
   /** The state machine's metadata, such as the applied log index, as of the last flush to the database. */
   readonly storedCheckpoint: Checkpoint;
-  /**
-   * Called once if the store fails, for example because a database read or write fails or data is corrupt.
-   * The store is unusable afterwards.
-   */
+  /** Called once if a database read or write fails or data is corrupt. The store is unusable afterwards. */
   readonly onFailure: (error: Error) => void;
 }
 
