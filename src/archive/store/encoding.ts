@@ -20,7 +20,7 @@ const ZLIB_CHUNK_BYTES = 64 * 1024;
 export interface DecodeOptions {
   /** The object's location, for messages. */
   readonly name: string;
-  /** The secret keys. If there is one, the object must be encrypted, so that nobody can substitute a plaintext one. */
+  /** The secret keys. If there is one, the object must be encrypted, so that a plaintext one cannot replace it. */
   readonly identities: readonly string[];
   /** Maximum size of the decoded content. A larger object counts as corrupt. */
   readonly sizeBytesMax: number;

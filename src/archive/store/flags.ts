@@ -12,7 +12,7 @@ export const encryptionFlags = {
     multipleNonGreedy: true,
   }),
   plaintext: Flags.boolean({
-    description: "Do not encrypt. Anyone who can read the destination can then read all data.",
+    description: "Do not encrypt. Read access to the destination then reveals all data.",
   }),
 };
 
