@@ -19,6 +19,8 @@ export class CallFailure extends Error {
   readonly isUnapplied: boolean;
   /** True if the failure is temporary and concerns the client's credentials, so that another member would not help. */
   isAboutCredentials = false;
+  /** True if the call failed because there was no connection. */
+  isUnconnected = false;
 
   constructor(grpc: number, message: string, isSent: boolean, isUnapplied = false) {
     super(message);
@@ -44,7 +46,8 @@ export class CallFailure extends Error {
 
   /** Returns a copy for a request that this failure has kept from being sent or processed. */
   asNotSent(): CallFailure {
-    return Object.assign(new CallFailure(this.grpc, this.message, false), { cause: this.cause });
+    const { cause, isUnconnected } = this;
+    return Object.assign(new CallFailure(this.grpc, this.message, false), { cause, isUnconnected });
   }
 
   /** Converts the failure to the public error. `cause` applies if the failure has no cause of its own. */
@@ -107,5 +110,6 @@ export function toCallFailure(error: ServiceError): CallFailure {
   const [outcome] = error.metadata?.get(outcomeTrailer.name) ?? [];
   const isUnapplied = outcome === outcomeTrailer.notApplied;
   const reason = lastErrorText.exec(message)?.[1] ?? message;
-  return new CallFailure(error.code, reason, !notSentText.test(message), isUnapplied);
+  const isUnconnected = notSentText.test(message);
+  return Object.assign(new CallFailure(error.code, reason, !isUnconnected, isUnapplied), { isUnconnected });
 }

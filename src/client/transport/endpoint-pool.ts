@@ -115,7 +115,8 @@ export class EndpointPool {
     // A firewall may have dropped the idle connections too, and detecting that would take seconds for each.
     if (reasonOf(failure.grpc, failure.message) === "connectionSilent")
       for (const other of this.#connections) other.disconnectIfIdle();
-    if (!this.#connections.includes(connection) || !connection.isReady) return;
+    // A connection that is ready after a failed attempt to connect is newer than that failure.
+    if (!this.#connections.includes(connection) || !connection.isReady || failure.isUnconnected) return;
     if (failure.grpc === grpcCode.deadlineExceeded && !connection.isStalled) return;
     const { destination } = connection;
     const nowMs = this.#options.clock.nowMs();
