@@ -135,6 +135,7 @@ export class MemberNode {
   readonly #initialPeers: NodeStart["initialPeers"];
   /** Whether the member started from a snapshot. */
   readonly #isRestored: boolean;
+  readonly #recoveredCommitIndex: number;
   #timers: Timer[] = [];
   #leaderId = 0n;
   #leaderSinceMs = 0;
@@ -167,6 +168,7 @@ export class MemberNode {
     this.snapshots = storage.snapshots;
     this.diskActivity = storage.diskActivity;
     this.#isRestored = snapshot !== undefined;
+    this.#recoveredCommitIndex = hardState.commit;
     this.#bootstrap = this.#isRestored || entries.length > 0 ? undefined : start.bootstrap;
     this.#initialPeers = start.initialPeers;
 
@@ -489,7 +491,8 @@ export class MemberNode {
 
   #applyWithinCapacity(entries: readonly Entry[]): MaybePromise<void> {
     if (this.durable !== undefined) return this.#apply(entries);
-    return andThen(waitForCapacity(this.state, this.settings.memory), () =>
+    const replayBytesMax = this.appliedIndex < this.#recoveredCommitIndex ? this.quotaBytes : undefined;
+    return andThen(waitForCapacity(this.state, this.settings.memory, replayBytesMax), () =>
       this.isEnded ? undefined : this.#apply(entries),
     );
   }

@@ -68,15 +68,22 @@ export function assertReceivable(sizeBytes: number, capacity: StoreCapacity): vo
 }
 
 /**
- * Applies backpressure to the state machine if the in-memory store is far above its memory budget,
- * which can happen while a long log is replayed. In that case it waits for any running compaction to free
- * memory.
+ * Applies backpressure to the state machine if the in-memory store is too large: it waits for any running compaction to
+ * free memory.
+ *
+ * @param replayBytesMax - A lower limit for the replay of the log at startup. No client waits then, and entries are
+ *   applied much faster than compactions remove them.
  * @throws UsageError if the data would not fit in memory even after the compaction.
  */
-export function waitForCapacity(state: StateMachine, capacity: StoreCapacity): MaybePromise<void> {
+export function waitForCapacity(
+  state: StateMachine,
+  capacity: StoreCapacity,
+  replayBytesMax = Number.POSITIVE_INFINITY,
+): MaybePromise<void> {
   const { store } = state;
   const { sizeBytes, sizeInUseBytes, records, liveKeys } = store.stats();
-  if (sizeBytes - (records - liveKeys) * INDEX_BYTES <= COMPACTION_WAIT_FACTOR * capacity.storeBytes) return;
+  const bytesMax = Math.min(replayBytesMax, COMPACTION_WAIT_FACTOR * capacity.storeBytes);
+  if (sizeBytes - (records - liveKeys) * INDEX_BYTES <= bytesMax) return;
   assertLoadable(sizeInUseBytes, capacity);
   if (store.finishedCompactRevision < store.compactRevision) return store.compactionFinished();
 }

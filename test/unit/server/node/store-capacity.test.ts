@@ -40,27 +40,40 @@ async function compact(fixture: NodeFixture): Promise<void> {
   await fixture.settle(fixture.node.kv.compactionFinished());
 }
 
+/** Returns the largest size of the store while a member replays twelve rounds of overwrites and compactions. */
+async function replayPeakBytes(settings: Partial<NodeSettings>): Promise<number> {
+  const fixture = await started({ snapshotCount: 1_000_000 });
+  for (let round = 0; round < 12; round++) {
+    await putKeys(fixture, 10, "x".repeat(100_000));
+    await compact(fixture);
+  }
+  let peakBytes = 0;
+  // The member is not reachable until it has started, so the peak is observed in its engine.
+  const { stats } = MemoryEngine.prototype;
+  MemoryEngine.prototype.stats = function () {
+    const result = stats.call(this);
+    peakBytes = Math.max(peakBytes, result.sizeBytes);
+    return result;
+  };
+  await fixture.restart({ settings }).finally(() => {
+    MemoryEngine.prototype.stats = stats;
+  });
+  return peakBytes;
+}
+
 describe("A member with limited memory", () => {
   it("keeps its memory use bounded while replaying a log whose total writes would not fit in memory", async () => {
-    const fixture = await started({ snapshotCount: 1_000_000 });
-    for (let round = 0; round < 12; round++) {
-      await putKeys(fixture, 10, "x".repeat(100_000));
-      await compact(fixture);
-    }
-    let peakBytes = 0;
     const storeBytes = 1_100_000;
-    // The member is not reachable until it has started, so the peak is observed in its engine.
-    const observed = { ...memory, storeBytes, loadableBytes: 3 * storeBytes };
-    const { stats } = MemoryEngine.prototype;
-    MemoryEngine.prototype.stats = function () {
-      const result = stats.call(this);
-      peakBytes = Math.max(peakBytes, result.sizeBytes);
-      return result;
-    };
-    await fixture.restart({ settings: { memory: observed } }).finally(() => {
-      MemoryEngine.prototype.stats = stats;
+    const peakBytes = await replayPeakBytes({
+      memory: { ...memory, storeBytes, loadableBytes: 3 * storeBytes },
     });
     assert.ok(peakBytes > storeBytes && peakBytes < 4 * storeBytes, `${peakBytes} bytes at the peak`);
+  });
+
+  it("waits for compactions at the quota while replaying a log, even if it has memory to spare", async () => {
+    const quotaBytes = 1_100_000;
+    const peakBytes = await replayPeakBytes({ quotaBytes });
+    assert.ok(peakBytes > quotaBytes && peakBytes < 3 * quotaBytes, `${peakBytes} bytes at the peak`);
   });
 
   it("rejects a write while the pending proposals fill their share of the memory, and accepts it afterwards", async () => {
