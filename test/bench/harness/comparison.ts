@@ -102,9 +102,8 @@ export function loadOf(serverUnderTest: ServerUnderTest, point: Point, settings:
 
 /** Performs one unmeasured run on each server, so that the JIT compiles the hot code. */
 async function warmUp(servers: readonly Server[], point: Point, settings: ComparisonSettings): Promise<void> {
-  const { warmUpFactor = 1, clients: clientCounts } = workloads[point.workload];
-  const seconds = warmUpFactor * Math.min(WARM_UP_SECONDS_MAX, settings.seconds);
-  const clients = Math.min(WARM_UP_CLIENTS_MAX, Math.max(...clientCounts));
+  const seconds = Math.min(WARM_UP_SECONDS_MAX, settings.seconds);
+  const clients = Math.min(WARM_UP_CLIENTS_MAX, Math.max(...workloads[point.workload].clients));
   for (const { serverUnderTest, deployment } of servers) {
     const load = { ...loadOf(serverUnderTest, point, settings), seconds, clients };
     await settings.generator.measure(deployment, load);

@@ -24,8 +24,6 @@ export interface Workload {
   /** Size of a value. Defaults to 256. */
   readonly valueBytes?: number;
   readonly security?: Security;
-  /** Makes the warm-up this many times longer. The JIT needs about 10,000 requests, however long they take. */
-  readonly warmUpFactor?: number;
   /** Workloads of the same group run on the same servers, in order. Other workloads get new servers. */
   readonly group?: string;
 }
@@ -53,7 +51,7 @@ const definitions = {
   "keep-alive": { ...small, title: "lease keep-alive" },
   watch: { ...small, title: "watch events", clients: [100, 10_000] },
   "range-50kb": { ...values50Kb, title: "get of 50 KB", generatorName: "range" },
-  "put-50kb": { ...values50Kb, title: "put of 50 KB", generatorName: "put-compacting", warmUpFactor: 7 },
+  "put-50kb": { ...values50Kb, title: "put of 50 KB", generatorName: "put-compacting" },
   "range-1mb": { ...values1Mb, title: "get of 1 MB", generatorName: "range" },
   "put-1mb": { ...values1Mb, title: "put of 1 MB", generatorName: "put-compacting" },
   "mtls-range": { ...mutualTls, title: "get, mutual TLS", generatorName: "range" },
