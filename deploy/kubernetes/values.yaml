@@ -9,12 +9,15 @@ image:
   # Names of the secrets for pulling the image.
   pullSecrets: []
 
-# Number of members. Raising it adds members. Before you lower it, remove the members as the guide describes.
+# Number of members: 1, or 3 to 9. An upgrade or a rollback adds and removes members to match it.
 replicas: 3
 
-# Whether the pods create a new cluster if all their volumes are empty. Set it to false after the installation, so
-# that the pods wait for a restore if all volumes are ever lost.
-bootstrap: true
+# Lets one upgrade proceed although a member is down, which can end the quorum. It has an effect only if it differs from
+# the previous upgrade's value, so use a new one each time: --set force=$(date +%s)
+force: ""
+
+# The name of the pod whose volume has survived the loss of all others. The cluster is rebuilt from its data.
+recoverFrom: ""
 
 # The DNS domain of the Kubernetes cluster. It is part of the members' URLs and cannot be changed later.
 clusterDomain: cluster.local
@@ -22,7 +25,7 @@ clusterDomain: cluster.local
 storage:
   # memory or rocksdb. Both are durable. The engine is fixed when a volume is first used.
   engine: memory
-  # Size and storage class of each member's volume. Kubernetes rejects later changes of these two values.
+  # Size and storage class of each member's volume. The guide shows how to grow the volumes. The class is fixed.
   size: 8Gi
   className: ""
   # Storage quota in bytes. 0 selects 2 GiB. The memory engine lowers the quota to what fits in the memory limit.
@@ -37,21 +40,33 @@ resources:
     # Kubernetes also uses this limit as the request. With the memory engine, 2Gi gives a quota of about 790 MiB.
     memory: 2Gi
 
-# Mutual TLS for clients and between members. It cannot be turned on or off after the installation.
+# Mutual TLS between the members, which is always on. By default, the chart issues the certificate. The choice between
+# the chart, a secret and cert-manager cannot be changed later.
+peerTls:
+  # Raise this number by one to replace the chart's certificate and its CA. The certificate is valid for ten years.
+  generation: 1
+  # Name of your own secret with the keys tls.crt, tls.key and ca.crt, for *.NAME-headless.NAMESPACE.svc.CLUSTERDOMAIN.
+  secret: ""
+  certManager:
+    enabled: false
+    # An issuer, such as {name: my-ca, kind: ClusterIssuer}. If it is empty, the chart creates a CA. Do not use the
+    # clients' CA, because a certificate from this one can act as a member.
+    issuerRef: {}
+
+# Mutual TLS for clients.
 tls:
   enabled: false
-  # Names of three secrets, each with the keys tls.crt, tls.key and ca.crt. They default to NAME-server-tls,
-  # NAME-peer-tls and NAME-client-tls. The pods and the backup job use the client certificate.
+  # Also accepts clients without TLS, on the same port. An upgrade that turns TLS on or off must pass through this state.
+  allowPlaintext: false
+  # Names of two secrets, each with the keys tls.crt, tls.key and ca.crt. They default to NAME-server-tls and
+  # NAME-client-tls. The chart's own pods use the client certificate.
   serverSecret: ""
-  peerSecret: ""
   clientSecret: ""
   certManager:
-    # Makes cert-manager create and renew the three secrets.
+    # Makes cert-manager create and renew the two secrets.
     enabled: false
-    # Issuers, such as {name: my-ca, kind: ClusterIssuer}. For each one that is empty, the chart creates a CA.
-    # Use two different CAs, because a certificate from the peer CA can act as a member.
-    clientIssuerRef: {}
-    peerIssuerRef: {}
+    # An issuer, such as {name: my-ca, kind: ClusterIssuer}. If it is empty, the chart creates a CA.
+    issuerRef: {}
 
 auth:
   # Creates the user root and enables authentication.
@@ -66,9 +81,81 @@ backup:
   schedule: "0 * * * *"
   # Number of backups to keep.
   keep: 24
+  # Age of the latest backup at which the alert MetaStoreBackupStale fires. At most 336h.
+  maxAge: 3h
   resources:
     requests:
       cpu: 100m
+    limits:
+      memory: 512Mi
+
+# Runs an archiver, which copies every write to S3 or to a volume. See docs/operations/archive.md.
+archive:
+  enabled: false
+  # The destination is either s3://BUCKET/PATH or a PersistentVolumeClaim, which the chart neither creates nor deletes.
+  url: ""
+  existingClaim: ""
+  # Name of a secret with the AWS_* variables.
+  envSecret: ""
+  # Public keys from `metastore archive keygen`. To store the data unencrypted instead, set plaintext.
+  encryptTo: []
+  plaintext: false
+  # How often new writes are uploaded, and how far back restores must reach.
+  interval: 5s
+  keep: 7d
+  # Size of the volume for pending uploads, of the class storage.className. It must hold a copy of the data.
+  spoolSize: 8Gi
+  resources:
+    requests:
+      cpu: 100m
+    limits:
+      memory: 512Mi
+
+# Fills a new release with data. Only `helm install` uses these values.
+restore:
+  # archive or backup. The latest state is restored, by default from the location in the values of that name.
+  from: ""
+  # Another location: an s3:// URL with a secret that holds the AWS_* variables, or a PersistentVolumeClaim.
+  url: ""
+  envSecret: ""
+  existingClaim: ""
+  # A path within the claim, such as the file name of an earlier backup.
+  path: ""
+  # Name of a secret whose key "key.txt" decrypts the source.
+  identitySecret: ""
+  # Further flags of `archive restore` or `snapshot restore`, such as [--at, "2026-12-24T09:30:00Z"].
+  extraArgs: []
+
+service:
+  # ClusterIP, NodePort or LoadBalancer. The last two need an ipBlock in networkPolicy.clients.
+  type: ClusterIP
+  annotations: {}
+
+# Only members can reach the peer port. The two lists have the format of a NetworkPolicy's "from".
+networkPolicy:
+  enabled: true
+  # Who can reach the client port, besides the release's own pods. The default is every pod of the namespace.
+  clients:
+    - podSelector: {}
+  # Who can reach the metrics port. An empty list admits everyone.
+  metrics: []
+
+serviceAccount:
+  create: true
+  # Defaults to NAME if the chart creates the account, and otherwise to the namespace's default account.
+  name: ""
+  annotations: {}
+
+# The Jobs that run before and after an upgrade or a rollback.
+hooks:
+  # Time after which the check before a change fails, in seconds. It includes pulling the image.
+  checkTimeoutSeconds: 180
+  # Use these to keep a service mesh from adding a sidecar that never exits.
+  podAnnotations: {}
+  resources:
+    requests:
+      cpu: 50m
+      memory: 128Mi
     limits:
       memory: 512Mi
 
@@ -87,6 +174,8 @@ prometheusRule:
 antiAffinity: required
 # The members are spread over the values of this node label. Use topology.kubernetes.io/zone for zones.
 topologyKey: kubernetes.io/hostname
+# A constraint without a labelSelector applies to the members.
+topologySpreadConstraints: []
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
@@ -98,6 +187,9 @@ startupTimeoutSeconds: 600
 
 # Further server flags as environment variables, such as {name: ETCD_LOG_LEVEL, value: debug}.
 extraEnv: []
+# Further volumes of the members, for example for JWT keys, a revocation list or an audit log.
+extraVolumes: []
+extraVolumeMounts: []
 
 # The image runs with any user id. On OpenShift, set runAsUser, runAsGroup and fsGroup to null.
 podSecurityContext:

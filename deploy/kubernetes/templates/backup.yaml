@@ -26,7 +26,9 @@ spec:
               {{- include "metastore.containerSettings" . | nindent 14 }}
               command: [metastore, snapshot, save, --dir, /backups, --keep, {{ int .Values.backup.keep | quote }}]
               resources: {{ toJson .Values.backup.resources }}
-              env: {{- include "metastore.cliEnv" . | nindent 16 }}
+              env:
+                - { name: TMPDIR, value: /backups }
+                {{- include "metastore.cliEnv" . | nindent 16 }}
               volumeMounts:
                 - { name: backups, mountPath: /backups }
                 {{- include "metastore.cliMounts" . | nindent 16 }}

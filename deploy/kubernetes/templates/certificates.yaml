@@ -1,7 +1,16 @@
-{{- if .Values.tls.certManager.enabled }}
+{{- /* The objects with which cert-manager issues the certificates. */}}
 {{- $name := include "metastore.name" . }}
-{{- $issuers := dict "client" .Values.tls.certManager.clientIssuerRef "peer" .Values.tls.certManager.peerIssuerRef }}
-{{- if not (and $issuers.client $issuers.peer) }}
+{{- $issuers := dict }}
+{{- $secrets := dict }}
+{{- if .Values.tls.certManager.enabled }}
+{{- $_ := set $issuers "client" .Values.tls.certManager.issuerRef }}
+{{- range list "server" "client" }}{{ $_ := set $secrets . (include "metastore.tlsSecret" (list $ .)) }}{{ end }}
+{{- end }}
+{{- if .Values.peerTls.certManager.enabled }}
+{{- $_ := set $issuers "peer" .Values.peerTls.certManager.issuerRef }}
+{{- $_ := set $secrets "peer" (include "metastore.peerSecret" .) }}
+{{- end }}
+{{- if has dict (values $issuers) }}
 apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:
@@ -12,8 +21,8 @@ spec:
   selfSigned: {}
 {{- end }}
 
-{{- range $role := list "client" "peer" }}
-{{- if not (get $issuers $role) }}
+{{- range $role, $issuer := $issuers }}
+{{- if not $issuer }}
 {{- $ca := printf "%s-%s-ca" $name $role }}
 {{- $_ := set $issuers $role (dict "name" $ca "kind" "Issuer") }}
 ---
@@ -43,7 +52,7 @@ spec:
 {{- end }}
 {{- end }}
 
-{{- range $role := list "server" "peer" "client" }}
+{{- range $role, $secret := $secrets }}
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate
@@ -53,7 +62,7 @@ metadata:
   labels: {{- include "metastore.labels" $ | nindent 4 }}
 spec:
   commonName: {{ $name }}-{{ $role }}
-  secretName: {{ include "metastore.tlsSecret" (list $ $role) | quote }}
+  secretName: {{ quote $secret }}
   privateKey: { algorithm: ECDSA, size: 256, rotationPolicy: Always }
   issuerRef: {{ eq $role "peer" | ternary $issuers.peer $issuers.client | toJson }}
   {{- if eq $role "client" }}
@@ -71,5 +80,4 @@ spec:
     - {{ $name }}
     - localhost
   {{- end }}
-{{- end }}
 {{- end }}

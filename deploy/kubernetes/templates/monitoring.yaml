@@ -1,21 +1,26 @@
 {{- $name := include "metastore.name" . }}
 {{- if .Values.serviceMonitor.enabled }}
+{{- $jobs := dict "member" $name }}
+{{- if .Values.archive.enabled }}{{ $_ := set $jobs "archiver" (print $name "-archiver") }}{{ end }}
+{{- range $component, $job := $jobs }}
+---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ $name }}
-  namespace: {{ .Release.Namespace | quote }}
-  labels: {{ merge (include "metastore.labels" . | fromYaml) .Values.serviceMonitor.labels | toJson }}
+  name: {{ $job }}
+  namespace: {{ $.Release.Namespace | quote }}
+  labels: {{ merge (include "metastore.labels" $ | fromYaml) $.Values.serviceMonitor.labels | toJson }}
 spec:
   selector:
-    matchLabels: {{- include "metastore.selector" . | nindent 6 }}
+    matchLabels: {{ set (include "metastore.selector" $ | fromYaml) "app.kubernetes.io/component" $component | toJson }}
   endpoints:
     - port: metrics
-      interval: {{ .Values.serviceMonitor.interval }}
+      interval: {{ $.Values.serviceMonitor.interval }}
       relabelings:
-        - { action: replace, targetLabel: job, replacement: "{{ .Release.Namespace }}/{{ $name }}" }
-        # A pod keeps its name when it is re-created, but not its address.
+        - { action: replace, targetLabel: job, replacement: "{{ $.Release.Namespace }}/{{ $job }}" }
+        # A member's pod keeps its name when it is re-created, but not its address.
         - { action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name] }
+{{- end }}
 {{- end }}
 {{- if .Values.prometheusRule.enabled }}
 ---

@@ -5,7 +5,9 @@ metadata:
   name: {{ include "metastore.name" . }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "metastore.labels" . | nindent 4 }}
+  annotations: {{ toJson .Values.service.annotations }}
 spec:
+  type: {{ .Values.service.type }}
   selector: {{- include "metastore.selector" . | nindent 4 }}
   ports:
     - { name: client, port: 2379, targetPort: client }

@@ -1,18 +1,22 @@
 {{- $name := include "metastore.name" . -}}
-{{- $scheme := include "metastore.scheme" . -}}
 {{- $host := printf "$(ETCD_NAME).%s" (include "metastore.podDomain" .) -}}
 {{- $term := dict "topologyKey" .Values.topologyKey "labelSelector" (dict "matchLabels" (include "metastore.selector" . | fromYaml)) -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ $name }}
-  namespace: {{ .Release.Namespace | quote }}
-  labels: {{- include "metastore.labels" . | nindent 4 }}
+  {{- include "metastore.metadata" (list . "") | nindent 2 }}
+  # checks.yaml compares the next upgrade's values with these.
+  annotations:
+    metastore/clientTls: {{ include "metastore.clientTls" . | quote }}
+    metastore/peerTls.generation: {{ int .Values.peerTls.generation | quote }}
+    metastore/storage.size: {{ quote .Values.storage.size }}
+    metastore/recoverFrom: {{ quote .Values.recoverFrom }}
+    metastore/force: {{ toJson .Values.force | quote }}
 spec:
   serviceName: {{ $name }}-headless
   replicas: {{ .Values.replicas }}
-  # A member becomes ready only with a quorum, so no pod may wait for another to be ready. Updates still proceed
-  # one pod at a time.
+  # A member becomes ready only with a quorum, so no pod may wait for another to be ready. With this policy, an update
+  # restarts a pod even if one with a lower number is down. The check in hooks.yaml prevents such an update.
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate
@@ -25,10 +29,13 @@ spec:
       annotations: {{ toJson .Values.podAnnotations }}
     spec:
       {{- include "metastore.podSettings" . | nindent 6 }}
-      {{- with .Values.priorityClassName }}
-      priorityClassName: {{ quote . }}
-      {{- end }}
       terminationGracePeriodSeconds: 30
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints:
+        {{- range . }}
+        - {{ merge (deepCopy .) (pick $term "labelSelector") | toJson }}
+        {{- end }}
+      {{- end }}
       affinity:
         podAntiAffinity:
           {{- if eq .Values.antiAffinity "required" }}
@@ -41,7 +48,7 @@ spec:
       containers:
         - name: metastore
           {{- include "metastore.containerSettings" . | nindent 10 }}
-          command: [sh, /etc/metastore/chart/start.sh]
+          command: [metastore, serve, --rejoin]
           resources: {{ toJson .Values.resources }}
           ports:
             - { name: client, containerPort: 2379 }
@@ -63,58 +70,67 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 3
+          # The later source takes precedence. See configmap.yaml.
+          envFrom:
+            - configMapRef: { name: {{ $name }} }
+            - configMapRef: { name: {{ $name }}-created, optional: true }
           env:
             - name: ETCD_NAME
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
             - { name: ETCD_DATA_DIR, value: /var/lib/metastore/data }
-            - { name: ETCD_INITIAL_ADVERTISE_PEER_URLS, value: "{{ $scheme }}://{{ $host }}:2380" }
-            - { name: ETCD_ADVERTISE_CLIENT_URLS, value: "{{ $scheme }}://{{ $host }}:2379" }
-            - { name: ETCD_LISTEN_CLIENT_URLS, value: "{{ $scheme }}://0.0.0.0:2379" }
-            - { name: ETCD_LISTEN_PEER_URLS, value: "{{ $scheme }}://0.0.0.0:2380" }
+            - { name: TMPDIR, value: /var/lib/metastore }
+            - { name: ETCD_INITIAL_ADVERTISE_PEER_URLS, value: "https://{{ $host }}:2380" }
+            - { name: ETCD_ADVERTISE_CLIENT_URLS, value: "{{ include "metastore.clientUrls" (list . $host) }}" }
+            - { name: ETCD_LISTEN_CLIENT_URLS, value: "{{ include "metastore.clientUrls" (list . "0.0.0.0") }}" }
+            - { name: ETCD_LISTEN_PEER_URLS, value: "https://0.0.0.0:2380" }
             - { name: ETCD_LISTEN_METRICS_URLS, value: "http://0.0.0.0:2381" }
             - { name: ETCD_QUOTA_BACKEND_BYTES, value: {{ int64 .Values.storage.quotaBytes | quote }} }
             - { name: ETCD_AUTO_COMPACTION_RETENTION, value: {{ quote .Values.storage.autoCompactionRetention }} }
             - { name: METASTORE_STORAGE, value: {{ .Values.storage.engine }} }
+            - { name: ETCD_PEER_CERT_FILE, value: /etc/metastore/peer/tls.crt }
+            - { name: ETCD_PEER_KEY_FILE, value: /etc/metastore/peer/tls.key }
+            - { name: ETCD_PEER_TRUSTED_CA_FILE, value: /etc/metastore/peer/ca.crt }
             {{- if .Values.tls.enabled }}
             - { name: ETCD_CERT_FILE, value: /etc/metastore/server/tls.crt }
             - { name: ETCD_KEY_FILE, value: /etc/metastore/server/tls.key }
             - { name: ETCD_TRUSTED_CA_FILE, value: /etc/metastore/server/ca.crt }
-            - { name: ETCD_PEER_CERT_FILE, value: /etc/metastore/peer/tls.crt }
-            - { name: ETCD_PEER_KEY_FILE, value: /etc/metastore/peer/tls.key }
-            - { name: ETCD_PEER_TRUSTED_CA_FILE, value: /etc/metastore/peer/ca.crt }
             {{- end }}
-            {{- include "metastore.cliEnv" . | nindent 12 }}
+            {{- if .Values.backup.enabled }}
+            - { name: METASTORE_BACKUP_MAX_AGE, value: {{ quote .Values.backup.maxAge }} }
+            {{- end }}
+            {{- with .Values.recoverFrom }}
+            - { name: METASTORE_RECOVER_FROM, value: {{ quote . }} }
+            {{- end }}
+            # Without a quorum the client service leads nowhere, so the CLI uses the pod's own member.
+            - { name: METASTORE_ENDPOINTS, value: "{{ include "metastore.clientUrls" (list . $host) }}" }
+            {{- include "metastore.cliCredentials" . | nindent 12 }}
             {{- range .Values.extraEnv }}
             - {{ toJson . }}
             {{- end }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/metastore }
-            - { name: chart, mountPath: /etc/metastore/chart, readOnly: true }
+            - { name: peer-tls, mountPath: /etc/metastore/peer, readOnly: true }
             {{- if .Values.tls.enabled }}
             - { name: server-tls, mountPath: /etc/metastore/server, readOnly: true }
-            - { name: peer-tls, mountPath: /etc/metastore/peer, readOnly: true }
             {{- end }}
             {{- include "metastore.cliMounts" . | nindent 12 }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
-        - name: chart
-          configMap: { name: {{ $name }} }
+        - name: peer-tls
+          secret:
+            secretName: {{ include "metastore.peerSecret" . | quote }}
+            items: [{ key: tls.crt, path: tls.crt }, { key: tls.key, path: tls.key }, { key: ca.crt, path: ca.crt }]
         {{- if .Values.tls.enabled }}
         - name: server-tls
           secret: { secretName: {{ include "metastore.tlsSecret" (list . "server") | quote }} }
-        - name: peer-tls
-          secret: { secretName: {{ include "metastore.tlsSecret" (list . "peer") | quote }} }
         {{- end }}
         {{- include "metastore.cliVolumes" . | nindent 8 }}
-  volumeClaimTemplates:
-    - metadata:
-        name: data
-        labels: {{- include "metastore.selector" . | nindent 10 }}
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.storage.className }}
-        storageClassName: {{ quote . }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
         {{- end }}
-        resources:
-          requests:
-            storage: {{ .Values.storage.size }}
+  # Kubernetes rejects any change of this field, and therefore of the settings in the claims' annotations.
+  volumeClaimTemplates:
+    - {{- include "metastore.dataClaim" (list . "data" dict) | nindent 6 }}

@@ -1,5 +1,6 @@
 /** Checks the Helm chart with Helm and with a real kube-apiserver. No container runs. */
 import assert from "node:assert/strict";
+import { X509Certificate } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -8,15 +9,18 @@ import { ApiServer } from "../../compatibility/clients/kubernetes/api-server.ts"
 import { Store } from "../../compatibility/clients/kubernetes/store.ts";
 import { findProgram, repositoryRoot } from "../../support/harness/index.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { CHART, helmArguments, NAMESPACE, objectOf, render } from "./chart.ts";
+import { CHART, commandOf, helmArguments, NAMESPACE, objectOf, render } from "./chart.ts";
 import { missingPrograms, run } from "./tools.ts";
 
 const allFeatures = [
-  ...["tls", "tls.certManager", "auth", "backup", "serviceMonitor", "prometheusRule"].map(
+  ...["tls", "tls.certManager", "auth", "backup", "archive", "serviceMonitor", "prometheusRule"].map(
     (key) => `${key}.enabled=true`,
   ),
   "auth.rootPasswordSecret=root",
   "backup.existingClaim=backups",
+  "archive.url=s3://bucket/path",
+  "archive.envSecret=s3",
+  "archive.encryptTo={age1a,age1b}",
 ];
 const variants: Record<string, readonly string[]> = {
   "the default values": [],
@@ -27,7 +31,23 @@ const variants: Record<string, readonly string[]> = {
     "antiAffinity=preferred",
     "storage.className=fast",
     "storage.quotaBytes=8589934592",
-    "tls.certManager.clientIssuerRef.name=company",
+    "tls.allowPlaintext=true",
+    "tls.certManager.issuerRef.name=company",
+    "peerTls.certManager.enabled=true",
+    "archive.url=",
+    "archive.existingClaim=archive",
+    "service.type=LoadBalancer",
+    "service.annotations.team=a",
+    "networkPolicy.clients[0].ipBlock.cidr=10.0.0.0/8",
+    "networkPolicy.metrics[0].namespaceSelector.matchLabels.team=a",
+    "serviceAccount.name=store",
+    "topologySpreadConstraints[0].maxSkew=1",
+    "topologySpreadConstraints[0].topologyKey=zone",
+    "topologySpreadConstraints[0].whenUnsatisfiable=DoNotSchedule",
+    "extraVolumes[0].name=jwt",
+    "extraVolumes[0].secret.secretName=jwt",
+    "extraVolumeMounts[0].name=jwt",
+    "extraVolumeMounts[0].mountPath=/etc/jwt",
     "tls.serverSecret=server",
     "image.pullSecrets={registry}",
     "extraEnv[0].name=ETCD_LOG_LEVEL",
@@ -68,6 +88,9 @@ describe("The Helm chart", function () {
 
   for (const [setting, field] of Object.entries({
     "replicas=0": "replicas",
+    "replicas=2": "replicas",
+    "archive.enabled=true,archive.plaintext=true": "url",
+    "archive.enabled=true,archive.url=s3://bucket": "encryptTo",
     "replica=5": "replica",
     "storage.engine=bolt": "engine",
     "resources.limits.memory=null": "memory",
@@ -79,6 +102,56 @@ describe("The Helm chart", function () {
     it(`rejects ${setting}`, () =>
       assert.rejects(render([setting]), new RegExp(`of the schema.*${field}`, "s")));
   }
+
+  for (const [setting, message] of Object.entries({
+    "recoverFrom=metastore-3": /not a pod of this release/,
+    "service.type=LoadBalancer": /network policy admits only pods/,
+    "restore.from=backup,backup.existingClaim=backups": /needs `helm install`/,
+  })) {
+    it(`rejects ${setting} under helm template`, () => assert.rejects(render([setting]), message));
+  }
+
+  it("has no emptyDir volume, which would stop a plain kubectl drain", async () => {
+    assert.doesNotMatch(await render(allFeatures), /emptyDir/);
+  });
+
+  it("keeps the pod template when replicas changes, so that no member restarts", async () => {
+    const template = async (replicas: number) =>
+      objectOf(await render([`replicas=${replicas}`]), "StatefulSet").spec.template;
+    assert.deepEqual(await template(5), await template(3));
+  });
+
+  it("lets the pods create a cluster only in an installation", async () => {
+    const state = async (...flags: string[]) =>
+      objectOf(await render([], ...flags), "ConfigMap").data["ETCD_INITIAL_CLUSTER_STATE"];
+    assert.deepEqual([await state(), await state("--is-upgrade")], ["new", "existing"]);
+  });
+
+  it("admits its own pods to the client port, and only members to the peer port, if no clients are listed", async () => {
+    const manifests = await render([...allFeatures, "networkPolicy.clients[0].ipBlock.cidr=10.0.0.0/8"]);
+    const pods = {
+      member: objectOf(manifests, "StatefulSet").spec.template,
+      hook: objectOf(manifests, "Job", "-upgrade-check").spec.template,
+      backup: objectOf(manifests, "CronJob", "-backup").spec.jobTemplate.spec.template,
+      archiver: objectOf(manifests, "Deployment", "-archiver").spec.template,
+      other: { metadata: { labels: {} as Record<string, string> } },
+    };
+    const { ingress } = objectOf(manifests, "NetworkPolicy").spec;
+    const admitted = (port: number) => {
+      const sources = ingress.find((rule) => rule.ports[0].port === port)!.from ?? [{ podSelector: {} }];
+      const selectors = sources.flatMap(({ podSelector }) => podSelector ?? []);
+      return Object.entries(pods)
+        .filter(([, { metadata }]) =>
+          selectors.some(({ matchLabels = {} }) =>
+            Object.entries(matchLabels).every(([key, value]) => metadata.labels[key] === value),
+          ),
+        )
+        .map(([name]) => name);
+    };
+    assert.deepEqual(admitted(2379), ["member", "hook", "backup", "archiver"]);
+    assert.deepEqual(admitted(2380), ["member"]);
+    assert.deepEqual(admitted(2381), Object.keys(pods));
+  });
 
   it("has the rules of deploy/prometheus/alerts.yaml, for the job that its ServiceMonitor creates", async () => {
     const manifests = await render(allFeatures);
@@ -151,17 +224,168 @@ describe("The Helm chart", function () {
       });
     }
 
-    it("is installed, upgraded and scaled without changing an immutable field", async () => {
-      await withServer("helm", "install", "metastore", CHART, ...helmArguments(allFeatures));
-      const upgrade = (setting: string) =>
-        withServer("helm", "upgrade", "metastore", CHART, "--reset-then-reuse-values", `--set=${setting}`);
-      await upgrade("image.tag=next");
-      await upgrade("replicas=5");
-      // The restore procedure relies on an upgrade to re-create the StatefulSet.
-      await kubectl("delete", "statefulset", "metastore");
-      await upgrade("bootstrap=false");
-      const fields = "jsonpath={.spec.replicas} {.spec.template.spec.containers[0].image}";
-      assert.equal(await kubectl("get", "statefulset", "metastore", "-o", fields), "5 metastore:next");
+    // No controller runs the Jobs here, so Helm only records the hooks.
+    describe("with a release", () => {
+      const helm = (command: string, ...args: string[]) => withServer("helm", command, ...args);
+      const install = (...settings: string[]) =>
+        helm("install", "metastore", CHART, "--no-hooks", ...helmArguments(settings));
+      const upgrade = (...settings: string[]) =>
+        helm(
+          "upgrade",
+          "metastore",
+          CHART,
+          "--no-hooks",
+          "--reset-then-reuse-values",
+          ...helmArguments(settings),
+        );
+      const hooks = () => helm("get", "hooks", "metastore");
+      const apply = async (...settings: string[]) =>
+        kubectl("apply", "-f", write("manifests.yaml", await render(settings, "--no-hooks")));
+
+      async function peerSecret(generation: number): Promise<Record<string, string>> {
+        const suffix = `-peer-tls-${generation}`;
+        return objectOf(await kubectl("get", "secret", `metastore${suffix}`, "-o=yaml"), "Secret", suffix)
+          .data;
+      }
+
+      /** Returns whether a member with the first secret accepts the certificate in the second. */
+      function trusts(own: Record<string, string>, other: Record<string, string>): boolean {
+        const certificate = new X509Certificate(atob(other["tls.crt"]!));
+        return atob(own["ca.crt"]!)
+          .split(/(?=-----BEGIN)/)
+          .some((authority) => certificate.verify(new X509Certificate(authority).publicKey));
+      }
+
+      afterEach(async () => {
+        await helm("uninstall", "metastore", "--no-hooks", "--ignore-not-found");
+        await kubectl(
+          "delete",
+          "statefulset,service,configmap,secret,pdb,networkpolicy,serviceaccount",
+          "--all",
+        );
+      });
+
+      it("is upgraded and scaled without changing an immutable field", async () => {
+        await install(...allFeatures);
+        await upgrade("image.tag=next", "replicas=5");
+        const fields = "jsonpath={.spec.replicas} {.spec.template.spec.containers[0].image}";
+        assert.equal(await kubectl("get", "statefulset", "metastore", "-o", fields), "5 metastore:next");
+        assert.equal(commandOf(await hooks(), "upgrade-check"), "metastore cluster resize 5");
+      });
+
+      it("rejects each unsafe change before it changes an object", async () => {
+        await install();
+        const objects = () => kubectl("get", "statefulset,configmap,secret", "-o=yaml");
+        const installed = await objects();
+        for (const [setting, message] of Object.entries({
+          "storage.engine=rocksdb": /storage.engine cannot change from memory to rocksdb/,
+          "clusterDomain=other": /clusterDomain cannot change/,
+          "peerTls.secret=own": /peerTls cannot change from chart to secret/,
+          "storage.size=16Gi": /Grow the volumes/,
+          "tls.enabled=true": /client TLS cannot change from off to required/,
+          "peerTls.generation=3": /generation cannot change from 1 to 3/,
+          "recoverFrom=metastore-0": /kubectl delete statefulset metastore/,
+        })) {
+          await assert.rejects(upgrade(setting, "force=1"), message);
+        }
+        assert.equal(await objects(), installed);
+      });
+
+      it("turns client TLS on and off only through allowPlaintext", async () => {
+        await install();
+        await upgrade("tls.enabled=true", "tls.allowPlaintext=true");
+        const setUpdateRevision = (updateRevision: string) => {
+          const patch = JSON.stringify({ status: { replicas: 3, currentRevision: "a", updateRevision } });
+          return kubectl("patch", "statefulset", "metastore", "--subresource=status", "-p", patch);
+        };
+        await setUpdateRevision("b");
+        await assert.rejects(upgrade("tls.allowPlaintext=false"), /has not reached all pods/);
+        await setUpdateRevision("a");
+        await upgrade("tls.allowPlaintext=false");
+        await assert.rejects(upgrade("tls.enabled=false"), /from required to off/);
+      });
+
+      it("forces only the upgrade that sets force, and no rollback", async () => {
+        await install();
+        await upgrade("force=1798401234");
+        assert.equal(commandOf(await hooks(), "upgrade-check"), "metastore cluster resize 3 --force");
+        assert.equal(commandOf(await hooks(), "rollback-check"), "metastore cluster resize 3");
+        await upgrade();
+        assert.equal(commandOf(await hooks(), "upgrade-check"), "metastore cluster resize 3");
+      });
+
+      it("skips the check of a recovery only while the StatefulSet is deleted", async () => {
+        await install();
+        await kubectl("delete", "statefulset", "metastore");
+        await upgrade("recoverFrom=metastore-1");
+        assert.equal(commandOf(await hooks(), "upgrade-check"), "metastore cluster resize 3 --force");
+        await upgrade();
+        assert.equal(commandOf(await hooks(), "upgrade-check"), "metastore cluster resize 3");
+      });
+
+      it("keeps the peer certificate in upgrades and rollbacks", async () => {
+        await install();
+        const installed = await peerSecret(1);
+        await upgrade("replicas=9");
+        await helm("rollback", "metastore", "--no-hooks");
+        assert.deepEqual(await peerSecret(1), installed);
+        const host = `metastore-8.metastore-headless.${NAMESPACE}.svc.cluster.local`;
+        assert.ok(new X509Certificate(atob(installed["tls.crt"]!)).checkHost(host));
+      });
+
+      it("lets only consecutive generations of the peer certificate trust each other", async () => {
+        await install();
+        const secrets = [await peerSecret(1)];
+        for (const generation of [2, 3]) {
+          await upgrade(`peerTls.generation=${generation}`);
+          secrets.push(await peerSecret(generation));
+        }
+        assert.deepEqual(
+          secrets.map((own) => secrets.map((other) => trusts(own, other))),
+          [
+            [true, true, false],
+            [true, true, true],
+            [false, true, true],
+          ],
+        );
+      });
+
+      it("rejects an upgrade that would replace a deleted peer certificate", async () => {
+        await install();
+        await kubectl("delete", "secret", "metastore-peer-tls-1");
+        await assert.rejects(upgrade(), /metastore-peer-tls-1 is missing/);
+      });
+
+      it("has Kubernetes reject another engine and another peer certificate from helm template", async () => {
+        await apply();
+        const applied = await peerSecret(1);
+        await assert.rejects(apply("storage.engine=rocksdb"), /updates to statefulset spec .* are forbidden/);
+        assert.deepEqual(await peerSecret(1), applied);
+      });
+
+      it("restores the first member from the release's archive, and forbids an empty cluster", async () => {
+        await install(...allFeatures, "restore.from=archive", "restore.identitySecret=key");
+        const manifests = await hooks();
+        assert.match(
+          commandOf(manifests, "restore"),
+          /^metastore archive restore s3:\/\/bucket\/path .*--name metastore-0 .*--identity /,
+        );
+        const options = ["--dry-run=server", "--validate=strict", "--warnings-as-errors"];
+        await kubectl("apply", ...options, "-f", write("hooks.yaml", manifests));
+        const state = "-o=jsonpath={.data.ETCD_INITIAL_CLUSTER_STATE}";
+        assert.equal(await kubectl("get", "configmap", "metastore", state), "existing");
+      });
+
+      it("rejects a restore while a member's volume claim exists", async () => {
+        const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
+        const metadata = { name: "data-metastore-2" };
+        const claim = { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata, spec };
+        await kubectl("create", "-f", write("claim.json", JSON.stringify(claim)));
+        await assert.rejects(
+          install("restore.from=backup", "restore.existingClaim=backups"),
+          /data-metastore-2 exists/,
+        );
+      });
     });
   });
 });

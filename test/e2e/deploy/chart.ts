@@ -6,56 +6,27 @@ import { run } from "./tools.ts";
 export const CHART = "deploy/kubernetes";
 export const NAMESPACE = "test";
 
-export interface Probe {
-  readonly httpGet: { readonly path: string; readonly port: string };
-  readonly periodSeconds: number;
-  readonly timeoutSeconds: number;
-  readonly failureThreshold: number;
-}
-
-export interface ContainerSpec {
-  readonly command: readonly string[];
-  readonly env: readonly {
-    readonly name: string;
-    readonly value?: string;
-    readonly valueFrom?: {
-      readonly fieldRef?: { readonly fieldPath: string };
-      readonly secretKeyRef?: { readonly name: string; readonly key: string };
-    };
-  }[];
-  readonly ports: readonly { readonly name: string; readonly containerPort: number }[];
-  readonly resources: { readonly limits: { readonly memory: string } };
-  readonly volumeMounts: readonly {
-    readonly name: string;
-    readonly mountPath: string;
-    readonly readOnly?: boolean;
-  }[];
-  readonly startupProbe: Probe;
-  readonly livenessProbe: Probe;
-  readonly readinessProbe: Probe;
-}
-
-export interface PodTemplate {
+interface PodTemplate {
+  readonly metadata: { readonly labels: Record<string, string> };
   readonly spec: {
-    readonly containers: readonly [ContainerSpec];
-    readonly securityContext: { readonly runAsUser: number; readonly fsGroup: number };
-    readonly volumes: readonly {
-      readonly name: string;
-      readonly configMap?: { readonly name: string };
-      readonly secret?: { readonly secretName: string };
-      readonly persistentVolumeClaim?: { readonly claimName: string };
-    }[];
+    readonly containers: readonly [{ readonly command: readonly string[] }];
   };
 }
 
 interface Kinds {
   ConfigMap: { data: Record<string, string> };
   CronJob: { spec: { jobTemplate: { spec: { template: PodTemplate } } } };
-  PrometheusRule: { spec: object };
-  ServiceMonitor: { spec: { endpoints: { relabelings: { replacement?: string }[] }[] } };
-  StatefulSet: {
-    spec: { replicas: number; minReadySeconds: number; serviceName: string; template: PodTemplate };
+  Deployment: { spec: { template: PodTemplate } };
+  Job: { spec: { template: PodTemplate } };
+  NetworkPolicy: {
+    spec: {
+      ingress: { ports: [{ port: number }]; from?: { podSelector?: { matchLabels?: object } }[] }[];
+    };
   };
+  PrometheusRule: { spec: object };
+  Secret: { data: Record<string, string> };
+  ServiceMonitor: { spec: { endpoints: { relabelings: { replacement?: string }[] }[] } };
+  StatefulSet: { spec: { template: PodTemplate } };
 }
 
 /** Converts settings such as "replicas=5" to Helm's arguments. */
@@ -65,11 +36,18 @@ export const helmArguments = (settings: readonly string[]): string[] => [
 ];
 
 /** Returns the manifests of a release named "metastore". */
-export const render = (settings: readonly string[]): Promise<string> =>
-  run("helm", "template", "metastore", CHART, ...helmArguments(settings));
+export const render = (settings: readonly string[], ...flags: string[]): Promise<string> =>
+  run("helm", "template", "metastore", CHART, ...helmArguments(settings), ...flags);
 
-/** Returns the first object of a kind in the manifests. */
-export function objectOf<Kind extends keyof Kinds>(manifests: string, kind: Kind): Kinds[Kind] {
-  const document = parseAllDocuments(manifests).find((each) => each.get("kind") === kind);
-  return document?.toJS() ?? assert.fail(`the chart rendered no ${kind}`);
+/** Returns the object whose name is the release's name followed by `suffix`. */
+export function objectOf<Kind extends keyof Kinds>(manifests: string, kind: Kind, suffix = ""): Kinds[Kind] {
+  const name = `metastore${suffix}`;
+  const document = parseAllDocuments(manifests).find(
+    (each) => each.get("kind") === kind && each.getIn(["metadata", "name"]) === name,
+  );
+  return document?.toJS() ?? assert.fail(`the chart rendered no ${kind} named ${name}`);
 }
+
+/** Returns the command line of a hook's Job. */
+export const commandOf = (manifests: string, hook: string): string =>
+  objectOf(manifests, "Job", `-${hook}`).spec.template.spec.containers[0].command.join(" ");

@@ -1,0 +1,56 @@
+{{- /* The Jobs that run before and after each change of the release. */}}
+{{- $name := include "metastore.name" . }}
+{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $replicas := int .Values.replicas | toString }}
+{{- $resize := list "metastore" "cluster" "resize" $replicas }}
+
+{{- /* A value of force counts only in the upgrade that introduces it, so that --reuse-values does not repeat it. */}}
+{{- $isForced := and .Values.force (ne (toJson .Values.force) (dig "metadata" "annotations" "metastore/force" "" $live)) }}
+{{- $isRecovery := and .Values.recoverFrom (not $live) }}
+
+{{- /* cert-manager issues the secrets only after the upgrade that enables TLS has passed its check. */}}
+{{- $beforeUpgrade := . }}
+{{- if and .Values.tls.certManager.enabled .Values.tls.allowPlaintext (not (lookup "v1" "Secret" .Release.Namespace (include "metastore.tlsSecret" (list . "client")))) }}
+{{- $beforeUpgrade = dict "Values" (deepCopy .Values) "Release" .Release "Chart" .Chart }}
+{{- $_ := set $beforeUpgrade.Values.tls "enabled" false }}
+{{- end }}
+
+{{- /* A rollback runs the hook of the revision to which it returns. That hook is never forced. */}}
+{{- $timeout := int .Values.hooks.checkTimeoutSeconds }}
+{{- $jobs := list
+  (dict "root" $beforeUpgrade "name" "upgrade-check" "events" "pre-upgrade" "weight" 0 "deadlineSeconds" $timeout
+    "command" (or $isForced $isRecovery | empty | ternary $resize (append $resize "--force")))
+  (dict "root" . "name" "rollback-check" "events" "pre-rollback" "weight" 0 "deadlineSeconds" $timeout "command" $resize)
+  (dict "root" . "name" "wait" "events" "post-install,post-upgrade,post-rollback" "weight" 0 "retries" 1
+    "command" (list "metastore" "cluster" "health" "--members" $replicas "--wait" (printf "%ds" (int .Values.startupTimeoutSeconds))))
+}}
+{{- if .Values.auth.enabled }}
+{{- $jobs = append $jobs (dict "root" . "name" "enable-auth" "events" "post-install,post-upgrade,post-rollback" "weight" 2 "retries" 1
+    "command" (list "metastore" "auth" "enable" "--create-root" "--wait" "1m")) }}
+{{- end }}
+
+{{- range $jobs }}
+{{- $secrets := dict }}
+{{- if .root.Values.tls.enabled }}{{ $_ := set $secrets "server" (include "metastore.tlsSecret" (list $ "server")) }}{{ end }}
+{{- /* The chart keeps only the generations that the members trust, so a rollback to an older one cannot start. */}}
+{{- if or $.Values.peerTls.secret (eq .events "pre-rollback") }}{{ $_ := set $secrets "peer" (include "metastore.peerSecret" $) }}{{ end }}
+---
+{{ include "metastore.hookJob" . }}
+      # The Job has the members' image and secrets, so a mistake in their names stops a check before any member restarts.
+      containers:
+        - name: {{ .name }}
+          {{- include "metastore.containerSettings" .root | nindent 10 }}
+          command: {{ toJson .command }}
+          resources: {{ toJson $.Values.hooks.resources }}
+          terminationMessagePolicy: FallbackToLogsOnError
+          env: {{- include "metastore.cliEnv" .root | nindent 12 }}
+          volumeMounts: {{- include "metastore.cliMounts" .root | nindent 12 }}
+            {{- range keys $secrets | sortAlpha }}
+            - { name: {{ . }}-tls, mountPath: /etc/metastore/{{ . }}, readOnly: true }
+            {{- end }}
+      volumes: {{- include "metastore.cliVolumes" .root | nindent 8 }}
+        {{- range $role, $secret := $secrets }}
+        - name: {{ $role }}-tls
+          secret: { secretName: {{ quote $secret }}, items: [{ key: tls.crt, path: tls.crt }, { key: ca.crt, path: ca.crt }] }
+        {{- end }}
+{{- end }}
