@@ -300,11 +300,17 @@ export const suites = {
     command: mocha("test/compatibility/clients/kubernetes/quotas.test.ts"),
   },
   deploy: {
-    summary: "The container image, the Compose file, and the Helm chart's operations under writes",
+    summary: "The container image, the Compose file, and the Helm chart's objects",
     time: "15 min",
     needs:
       "root on Linux, buildah, runc, debootstrap, iproute2, helm, kubectl, kube-apiserver, docker-compose",
-    command: mocha(...matching(/^test\/e2e\/deploy\//)),
+    command: mocha(...matching(/^test\/e2e\/deploy\/(?!kubernetes\/)/)),
+  },
+  "deploy-kubernetes": {
+    summary: "The Kubernetes guide on a real cluster, under writes and with alerts",
+    time: "25 min",
+    needs: "root on Linux, and the programs in test/e2e/deploy/kubernetes/README.md",
+    command: tsx("test/e2e/deploy/kubernetes/run.ts"),
   },
   vitess: {
     summary: "Vitess's etcd2topo tests, on both engines",

@@ -1,0 +1,42 @@
+# Follows the Kubernetes guide on a kind cluster, with each storage engine.
+name: Deploy
+
+on:
+  schedule:
+    - cron: "47 3 * * *"
+  pull_request:
+    paths: ["deploy/**", "docs/operations/kubernetes.md", "test/e2e/deploy/**"]
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  kubernetes:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        engine: [memory, rocksdb]
+    env:
+      METASTORE_BASE_IMAGE: docker.io/library/node:26-slim
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
+          cache: npm
+      # The runner already has Docker, kind, kubectl, buildah and conda.
+      - name: Install Prometheus, Helm and SeaweedFS
+        run: |
+          sudo apt-get update
+          sudo apt-get install --yes --no-install-recommends prometheus
+          conda create --yes --prefix "$RUNNER_TEMP/tools" --override-channels --channel conda-forge kubernetes-helm=4 seaweedfs
+          echo "$RUNNER_TEMP/tools/bin" >> "$GITHUB_PATH"
+      - name: Allow enough inotify instances for six nodes
+        run: sudo sysctl fs.inotify.max_user_instances=1024
+      - run: npm ci --ignore-scripts
+      - run: sudo --preserve-env env "PATH=$PATH" npm test -- deploy-kubernetes --kind --engine ${{ matrix.engine }}

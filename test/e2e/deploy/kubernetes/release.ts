@@ -1,0 +1,78 @@
+/** Reads the state of the scenario's Helm release from Kubernetes, and connects to its members. */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { connect, type MetaStoreClient } from "../../../../src/client/index.ts";
+import { workFolder } from "./guide.ts";
+import { kubectl, list } from "./kubectl.ts";
+
+export const NAMESPACE = "scenario";
+export const SERVICE_HOST = `metastore.${NAMESPACE}.svc.cluster.local`;
+/** The user of the scenario's clients. As the guide advises, it exists before authentication is enabled. */
+export const APPLICATION_USER = { name: "application", password: "the application's password" };
+
+export interface Pod {
+  readonly metadata: { readonly name: string; readonly uid: string };
+  readonly spec: {
+    readonly nodeName: string;
+    readonly containers: readonly [{ readonly image: string }];
+  };
+  readonly status: {
+    readonly phase: string;
+    readonly conditions?: readonly { readonly type: string; readonly status: string }[];
+    readonly containerStatuses?: readonly [{ readonly restartCount: number }];
+  };
+}
+
+export const hostOf = (pod: string): string => `${pod}.metastore-headless.${NAMESPACE}.svc.cluster.local`;
+export const memberNames = (count: number): string[] =>
+  Array.from({ length: count }, (_, i) => `metastore-${i}`);
+export const readWorkFile = (name: string): string => readFileSync(join(workFolder, name), "utf8");
+
+export const podsOf = (component: "member" | "archiver"): Promise<Pod[]> =>
+  list("pods", `--selector=app.kubernetes.io/component=${component}`);
+
+export async function memberPod(name: string): Promise<Pod> {
+  const pods = await podsOf("member");
+  return pods.find(({ metadata }) => metadata.name === name) ?? assert.fail(`the pod ${name} does not exist`);
+}
+
+export const isReady = ({ status }: Pod): boolean =>
+  status.conditions?.some(({ type, status }) => type === "Ready" && status === "True") ?? false;
+
+/** Returns a value that changes if a member's pod is replaced or its container restarts. */
+export async function incarnations(): Promise<string[]> {
+  return (await podsOf("member")).map(
+    ({ metadata, status }) =>
+      `${metadata.name} ${metadata.uid} ${status.containerStatuses?.[0].restartCount ?? 0}`,
+  );
+}
+
+/** Returns the members' pod template as text. It is empty if the release does not exist. */
+export const podTemplate = (): Promise<string> =>
+  kubectl("get", "statefulset/metastore", "--ignore-not-found", "--output=jsonpath={.spec.template}");
+
+/** Returns a function that connects to a host of the release, with TLS if the members have a certificate for clients. */
+export async function connector(): Promise<
+  (host: string, user?: typeof APPLICATION_USER | null) => MetaStoreClient
+> {
+  const hasTls = (await podTemplate()).includes("metastore-server-tls");
+  const tls = () => ({
+    ca: readWorkFile("ca.pem"),
+    cert: readWorkFile("admin.pem"),
+    key: readWorkFile("admin.key"),
+  });
+  return (host, user = APPLICATION_USER) =>
+    connect({ endpoints: host, ...(user && { user }), ...(hasTls && { tls }) });
+}
+
+/** Returns the pods, the latest warnings and the end of each pod's log, for the report of a failure. */
+export async function describeRelease(): Promise<string> {
+  const reports = [
+    ["get", "pods,persistentvolumeclaims", "--output=wide"],
+    ["events", "--types=Warning"],
+    ["logs", "--selector=app.kubernetes.io/instance=metastore", "--prefix", "--tail=15", "--ignore-errors"],
+  ].map((args) => kubectl(...args, "--request-timeout=20s").catch(String));
+  const lastLines = (text: string): string => text.split("\n").slice(-100).join("\n");
+  return (await Promise.all(reports)).map(lastLines).join("\n");
+}

@@ -1,0 +1,429 @@
+/**
+ * Follows docs/operations/kubernetes.md on a real cluster while a client writes. run.ts starts this file inside the
+ * cluster's network. The steps build on each other, and each one starts and ends with three healthy members.
+ */
+import assert from "node:assert/strict";
+import { X509Certificate } from "node:crypto";
+import { once } from "node:events";
+import { readdirSync, rmSync, writeFileSync } from "node:fs";
+import { basename, join } from "node:path";
+import { connect as connectTls } from "node:tls";
+import { connect, prefix } from "../../../../src/client/index.ts";
+import { generateCertificate } from "../../../../src/tls/index.ts";
+import { run } from "../tools.ts";
+import { follow, resetWorkFolder, workFolder } from "./guide.ts";
+import { IMAGE_TAGS } from "./images.ts";
+import { kindCluster } from "./kind-cluster.ts";
+import { apply, eventually, kubectl, list } from "./kubectl.ts";
+import { localCluster } from "./local-cluster.ts";
+import { type ObjectStorage, startObjectStorage } from "./object-storage.ts";
+import { Prometheus } from "./prometheus.ts";
+import {
+  APPLICATION_USER,
+  connector,
+  describeRelease,
+  hostOf,
+  incarnations,
+  isReady,
+  memberNames,
+  memberPod,
+  NAMESPACE,
+  podsOf,
+  podTemplate,
+  readWorkFile,
+  SERVICE_HOST,
+} from "./release.ts";
+import { KEY_PREFIX, storedKeys, Workload } from "./workload.ts";
+
+const DAY_MS = 86_400_000;
+/** Longest pause of the writes while a quorum exists. The Service leads to a dead node until Kubernetes notices it. */
+const PAUSE_MS_MAX = 30_000;
+/** The most that the guide allows a restore from the archive to lose. */
+const ARCHIVE_LOSS_MS_MAX = 10_000;
+
+const engine = process.env["METASTORE_TEST_ENGINE"];
+const cluster = process.env["METASTORE_TEST_KIND"] ? kindCluster : localCluster;
+let prometheus: Prometheus;
+let storage: ObjectStorage;
+let workload: Workload;
+
+const note = (text: string): void => console.log(`      ${text}`);
+const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`;
+
+async function untilWritesSucceed(): Promise<void> {
+  const count = workload.acknowledged.size;
+  await eventually(() => assert.ok(workload.acknowledged.size > count, "no write succeeds"));
+}
+
+/** Returns the keys that one member holds. */
+async function keysOf(pod: string): Promise<Set<string>> {
+  const client = (await connector())(hostOf(pod));
+  return storedKeys(client).finally(() => client.destroy());
+}
+
+/** Asserts that the pods are exactly the voting members, and that each of them holds every acknowledged write. */
+async function assertIntact(size = 3): Promise<void> {
+  const names = memberNames(size);
+  await eventually(async () => {
+    const pods = await podsOf("member");
+    assert.deepEqual(
+      pods.map((pod) => [pod.metadata.name, isReady(pod)]),
+      names.map((name) => [name, true]),
+    );
+  });
+  await untilWritesSucceed();
+  const { members } = await workload.client.cluster.memberList({ timeoutMs: PAUSE_MS_MAX });
+  assert.deepEqual(
+    members.map(({ name, isLearner }) => [name, isLearner]).sort(),
+    names.map((name) => [name, false]),
+  );
+  const expected = [...workload.acknowledged.keys()];
+  for (const name of names) {
+    const stored = await keysOf(name);
+    assert.deepEqual(
+      expected.filter((key) => !stored.has(key)),
+      [],
+      `${name} lacks acknowledged writes`,
+    );
+  }
+}
+
+async function untilNoAlerts(size = 3): Promise<void> {
+  const archivers = await eventually(async () => {
+    const pods = await podsOf("archiver");
+    assert.ok(pods.every(isReady), "the archiver is not ready");
+    return pods.map(({ metadata }) => metadata.name);
+  });
+  await prometheus.untilQuiet([...memberNames(size), ...archivers]);
+}
+
+/** Defines a step, after which the cluster must be intact and no alert may remain. */
+function step(title: string, action: () => Promise<void>, { losesQuorum = false } = {}): void {
+  it(title, async () => {
+    await action();
+    await assertIntact();
+    await untilNoAlerts();
+    const { acknowledgedCount, failedCount, pauseMsMax, quorumLosses } = workload.takeObservations();
+    note(
+      `${acknowledgedCount} writes acknowledged, ${failedCount} failed, longest pause ${seconds(pauseMsMax)}`,
+    );
+    // This also shows that the probes can detect a lost quorum.
+    if (losesQuorum) return assert.notDeepEqual(quorumLosses, []);
+    assert.deepEqual(quorumLosses, []);
+    assert.ok(pauseMsMax <= PAUSE_MS_MAX, `no write succeeded for ${seconds(pauseMsMax)}`);
+  });
+}
+
+/** Asserts that `action` neither replaces nor restarts the first three pods. */
+async function withoutRestarts(action: () => Promise<unknown>): Promise<void> {
+  const before = (await incarnations()).slice(0, 3);
+  await action();
+  assert.deepEqual((await incarnations()).slice(0, 3), before);
+}
+
+/** Asserts that `action` fails with this message, and changes neither the pods nor their template. */
+async function assertRejected(action: () => Promise<unknown>, message: RegExp): Promise<void> {
+  const template = await podTemplate();
+  await withoutRestarts(() => assert.rejects(action, message));
+  assert.equal(await podTemplate(), template);
+}
+
+/** Returns a tag of the image that the members do not run. */
+async function otherTag(): Promise<string> {
+  const template = await podTemplate();
+  return IMAGE_TAGS.find((tag) => !template.includes(`"metastore:${tag}"`))!;
+}
+
+async function leaderName(): Promise<string> {
+  const { leader } = await workload.client.maintenance.status();
+  return (await workload.client.cluster.memberList()).members.find(({ id }) => id === leader)!.name;
+}
+
+/** Cuts the power of the pods' nodes at the same time, and erases the pods' volumes. Returns the nodes' names. */
+async function destroyDisks(names: readonly string[]): Promise<string[]> {
+  const folders: string[] = [];
+  const nodes = new Set<string>();
+  const field = (object: string, path: string) => kubectl("get", object, `--output=jsonpath=${path}`);
+  for (const name of names) {
+    const node = await field(`pod/${name}`, "{.spec.nodeName}");
+    const claim = name.includes("archiver") ? `${name}-spool` : `data-${name}`;
+    const volume = await field(`pvc/${claim}`, "{.spec.volumeName}");
+    const path = await field(`pv/${volume}`, "{.spec.local.path}{.spec.hostPath.path}");
+    folders.push(join(await cluster.volumesFolder(node), basename(path)));
+    nodes.add(node);
+  }
+  await Promise.all([...nodes].map((node) => cluster.powerOff(node)));
+  for (const folder of folders) {
+    const entries = readdirSync(folder);
+    assert.notDeepEqual(entries, [], `${folder} is not the volume in use`);
+    for (const entry of entries) rmSync(join(folder, entry), { recursive: true });
+  }
+  return [...nodes];
+}
+
+/** Stops expecting the writes before `endMs` that `kept` lacks, and returns the times of their acknowledgements. */
+function acceptLoss(kept: ReadonlySet<string>, endMs: number): number[] {
+  const lost = [...workload.acknowledged].filter(([key, timeMs]) => timeMs <= endMs && !kept.has(key));
+  for (const [key] of lost) workload.acknowledged.delete(key);
+  return lost.map(([, timeMs]) => timeMs);
+}
+
+/** Returns the certificate that a member presents on a port. */
+async function servedCertificate(pod: string, port: number): Promise<X509Certificate> {
+  const socket = connectTls({ host: hostOf(pod), port, rejectUnauthorized: false });
+  await once(socket, "secureConnect");
+  const certificate = socket.getPeerX509Certificate()!;
+  socket.destroy();
+  return certificate;
+}
+
+/** Returns the nodes to service, in case an earlier run has failed in the middle of a step. */
+async function repairNodes(): Promise<void> {
+  const nodes = await list<{ metadata: { name: string } }>("nodes");
+  const workers = nodes.map(({ metadata }) => metadata.name).filter((name) => name.includes("worker"));
+  for (const name of workers) await cluster.powerOn(name);
+  await kubectl("uncordon", ...workers);
+}
+
+describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () {
+  this.timeout(900_000);
+
+  before(async () => {
+    await kubectl("config", "set-context", "--current", `--namespace=${NAMESPACE}`);
+    await repairNodes();
+    [prometheus, workload] = [new Prometheus(), new Workload()];
+    await prometheus.start();
+    storage = await startObjectStorage((await cluster.controlNetwork()).address);
+    // The bucket is new, so an archiver of an earlier run must start a new chain.
+    await kubectl("delete", "pods", "--selector=app.kubernetes.io/component=archiver");
+    await workload.start();
+  });
+
+  beforeEach(() => cluster.provideVolumes());
+
+  afterEach(async function () {
+    if (this.currentTest?.state === "failed") console.log(await describeRelease());
+  });
+
+  after(async () => {
+    await workload?.stop();
+    await prometheus?.stop();
+    await storage?.stop();
+  });
+
+  step("installs three members", async () => {
+    await workload.stop();
+    await kubectl("delete", "namespace", NAMESPACE, "--ignore-not-found");
+    resetWorkFolder();
+    const labels = { "pod-security.kubernetes.io/enforce": "restricted" };
+    await apply([{ apiVersion: "v1", kind: "Namespace", metadata: { name: NAMESPACE, labels } }]);
+    workload = new Workload();
+    await workload.start();
+    // The scenario's clients run on a node, so the network policy must admit their addresses.
+    const policy = ["networkPolicy.clients[0].ipBlock.cidr=0.0.0.0/0"];
+    await follow("install", { IMAGE: "metastore" }, [`storage.engine=${engine}`, ...policy]);
+    await untilWritesSucceed();
+    const { auth } = workload.client;
+    const { name, password } = APPLICATION_USER;
+    await auth.roleAdd(name);
+    await auth.roleGrantPermission(name, "readWrite", prefix(KEY_PREFIX));
+    await auth.userAdd(name, password);
+    await auth.userGrantRole(name, name);
+  });
+
+  step("upgrades every member to another image", async () => {
+    const tag = await otherTag();
+    await follow("upgrade", { VERSION: tag });
+    for (const { spec } of await podsOf("member")) assert.equal(spec.containers[0].image, `metastore:${tag}`);
+  });
+
+  step("rejects an upgrade while a pod is Pending, and reports the missing member", async () => {
+    const { nodeName } = (await memberPod("metastore-0")).spec;
+    await kubectl("cordon", nodeName);
+    await kubectl("delete", "pod/metastore-0");
+    await prometheus.untilFiring("MetaStoreMemberMissing");
+    assert.equal((await memberPod("metastore-0")).status.phase, "Pending");
+    const tag = await otherTag();
+    await assertRejected(() => follow("upgrade", { VERSION: tag }), /metastore-0/);
+    await kubectl("uncordon", nodeName);
+  });
+
+  step("rejects an upgrade to a mistyped image", async () => {
+    const upgrade = () => follow("upgrade", { VERSION: "mistyped" }, ["hooks.checkTimeoutSeconds=10"]);
+    await assertRejected(upgrade, /metastore-upgrade-check/);
+    assert.match(await kubectl("events", "--types=Warning"), /Failed to pull image "metastore:mistyped"/);
+  });
+
+  step("scales from three members to five and back", () =>
+    withoutRestarts(async () => {
+      await follow("scale", { REPLICAS: 5 });
+      await assertIntact(5);
+      await untilNoAlerts(5);
+      await follow("scale", { REPLICAS: 3 });
+    }),
+  );
+
+  step("rolls back across a change of size, although the removed members' volumes remain", () =>
+    withoutRestarts(async () => {
+      await follow("scale", { REPLICAS: 5 });
+      await assertIntact(5);
+      await follow("rollback");
+    }),
+  );
+
+  step("drains the leader's node, and blocks a second drain", async () => {
+    const leader = await leaderName();
+    const { nodeName } = (await memberPod(leader)).spec;
+    await follow("drain", { NODE: nodeName });
+    await prometheus.untilFiring("MetaStoreMemberMissing");
+    const second = (await podsOf("member")).find(isReady)!.spec.nodeName;
+    await assert.rejects(
+      kubectl("drain", second, "--ignore-daemonsets", "--timeout=3s"),
+      /disruption budget/,
+    );
+    await kubectl("uncordon", nodeName, second);
+  });
+
+  step("replaces the leader after a power failure has destroyed its volume", async () => {
+    const leader = await leaderName();
+    const [node] = await destroyDisks([leader]);
+    await prometheus.untilFiring("MetaStoreMemberDown", "MetaStoreMemberMissing");
+    await kubectl("wait", `node/${node}`, "--for=condition=Ready=Unknown", "--timeout=5m");
+    await follow("replace-volume-of-dead-node", { POD: leader });
+    await assertIntact();
+    await cluster.powerOn(node!);
+  });
+
+  step("adds client TLS in two upgrades, and rejects doing so in one", async () => {
+    await follow("client-certificates", { NAMESPACE });
+    await assertRejected(() => follow("allow-tls", {}, ["tls.allowPlaintext=false"]), /tls\.allowPlaintext/);
+    await follow("allow-tls");
+    await workload.reconnect();
+    await follow("require-tls");
+    const plain = connect({ endpoints: `http://${SERVICE_HOST}:2379`, retryRoundsMax: 1 });
+    await assert.rejects(storedKeys(plain), { code: "UNAVAILABLE" }).finally(() => plain.destroy());
+  });
+
+  step("has enabled authentication when Helm returns", async () => {
+    await kubectl("delete", "secret/metastore-root", "--ignore-not-found");
+    const stranger = (await connector())(SERVICE_HOST, null);
+    await follow("authentication");
+    await assert
+      .rejects(storedKeys(stranger), { code: "PERMISSION_DENIED" })
+      .finally(() => stranger.destroy());
+  });
+
+  step("reports an expiring certificate, and serves its renewal without a restart", () =>
+    withoutRestarts(async () => {
+      const { cert, key } = await generateCertificate({
+        name: "member",
+        hosts: [hostOf("*"), SERVICE_HOST],
+        startWallMs: Date.now() - 90 * DAY_MS,
+        endWallMs: Date.now() + DAY_MS,
+        issuer: { cert: readWorkFile("ca.pem"), key: readWorkFile("ca.key") },
+      });
+      const data = { "tls.crt": btoa(cert), "tls.key": btoa(key), "ca.crt": btoa(readWorkFile("ca.pem")) };
+      await apply([{ apiVersion: "v1", kind: "Secret", metadata: { name: "metastore-server-tls" }, data }]);
+      await prometheus.untilFiring("MetaStoreCertificateExpiring");
+      await follow("client-certificates", { NAMESPACE });
+      const { serialNumber } = new X509Certificate(readWorkFile("member.pem"));
+      for (const name of memberNames(3))
+        await eventually(async () =>
+          assert.equal((await servedCertificate(name, 2379)).serialNumber, serialNumber),
+        );
+    }),
+  );
+
+  step("rotates the peer certificate and its CA", async () => {
+    const previous = await servedCertificate("metastore-0", 2380);
+    const { peerTls } = JSON.parse(await run("helm", "get", "values", "metastore", "--all", "--output=json"));
+    await follow("rotate-peer-certificate", { GENERATION: peerTls.generation + 1 });
+    for (const name of memberNames(3))
+      assert.notEqual((await servedCertificate(name, 2380)).serialNumber, previous.serialNumber);
+  });
+
+  step("starts an archiver", async () => {
+    await kubectl("delete", "secret/metastore-s3", "--ignore-not-found");
+    rmSync(join(workFolder, "key.txt"), { force: true });
+    writeFileSync(join(workFolder, "s3.env"), storage.envFile);
+    await withoutRestarts(() => follow("archive", { ARCHIVE_URL: storage.url }));
+    assert.equal((await podsOf("archiver")).length, 1);
+  });
+
+  step(
+    "keeps every write of the survivor if two of three volumes are lost",
+    async () => {
+      const [survivor, others] = ["metastore-1", ["metastore-0", "metastore-2"]];
+      await untilWritesSucceed();
+      const nodes = await destroyDisks(others);
+      await prometheus.untilFiring("MetaStoreNoLeader", "MetaStoreMemberMissing");
+      for (const node of nodes) await cluster.powerOn(node);
+      await prometheus.untilFiring("MetaStoreNoLeader", "MetaStoreRejoinWaiting");
+      const client = (await connector())(hostOf(survivor));
+      const kept = await storedKeys(client, true).finally(() => client.destroy());
+      note(`the survivor lacked ${acceptLoss(kept, performance.now()).length} acknowledged writes`);
+      await follow("save-survivor", { SURVIVOR: survivor });
+      await run(process.execPath, "bin/run.js", "snapshot", "status", join(workFolder, "survivor.snap"));
+      for (const pod of others) await follow("replace-volume", { POD: pod });
+      await follow("recover-from-survivor", { SURVIVOR: survivor });
+      const recovered = await keysOf("metastore-0");
+      assert.deepEqual(
+        [...kept].filter((key) => !recovered.has(key)),
+        [],
+      );
+    },
+    { losesQuorum: true },
+  );
+
+  step(
+    "loses at most 10 s of writes if all volumes are lost and the archive is restored",
+    async () => {
+      await untilNoAlerts();
+      await untilWritesSucceed();
+      const [archiver] = await podsOf("archiver");
+      const nodes = await destroyDisks([...memberNames(3), archiver!.metadata.name]);
+      await prometheus.untilFiring("MetaStoreAllMembersDown", "MetaStoreArchiveStale");
+      const failureMs = [...workload.acknowledged.values()].at(-1)!;
+      for (const node of nodes) await cluster.powerOn(node);
+      await prometheus.untilFiring("MetaStoreRejoinWaiting");
+      await follow("remove-release");
+      await follow("restore-archive");
+      const lostMs = acceptLoss(await keysOf("metastore-0"), failureMs);
+      const lossMs = failureMs - (lostMs[0] ?? failureMs);
+      note(`the archive lacked ${lostMs.length} acknowledged writes, of the last ${seconds(lossMs)}`);
+      assert.ok(lossMs <= ARCHIVE_LOSS_MS_MAX);
+    },
+    { losesQuorum: true },
+  );
+
+  step("reports missing backups until a scheduled one succeeds", async () => {
+    await kubectl("delete", "cronjob/metastore-backup", "job/first-backup", "--ignore-not-found");
+    await kubectl("delete", "pvc/backups", "--ignore-not-found");
+    // No backup can succeed until the claim exists.
+    await follow("backup", { CLAIM: "backups" }, ["backup.schedule=* * * * *", "backup.maxAge=75s"]);
+    await kubectl("delete", "job/first-backup");
+    await prometheus.untilFiring("MetaStoreBackupStale");
+    const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
+    await apply([{ apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name: "backups" }, spec }]);
+  });
+
+  step(
+    "restores a new release from the latest backup",
+    async () => {
+      await untilWritesSucceed();
+      const startMs = performance.now();
+      const job = `last-backup-${Date.now()}`;
+      await kubectl("create", "job", job, "--from=cronjob/metastore-backup");
+      await kubectl("wait", `job/${job}`, "--for=condition=Complete", "--timeout=5m");
+      await follow("remove-release");
+      const removalMs = performance.now();
+      await follow("restore-backup");
+      const lostMs = acceptLoss(await keysOf("metastore-0"), removalMs);
+      assert.deepEqual(
+        lostMs.filter((timeMs) => timeMs < startMs),
+        [],
+      );
+    },
+    { losesQuorum: true },
+  );
+});
