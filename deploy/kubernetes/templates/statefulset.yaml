@@ -78,6 +78,10 @@ spec:
             - name: ETCD_NAME
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
+            # A member that was removed joins again only in a new pod, which exists once the release has grown again.
+            - name: METASTORE_REJOIN_INSTANCE
+              valueFrom:
+                fieldRef: { fieldPath: metadata.uid }
             - { name: ETCD_DATA_DIR, value: /var/lib/metastore/data }
             - { name: TMPDIR, value: /var/lib/metastore }
             - { name: ETCD_INITIAL_ADVERTISE_PEER_URLS, value: "https://{{ $host }}:2380" }
