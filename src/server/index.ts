@@ -17,6 +17,8 @@ export {
   inspectBackup,
   type ListedKey,
   listBackup,
+  membersToRestore,
+  newestBackup,
   type ReplayedState,
   type ReplayPoint,
   type ReplayTarget,
@@ -43,4 +45,5 @@ export { createServerLog } from "./logging/index.ts";
 export { MetricsRegistry } from "./metrics/index.ts";
 export { FROM_HEADER } from "./peer/index.ts";
 export { type RunningServer, startServer } from "./server.ts";
+export { DataDir } from "./storage/index.ts";
 export { type DumpedEntry, dumpWal, type WalDump } from "./wal-dump.ts";

@@ -4,7 +4,7 @@
  */
 
 import { tmpdir } from "node:os";
-import { basename, dirname } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { takeStdin } from "../../cli/input/stdin.ts";
 import type { Output } from "../../cli/output/output.ts";
 import { Progress } from "../../cli/terminal/progress.ts";
@@ -21,7 +21,7 @@ import {
   notEncryptedError,
 } from "./encoding.ts";
 import { type Encryption, identitiesOf } from "./keys.ts";
-import type { ObjectStore } from "./object-store.ts";
+import { type ObjectStore, ObjectStoreError } from "./object-store.ts";
 import { type Location, openStore, parseLocation, type StoreOptions } from "./open-store.ts";
 
 type Blocks = AsyncIterable<Uint8Array>;
@@ -91,6 +91,31 @@ export async function openBackup<File extends { blocks(): Blocks; close(): Promi
   } finally {
     await file?.close();
   }
+}
+
+/**
+ * Returns the paths or URLs of the files in a directory or an S3 path that may be backups from `snapshot save --dir`. Returns
+ * undefined if `text` names a single backup. S3 has no directories, so a URL without a trailing slash names an object unless
+ * backups are found below it.
+ */
+export async function filesIn(text: string, signal?: AbortSignal): Promise<string[] | undefined> {
+  const location = parseLocation(text);
+  const { bucket, path } = location;
+  if (bucket === undefined) {
+    const fs = new NodeFs();
+    if (text === "-" || (await fs.stat(path))?.kind !== "directory") return undefined;
+    return (await fs.readDirectory(path)).map((name) => join(path, name));
+  }
+  const store = await openStore(location, { access: "read" });
+  const mayBeObject = path !== "" && !text.endsWith("/");
+  const urls = [];
+  try {
+    for await (const { key } of store.list("metastore-", signal)) urls.push(`${store.url}/${key}`);
+  } catch (error) {
+    // Reading one object does not need the permission to list.
+    if (!(mayBeObject && error instanceof ObjectStoreError && error.reason === "denied")) throw error;
+  }
+  return mayBeObject && urls.length === 0 ? undefined : urls;
 }
 
 /** Splits the location of an object into that of its store and its key. */

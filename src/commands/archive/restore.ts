@@ -1,6 +1,7 @@
-/** Implements `metastore archive restore`, which turns a point of an archive into an ordinary backup. */
+/** Implements `metastore archive restore`, which turns a point of an archive into an ordinary backup or a data directory. */
 
 import { access, constants, stat } from "node:fs/promises";
+import { tmpdir } from "node:os";
 import { dirname } from "node:path";
 import { Args, Flags } from "@oclif/core";
 import {
@@ -12,6 +13,13 @@ import {
   type Target,
 } from "../../archive/index.ts";
 import { identitiesOf, identityFlags, openStore } from "../../archive/store/index.ts";
+import {
+  ifEmptyFlag,
+  printNotRestored,
+  printRestored,
+  restoredMemberFlags,
+  serveInputOf,
+} from "../../cli/cluster/restored-member.ts";
 import { outputFlags } from "../../cli/flags.ts";
 import {
   BaseCommand,
@@ -25,16 +33,35 @@ import {
   snapshotRows,
   wholeNumberFlag,
 } from "../../cli/index.ts";
-import { outputFormats } from "../../cli/output/output.ts";
+import { type Output, outputFormats } from "../../cli/output/output.ts";
 import { byteProgress } from "../../cli/terminal/progress.ts";
 import { SystemClock } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
+import type { ReplayPoint } from "../../server/index.ts";
+
+interface SourceFlags {
+  readonly identity: string[] | undefined;
+  readonly at: Date | undefined;
+  readonly rev: number | undefined;
+  readonly chain: string | undefined;
+}
+
+/** A point of an archive that has been replayed and stored. */
+interface Replayed<Stored> {
+  readonly chain: string;
+  readonly point: ReplayPoint;
+  /** The --bump-revision after which no revision of the archived cluster is used again. */
+  readonly bumpRevision: number;
+  readonly stored: Stored;
+}
 
 export default class ArchiveRestore extends BaseCommand {
-  static override summary = "Restore a point of an archive to a snapshot file.";
+  static override summary = "Restore a point of an archive to a snapshot file or a data directory.";
   static override description =
-    `The result is an ordinary snapshot with keys, history, leases, users and quotas. Start a cluster from it with snapshot restore, or read keys from it with export --snapshot. No cluster is contacted. Without --at or --rev, the latest point is restored.
+    `With --output, the result is an ordinary snapshot with keys, history, leases, users and quotas. Start a cluster from it with snapshot restore, or read keys from it with export --snapshot. Without --at or --rev, the latest point is restored.
+
+With --data-dir, the result is the data directory of a new cluster with one member, which others can join with serve --rejoin. The member flags and their environment variables are those of serve. The revision advances past every revision in the archive by at least ${defaultRevisionBump}, as described in snapshot restore. Temporary files are written to TMPDIR. If the restore is interrupted, no server will start from the incomplete directory; run the restore again.
 
 With --at, no write is included that reached the leader after that time. Writes from the last second before it can be missing. Leases and users change without a revision, so --rev gives them as they were directly after the write that created the revision, or at the start of the chain if that is later.
 
@@ -43,6 +70,7 @@ The file appears only once it is complete, verified and synced to disk; an exist
     "<%= config.bin %> <%= command.id %> s3://bucket/prod --identity key.txt --output backup.snap",
     '<%= config.bin %> <%= command.id %> s3://bucket/prod --identity key.txt --at "2026-12-24 09:30" --output backup.snap',
     "<%= config.bin %> <%= command.id %> /mnt/archive --identity key.txt --rev 4711 --output backup.snap -o json",
+    "<%= config.bin %> <%= command.id %> s3://bucket/prod --identity key.txt --data-dir n1.metastore --name n1 --initial-advertise-peer-urls http://10.0.0.1:2380",
   ];
   static override args = {
     url: Args.string({
@@ -53,10 +81,16 @@ The file appears only once it is complete, verified and synced to disk; an exist
   };
   static override flags = {
     output: Flags.string({
-      required: true,
       description: "Snapshot file to write. An existing file is replaced.",
       helpValue: "<file>",
+      exclusive: ["data-dir", ...Object.keys(restoredMemberFlags)],
     }),
+    "data-dir": Flags.string({
+      description: "Data directory to create instead of a snapshot file. It must be empty or not exist.",
+      helpValue: "<dir>",
+    }),
+    "if-empty": ifEmptyFlag,
+    ...restoredMemberFlags,
     ...identityFlags,
     at: localTimeFlag({
       description:
@@ -80,46 +114,62 @@ The file appears only once it is complete, verified and synced to disk; an exist
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(ArchiveRestore);
     const out = this.outputFor({ ...flags, output: flags["write-out"] });
-    const file: string = flags.output;
+    const dataDir = flags["data-dir"];
+    if (dataDir !== undefined) return await this.#restoreMember(args.url, dataDir, flags, out);
+    if (flags.output !== undefined) return await this.#restoreFile(args.url, flags.output, flags, out);
+    throw new UsageError(
+      "no destination for the restore was given",
+      "specify a snapshot file with --output, or a data directory with --data-dir",
+    );
+  }
+
+  async #restoreMember(
+    url: string,
+    dataDir: string,
+    flags: SourceFlags & { readonly "if-empty": boolean },
+    out: Output,
+  ): Promise<void> {
+    const server = await import("../../server/index.ts");
+    restartWithHeap(this.config, server.largerHeapBytes());
+    const { signal } = this.#abort;
+    const destination = { fs: new NodeFs(), dataDir, input: serveInputOf(flags, restoredMemberFlags) };
+    if (flags["if-empty"] && (await server.DataDir.holdsMember(destination.fs, dataDir)))
+      return await printNotRestored(out, dataDir);
+    const { members } = await server.membersToRestore(destination);
+    // Separate restores could reach different points, and their members would then not form one cluster.
+    if (members.length > 1) {
+      throw new UsageError(
+        `--data-dir restores a cluster of one member, but the initial cluster lists ${members.length}`,
+        'Describe only this member, with --name and --initial-advertise-peer-urls, and start all members with --rejoin. Or restore with --output, and run "metastore snapshot restore" for each member.',
+      );
+    }
+    const replayed = await this.#replay(url, flags, out, tmpdir(), (blocks) =>
+      server.BackupFile.ofPipe(destination.fs, tmpdir(), { name: url, blocks, signal }),
+    );
+    const { chain, point, bumpRevision, stored: backup } = replayed;
+    const restoring = server
+      .restoreSnapshot({ ...destination, backup, bumpRevision, skipsHashCheck: false })
+      .finally(() => backup.close());
+    this.#restoring = restoring.catch(() => undefined);
+    const restored = await restoring;
+    if (!out.isJson) await out.line(`Replayed chain ${chain} up to ${pointText(point)}`);
+    await printRestored(out, dataDir, restored, { chain, time: new Date(point.timeMs).toISOString() });
+  }
+
+  async #restoreFile(url: string, file: string, flags: SourceFlags, out: Output): Promise<void> {
     const server = await import("../../server/index.ts");
     await assertWritable(file);
     restartWithHeap(this.config, server.largerHeapBytes());
-    const { signal } = this.#abort;
-    const identities = await identitiesOf(flags);
-    const store = await openStore(args.url, { access: "read" });
-    const catalog = await readCatalog(store, { signal });
-    const choice = chooseChain(catalog, targetOf(flags), flags.chain);
-    for (const warning of choice.warnings) out.notice(`warning: ${warning}`);
-    const { chain, target } = choice;
-    let bumpWarning: string | undefined;
-    const revisionMax = await highestRevision(catalog, { store, identities, signal }, (revision, reason) => {
-      bumpWarning = `warning: the suggested --bump-revision ignores revision ${revision}, which only the name of an object states: ${reason}`;
-    });
-    const fs = new NodeFs();
-    const onProgress = byteProgress(out, "replaying");
-    const source = chainSource({ store, chain, identities, signal, onProgress });
-    const options = { clock: new SystemClock(), scratchParent: dirname(file), signal, source, target };
-    signal.throwIfAborted();
-    const restoring = server.replayArchive(options, async ({ point, backup }) => ({
-      point,
-      report: await server.saveBackup(
-        fs,
-        file,
-        counted(backup(), byteProgress(out, "writing the snapshot")),
-        signal,
-      ),
-    }));
-    this.#restoring = restoring.catch(() => undefined);
-    const { point, report } = await restoring.finally(() => out.progress(undefined));
-    if (bumpWarning !== undefined) out.notice(bumpWarning);
-    // The default allows for the writes that the archive lacks.
-    const bumpRevision = Math.max(revisionMax, point.revision) + defaultRevisionBump;
+    const replayed = await this.#replay(url, flags, out, dirname(file), (blocks) =>
+      server.saveBackup(new NodeFs(), file, blocks, this.#abort.signal),
+    );
+    const { chain, point, bumpRevision, stored: report } = replayed;
     if (out.isJson) {
       const time = new Date(point.timeMs).toISOString();
-      await out.json({ file, chain: chain.id, time, bumpRevision, ...snapshotRecord(report) });
+      await out.json({ file, chain, time, bumpRevision, ...snapshotRecord(report) });
       return;
     }
-    await out.line(`Restored ${pointText(point)} from chain ${chain.id} to ${file}`);
+    await out.line(`Restored ${pointText(point)} from chain ${chain} to ${file}`);
     if (out.format === "table") await out.table(["SNAPSHOT", file], snapshotRows(report));
     else await out.line(snapshotLine(report));
     const path = shellWord(file);
@@ -129,6 +179,41 @@ The file appears only once it is complete, verified and synced to disk; an exist
     );
   }
 
+  /** Replays the archive up to the point that the flags select, and passes a backup of that state to `save`. */
+  async #replay<Stored>(
+    url: string,
+    flags: SourceFlags,
+    out: Output,
+    scratchParent: string,
+    save: (blocks: AsyncIterable<Uint8Array>) => Promise<Stored>,
+  ): Promise<Replayed<Stored>> {
+    const server = await import("../../server/index.ts");
+    const { signal } = this.#abort;
+    const identities = await identitiesOf(flags);
+    const store = await openStore(url, { access: "read" });
+    const catalog = await readCatalog(store, { signal });
+    const { chain, target, warnings } = chooseChain(catalog, targetOf(flags), flags.chain);
+    for (const warning of warnings) out.notice(`warning: ${warning}`);
+    let bumpWarning: string | undefined;
+    const revisionMax = await highestRevision(catalog, { store, identities, signal }, (revision, reason) => {
+      bumpWarning = `warning: the suggested --bump-revision ignores revision ${revision}, which only the name of an object states: ${reason}`;
+    });
+    const onProgress = byteProgress(out, "replaying");
+    const source = chainSource({ store, chain, identities, signal, onProgress });
+    const options = { clock: new SystemClock(), scratchParent, signal, source, target };
+    signal.throwIfAborted();
+    const replaying = server.replayArchive(options, async ({ point, backup }) => ({
+      point,
+      stored: await save(counted(backup(), byteProgress(out, "writing the snapshot"))),
+    }));
+    this.#restoring = replaying.catch(() => undefined);
+    const { point, stored } = await replaying.finally(() => out.progress(undefined));
+    if (bumpWarning !== undefined) out.notice(bumpWarning);
+    // The default allows for the writes that the archive lacks.
+    const bumpRevision = Math.max(revisionMax, point.revision) + defaultRevisionBump;
+    return { chain: chain.id, point, bumpRevision, stored };
+  }
+
   /** Aborts a restore in progress and waits until its temporary files have been removed. */
   protected override async dispose(): Promise<void> {
     this.#abort.abort();
@@ -136,13 +221,7 @@ The file appears only once it is complete, verified and synced to disk; an exist
   }
 }
 
-function targetOf({
-  at,
-  rev,
-}: {
-  readonly at?: Date | undefined;
-  readonly rev?: number | undefined;
-}): Target {
+function targetOf({ at, rev }: SourceFlags): Target {
   if (at !== undefined) return { kind: "time", timeMs: at.getTime() };
   // As in get, revision 0 is the present.
   return rev ? { kind: "revision", revision: rev } : { kind: "latest" };

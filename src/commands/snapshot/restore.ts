@@ -3,45 +3,29 @@
  * a backup.
  */
 
-import { readFileSync } from "node:fs";
-import { resolve } from "node:path";
 import { Args, Flags } from "@oclif/core";
-import { identityFlags, openBackup } from "../../archive/store/index.ts";
+import { filesIn, identityFlags, openBackup } from "../../archive/store/index.ts";
 import {
-  alarmRecord,
-  alarmText,
-  BaseCommand,
-  countText,
-  defaultRevisionBump,
-  hexId,
-  programName,
-  shellFlag,
-  shellWord,
-  wholeNumberFlag,
-} from "../../cli/index.ts";
-import { clientFlagsAmong } from "../../lib/client-flags.ts";
+  ifEmptyFlag,
+  printNotRestored,
+  printRestored,
+  restoredMemberFlags,
+  serveInputOf,
+} from "../../cli/cluster/restored-member.ts";
+import { BaseCommand, defaultRevisionBump, wholeNumberFlag } from "../../cli/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
-import type { RestoredMember } from "../../server/index.ts";
 
 const memberFlags = {
-  name: Flags.string({ description: 'Name of this member. Default: "default".', helpValue: "<name>" }),
+  ...restoredMemberFlags,
   "initial-cluster": Flags.string({
     description: "All members of the new cluster, as NAME=URL,... Default: this member only.",
     helpValue: "<name=url,...>",
-  }),
-  "initial-advertise-peer-urls": Flags.string({
-    description: "Peer URLs of this member. Default: http://localhost:2380.",
-    helpValue: "<url,...>",
   }),
   "initial-cluster-token": Flags.string({
     description:
       "Text from which, together with the snapshot, the new cluster id and member ids are derived. Use the same text for all members.",
     helpValue: "<text>",
-  }),
-  storage: Flags.string({
-    description: "Storage engine of this member. Default: memory.",
-    options: ["memory", "rocksdb"],
   }),
   id: Flags.string({ description: "Position of this member in --cluster, starting at 1.", helpValue: "<n>" }),
   cluster: Flags.string({
@@ -58,7 +42,9 @@ export default class SnapshotRestore extends BaseCommand {
 
 To restore a cluster of several members, restore the same file once per member with the same MetaStore version. Give each member its own --name and the same --initial-cluster and --bump-revision, then start them all. The member flags and their environment variables are those of serve. To recover a single member of a running cluster, use member remove and member add instead.
 
-FILE is a snapshot from metastore snapshot save or etcdctl snapshot save. Snapshots of etcd are supported, including their users and roles. The whole file is verified before anything is created; a snapshot that is encrypted or comes from S3 or stdin is first copied to the temporary directory (TMPDIR). The data directory must be empty or not exist. If a restore is interrupted, no server will start from the incomplete directory; run the restore again.
+Members that run with serve --rejoin need only one restore: restore one member without --initial-cluster, and the others join it.
+
+FILE is a snapshot from metastore snapshot save or etcdctl snapshot save. A directory or an S3 path that snapshot save --dir has written to stands for its newest snapshot. Snapshots of etcd are supported, including their users and roles. The whole file is verified before anything is created; a snapshot that is encrypted or comes from S3 or stdin is first copied to the temporary directory (TMPDIR). The data directory must be empty or not exist. If a restore is interrupted, no server will start from the incomplete directory; run the restore again.
 
 A key whose lease is missing from the snapshot is restored without a lease, with a warning. Another warning is printed if the data exceeds the storage quota that serve would use on this host.
 
@@ -69,6 +55,7 @@ Clients may have seen revisions newer than the snapshot. To avoid reusing those,
     "<%= config.bin %> <%= command.id %> backup.snap --data-dir d2 --id 2 --cluster http://10.0.0.1:2380,http://10.0.0.2:2380,http://10.0.0.3:2380",
     "<%= config.bin %> <%= command.id %> backup.snap --data-dir as-it-was.metastore --bump-revision 0",
     "<%= config.bin %> <%= command.id %> backup.snap --data-dir on-disk.metastore --storage rocksdb",
+    "<%= config.bin %> <%= command.id %> backups --data-dir restored.metastore --if-empty",
     "gunzip < backup.snap.gz | <%= config.bin %> <%= command.id %> - --data-dir restored.metastore",
     "<%= config.bin %> <%= command.id %> s3://bucket/backup.snap.gz.age --identity key.txt --data-dir restored.metastore",
   ];
@@ -76,7 +63,7 @@ Clients may have seen revisions newer than the snapshot. To avoid reusing those,
     file: Args.string({
       required: true,
       ignoreStdin: true,
-      description: "Snapshot file or s3:// URL (- for stdin).",
+      description: "Snapshot file, directory of snapshots, or s3:// URL of either (- for stdin).",
     }),
   };
   static override flags = {
@@ -85,6 +72,7 @@ Clients may have seen revisions newer than the snapshot. To avoid reusing those,
       description: "Data directory to create. It must be empty or not exist.",
       helpValue: "<dir>",
     }),
+    "if-empty": ifEmptyFlag,
     ...identityFlags,
     ...memberFlags,
     "bump-revision": wholeNumberFlag(
@@ -114,64 +102,23 @@ Clients may have seen revisions newer than the snapshot. To avoid reusing those,
         "omit one of the two flags",
       );
     const server = await import("../../server/index.ts");
-    const fs = new NodeFs();
     const { signal } = this.#abort;
-    const given = Object.entries(flags).filter(([name]) => name in memberFlags);
-    const restoring = openBackup(server.BackupFile, args.file, {
-      identity: flags.identity,
-      out,
-      signal,
-    }).then((backup) =>
-      server
-        .restoreSnapshot({
-          fs,
-          backup,
-          bumpRevision,
-          skipsHashCheck: flags["skip-hash-check"] === true,
-          dataDir: flags["data-dir"],
-          input: {
-            flags: Object.fromEntries(given) as Record<string, string>,
-            env: process.env,
-            readFile: (path) => readFileSync(path, "utf8"),
-          },
-        })
-        .finally(() => backup.close()),
+    const dataDir = flags["data-dir"];
+    const destination = { fs: new NodeFs(), dataDir, input: serveInputOf(flags, memberFlags) };
+    if (flags["if-empty"] && (await server.DataDir.holdsMember(destination.fs, dataDir)))
+      return await printNotRestored(out, dataDir);
+    const files = await filesIn(args.file, signal);
+    const file = files ? await server.newestBackup(destination.fs, args.file, files) : args.file;
+    if (files) out.notice(`the newest snapshot is ${file}`);
+    const skipsHashCheck = flags["skip-hash-check"] === true;
+    const restoring = openBackup(server.BackupFile, file, { identity: flags.identity, out, signal }).then(
+      (backup) =>
+        server
+          .restoreSnapshot({ ...destination, backup, bumpRevision, skipsHashCheck })
+          .finally(() => backup.close()),
     );
     this.#restoring = restoring.catch(() => undefined);
-    const restored = await restoring;
-    const command = startCommand(flags["data-dir"], restored);
-    for (const warning of restored.warnings) out.notice(warning);
-    const { configFile } = restored;
-    if (configFile !== undefined && resolve(configFile.dataDir) !== resolve(flags["data-dir"])) {
-      out.notice(
-        `before starting the member, set this in ${configFile.path}: data-dir: ${flags["data-dir"]}`,
-      );
-    }
-    for (const alarm of restored.clearedAlarms) {
-      out.notice(`cleared the snapshot's alarm ${alarmText(alarm)}`);
-    }
-    const { self, members, memberId, clusterId, revision, compactRevision, backup } = restored;
-    if (out.isJson) {
-      await out.json({
-        dataDir: flags["data-dir"],
-        clusterId: hexId(clusterId),
-        memberId: hexId(memberId),
-        name: self.name,
-        members,
-        revision,
-        compactRevision,
-        keys: backup.keys,
-        leases: backup.leases,
-        clearedAlarms: restored.clearedAlarms.map(alarmRecord),
-        command,
-      });
-      return;
-    }
-    await out.line(
-      `Restored revision ${revision} with ${countText(backup.keys, "key")} into ${flags["data-dir"]}: member ${self.name} ` +
-        `(${hexId(memberId)}) of the new cluster ${hexId(clusterId)}`,
-    );
-    await out.line(`\nStart it with:\n${command}`);
+    await printRestored(out, dataDir, await restoring, { file });
   }
 
   /** Aborts a restore in progress and waits for its cleanup. */
@@ -179,27 +126,4 @@ Clients may have seen revisions newer than the snapshot. To avoid reusing those,
     this.#abort.abort();
     await this.#restoring;
   }
-}
-
-/**
- * Returns the `metastore serve` command line that starts a member restored from a backup. If the member has a
- * config file, the command only names that file.
- */
-function startCommand(dataDir: string, { self, members, engine, configFile }: RestoredMember): string {
-  if (configFile !== undefined) return `${programName()} serve --config-file ${shellWord(configFile.path)}`;
-  const words = [`${programName()} serve`, `--data-dir ${shellWord(dataDir)}`];
-  if (engine !== "memory") words.push(`--storage ${engine}`);
-  if (members.length > 1) {
-    const all = members.flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`));
-    words.push(
-      `--name ${shellWord(self.name)}`,
-      `--initial-advertise-peer-urls ${shellWord(self.peerUrls.join(","))}`,
-      `--initial-cluster ${shellWord(all.join(","))}`,
-      ...clientFlagsAmong(
-        members,
-        members.findIndex(({ name }) => name === self.name),
-      ).map(shellFlag),
-    );
-  }
-  return words.join(" ");
 }

@@ -13,7 +13,7 @@ export {
   type ReplayTarget,
   replayArchive,
 } from "./replay/replay-archive.ts";
-export { type RestoredMember, type RestoreOptions, restoreSnapshot } from "./restore.ts";
+export { membersToRestore, type RestoredMember, type RestoreOptions, restoreSnapshot } from "./restore.ts";
 export { assertRestoredMembers } from "./restore-checks.ts";
-export { type RotationResult, saveAndRotate, uploadAndRotate } from "./rotation.ts";
+export { newestBackup, type RotationResult, saveAndRotate, uploadAndRotate } from "./rotation.ts";
 export { saveBackup, saveValidated } from "./save.ts";

@@ -45,13 +45,9 @@ import type { BackupFile } from "./backup-file.ts";
 import type { OrphanedKey } from "./chunk-stats.ts";
 import { BackupReader, type BackupReport, orphanWarning } from "./reader.ts";
 
-export interface RestoreOptions {
+/** Where a restore creates a member, and with which settings. */
+export interface RestoreDestination {
   readonly fs: Fs;
-  /**
-   * The backup file to restore. It is read twice: first to verify its SHA-256, and then to validate its
-   * records and write them to the data directory.
-   */
-  readonly backup: BackupFile;
   /**
    * The data directory to restore into. It must be missing or empty, apart from lock files and the remains of
    * an interrupted restore.
@@ -59,6 +55,14 @@ export interface RestoreOptions {
   readonly dataDir: string;
   /** The `serve` flags and the environment, which define the members of the new cluster. */
   readonly input: ConfigInput;
+}
+
+export interface RestoreOptions extends RestoreDestination {
+  /**
+   * The backup file to restore. It is read twice: first to verify its SHA-256, and then to validate its
+   * records and write them to the data directory.
+   */
+  readonly backup: BackupFile;
   /**
    * Amount to add to the backup's revision during the restore (--bump-revision). If it is greater than 0, all
    * revisions before the resulting one are marked as compacted.
@@ -112,11 +116,9 @@ const SEGMENT_BYTES = 65_536;
  */
 export async function restoreSnapshot(options: RestoreOptions): Promise<RestoredMember> {
   const { fs, dataDir, bumpRevision, skipsHashCheck } = options;
-  await assertUnusedDirectory(fs, dataDir);
-  const values = new FlagValues(options.input);
   // Validate the flags before reading a potentially large file.
-  const named = await withResolvedHosts(initialMembersOf(values));
-  if (named.mismatch !== undefined) throw named.mismatch.error;
+  const named = await membersToRestore(options);
+  const values = new FlagValues(options.input);
   const configFile = configFileOf(values, named.self.name);
   const memory = options.input.memory ?? availableMemory();
   // The member will choose its own heap limit.
@@ -143,6 +145,15 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
       ...quotaWarnings(backup.storeBytes, plan.engine, storage),
     ],
   };
+}
+
+/** Returns the members of the cluster that a restore would create. Throws UsageError if the flags or the directory are unsuitable. */
+export async function membersToRestore({ fs, dataDir, input }: RestoreDestination): Promise<InitialMembers> {
+  await assertUnusedDirectory(fs, dataDir);
+  const values = new FlagValues(input);
+  const named = await withResolvedHosts(initialMembersOf(values));
+  if (named.mismatch !== undefined) throw named.mismatch.error;
+  return named;
 }
 
 function quotaWarnings(

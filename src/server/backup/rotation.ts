@@ -1,4 +1,7 @@
-/** Saves backups in a directory or a bucket under generated names and removes the oldest ones (`snapshot save --dir`). */
+/**
+ * Saves backups in a directory or a bucket under generated names and removes the oldest ones (`snapshot save --dir`). Also
+ * finds the newest one for a restore.
+ */
 
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
@@ -94,7 +97,7 @@ export async function saveAndRotate(
         ? { file, report: await saveBackup(fs, file, blocks, signal) }
         : await saveInStore(fs, blocks, { store, stem, scratchDirectory: directory, signal });
     return await rotate(saved, older, options, {
-      positionOf: async (path) => positionInName(path) ?? (await positionInFile(fs, path)),
+      positionOf: (path) => positionOf(fs, path),
       remove: (path) => fs.unlink(path),
     });
   } finally {
@@ -124,6 +127,35 @@ export async function uploadAndRotate(
     positionOf: async (url) => positionInName(url),
     remove: (url) => store.delete(basename(url), signal),
   });
+}
+
+/**
+ * Returns the backup that was saved last among `paths`, the files of `directory`. An earlier backup with a higher revision
+ * shows that the cluster lost data or that a member lagged, so the choice is then left to the operator.
+ *
+ * @throws UsageError if there is no backup with a generated name, or if an earlier one has a higher revision.
+ */
+export async function newestBackup(fs: Fs, directory: string, paths: readonly string[]): Promise<string> {
+  const backups = backupsAmong(paths);
+  const newest = backups.pop();
+  if (newest === undefined) {
+    throw new UsageError(
+      `${directory} contains no snapshot from "metastore snapshot save --dir"`,
+      "Check the location. To restore a snapshot with another name, pass that file.",
+    );
+  }
+  // The restore reports it if the newest backup is unreadable.
+  const revisionOf = async (path: string) => (await positionOf(fs, path).catch(() => undefined))?.revision;
+  const revision = (await revisionOf(newest)) ?? Number.POSITIVE_INFINITY;
+  for (const path of backups.reverse()) {
+    const earlier = (await revisionOf(path)) ?? 0;
+    if (earlier <= revision) continue;
+    throw new UsageError(
+      `the newest snapshot, ${newest}, has revision ${revision}, but the earlier ${path} has revision ${earlier}`,
+      'The newest one may be from a cluster that had lost its data. Compare them with "metastore snapshot ls", and pass the file to restore.',
+    );
+  }
+  return newest;
 }
 
 type SavedBackup = Pick<RotationResult, "file" | "report">;
@@ -193,6 +225,10 @@ async function countBeforeBreak(
   return 0;
 }
 
+async function positionOf(fs: Fs, path: string): Promise<Position> {
+  return positionInName(path) ?? (await positionInFile(fs, path));
+}
+
 /**
  * Reads the cluster id, revision, Raft term and Raft index from a backup's metadata, without verifying the
  * rest of the file.
@@ -228,11 +264,13 @@ function isTemporary(name: string): boolean {
 }
 
 /**
- * Returns the backups among `names`, oldest first. Only the file names that `snapshot save --dir` generates
+ * Returns the backups among the names or paths in `names`, oldest first. Only the file names that `snapshot save --dir` generates
  * count.
  */
 function backupsAmong(names: readonly string[]): string[] {
-  return names.filter((name) => BACKUP_NAME.test(name)).sort((a, b) => Number(sequenceOf(a) - sequenceOf(b)));
+  return names
+    .filter((name) => BACKUP_NAME.test(basename(name)))
+    .sort((a, b) => Number(sequenceOf(a) - sequenceOf(b)));
 }
 
 async function lockDirectory(fs: Fs, directory: string): Promise<FsLock> {

@@ -344,7 +344,7 @@ async function inspect(fs: Fs, path: string, purpose: DataDirPurpose): Promise<M
     if (isHalfRestored && purpose === "serve") {
       throw new UsageError(
         `a restore into the data directory ${path} did not finish`,
-        'Run the same "metastore snapshot restore" command again, or remove the directory to start with an empty store.',
+        'Run the same "metastore snapshot restore" or "metastore archive restore" command again, or remove the directory to start with an empty store.',
       );
     }
     return undefined;

@@ -99,6 +99,10 @@ describe("S3 with SeaweedFS", function () {
       },
     );
     assert.equal(decrypted.stdout.toString(), "config/a\n", decrypted.stderr);
+    for (const [i, path] of ["rotated", "rotated/"].entries()) {
+      const restore = `metastore snapshot restore $URL/${path} --identity key.txt --data-dir newest${i} -o json`;
+      assert.equal(JSON.parse(await run(restore, endpoint)).file, `${rotated.url}/${names[1]}`);
+    }
     const output = await run(
       `metastore snapshot save $URL/large.age --encrypt-to $(cat key.pub)
       metastore snapshot restore $URL/large.age --identity key.txt --data-dir restored

@@ -8,6 +8,7 @@ import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { StorageFailure } from "../../../../src/lib/errors.ts";
 import { type Fs, NodeFs } from "../../../../src/lib/fs/fs.ts";
 import {
+  newestBackup,
   type RotationOptions,
   saveAndRotate,
   uploadAndRotate,
@@ -230,5 +231,29 @@ describe("Saving a backup and removing old ones (saveAndRotate)", () => {
     fs.lock = async () => ({ isHeld: async () => true, release: async () => {} });
     const results = await Promise.all([save(fs), save(fs, { now: new Date(0) })]);
     for (const { file } of results) assert.deepEqual(fs.contentOf(file), bytes);
+  });
+});
+
+describe("Choosing the backup to restore from a directory (newestBackup)", () => {
+  const fs = new SimFs({ seed: 1 });
+  const urlOf = (sequence: number, revision: number): string =>
+    `s3://bucket/${nameOf(sequence).replace(".snap", `-c1-r${revision}-t1-i1.snap.gz.age`)}`;
+
+  it("chooses the highest sequence number, and ignores incomplete and unrelated files", async () => {
+    const others = [`${pathOf(1_000_001)}.0123abcd.part`, join(directory, "other.snap")];
+    const paths = [urlOf(1_000_000, 7), urlOf(999_999, 7), ...others];
+    assert.equal(await newestBackup(fs, directory, paths), paths[0]);
+    await assert.rejects(newestBackup(fs, directory, others), /\/var\/backups contains no snapshot/);
+  });
+
+  it("rejects the choice if an earlier backup has a higher revision than the newest", async () => {
+    await assert.rejects(
+      newestBackup(fs, directory, [urlOf(1, 900), urlOf(2, 1), urlOf(3, 5)]),
+      /000003\S+ has revision 5, but the earlier \S+000001\S+ has revision 900/,
+    );
+  });
+
+  it("does not fall back to an earlier backup if the newest is unreadable", async () => {
+    assert.equal(await newestBackup(fs, directory, [urlOf(1, 900), pathOf(2)]), pathOf(2));
   });
 });

@@ -1,0 +1,100 @@
+/** Tests the restores that create a data directory unattended, with data that has authentication enabled. */
+
+import assert from "node:assert/strict";
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync } from "node:fs";
+import { join } from "node:path";
+import { exitCode } from "../../../src/cli/errors/exit-codes.ts";
+import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
+import { rocksSkipReason } from "../../contract/rocks-module.ts";
+import { repositoryRoot } from "../../support/harness/index.ts";
+import { skipIf } from "../../support/harness/skip.ts";
+import { run } from "../grammar/in-process.ts";
+import { cleanUp, metastore, startTestServer, temporaryFolder } from "../support/cli-process.ts";
+
+const fixture = join(repositoryRoot, "test/support/fixtures/archive/v1");
+const archive = ["archive", "restore", join(fixture, "objects"), "--identity", join(fixture, "identity.txt")];
+const archivedRevision = 30;
+const user = { name: "root", password: "root password" };
+
+describe("Restoring a data directory from an archive or a directory of backups", function () {
+  this.timeout(120_000);
+  const clients: MetaStoreClient[] = [];
+  after(() => {
+    for (const client of clients) client.destroy();
+    cleanUp();
+  });
+
+  async function succeeds(...words: string[]): Promise<string> {
+    const ran = await run(words);
+    assert.equal(ran.exitCode, 0, ran.stderr);
+    return ran.stdout;
+  }
+
+  async function serve(folder: string, engine: string) {
+    const flags = ["--listen-peer-urls=http://127.0.0.1:0", `--storage=${engine}`];
+    const server = await startTestServer({ dataDir: folder, flags });
+    const client = connect({ endpoints: server.endpoint, user, timeoutMs: 60_000 });
+    const anonymous = connect({ endpoints: server.endpoint, timeoutMs: 60_000 });
+    clients.push(client, anonymous);
+    await assert.rejects(anonymous.get("written"), { etcdCode: "userEmpty" });
+    return { server, client };
+  }
+
+  for (const engine of ["memory", "rocksdb"])
+    it(`keeps the keys and passwords and advances the revision, with --storage ${engine}`, async function () {
+      if (engine === "rocksdb") skipIf(this, rocksSkipReason);
+      const [first, second, backups] = [temporaryFolder(), temporaryFolder(), temporaryFolder()];
+      const into = (folder: string) => [
+        "--data-dir",
+        join(folder, "data"),
+        "--storage",
+        engine,
+        "--if-empty",
+      ];
+      await succeeds(...archive, ...into(first));
+      const { server, client } = await serve(first, engine);
+      const config = await client.kv.range(prefix("config/"));
+      assert.ok(config.count > 0);
+      assert.equal(config.header.revision, 2 * archivedRevision + 1e9);
+
+      const login = ["--endpoints", server.endpoint, "--user", `root:${user.password}`, "--timeout", "1m"];
+      await succeeds("snapshot", "save", "--dir", backups, ...login);
+      const { revision } = (await client.kv.put("written", "last")).header;
+      await succeeds("snapshot", "save", "--dir", backups, ...login);
+      await server.stop();
+      await succeeds("snapshot", "restore", backups, ...into(second));
+      const { header, kvs } = await (await serve(second, engine)).client.kv.range("written");
+      assert.deepEqual([header.revision, String(kvs[0]?.value)], [revision + 1e9, "last"]);
+    });
+
+  it("leaves an existing member unchanged, and succeeds without reading the source only with --if-empty", async () => {
+    const dataDir = join(temporaryFolder(), "data");
+    await succeeds(...archive, "--data-dir", dataDir);
+    const metadata = () => readFileSync(join(dataDir, "member/metadata"), "utf8");
+    const before = metadata();
+    for (const command of ["archive", "snapshot"]) {
+      const words = [command, "restore", join(dataDir, "missing"), "--data-dir", dataDir];
+      assert.match(await succeeds(...words, "--if-empty"), /^Nothing was restored/);
+    }
+    assert.match((await run([...archive, "--data-dir", dataDir])).stderr, /not empty/);
+    assert.equal(metadata(), before);
+  });
+
+  it("repeats an interrupted restore with --if-empty, but rejects a directory with other files", async () => {
+    const dataDir = join(temporaryFolder(), "data");
+    const words = [...archive, "--data-dir", dataDir, "--if-empty"];
+    mkdirSync(join(dataDir, "other"), { recursive: true });
+    assert.equal((await run(words)).exitCode, exitCode.usage);
+    renameSync(join(dataDir, "other"), join(dataDir, "member.restore"));
+    assert.match(await succeeds(...words), /Restored revision/);
+    assert.deepEqual(readdirSync(dataDir), ["member"]);
+  });
+
+  it("rejects an initial cluster of several members for an archive, whose end can differ between restores", async () => {
+    const dataDir = join(temporaryFolder(), "data");
+    const env = { ETCD_INITIAL_CLUSTER: "default=http://localhost:2380,other=http://localhost:2480" };
+    const { stderr } = await metastore([...archive, "--data-dir", dataDir], { env });
+    assert.match(stderr, /restores a cluster of one member, but the initial cluster lists 2/);
+    assert.ok(!existsSync(dataDir));
+  });
+});
