@@ -36,6 +36,7 @@ import {
   type Listeners,
   openEarlyPorts,
   openListeners,
+  openWaitingPorts,
   type ServerAddresses,
   startBackgroundTasks,
 } from "./runtime/index.ts";
@@ -154,6 +155,8 @@ async function start(
       checked ??= assertCanServe(context, earlyPorts);
       return checked;
     },
+    openWaitingPorts: (reason) => openWaitingPorts(context, reason),
+    signal,
   };
   const member = await openMember(context, steps, (failure) =>
     node === undefined ? onFatal(failure) : node.fail(failure),

@@ -107,12 +107,18 @@ async function bootstrap(
   othersUrls: readonly string[],
   fetchMembers: FetchMembers,
 ): Promise<ClusterStart> {
-  const { identity, members } = newClusterOf(initial);
+  const start = bootstrapOf(initial);
   if (othersUrls.length > 0) {
     // It is normal for no peer to respond while a new cluster is starting.
     const remote = await fetchMembers(othersUrls).catch(() => undefined);
-    if (remote !== undefined) assertNotBootstrapped(remote, identity, initial);
+    if (remote !== undefined) assertNotBootstrapped(remote, start.identity, initial);
   }
+  return start;
+}
+
+/** Returns how a founding member of a cluster with the given members starts. */
+export function bootstrapOf(initial: Pick<InitialMembers, "self" | "members" | "token">): ClusterStart {
+  const { identity, members } = newClusterOf(initial);
   const changes = members.map(({ id, peerUrls }) => ({
     type: confChangeType.addNode,
     nodeId: id,
@@ -292,7 +298,7 @@ function checkSameMembers(named: readonly InitialMember[], existing: readonly Me
   if (problems.length > 0) throw new UsageError(`unmatched member: ${problems.join("; ")}`, hint);
 }
 
-function haveSameUrls(
+export function haveSameUrls(
   left: { readonly peerUrls: readonly string[] },
   right: { readonly peerUrls: readonly string[] },
 ): boolean {

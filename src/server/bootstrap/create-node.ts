@@ -4,7 +4,7 @@ import type { Member } from "../../codec/index.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { createStatusReport, ETCD_API_VERSION } from "../api/index.ts";
 import { MemberNode, unknownIdentityInfo } from "../node/index.ts";
-import { createPeerNetwork, PeerMetrics, type SocketPeerNetwork } from "../peer/index.ts";
+import { createPeerNetwork, createRejoinClient, PeerMetrics, type SocketPeerNetwork } from "../peer/index.ts";
 import { clusterVersionKnown } from "../state/index.ts";
 import { WatchHub, watchCatchUpLimits } from "../watch/index.ts";
 import { newClusterOf } from "./cluster-bootstrap.ts";
@@ -13,6 +13,7 @@ import type { OpenedMember } from "./first-start.ts";
 import type { RecoveredLog } from "./force-new-cluster.ts";
 import { memberIdGenerator } from "./ids.ts";
 import type { MemberStorage } from "./open-storage.ts";
+import { JoinHandler } from "./rejoin/join-handler.ts";
 import type { StartContext } from "./start-context.ts";
 
 /**
@@ -51,6 +52,7 @@ export function openNetwork(
       isHealthy: (node()?.leaderId ?? 0n) !== 0n,
       hasLeaderContact: node()?.hasLeaderContact ?? false,
     }),
+    rejoin: new JoinHandler(config, identity.clusterId, node, createRejoinClient(tls.peer, clock)),
     metrics: new PeerMetrics(metrics, identity.memberId, config.heartbeatIntervalMs),
   });
 }

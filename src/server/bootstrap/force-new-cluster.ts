@@ -38,7 +38,7 @@ export async function assertForceable(
  *
  * The removal is a single write to the WAL, so a crash leaves either the old cluster or the new one. As in
  * etcd, the removal happens on every start with the flag. Removed members are rejected if they come back.
- * The caller must have called `assertForceable`.
+ * The caller must have checked that no other member is running.
  */
 export async function forceNewCluster(options: {
   readonly storage: Pick<MemberStorage, "identity" | "opened" | "state" | "durable">;
@@ -58,10 +58,6 @@ export async function forceNewCluster(options: {
   if (recovered instanceof Error) throw recovered;
   await replayLog({ state, entries: recovered.entries, clock, log });
   await durable?.sync();
-  log.warn("--force-new-cluster removed all other members; remove the flag before adding new members", {
-    index: state.appliedIndex,
-    revision: state.store.currentRevision,
-  });
   return recovered;
 }
 

@@ -25,6 +25,9 @@ import {
   openMemberStorage,
   type StartChecks,
 } from "./open-storage.ts";
+import { openOrRejoin, startWithoutData } from "./rejoin/empty-start.ts";
+import { isOnlyMember, recoverIfNamed, waitAfterRestore } from "./rejoin/sole-survivor.ts";
+import type { WaitOptions } from "./rejoin/waiting-member.ts";
 import type { StartContext } from "./start-context.ts";
 
 /**
@@ -41,7 +44,7 @@ const FETCH_TIMEOUT_MS = 2_000;
 const DUPLICATE_PROBE_TIMEOUT_MS = 1_000;
 
 /** The steps of a start that belong to modules above this one. */
-export interface StartSteps {
+export interface StartSteps extends Omit<WaitOptions, "context"> {
   readonly importEtcdDirectory: (options: {
     fs: Fs;
     log: Logger;
@@ -132,17 +135,21 @@ export async function openMember(
       metrics,
     });
   const bootstrapCheck = new BootstrapCheck(config.peers, (urls) => queryMembers(urls, FETCH_TIMEOUT_MS));
-  const decide = (): Promise<ClusterStart> => {
+  const decide = async (): Promise<ClusterStart> => {
     if (config.forceNewCluster) throw noDataToForceError(dataDir);
     if (config.peers.mismatch !== undefined) throw config.peers.mismatch.error;
-    return bootstrapCheck.decide();
+    if (!config.peers.isRejoining) return await bootstrapCheck.decide();
+    // A member that cannot serve must not change the cluster.
+    await steps.assertCanServe();
+    return await startWithoutData({ ...steps, context });
   };
-  return { ...(await openByFlags(open, decide)), bootstrapCheck };
+  const opened = await (config.peers.isRejoining ? openOrRejoin : openByFlags)(open, decide);
+  return { ...opened, bootstrapCheck };
 }
 
 /**
- * Saves the generated certificates, and returns the Raft log with which the member starts. With --force-new-cluster,
- * this appends log entries that remove all other members. That cannot be undone, so it comes last.
+ * Saves the generated certificates, and returns the Raft log with which the member starts. With --force-new-cluster
+ * or --recover-from, this appends log entries that remove all other members. That cannot be undone, so it comes last.
  *
  * @param failure - A promise that resolves with an error if the disk fails. A disk failure while those
  *   entries are being appended makes this function throw.
@@ -157,9 +164,20 @@ export async function recoverLog(
   const { config, clock, fs, log, tls } = context;
   if (storage.isPristine) await assertOwnMember(context, storage, steps);
   await tls.saveGenerated();
-  if (!config.forceNewCluster) return storage.opened;
+  const removeOthers = () => forceNewCluster({ storage, clock, log: log.forModule("storage"), failure });
+  if (!config.forceNewCluster) {
+    if (isRestoredForRejoin(config, storage)) await waitAfterRestore({ ...steps, context }, storage);
+    return await recoverIfNamed({ ...steps, context }, storage, removeOthers);
+  }
   await removeDurably(fs, storage.paths.dataLossMarker);
-  return await forceNewCluster({ storage, clock, log: log.forModule("storage"), failure });
+  const recovered = await removeOthers();
+  log
+    .forModule("storage")
+    .warn("--force-new-cluster removed all other members; remove the flag before adding new members", {
+      index: storage.state.appliedIndex,
+      revision: storage.state.store.currentRevision,
+    });
+  return recovered;
 }
 
 /**
@@ -176,7 +194,7 @@ async function assertOwnMember(
   // a conflict then.
   const isImportedWithoutPeerFlags =
     config.peers.members.length === 1 && (await wasTakenOver(fs, config.dataDir));
-  if (isFirstStartOfRestored(found) && !isImportedWithoutPeerFlags) {
+  if (isFirstStartOfRestored(found) && !isImportedWithoutPeerFlags && !isRestoredForRejoin(config, found)) {
     assertRestoredMembers(config.peers, identity.memberId, state.membership.list());
   }
   const probeMembers = (urls: readonly string[]) => queryMembers(urls, DUPLICATE_PROBE_TIMEOUT_MS);
@@ -195,6 +213,11 @@ function noDataToForceError(path: string): UsageError {
     `cannot use --force-new-cluster: ${path} contains no member data`,
     "Set --data-dir to the directory of the surviving member. To create an empty cluster, remove --force-new-cluster.",
   );
+}
+
+/** Returns whether this is the first start of a restored cluster of one member, which the listed members are to join. */
+function isRestoredForRejoin({ peers }: Config, found: InspectedMember): boolean {
+  return peers.isRejoining && isFirstStartOfRestored(found) && isOnlyMember(found.state, peers);
 }
 
 /** Returns whether this is the member's first start after a restore from a backup. */

@@ -6,6 +6,7 @@
 import type { Clock } from "../../lib/clock.ts";
 import { guardClock } from "../../lib/exceptions/connection-boundary.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
+import type { Series } from "../../lib/metrics/metrics.ts";
 import { createPrng, type Prng } from "../../lib/prng.ts";
 import { secretUint32 } from "../../lib/secure-random.ts";
 import type { Config } from "../config/index.ts";
@@ -41,6 +42,8 @@ export interface StartContext {
   readonly log: ServerLog;
   readonly prng: Prng;
   readonly metrics: ServerMetrics;
+  /** The gauge that is 1 while the member waits for its peers because of --rejoin. */
+  readonly rejoinWaiting: Series;
   readonly tls: MemberTls;
   readonly failpointHooks: FailpointHooks | undefined;
   readonly tracing: Tracing | undefined;
@@ -84,6 +87,10 @@ export async function createStartContext(
     log,
     prng,
     metrics,
+    rejoinWaiting: metrics.gauge(
+      "metastore_rejoin_waiting",
+      "1 while a member with --rejoin waits for its peers before it can start, otherwise 0. Its log says why.",
+    ),
     tls,
     failpointHooks,
     tracing,

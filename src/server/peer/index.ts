@@ -13,4 +13,7 @@ export { FROM_HEADER } from "./http/headers.ts";
 export { type PeerLimits, peerLimits } from "./limits.ts";
 export { createPeerNetwork, type SocketPeerNetwork } from "./network.ts";
 export { PeerMetrics } from "./peer-metrics.ts";
+export { openWaitingPeerPort } from "./peer-server.ts";
+export type { JoinRequest, JoinResult, RejoinHandler, RejoinStatus } from "./rejoin/messages.ts";
+export { createRejoinClient, type RejoinClient } from "./rejoin/rejoin-client.ts";
 export * from "./types.ts";

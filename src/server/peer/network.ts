@@ -98,6 +98,7 @@ class Network implements SocketPeerNetwork {
     });
     this.#server = new PeerServer({
       ...options,
+      member: options,
       limits,
       admit: (request) => this.#admit(request),
       onStream: (from, upgraded) => this.#linkTo(from).attach(upgraded),

@@ -27,7 +27,9 @@ import {
   STREAM_PROTOCOL,
 } from "./http/headers.ts";
 import { type BufferedResponse, jsonResponse, send, sendRaw, textResponse } from "./http/responses.ts";
-import type { PeerLimits } from "./limits.ts";
+import { type PeerLimits, peerLimits } from "./limits.ts";
+import type { RejoinHandler } from "./rejoin/messages.ts";
+import { rejoinResponse } from "./rejoin/rejoin-response.ts";
 import type { UpgradedSocket } from "./stream/connection.ts";
 import { channels, type PeerIdentity, type PeerStatus } from "./types.ts";
 
@@ -40,11 +42,13 @@ export type AdmissionResult =
   | { readonly rejection: BufferedResponse };
 
 export interface PeerServerOptions {
-  readonly identity: PeerIdentity;
+  /** Undefined while the process waits to become a member. */
+  readonly member:
+    | { readonly identity: PeerIdentity; readonly serverVersion: string; readonly status: () => PeerStatus }
+    | undefined;
+  readonly rejoin?: RejoinHandler | undefined;
   readonly tls: TlsSource | undefined;
   readonly config: Config;
-  readonly serverVersion: string;
-  readonly status: () => PeerStatus;
   readonly clock: Clock;
   readonly limits: PeerLimits;
   readonly log: Logger;
@@ -58,7 +62,26 @@ export interface PeerServerOptions {
 }
 
 /**
- * Serves Raft streams, snapshot uploads, and GET /version, /members and /health over HTTP/1.1 on the peer
+ * Opens the peer listeners of a process that is not a member yet. They serve only `/rejoin`. Resolves with a function
+ * that closes them.
+ */
+export async function openWaitingPeerPort(
+  options: Pick<PeerServerOptions, "rejoin" | "tls" | "config" | "clock" | "log">,
+): Promise<() => Promise<void>> {
+  const server = new PeerServer({
+    ...options,
+    member: undefined,
+    limits: peerLimits,
+    admit: () => ({ rejection: waiting }),
+    onStream() {},
+    onSnapshot() {},
+  });
+  await server.listen(options.config.peers.listeners);
+  return () => server.close(0);
+}
+
+/**
+ * Serves Raft streams, snapshot uploads, /rejoin, and GET /version, /members and /health over HTTP/1.1 on the peer
  * listeners. A sender's identity is checked before its Raft messages or snapshot are read. No input may crash
  * the process.
  */
@@ -192,7 +215,7 @@ export class PeerServer {
   }
 
   #onRequest(request: IncomingMessage, response: ServerResponse): void {
-    const { clock } = this.#options;
+    const { clock, rejoin, tls, log } = this.#options;
     request.on("error", () => {});
     response.on("error", () => {});
     const hostError = this.#validateHost(request);
@@ -201,6 +224,16 @@ export class PeerServer {
       return;
     }
     const path = request.url ?? "";
+    if (path === paths.rejoin && rejoin !== undefined) {
+      rejoinResponse(request, rejoin, tls).then(
+        (reply) => send(request, response, reply, clock),
+        (error: unknown) => {
+          log.error("failed to serve a request on the peer port", { path, error });
+          response.destroy();
+        },
+      );
+      return;
+    }
     if (path !== paths.snapshot) {
       const reply = path === paths.stream ? upgradeRequired : this.#infoResponse(request.method ?? "", path);
       send(request, response, reply, clock);
@@ -262,11 +295,13 @@ export class PeerServer {
   }
 
   #infoResponse(method: string, target: string): BufferedResponse {
-    const { serverVersion, identity } = this.#options;
+    const { member } = this.#options;
     const path = target.split("?", 1)[0] ?? "";
     if (path !== "/version" && path !== "/members" && path !== "/health") return notFound;
     if (method !== "GET" && method !== "HEAD") return methodNotAllowed;
-    const status = this.#options.status();
+    if (member === undefined) return waiting;
+    const { serverVersion, identity } = member;
+    const status = member.status();
     if (path === "/version") {
       return jsonResponse(200, versionsJson(serverVersion, clusterVersionText(status.clusterVersion)));
     }
@@ -295,6 +330,7 @@ function sendRejection(socket: Duplex, reason: string): void {
 }
 
 const badRequest = textResponse(400, "400 Bad Request");
+const waiting = textResponse(503, "this member is waiting for the other members (--rejoin)");
 const notFound = textResponse(404, "404 page not found");
 const methodNotAllowed = textResponse(405, "Method Not Allowed", { Allow: "GET" });
 const postOnly = textResponse(405, "Method Not Allowed", { Allow: "POST" });

@@ -11,6 +11,7 @@ import type { Config } from "../config/index.ts";
 import type { IdentityInfo } from "../node/index.ts";
 import type { PeerLimits } from "./limits.ts";
 import type { PeerMetrics } from "./peer-metrics.ts";
+import type { RejoinHandler } from "./rejoin/messages.ts";
 
 export interface PeerIdentity {
   readonly memberId: bigint;
@@ -75,6 +76,8 @@ export interface PeerNetworkOptions {
    */
   readonly versionKnown: number;
   readonly status: () => PeerStatus;
+  /** Serves `/rejoin`. Without it, that path is not found. */
+  readonly rejoin?: RejoinHandler | undefined;
   readonly metrics: PeerMetrics;
   /** Lets tests override the default limits and timeouts of connections between members. */
   readonly limits?: Partial<PeerLimits>;

@@ -9,3 +9,4 @@ export {
   type ServerAddresses,
 } from "./listeners.ts";
 export { assertCanServe } from "./preflight.ts";
+export { openWaitingPorts } from "./waiting-ports.ts";

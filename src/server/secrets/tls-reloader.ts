@@ -80,6 +80,7 @@ export class TlsReloader implements TlsSource {
 
   /** Starts checking the TLS files for changes once per second. */
   watch(): void {
+    this.#next?.cancel();
     this.#next = this.#options.clock.after(POLL_INTERVAL_MS, () => {
       const timer = this.#next;
       void this.#poll().then(() => {

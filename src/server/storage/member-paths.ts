@@ -25,6 +25,8 @@ export interface MemberPaths {
    * that it had lost its data (server/bootstrap/data-loss-marker.ts).
    */
   readonly dataLossMarker: string;
+  /** Marker file that exists from a recovery with --recover-from until the next start without that flag. */
+  readonly recoveryMarker: string;
 }
 
 export function pathsIn(member: string): MemberPaths {
@@ -36,6 +38,7 @@ export function pathsIn(member: string): MemberPaths {
     database: join(member, "db"),
     quotaMarker: join(member, "quota-full"),
     dataLossMarker: join(member, "past-forgotten"),
+    recoveryMarker: join(member, "recovered"),
   };
 }
 

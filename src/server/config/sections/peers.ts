@@ -18,13 +18,35 @@ export interface PeerConfig extends InitialMembers {
    * certificate.
    */
   readonly tls: TlsConfig | undefined;
+  /** Whether a member without data joins its cluster by itself, and whether a leader lets it (--rejoin). */
+  readonly isRejoining: boolean;
+  /** The name of the member whose data is to replace that of a lost majority (--recover-from). */
+  readonly recoverFrom: string | undefined;
 }
 
 /** Reads the peer settings. Throws UsageError for conflicting flags. */
 export function peerConfigOf(values: FlagValues): PeerConfig {
   const initial = initialMembersOf(values);
   const listeners = listenersOf(values, initial);
-  return { ...initial, listeners, tls: tlsOf(values, initial, listeners) };
+  return { ...initial, listeners, tls: tlsOf(values, initial, listeners), ...rejoinOf(values) };
+}
+
+function rejoinOf(values: FlagValues): Pick<PeerConfig, "isRejoining" | "recoverFrom"> {
+  const isRejoining = values.get(flags.rejoin);
+  const recoverFrom = values.get(flags.recoverFrom);
+  if (recoverFrom !== undefined && !isRejoining) {
+    throw new UsageError(
+      `${values.raw(flags.recoverFrom).source} needs --rejoin`,
+      "Start all members with --rejoin, or recover with --force-new-cluster instead.",
+    );
+  }
+  if (isRejoining && !values.isSet(flags.initialCluster) && !values.isSet(flags.cluster)) {
+    throw new UsageError(
+      `${values.raw(flags.rejoin).source} requires a list of the cluster's members`,
+      "List all members, including this one, in --initial-cluster or --cluster.",
+    );
+  }
+  return { isRejoining, recoverFrom };
 }
 
 /**

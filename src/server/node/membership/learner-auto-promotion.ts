@@ -1,12 +1,12 @@
 /**
- * Makes it safe to grow a cluster from one voting member to two, by giving the new member its vote only after
- * it has caught up.
+ * Gives a new member its vote only after it has caught up. This applies to the second member of a cluster, and to every
+ * member that joins with --rejoin.
  */
 
 import type { MemberNode } from "../node.ts";
 
 /**
- * Promotes the second member of a cluster from learner to voter once it has caught up. Runs on the leader.
+ * Promotes a pending voter from learner to voter once it has caught up. Runs on the leader.
  *
  * A cluster of two voters needs both for a quorum, so adding an unreachable second voter would stop the
  * cluster permanently. A member that is added as the second voter therefore starts as a learner. The leader

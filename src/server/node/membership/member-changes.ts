@@ -64,11 +64,25 @@ export class MemberChanges {
     const { learnersMax } = this.#node.settings;
     // In the log, a maximum of 0 stands for no limit, so --max-learners=0 is enforced here.
     if (isLearner && learnersMax === 0) throw new RequestError("learnerTooMany");
+    return await this.#add(peerUrls, isLearner, { learnersMax, isPendingVoter: false }, call);
+  }
+
+  /** Adds a learner that the leader promotes once it has caught up. It does not count against --max-learners. */
+  addPendingVoter(peerUrls: readonly string[]): Promise<MemberAdded> {
+    return this.#add(peerUrls, true, { learnersMax: 0, isPendingVoter: true });
+  }
+
+  async #add(
+    peerUrls: readonly string[],
+    isLearner: boolean,
+    details: Pick<MemberChange, "learnersMax" | "isPendingVoter">,
+    call?: ClientCall,
+  ): Promise<MemberAdded> {
     if (this.#node.settings.isStrictReconfig) this.#assertSafeToAdd(isLearner);
     const sorted = [...peerUrls].sort();
     const id = this.#node.newMemberId(sorted);
     const type = isLearner ? confChangeType.addLearnerNode : confChangeType.addNode;
-    const members = await this.#change(type, id, { ...emptyChange, peerUrls: sorted, learnersMax }, call);
+    const members = await this.#change(type, id, { ...emptyChange, ...details, peerUrls: sorted }, call);
     const member = members.find((each) => each.id === id) ?? this.#node.state.membership.get(id);
     return { member: member ?? { id, name: "", peerUrls: sorted, clientUrls: [], isLearner }, members };
   }

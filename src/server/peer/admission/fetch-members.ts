@@ -3,14 +3,12 @@
  * check its bootstrap flags, and to detect that it is already running elsewhere.
  */
 
-import type { IncomingMessage } from "node:http";
 import type { Member } from "../../../codec/index.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { DecodeError, UsageError } from "../../../lib/errors.ts";
 import type { TlsSource } from "../../../tls/index.ts";
-import { Dialer } from "../http/dialer.ts";
+import { Dialer, fetchText } from "../http/dialer.ts";
 import { decodeHandshake } from "../http/headers.ts";
-import { peerLimits } from "../limits.ts";
 import type { PeerIdentity } from "../types.ts";
 import { decodeMembers } from "./members-json.ts";
 
@@ -81,42 +79,16 @@ export async function findDuplicateProcess(
 /**
  * Fetches the member list from one peer URL. Rejects on a timeout, a connection error or an invalid response.
  */
-function fetchFrom(dialer: Dialer, url: string, timeoutMs: number, clock: Clock): Promise<ClusterMembers> {
-  return new Promise((resolve, reject) => {
-    const request = dialer.request({ url, method: "GET", path: "/members", headers: {} });
-    const timer = clock.after(timeoutMs, () =>
-      request.destroy(new Error(`no response within ${timeoutMs} ms`)),
-    );
-    request.on("error", reject);
-    request.on("close", () => {
-      timer.cancel();
-      reject(new Error("the connection was closed"));
-    });
-    request.on("response", (response) => {
-      response.on("error", reject);
-      readMembersResponse(response).then(resolve, (error: Error) => {
-        reject(error);
-        request.destroy();
-      });
-    });
-    request.end();
-  });
-}
-
-async function readMembersResponse(response: IncomingMessage): Promise<ClusterMembers> {
-  const { clusterId, from, fingerprint } = decodeHandshake(response.headers);
-  const parts: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of response as AsyncIterable<Buffer>) {
-    bytes += chunk.length;
-    if (bytes > peerLimits.membersBytesMax)
-      throw new DecodeError(
-        `the peer's member list is too large: the limit is ${peerLimits.membersBytesMax} bytes`,
-      );
-    parts.push(chunk);
-  }
-  if (response.statusCode !== 200) throw new DecodeError(`unexpected HTTP status ${response.statusCode}`);
+async function fetchFrom(
+  dialer: Dialer,
+  url: string,
+  timeoutMs: number,
+  clock: Clock,
+): Promise<ClusterMembers> {
+  const request = { url, method: "GET", path: "/members", headers: {} } as const;
+  const { status, headers, body } = await fetchText(dialer, request, timeoutMs, clock);
+  const { clusterId, from, fingerprint } = decodeHandshake(headers);
+  if (status !== 200) throw new DecodeError(`unexpected HTTP status ${status}`);
   if (clusterId === 0n) throw new DecodeError("the peer's response to GET /members has no cluster ID header");
-  const members = decodeMembers(Buffer.concat(parts).toString("utf8"));
-  return { clusterId, members, memberId: from, clusterFingerprint: fingerprint };
+  return { clusterId, members: decodeMembers(body), memberId: from, clusterFingerprint: fingerprint };
 }

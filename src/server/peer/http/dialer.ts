@@ -3,13 +3,17 @@
 import {
   type ClientRequest,
   request as httpRequest,
+  type IncomingHttpHeaders,
   type IncomingMessage,
   type OutgoingHttpHeaders,
 } from "node:http";
 import { Agent as HttpsAgent, request as httpsRequest } from "node:https";
 import type { Socket } from "node:net";
 import type { ConnectionOptions } from "node:tls";
+import type { Clock } from "../../../lib/clock.ts";
+import { DecodeError } from "../../../lib/errors.ts";
 import { connectTls, type TlsSource } from "../../../tls/index.ts";
+import { peerLimits } from "../limits.ts";
 import { DnsCache } from "./dns-cache.ts";
 
 export interface DialRequest {
@@ -18,6 +22,7 @@ export interface DialRequest {
   readonly method: "GET" | "POST";
   readonly path: string;
   readonly headers: OutgoingHttpHeaders;
+  readonly signal?: AbortSignal | undefined;
 }
 
 const ERROR_BODY_BYTES_MAX = 1_024;
@@ -40,9 +45,9 @@ export class Dialer {
    * event, end the request and enforce a timeout.
    */
   request(options: DialRequest): ClientRequest {
-    const { url, method, path, headers } = options;
+    const { url, method, path, headers, signal } = options;
     const target = parsePeerUrl(url);
-    const common = { ...target.address, method, path, headers, lookup: this.#dns.lookup };
+    const common = { ...target.address, method, path, headers, signal, lookup: this.#dns.lookup };
     return target.isTls
       ? httpsRequest({ ...common, agent: tlsAgent(this.#tls) })
       : httpRequest({ ...common, agent: false });
@@ -75,6 +80,56 @@ function parsePeerUrl(url: string): {
   return { address: { host, port }, isTls: match[1] === "https" };
 }
 
+/** Makes a request and reads the whole response. Rejects on a timeout, a connection error or a body that is too large. */
+export function fetchText(
+  dialer: Dialer,
+  options: DialRequest,
+  timeoutMs: number,
+  clock: Clock,
+): Promise<{ readonly status: number; readonly headers: IncomingHttpHeaders; readonly body: string }> {
+  return new Promise((resolve, reject) => {
+    const request = dialer.request(options);
+    const timer = clock.after(timeoutMs, () =>
+      request.destroy(new Error(`no response within ${timeoutMs} ms`)),
+    );
+    request.on("error", reject);
+    request.on("close", () => {
+      timer.cancel();
+      reject(new Error("the connection was closed"));
+    });
+    request.on("response", (response) => {
+      response.on("error", reject);
+      readBody(response).then(
+        (body) => resolve({ status: response.statusCode ?? 0, headers: response.headers, body }),
+        (error: Error) => {
+          reject(error);
+          request.destroy();
+        },
+      );
+    });
+    request.end();
+  });
+}
+
+async function readBody(response: IncomingMessage): Promise<string> {
+  const parts: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of response as AsyncIterable<Buffer>) {
+    bytes += chunk.length;
+    if (bytes > peerLimits.membersBytesMax)
+      throw new DecodeError(
+        `the peer's member list is too large: the limit is ${peerLimits.membersBytesMax} bytes`,
+      );
+    parts.push(chunk);
+  }
+  return Buffer.concat(parts).toString("utf8");
+}
+
+/** Prepares text from a peer for logging, by replacing non-printable characters with spaces. */
+export function printable(text: string): string {
+  return text.replaceAll(NON_PRINTABLE_PATTERN, " ").trim();
+}
+
 /**
  * Reads the body of an error response for logging. The text is truncated, and non-printable characters are
  * replaced by spaces.
@@ -87,7 +142,7 @@ export function readErrorBody(response: IncomingMessage, done: (text: string) =>
     if (isDone) return;
     isDone = true;
     const text = Buffer.concat(parts).subarray(0, ERROR_BODY_BYTES_MAX).toString("latin1");
-    done(text.replaceAll(NON_PRINTABLE_PATTERN, " ").trim());
+    done(printable(text));
   };
   response.on("data", (chunk: Buffer) => {
     if (isDone) return;

@@ -8,7 +8,7 @@ import { hexId } from "../../../lib/text/format.ts";
 
 /** Value of the Upgrade header that turns an HTTP connection into a Raft message stream. */
 export const STREAM_PROTOCOL = "metastore-raft";
-export const paths = { stream: "/raft/stream", snapshot: "/raft/snapshot" } as const;
+export const paths = { stream: "/raft/stream", snapshot: "/raft/snapshot", rejoin: "/rejoin" } as const;
 /**
  * Header that selects the channel of a peer stream: "bulk" for log entries, or "urgent" for all other
  * messages.
