@@ -290,6 +290,14 @@ export class UsageError extends Error {
 brand(UsageError, "UsageError");
 
 /**
+ * Stops a member that was removed from its cluster. The command-line tool reports it with exit code 77, so that a
+ * service manager can tell that a restart is useless.
+ */
+export class MemberRemovedError extends UsageError {
+  readonly isMemberRemoved = true;
+}
+
+/**
  * Returns the `code` property of an error, such as ENOENT or EIO, or undefined if the error has no such
  * string property.
  */

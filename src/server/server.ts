@@ -6,7 +6,7 @@
 
 import { createDeferred } from "../lib/async/deferred.ts";
 import { SystemClock } from "../lib/clock.ts";
-import { isError, StorageFailure, UsageError } from "../lib/errors.ts";
+import { isError, MemberRemovedError, StorageFailure, UsageError } from "../lib/errors.ts";
 import { errorCode, NodeFs } from "../lib/fs/fs.ts";
 import { limits } from "../lib/limits.ts";
 import type { Logger } from "../lib/logger.ts";
@@ -17,11 +17,14 @@ import {
   createStartContext,
   type Embedding,
   type FindMembers,
+  isNewInstance,
   openMember,
   openNetwork,
+  recordInstance,
   recoverLog,
   type StartContext,
   type StartSteps,
+  setRemovedDataAside,
   withDiscoveredMembers,
 } from "./bootstrap/index.ts";
 import { type Config, clientUrlsOf } from "./config/index.ts";
@@ -96,9 +99,12 @@ export async function startServer(
   const earlyPorts = await openEarlyPorts(config, clock, log.forModule("api"));
   try {
     const resolvedConfig = await withDiscoveredMembers(config, fs, log, findMembers, signal);
-    const startedMs = clock.nowMs();
-    const context = await createStartContext(resolvedConfig, clock, fs, log, embedding);
-    const server = await start(context, earlyPorts, startedMs, signal);
+    const startOnce = async (): Promise<RunningServer> => {
+      const startedMs = clock.nowMs();
+      const context = await createStartContext(resolvedConfig, clock, fs, log, embedding);
+      return (await start(context, earlyPorts, startedMs, signal)) ?? (await startOnce());
+    };
+    const server = await startOnce();
     return {
       ...server,
       close: () => server.close().finally(() => hold.cancel()),
@@ -134,16 +140,19 @@ interface Components {
   backgroundTasks?: BackgroundTasks;
 }
 
+/** Resolves with undefined if the member was removed and has set its data aside, so that it must start again. */
 async function start(
   context: StartContext,
   earlyPorts: EarlyPorts,
   startedMs: number,
   signal: AbortSignal | undefined,
-): Promise<RunningServer> {
-  const { config, log, metrics, tls, failpointHooks, tracing } = context;
+): Promise<RunningServer | undefined> {
+  const { config, fs, log, metrics, tls, failpointHooks, tracing } = context;
   const fatal = createDeferred<Error>();
+  let mayRejoin = false;
+  const isRejoining = (error: unknown): boolean => mayRejoin && error instanceof MemberRemovedError;
   const onFatal = (error: Error): void => {
-    log.error("fatal error; this member is stopping", { error });
+    if (!isRejoining(error)) log.error("fatal error; this member is stopping", { error });
     fatal.resolve(error);
   };
   let node: MemberNode | undefined;
@@ -164,10 +173,16 @@ async function start(
     await closeServices(context);
     throw asUsageError(error);
   });
-  const { close, identity } = member.storage;
+  const { close, identity, paths } = member.storage;
   const parts: Components = { log, metrics, tls, failpointHooks, tracing, storage: { close } };
   const onAbort = (): void => void node?.stop();
   try {
+    const confirmMembership = async (): Promise<void> => {
+      mayRejoin = false;
+      await recordInstance(config, fs, paths);
+    };
+    if (member.begin === undefined) mayRejoin = await isNewInstance(config, fs, paths);
+    else await confirmMembership();
     const recovered = await recoverLog(context, member.storage, fatal.promise, steps);
     tls.watch();
     parts.network = await openNetwork(context, member.storage, () => node);
@@ -178,7 +193,7 @@ async function start(
     signal?.addEventListener("abort", onAbort);
     if (signal?.aborted) onAbort();
     log.info("listening for peer connections", { peer: parts.network.addresses });
-    const addresses = await serve(context, parts, node, member, earlyPorts, startedMs);
+    const addresses = await serve(context, parts, node, member, earlyPorts, startedMs, confirmMembership);
     signal?.removeEventListener("abort", onAbort);
     logReady(log, config.name, identity, addresses);
     let closing: Promise<void> | undefined;
@@ -190,7 +205,10 @@ async function start(
     return { ...identity, addresses, log, node, metrics, fatal: fatal.promise, ...stops };
   } catch (error) {
     signal?.removeEventListener("abort", onAbort);
-    throw await abortStartup(parts, member, asUsageError(error));
+    const failure = await abortStartup(parts, member, asUsageError(error));
+    if (!isRejoining(failure)) throw failure;
+    await setRemovedDataAside(config, fs, log);
+    return undefined;
   }
 }
 
@@ -205,6 +223,7 @@ async function serve(
   { storage, begin, bootstrapCheck }: Awaited<ReturnType<typeof openMember>>,
   earlyPorts: EarlyPorts,
   startedMs: number,
+  onCaughtUp: () => Promise<void>,
 ): Promise<ServerAddresses> {
   const { config, metrics, tls, tracing, fs, clock, log, embedding } = context;
   const { markVersion, paths } = storage;
@@ -212,6 +231,7 @@ async function serve(
   const beforeClients = async (): Promise<void> => {
     const recheck = begin?.kind === "join" ? undefined : bootstrapCheck.repeatWhileWaiting(node, clock);
     await node.start().finally(() => recheck?.cancel());
+    await onCaughtUp();
     logDataDirOpened(log, config.dataDir, storage, clock.nowMs() - startedMs);
     parts.versions = versions;
     versions.start();

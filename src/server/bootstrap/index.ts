@@ -10,4 +10,5 @@ export { type FindMembers, withDiscoveredMembers } from "./discovery.ts";
 export type { OpenedMember } from "./first-start.ts";
 export { openMember, recoverLog, type StartSteps } from "./open-member.ts";
 export { dataFormatOf, type MemberState, type MemberStorage, recover } from "./open-storage.ts";
+export { isNewInstance, recordInstance, setRemovedDataAside } from "./rejoin/removed-member.ts";
 export { createStartContext, type Embedding, type StartContext } from "./start-context.ts";

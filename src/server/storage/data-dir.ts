@@ -58,6 +58,7 @@ interface Metadata {
  * - `member/wal-location`: identifies the separate WAL directory, if there is one (wal-dir.ts)
  * - `member/db`: the database of the RocksDB engine
  * - marker files in `member` (see MemberPaths)
+ * - `member.removed`: the former `member` of a removed member that has joined again; never read again
  * - `member.etcd`: the files that etcdutl restored, if the member was converted from them; never read again
  *
  * `member` is built under a staging name and renamed once its contents are durable, so it is never
@@ -283,6 +284,21 @@ export class DataDir {
     if (await guard(this.path, () => holdsForeignFiles(this.#fs, this.paths))) return;
     this.#metadata = undefined;
     await this.discard();
+  }
+
+  /**
+   * Renames `member` to `member.removed`, in place of an earlier one, and returns the new path. This leaves the data
+   * directory uninitialized. Throws StorageFailure.
+   */
+  async setAside(): Promise<string> {
+    const aside = join(this.path, "member.removed");
+    await guard(this.path, async () => {
+      await this.#fs.removeTree(aside);
+      await this.#fs.rename(this.paths.member, aside);
+      await this.#fs.syncDirectory(this.path);
+    });
+    this.#metadata = undefined;
+    return aside;
   }
 
   /**

@@ -27,6 +27,8 @@ export interface MemberPaths {
   readonly dataLossMarker: string;
   /** Marker file that exists from a recovery with --recover-from until the next start without that flag. */
   readonly recoveryMarker: string;
+  /** The file that holds the last --rejoin-instance with which this member was part of its cluster. */
+  readonly instance: string;
 }
 
 export function pathsIn(member: string): MemberPaths {
@@ -39,6 +41,7 @@ export function pathsIn(member: string): MemberPaths {
     quotaMarker: join(member, "quota-full"),
     dataLossMarker: join(member, "past-forgotten"),
     recoveryMarker: join(member, "recovered"),
+    instance: join(member, "instance"),
   };
 }
 

@@ -62,6 +62,10 @@ export const memberFlags = {
     default: "false",
     help: "If the data directory is empty, join the cluster as a new member, in place of the member that had the same peer URLs. This waits until the others have a quorum. With --initial-cluster-state=new, a cluster is created only if every member in --initial-cluster confirms that it is empty. Set this flag on all members. Any host with a peer certificate can then join.",
   }),
+  rejoinInstance: ruleInput("rejoin-instance", "metastore", "CLUSTER", {
+    parser: asOptionalText,
+    help: "Text that changes when this member is deployed anew but not when it restarts, such as a pod's UID. If the member was removed before the text changed, it moves its data to member.removed and joins again instead of exiting. Needs --rejoin.",
+  }),
   recoverFrom: ruleInput("recover-from", "metastore", "CLUSTER", {
     parser: asOptionalText,
     help: "Name of the only member that still has its data. Once all other members confirm that they are empty, it continues alone, and they join it. Writes that it had not received are lost. Needs --rejoin. It acts only once, and has no effect while a quorum has data.",

@@ -20,6 +20,8 @@ export interface PeerConfig extends InitialMembers {
   readonly tls: TlsConfig | undefined;
   /** Whether a member without data joins its cluster by itself, and whether a leader lets it (--rejoin). */
   readonly isRejoining: boolean;
+  /** Identifies this deployment of the member (--rejoin-instance). */
+  readonly instance: string | undefined;
   /** The name of the member whose data is to replace that of a lost majority (--recover-from). */
   readonly recoverFrom: string | undefined;
 }
@@ -31,7 +33,7 @@ export function peerConfigOf(values: FlagValues): PeerConfig {
   return { ...initial, listeners, tls: tlsOf(values, initial, listeners), ...rejoinOf(values) };
 }
 
-function rejoinOf(values: FlagValues): Pick<PeerConfig, "isRejoining" | "recoverFrom"> {
+function rejoinOf(values: FlagValues): Pick<PeerConfig, "isRejoining" | "instance" | "recoverFrom"> {
   const isRejoining = values.get(flags.rejoin);
   const recoverFrom = values.get(flags.recoverFrom);
   if (recoverFrom !== undefined && !isRejoining) {
@@ -40,13 +42,20 @@ function rejoinOf(values: FlagValues): Pick<PeerConfig, "isRejoining" | "recover
       "Start all members with --rejoin, or recover with --force-new-cluster instead.",
     );
   }
+  const instance = values.get(flags.rejoinInstance);
+  if (instance !== undefined && (!isRejoining || values.get(flags.walDir) !== undefined)) {
+    throw new UsageError(
+      `${values.raw(flags.rejoinInstance).source} needs --rejoin, and cannot be used with --wal-dir`,
+      "Remove --rejoin-instance, and empty a removed member's directories yourself to let it join again.",
+    );
+  }
   if (isRejoining && !values.isSet(flags.initialCluster) && !values.isSet(flags.cluster)) {
     throw new UsageError(
       `${values.raw(flags.rejoin).source} requires a list of the cluster's members`,
       "List all members, including this one, in --initial-cluster or --cluster.",
     );
   }
-  return { isRejoining, recoverFrom };
+  return { isRejoining, instance, recoverFrom };
 }
 
 /**

@@ -4,7 +4,7 @@
  */
 
 import type { Member } from "../../../codec/index.ts";
-import { UsageError } from "../../../lib/errors.ts";
+import { MemberRemovedError, UsageError } from "../../../lib/errors.ts";
 import { hexId } from "../../../lib/text/format.ts";
 import type { StopReason } from "../peer-network.ts";
 
@@ -40,7 +40,7 @@ export function stopError(
 }
 
 export function removedError(): UsageError {
-  return new UsageError(
+  return new MemberRemovedError(
     "the member has been permanently removed from the cluster",
     'To add this host again: move the data directory aside, run "metastore member add", and start with --initial-cluster-state=existing. If another member was started with --force-new-cluster by mistake, while a majority was still available, keep this data directory, stop that member, and restart this member and the others.',
   );

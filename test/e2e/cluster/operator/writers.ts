@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { connect, type MetaStoreClient, prefix } from "../../../../src/client/index.ts";
+import { type ConnectOptions, connect, type MetaStoreClient, prefix } from "../../../../src/client/index.ts";
 import { until } from "../../../support/harness/polling.ts";
 import { Recorder } from "../workload/recorder.ts";
 
@@ -31,16 +31,16 @@ export class Writers {
   #generation = 0;
   #isStopped = false;
 
-  private constructor(count: number, endpoints: string) {
-    this.#clients = Array.from({ length: count }, () => connect({ endpoints, timeoutMs: CALL_TIMEOUT_MS }));
+  private constructor(count: number, options: ConnectOptions) {
+    this.#clients = Array.from({ length: count }, () => connect({ ...options, timeoutMs: CALL_TIMEOUT_MS }));
     this.#counts = this.#clients.map(() => 0);
     this.#running = Promise.all(this.#clients.map((client, writer) => this.#write(client, writer)));
     // `stop()` reports the error.
     this.#running.catch(() => {});
   }
 
-  static start(count: number, endpoints: string): Writers {
-    return new Writers(count, endpoints);
+  static start(count: number, endpoints: string, options: ConnectOptions = {}): Writers {
+    return new Writers(count, { ...options, endpoints });
   }
 
   get acknowledged(): Acknowledged {
