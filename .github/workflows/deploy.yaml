@@ -32,9 +32,7 @@ jobs:
       # The runner already has Docker, kind, kubectl, buildah and conda.
       - name: Install Prometheus, Helm and SeaweedFS
         run: |
-          sudo apt-get update
-          sudo apt-get install --yes --no-install-recommends prometheus
-          conda create --yes --prefix "$RUNNER_TEMP/tools" --override-channels --channel conda-forge kubernetes-helm=4 seaweedfs
+          conda create --yes --prefix "$RUNNER_TEMP/tools" --override-channels --channel conda-forge kubernetes-helm=4 seaweedfs prometheus
           echo "$RUNNER_TEMP/tools/bin" >> "$GITHUB_PATH"
       - name: Allow enough inotify instances for six nodes
         run: sudo sysctl fs.inotify.max_user_instances=1024
