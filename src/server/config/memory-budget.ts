@@ -103,8 +103,8 @@ export interface MemoryBudget extends AvailableMemory {
   readonly responseBytesMax: number;
   /** Memory for the watchers of all clients, in bytes. */
   readonly watcherBytes: number;
-  /** Returns advice on how to give the member enough memory for a `storeBytes` of the given size. */
-  readonly adviceFor: (storeBytes: number) => string;
+  /** Returns advice on how to give the member enough memory for a `storeBytes` of the given size, or of an unknown one. */
+  readonly adviceFor: (storeBytes: number | undefined) => string;
 }
 
 /** Returns the memory that this process may use. */
@@ -209,7 +209,13 @@ export function quotaBytesMax(engine: EngineKind, budget: MemoryBudget): number 
   return engine === "memory" ? budget.storeBytes : Number.MAX_SAFE_INTEGER;
 }
 
-function memoryAdvice(engine: EngineKind, memory: AvailableMemory, storeBytes: number): string {
+function memoryAdvice(engine: EngineKind, memory: AvailableMemory, storeBytes: number | undefined): string {
+  const heapAdvice = memory.isHeapLimitSet ? ", and start Node without a heap limit of your own" : "";
+  if (storeBytes === undefined) {
+    const fixedMib = Math.ceil((PROCESS_RESERVE_BYTES + limits.clientBytesMin) / MIB);
+    const factor = (PER_STORED_BYTE[engine].total / (1 - CLIENT_SHARE)).toFixed(1);
+    return `Give the server ${fixedMib} MiB of memory plus ${factor} times the size of all its data${heapAdvice}.`;
+  }
   const storeMib = Math.ceil(storeBytes / MIB);
   const dataBytes = storeMib * MIB * PER_STORED_BYTE[engine].total;
   const spareBytes =
@@ -217,7 +223,6 @@ function memoryAdvice(engine: EngineKind, memory: AvailableMemory, storeBytes: n
       ? Math.max(dataBytes + limits.clientBytesMin, dataBytes / (1 - CLIENT_SHARE))
       : dataBytes;
   const totalMib = Math.ceil((spareBytes + PROCESS_RESERVE_BYTES) / MIB);
-  const heapAdvice = memory.isHeapLimitSet ? ", and start Node without a heap limit of your own" : "";
   return `To keep ${storeMib} MiB in memory, give the server at least ${totalMib} MiB of memory${heapAdvice}.`;
 }
 

@@ -21,8 +21,8 @@ export interface StoreCapacity {
    * left for serving requests.
    */
   readonly loadableBytes: number;
-  /** Returns advice on how to give the member enough memory for data of the given size. */
-  readonly adviceFor: (storeBytes: number) => string;
+  /** Returns advice on how to give the member enough memory for data of the given size, or of an unknown one. */
+  readonly adviceFor: (storeBytes: number | undefined) => string;
 }
 
 /**
@@ -47,12 +47,17 @@ export function snapshotSizeCheck(check: (sizeBytes: number) => void): (chunk: S
   };
 }
 
+/** Returns advice for a member that has stopped partway through its data, and therefore does not know the total. */
+function adviceAfterPartialRead(capacity: StoreCapacity): string {
+  return `${capacity.adviceFor(undefined)} All data can be far more than was read so far; "metastore cluster status" shows its size on running members.`;
+}
+
 /** Throws UsageError if a member cannot keep `sizeBytes` of data in memory. */
 export function assertLoadable(sizeBytes: number, capacity: StoreCapacity): void {
   if (sizeBytes <= capacity.loadableBytes) return;
   throw new UsageError(
     `the stored data does not fit in this member's heap or memory: it is at least ${sizeBytes} bytes, and the limit is ${capacity.loadableBytes}`,
-    `${capacity.adviceFor(sizeBytes)} If the rest of the cluster has already deleted and compacted this data, replace this member instead.`,
+    `${adviceAfterPartialRead(capacity)} If the rest of the cluster has already deleted and compacted this data, replace this member instead.`,
   );
 }
 
@@ -62,7 +67,7 @@ export function assertLoadable(sizeBytes: number, capacity: StoreCapacity): void
 export function assertReceivable(sizeBytes: number, capacity: StoreCapacity): void {
   if (sizeBytes <= capacity.loadableBytes) return;
   throw new UsageError(
-    `the leader's snapshot is at least ${sizeBytes} bytes, but this member has memory for only ${capacity.storeBytes} bytes of data. ${capacity.adviceFor(sizeBytes)}`,
+    `the leader's snapshot is at least ${sizeBytes} bytes, but this member has memory for only ${capacity.storeBytes} bytes of data. ${adviceAfterPartialRead(capacity)}`,
     "Alternatively, delete keys and compact. This member cannot catch up until the snapshot fits in its memory.",
   );
 }

@@ -57,6 +57,15 @@ describe("Memory budget", () => {
     assert.match(limited.adviceFor(MIB), /without a heap limit of your own/);
   });
 
+  it("advises a formula that holds data of any size if the size is unknown", () => {
+    const advice = memoryBudgetOf("memory", memoryOf(160, 128)).adviceFor(undefined);
+    const [, fixedMib, factor] = /(\d+) MiB of memory plus ([\d.]+) times/.exec(advice) ?? [];
+    for (let storeMib = 5; storeMib < 20_000; storeMib *= 2) {
+      const totalMib = Math.ceil(Number(fixedMib) + Number(factor) * storeMib);
+      assert.ok(memoryBudgetOf("memory", chosenMemory(totalMib)).storeBytes >= storeMib * MIB, advice);
+    }
+  });
+
   it("lowers a storage quota that does not fit in memory, and warns how much memory it would need", () => {
     const flags = { "quota-backend-bytes": "8589934592" };
     const capped = configWith(memoryOf(2_048, 256), flags);

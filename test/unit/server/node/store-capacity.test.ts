@@ -17,7 +17,7 @@ const memory = {
   loadableBytes: 300_000,
   catchUpLogBytes: 1_000_000,
   proposalBytes: 1_000_000,
-  adviceFor: (storeBytes: number) => `Add memory for ${storeBytes}.`,
+  adviceFor: (storeBytes: number | undefined) => `Add memory for ${storeBytes ?? "all data"}.`,
 };
 
 async function started(settings: Partial<NodeSettings>, database?: SimDiskDatabase): Promise<NodeFixture> {
@@ -91,7 +91,7 @@ describe("A member with limited memory", () => {
     await putKeys(fixture, 4, "x".repeat(100_000));
     await assert.rejects(fixture.settle(fixture.put("more")), /stopped/);
     assert.ok(failures[0] instanceof UsageError);
-    assert.match(failures[0].hint, /^Add memory for 40\d{4}/);
+    assert.match(failures[0].hint, /^Add memory for all data/);
   });
 
   it("rejects a received snapshot if its data, excluding deleted keys, does not fit in memory", async () => {
@@ -109,7 +109,7 @@ describe("A member with limited memory", () => {
     await putKeys(fixture, 100, "x".repeat(3_000));
     assert.throws(
       check,
-      /snapshot is at least \d+ bytes, but this member has memory for only 100000 bytes of data. Add memory/,
+      /snapshot is at least \d+ bytes, but this member has memory for only 100000 bytes of data. Add memory for all data/,
     );
   });
 
