@@ -101,13 +101,19 @@ export class Download<Message> implements AsyncIterable<Message> {
     const { pool, authenticator, resolved, connection: chosen, signal } = this.#options;
     const deadlineMs = resolved.clock.nowMs() + resolved.timeoutMs;
     let triesLeft = chosen === undefined ? pool.size : 1;
+    const roundLength = triesLeft;
+    /** A member that has rejected the login for lack of a leader. Its backup may be stale, so all others are tried first. */
+    let leaderless: Connection | undefined;
     for (let retries = 0; ; retries++) {
-      const connection = chosen === undefined ? pool.current() : pool.latest(chosen);
+      const isLocalLogin = leaderless !== undefined && retries % (roundLength + 1) === roundLength;
+      const wanted = isLocalLogin ? leaderless : chosen;
+      if (isLocalLogin) leaderless = undefined;
+      const connection = wanted === undefined ? pool.current() : pool.latest(wanted);
       this.endpoint = connection.endpoint.name;
       let failure: CallFailure;
       connection.hold();
       try {
-        yield* this.#read(connection);
+        yield* this.#read(connection, isLocalLogin);
         return;
       } catch (error) {
         if (!(error instanceof CallFailure)) throw error;
@@ -122,7 +128,9 @@ export class Download<Message> implements AsyncIterable<Message> {
       const isLogin = failure.isAboutCredentials || failure.isNoLeader;
       const delayMs = isLogin && retries > 0 ? backoffMs(retries) : 0;
       if (!isLogin) triesLeft--;
-      const isLast = isLogin ? resolved.clock.nowMs() + delayMs >= deadlineMs : triesLeft === 0;
+      if (failure.isNoLeader && !isLocalLogin && this.#path === snapshotPath) leaderless = connection;
+      const isExhausted = isLogin ? resolved.clock.nowMs() + delayMs >= deadlineMs : triesLeft <= 0;
+      const isLast = isExhausted && leaderless === undefined;
       const error = failure.toError(this.endpoint, false, signal?.reason);
       if (this.#hasReceived || isLast || !isUnavailable) throw error;
       publishRetry(this.#path, delayMs, () => error);
@@ -130,14 +138,16 @@ export class Download<Message> implements AsyncIterable<Message> {
     }
   }
 
-  async *#read(connection: Connection): AsyncGenerator<Message, void> {
+  async *#read(connection: Connection, isLocalLogin: boolean): AsyncGenerator<Message, void> {
     const { authenticator, resolved, idleTimeoutMs, signal } = this.#options;
     if (signal?.aborted) throw abortedFailure(false);
     await unlessAborted(
       connection.waitForConnect(Math.min(idleTimeoutMs, resolved.connectTimeoutMs)),
       signal,
     );
-    this.#metadata = await authenticator.metadata(connection, resolved.timeoutMs, signal);
+    this.#metadata = isLocalLogin
+      ? await authenticator.localMetadata(connection, resolved.timeoutMs, signal)
+      : await authenticator.metadata(connection, resolved.timeoutMs, signal);
     if (signal?.aborted) throw abortedFailure(false);
     const call = connection.read(this.#path, this.#request, this.#metadata);
     // Cancelling the call emits an error, which would be uncaught without a listener.

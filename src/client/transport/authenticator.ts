@@ -2,11 +2,12 @@
 
 import { Metadata } from "@grpc/grpc-js";
 import { errorTable, grpcCode } from "../../lib/errors.ts";
+import { localLoginHeader } from "../../lib/rest/local-login.ts";
 import { publishRetry } from "../diagnostics.ts";
 import { isTokenRejection } from "../errors.ts";
 import type { ResolvedOptions } from "../options.ts";
 import { checkText } from "../validate.ts";
-import { abortedFailure, onAbort } from "./abort.ts";
+import { abortedFailure, onAbort, unlessAborted } from "./abort.ts";
 import { CallFailure } from "./call-failure.ts";
 import type { Connection } from "./connection.ts";
 import { CredentialSource } from "./credential-source.ts";
@@ -89,6 +90,21 @@ export class Authenticator {
   }
 
   /**
+   * Authenticates with a member that has rejected {@link metadata} for lack of a leader. The result serves one call on
+   * that connection, which must be a request for the status, the member list or a backup.
+   *
+   * @throws CallFailure if authentication fails. etcd reports "no leader" again.
+   */
+  async localMetadata(connection: Connection, timeoutMs: number, signal?: AbortSignal): Promise<Metadata> {
+    if (signal?.aborted) throw abortedFailure(false);
+    const headers = new Metadata();
+    if (this.#options.user === undefined) return headers;
+    headers.set(localLoginHeader, "true");
+    const deadlineMs = this.#options.clock.nowMs() + timeoutMs;
+    return await unlessAborted(this.#authenticate(connection, deadlineMs, headers), signal);
+  }
+
+  /**
    * Handles the failure of a request that was sent with `metadata`. If the server has rejected the token, discards
    * the token, so that the next attempt authenticates again.
    *
@@ -105,8 +121,9 @@ export class Authenticator {
 
   #start(connection: Connection, timeoutMs: number): Promise<void> {
     const { clock, timeoutMs: defaultTimeoutMs } = this.#options;
+    const deadlineMs = clock.nowMs() + Math.max(timeoutMs, defaultTimeoutMs);
     connection.hold();
-    const pending = this.#authenticate(connection, clock.nowMs() + Math.max(timeoutMs, defaultTimeoutMs))
+    const pending = this.#authenticate(connection, deadlineMs, new Metadata())
       .finally(() => {
         this.#pending.delete(connection);
         connection.release();
@@ -123,15 +140,15 @@ export class Authenticator {
    * Authenticates with the current password. The password of a function changes a little before or after the
    * server's, so the previous password is tried too, and a rejection is only temporary.
    */
-  async #authenticate(connection: Connection, deadlineMs: number): Promise<Metadata> {
+  async #authenticate(connection: Connection, deadlineMs: number, headers: Metadata): Promise<Metadata> {
     if (this.#passwords === undefined)
-      return this.#requestToken(connection, deadlineMs, this.#options.user!.password as string);
+      return this.#requestToken(connection, deadlineMs, headers, this.#options.user!.password as string);
     const { value, failure } = await this.#passwords.get();
     if (failure !== undefined)
       publishRetry(methods.authenticate.path, 0, () => failure.toError(connection.endpoint.name));
     for (const password of new Set([value, this.#acceptedPassword ?? value])) {
       try {
-        const metadata = await this.#requestToken(connection, deadlineMs, password);
+        const metadata = await this.#requestToken(connection, deadlineMs, headers, password);
         this.#acceptedPassword = password;
         return metadata;
       } catch (error) {
@@ -141,13 +158,23 @@ export class Authenticator {
     throw CallFailure.ofCredentials(errorTable.authFailed.text, failure?.toError(connection.endpoint.name));
   }
 
-  async #requestToken(connection: Connection, deadlineMs: number, password: string): Promise<Metadata> {
+  async #requestToken(
+    connection: Connection,
+    deadlineMs: number,
+    headers: Metadata,
+    password: string,
+  ): Promise<Metadata> {
     const { path, encode, decode } = methods.authenticate;
     const request = encode({ name: this.#options.user!.name, password });
     const metadata = new Metadata();
     try {
-      const headers = withLeaderRequired(new Metadata());
-      const response = await connection.unary(path, request, headers, deadlineMs, undefined);
+      const response = await connection.unary(
+        path,
+        request,
+        withLeaderRequired(headers),
+        deadlineMs,
+        undefined,
+      );
       metadata.set("token", decode(response).token);
     } catch (error) {
       if (!(error instanceof CallFailure)) {

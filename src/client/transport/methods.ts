@@ -57,6 +57,12 @@ export function needsLeader<Request>(method: UnaryMethod<Request, unknown>, requ
   return leaderlessRequests.get(method)?.(request as never) !== true;
 }
 
+/** Returns true if a member without a leader serves the request to a client that has only a password. */
+export function acceptsLocalLogin<Request>(method: UnaryMethod<Request, unknown>, request: Request): boolean {
+  const isListed = method.path === methods.status.path || method.path === methods.memberList.path;
+  return isListed && !needsLeader(method, request);
+}
+
 /** The copies that {@link withLeaderRequired} has made. Nearly every call needs one, and the token rarely changes. */
 const leaderRequiredCopies = new WeakMap<Metadata, Metadata>();
 

@@ -14,7 +14,7 @@ import { CallFailure, noResponseInTimeText } from "./call-failure.ts";
 import type { Connection } from "./connection.ts";
 import type { EndpointPool } from "./endpoint-pool.ts";
 import type { InFlightCalls } from "./in-flight.ts";
-import { needsLeader, type UnaryMethod, withLeaderRequired } from "./methods.ts";
+import { acceptsLocalLogin, needsLeader, type UnaryMethod, withLeaderRequired } from "./methods.ts";
 
 /**
  * Call options that are internal to the client library. If `connection` is set, the call goes to that member
@@ -58,6 +58,8 @@ interface Call {
   readonly isMovable: boolean;
   /** True if a member without a leader must reject the request. */
   readonly isLeaderRequired: boolean;
+  /** True if a member without a leader may check the password for this call. */
+  readonly acceptsLocalLogin: boolean;
   readonly onSend: (() => void) | undefined;
 }
 
@@ -133,6 +135,7 @@ export class UnaryCaller {
       signal,
       isMovable: chosen === undefined,
       isLeaderRequired: chosen === undefined && needsLeader(method, request),
+      acceptsLocalLogin: acceptsLocalLogin(method, request),
       onSend: options.onSend,
     };
     const lastStartMs = call.deadlineMs - (isRead ? 0 : Math.min(writeMarginMsMax, timeoutMs / 4));
@@ -155,7 +158,7 @@ export class UnaryCaller {
         Object.assign(progress, { endpoint: connection.endpoint.name, attempts: tries + renewals + 1 });
       let failure: CallFailure;
       try {
-        let pending = this.#attempt(connection, call, shareMs, renewals);
+        let pending = this.#attempt(connection, call, shareMs, renewals, tries + 1 >= endpoints);
         // Track the attempt even if `setEndpoints()` has left only one endpoint, because an unhandled
         // rejection would crash the process.
         if (isRead && (endpoints > 1 || isSplit || attempts.length > 0)) {
@@ -207,8 +210,16 @@ export class UnaryCaller {
    * @param shareMs - Maximum time to wait for a token. A member that is partitioned from its cluster never issues
    *   one.
    * @param renewals - How often the call has already been repeated with new credentials.
+   * @param hasTriedOthers - Whether all other endpoints have been tried. A member without a leader may not know the
+   *   current password, so it is asked to check the password only then.
    */
-  async #attempt(connection: Connection, call: Call, shareMs: number, renewals: number): Promise<Buffer> {
+  async #attempt(
+    connection: Connection,
+    call: Call,
+    shareMs: number,
+    renewals: number,
+    hasTriedOthers: boolean,
+  ): Promise<Buffer> {
     const { deadlineMs, signal, isLeaderRequired } = call;
     if (signal?.aborted) throw abortedFailure(false);
     const { clock, connectTimeoutMs } = this.#options;
@@ -220,7 +231,13 @@ export class UnaryCaller {
       await (call.isMovable
         ? this.#pool.waitForConnect(connection, connectMs, signal)
         : unlessAborted(connection.waitForConnect(connectMs), signal));
-      metadata = await this.#authenticator.metadata(connection, Math.min(leftMs(), shareMs), signal);
+      const loginMs = (): number => Math.min(leftMs(), shareMs);
+      try {
+        metadata = await this.#authenticator.metadata(connection, loginMs(), signal);
+      } catch (error) {
+        if (!(call.acceptsLocalLogin && hasTriedOthers && (error as CallFailure).isNoLeader)) throw error;
+        metadata = await this.#authenticator.localMetadata(connection, loginMs(), signal);
+      }
       if (leftMs() === 0) throw new CallFailure(grpcCode.deadlineExceeded, tooLateText, false);
       call.onSend?.();
       const headers = withNote(isLeaderRequired ? withLeaderRequired(metadata) : metadata, call.note);

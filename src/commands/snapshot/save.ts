@@ -33,7 +33,7 @@ const progressIntervalMs = 200;
 export default class SnapshotSave extends ConnectedCommand {
   static override summary = "Save a snapshot (backup) from a running or stopped member.";
   static override description =
-    `The member keeps serving reads and writes. The snapshot is its state at one revision: all keys with their history, leases and members. It can be taken even if the cluster has lost its quorum. FILE appears only once the snapshot is complete, verified and synced to disk; an existing file is replaced then, and kept if anything fails. The file is an etcd database, so etcdutl snapshot restore can also restore it.
+    `The member keeps serving reads and writes. The snapshot is its state at one revision: all keys with their history, leases and members. It can be taken even if the cluster has lost its quorum, also with a password. FILE appears only once the snapshot is complete, verified and synced to disk; an existing file is replaced then, and kept if anything fails. The file is an etcd database, so etcdutl snapshot restore can also restore it.
 
 The --endpoints are tried in random order, and the snapshot is taken from the first that responds. --timeout limits the wait for each chunk of data. If FILE is -, the snapshot goes to stdout; verify it at the other end of the pipe with metastore snapshot status -.
 

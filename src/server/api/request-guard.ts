@@ -10,6 +10,7 @@ import type { Clock, Timer } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { localLoginHeader } from "../../lib/rest/local-login.ts";
 import { type Caller, memberItself } from "../auth/index.ts";
 import type { Config } from "../config/index.ts";
 import type { MemberNode } from "../node/index.ts";
@@ -32,6 +33,8 @@ export interface CallPolicy {
   readonly access: "anyone" | "user" | "root" | "eachRequest";
   /** "members" includes learners. "always" skips all preconditions, which suits a health check. */
   readonly servedBy: "voters" | "members" | "always";
+  /** True for Authenticate, and for the RPCs that accept the token with which a member without a leader responds to it. */
+  readonly acceptsLocalLogin?: boolean;
 }
 
 export interface GuardOptions {
@@ -64,10 +67,12 @@ export class RequestGuard {
    *
    * @throws RequestError if a precondition fails, or if the credentials are missing, invalid or insufficient.
    */
-  admit({ access, servedBy }: CallPolicy, call: CallContext): MaybePromise<number | undefined> {
-    if (servedBy !== "always") this.#checkPreconditions(call, servedBy === "members");
+  admit(policy: CallPolicy, call: CallContext): MaybePromise<number | undefined> {
+    const { access } = policy;
+    if (policy.servedBy !== "always") this.#checkPreconditions(policy, call);
     if (access === "anyone") return limits.anonymousRequestBytesMax;
     if (!this.#node.authorizer.users.isEnabled) return undefined;
+    if (policy.acceptsLocalLogin) this.#credentials.acceptLocalToken(call);
     if (access === "eachRequest") return this.#streamMessageBytesMax(call);
     return this.#credentials.authorize(
       call,
@@ -87,13 +92,14 @@ export class RequestGuard {
     return andThen(caller, (known) => (known === undefined ? limits.anonymousRequestBytesMax : undefined));
   }
 
-  #checkPreconditions(context: CallContext, isServedByLearner: boolean): void {
-    if (this.#node.isLearner && !isServedByLearner) throw new RequestError("learner");
+  #checkPreconditions({ servedBy, acceptsLocalLogin }: CallPolicy, context: CallContext): void {
+    if (this.#node.isLearner && servedBy !== "members") throw new RequestError("learner");
     const { metadata } = context;
     const version = metadata.get("client-api-version");
     if (version !== undefined && !isUtf8Header(version)) throw new RequestError("invalidClientApiVersion");
     if (this.#node.leaderId === 0n && metadata.get("hasleader") === "true") {
-      throw new RequestError("noLeader");
+      // A local login has both headers, so that a server without this feature rejects it immediately.
+      if (!(acceptsLocalLogin && metadata.has(localLoginHeader))) throw new RequestError("noLeader");
     }
   }
 

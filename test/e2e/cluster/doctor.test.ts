@@ -162,7 +162,7 @@ describe("The diagnostic command 'metastore doctor' on a real cluster", function
     await cleared(flags, "member-down", "no-fault-tolerance", "too-few-voters");
   });
 
-  it("reports an isolated member and the loss of quorum, even if they prevent it from authenticating", async () => {
+  it("reports an isolated member and the loss of quorum, also with a password that no leader can confirm", async () => {
     const { cluster, client, flags, last } = await start();
     const isolate = (): void => cluster.links.split([last.name], cluster.names, { kind: "reset" });
     isolate();
@@ -177,6 +177,7 @@ describe("The diagnostic command 'metastore doctor' on a real cluster", function
     await reported(asRoot, "member-no-leader", last.name);
     await cluster.members[0]!.kill();
     await reported(asRoot, "no-quorum");
+    await reported(asRoot, "member-down", cluster.members[0]!.name);
   });
 
   it("reports an even number of voters, and suggests a command that promotes a learner", async () => {

@@ -13,6 +13,7 @@ import type { MemberNode } from "../../node/index.ts";
 import type { ClientMemory } from "../memory/client-memory.ts";
 import type { CallContext } from "../transport/transport.ts";
 import { type JwtSettings, JwtTokens } from "./jwt-tokens.ts";
+import { LocalTokens } from "./local-tokens.ts";
 import { type PasswordCall, Passwords } from "./passwords.ts";
 import { SimpleTokens } from "./simple-tokens.ts";
 import type { Tokens } from "./tokens.ts";
@@ -23,6 +24,7 @@ const QUEUED_NAME_LENGTH_MAX = 256;
 interface CredentialsOptions {
   readonly node: Pick<MemberNode, "authorizer" | "reads" | "proposer" | "memberId" | "peerRpc">;
   readonly tokens: Tokens;
+  readonly localTokens: LocalTokens;
   readonly passwords: Passwords;
   readonly config: Config;
 }
@@ -30,6 +32,8 @@ interface CredentialsOptions {
 /** Authenticates the client of a request by token or TLS certificate, and checks its permissions. */
 export class Credentials {
   readonly #options: CredentialsOptions;
+  /** The calls that may present a local token. For any other call, such a token is invalid. */
+  readonly #localCalls = new WeakSet<object>();
 
   constructor(options: CredentialsOptions) {
     this.#options = options;
@@ -51,7 +55,12 @@ export class Credentials {
         ? new SimpleTokens(users, memory, config.tokenTtlMs, node)
         : new JwtTokens(jwt, memory);
     const passwords = new Passwords(config.bcryptCost, memory);
-    return new Credentials({ node, tokens, passwords, config });
+    return new Credentials({ node, tokens, localTokens: new LocalTokens(memory), passwords, config });
+  }
+
+  /** Lets a call present the token of a local login. */
+  acceptLocalToken(call: CallContext): void {
+    this.#localCalls.add(call);
   }
 
   /**
@@ -75,7 +84,7 @@ export class Credentials {
   }
 
   #identify(call: Pick<CallContext, "metadata" | "commonName">): MaybePromise<Caller | undefined> {
-    const { node, tokens, config } = this.#options;
+    const { node, tokens, localTokens, config } = this.#options;
     if (!node.authorizer.users.isEnabled) return undefined;
     const token = tokenOf(call.metadata);
     if (token === undefined) {
@@ -83,7 +92,8 @@ export class Credentials {
       // A certificate authenticates its user for as long as it is valid, even if the password changes.
       return name ? { user: name, checkedAt: Number.MAX_SAFE_INTEGER } : undefined;
     }
-    const known = tokens.findCached(token);
+    const known =
+      tokens.findCached(token) ?? (this.#localCalls.has(call) ? localTokens.find(token) : undefined);
     return known !== undefined && this.#isCurrent(known) ? known : this.#verifyToken(token);
   }
 
@@ -150,14 +160,34 @@ export class Credentials {
    *   tokens.
    */
   async authenticate(name: string, password: string, call: PasswordCall): Promise<string> {
-    const { node, tokens, passwords } = this.#options;
+    const { node, tokens } = this.#options;
     await node.reads.waitForReadIndex();
+    const { users } = node.authorizer;
+    // State that was restored from an etcd backup has authentication enabled but no token key.
+    if (users.isEnabled && users.tokenKey === EMPTY)
+      await node.proposer.propose<"auth">({ kind: "auth", change: enableAuthChange() }, memberItself);
+    return await this.#checkPassword(name, password, call, (caller) => tokens.issue(caller));
+  }
+
+  /**
+   * Verifies a user's password against this member's own state, which may be out of date, and returns a local token.
+   * Throws like {@link authenticate}, but needs no quorum.
+   */
+  authenticateLocally(name: string, password: string, call: PasswordCall): Promise<string> {
+    return this.#checkPassword(name, password, call, (caller) => this.#options.localTokens.issue(caller));
+  }
+
+  /** Calls `issue` if the password is right, synchronously with the last check of the user. */
+  async #checkPassword(
+    name: string,
+    password: string,
+    call: PasswordCall,
+    issue: (caller: Caller) => MaybePromise<string>,
+  ): Promise<string> {
+    const { node, passwords } = this.#options;
     const { users } = node.authorizer;
     for (;;) {
       if (!users.isEnabled) throw new RequestError("authNotEnabled");
-      // State that was restored from an etcd backup has authentication enabled but no token key.
-      if (users.tokenKey === EMPTY)
-        await node.proposer.propose<"auth">({ kind: "auth", change: enableAuthChange() }, memberItself);
       const user = users.user(name);
       // An unknown user name can be megabytes long, so a long one is rejected before it can wait in the queue
       // of password checks.
@@ -170,7 +200,7 @@ export class Credentials {
       }
       if (!isRight || user === undefined) throw new RequestError("authFailed");
       // If the password changed during the comparison, the loop compares again.
-      if (users.user(name)?.since === user.since) return await tokens.issue({ user: name, checkedAt });
+      if (users.user(name)?.since === user.since) return await issue({ user: name, checkedAt });
     }
   }
 

@@ -40,6 +40,11 @@ function duplex<Request>(decode: Decode<Request>): Rpc<"duplex", Request> {
   return { kind: "duplex", access: "eachRequest", decode, servedBy: "voters" };
 }
 
+/** Marks an RPC that an operator needs after the loss of the quorum. It must not change anything. */
+function withLocalLogin<Row extends Rpc>(row: Row): Row {
+  return { ...row, acceptsLocalLogin: true };
+}
+
 /** Every service and method in proto/. A test compares this table with the proto files. */
 const services = {
   "etcdserverpb.KV": {
@@ -63,16 +68,16 @@ const services = {
     MemberAdd: unary("root", codec.decodeMemberAddRequest),
     MemberRemove: unary("root", codec.decodeMemberRemoveRequest),
     MemberUpdate: unary("root", codec.decodeMemberUpdateRequest),
-    MemberList: unary("user", codec.decodeMemberListRequest),
+    MemberList: withLocalLogin(unary("user", codec.decodeMemberListRequest)),
     MemberPromote: unary("root", codec.decodeMemberPromoteRequest),
   },
   "etcdserverpb.Maintenance": {
     Alarm: unary("user", codec.decodeAlarmRequest),
-    Status: unary("user", noFields, "members"),
+    Status: withLocalLogin(unary("user", noFields, "members")),
     Defragment: unary("root", noFields),
     Hash: unary("root", noFields),
     HashKV: unary("root", codec.decodeHashKvRequest),
-    Snapshot: serverStream("root", noFields, "members"),
+    Snapshot: withLocalLogin(serverStream("root", noFields, "members")),
     MoveLeader: unary("root", codec.decodeMoveLeaderRequest),
     Downgrade: unary("root", codec.decodeDowngradeRequest),
   },
@@ -80,7 +85,7 @@ const services = {
     AuthEnable: unary("root", noFields),
     AuthDisable: unary("root", noFields),
     AuthStatus: unary("anyone", noFields),
-    Authenticate: unary("anyone", codec.decodeAuthenticateRequest),
+    Authenticate: withLocalLogin(unary("anyone", codec.decodeAuthenticateRequest)),
     UserAdd: unary("root", codec.decodeAuthUserAddRequest),
     UserGet: unary("user", codec.decodeAuthUserGetRequest),
     UserList: unary("root", noFields),

@@ -16,6 +16,7 @@ import {
 } from "../../../codec/index.ts";
 import { EMPTY, OPEN_END } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
+import { localLoginHeader } from "../../../lib/rest/local-login.ts";
 import { type AuthChange, authChange, type Caller, ROOT } from "../../auth/index.ts";
 import { enableAuthChange } from "../credentials/credentials.ts";
 import type { Handlers } from "../dispatch/rpc-table.ts";
@@ -51,7 +52,10 @@ export function createAuthService(context: ServiceContext): Handlers<"etcdserver
       return encodeAuthStatusResponse({ header: header(), enabled, authRevision });
     },
     Authenticate: async ({ name, password }, call) => {
-      const token = await credentials.authenticate(name, password, call);
+      const isLocal = context.node.leaderId === 0n && call.metadata.has(localLoginHeader);
+      const token = isLocal
+        ? await credentials.authenticateLocally(name, password, call)
+        : await credentials.authenticate(name, password, call);
       return encodeAuthenticateResponse({ header: header(), token });
     },
     UserGet: async ({ name }, call) => {
