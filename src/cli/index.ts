@@ -16,7 +16,9 @@ export {
 } from "./certs/certificate-info.ts";
 export { joinInstructions } from "./cluster/join-instructions.ts";
 export { type FoundLeader, findLeader } from "./cluster/leader.ts";
+export { checkMembers, type MemberHealth } from "./cluster/member-health.ts";
 export { findMember, hasStarted, memberLabel, parsePeerUrls, toMemberRecord } from "./cluster/members.ts";
+export { planResize, type ResizePlan } from "./cluster/resize-plan.ts";
 export {
   alarmRecord,
   alarmText,
@@ -26,6 +28,7 @@ export {
   snapshotRecord,
   snapshotRows,
 } from "./cluster/snapshot-summary.ts";
+export { retryFor, waitFlag, withNewClient } from "./cluster/waiting.ts";
 export { commandNotFound } from "./dispatch/command-not-found.ts";
 export type { PackageConfig } from "./dispatch/package-config.ts";
 export { showHelp } from "./dispatch/top-level-args.ts";

@@ -2,12 +2,17 @@
 
 import { Flags } from "@oclif/core";
 import {
+  CommandError,
   type Connected,
   ConnectedCommand,
+  checkMembers,
   ExitWith,
   exitCode,
   isForbidden,
   type JsonRecord,
+  memberLabel,
+  retryFor,
+  waitFlag,
 } from "../../cli/index.ts";
 import type { EndpointHealth } from "../../client/index.ts";
 
@@ -21,11 +26,23 @@ Exits with code 9 if some endpoints are unhealthy, with code 4 if none can serve
   static override examples = [
     "<%= config.bin %> <%= command.id %> --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379",
     "<%= config.bin %> <%= command.id %> --cluster -o json | jq -e .healthy",
+    "<%= config.bin %> <%= command.id %> --members 3 --wait 5m",
   ];
   static override flags = {
     cluster: Flags.boolean({
       description:
         "Check every started member of the cluster at its first advertised client URL, instead of the --endpoints.",
+    }),
+    members: Flags.integer({
+      description:
+        "Require exactly this many members, all voting and healthy, or exit with code 9. They are checked at their advertised addresses, with the schemes of --endpoints.",
+      helpValue: "<count>",
+      min: 1,
+      exclusive: ["cluster"],
+    }),
+    wait: waitFlag({
+      description: "With --members, how long to wait for that state. Default: 0.",
+      dependsOn: ["members"],
     }),
   };
 
@@ -33,9 +50,12 @@ Exits with code 9 if some endpoints are unhealthy, with code 4 if none can serve
     const { flags } = await this.parse(ClusterHealth);
     const out = this.outputFor(flags);
     const connected = await this.connect(flags);
-    const results = flags.cluster
-      ? await checkAllMembers(connected)
-      : await connected.client.maintenance.endpointHealth();
+    const { members: count, wait: waitMs = 0 } = flags;
+    let results: EndpointHealth[];
+    if (count !== undefined)
+      results = await retryFor(waitMs, connected, () => requireMembers(count, connected));
+    else if (flags.cluster) results = await checkAllMembers(connected);
+    else results = await connected.client.maintenance.endpointHealth();
     if (this.isOver) return;
     const healths = await Promise.all(
       results.map(async (health) => ({ ...health, reason: await reasonOf(health, connected) })),
@@ -67,6 +87,25 @@ Exits with code 9 if some endpoints are unhealthy, with code 4 if none can serve
 /** An endpoint's health, with the reason if it is unhealthy. */
 interface ExplainedHealth extends EndpointHealth {
   readonly reason: string | undefined;
+}
+
+/** Returns the health of every member. Throws CommandError unless there are `count` members, all voting and healthy. */
+async function requireMembers(count: number, connected: Connected): Promise<EndpointHealth[]> {
+  const members = await checkMembers(connected);
+  const healths = members.flatMap(({ check }) => check?.health ?? []);
+  const names = members.map(({ member }) => memberLabel(member)).sort();
+  const problems = [
+    members.length === count ? undefined : `the member list has ${members.length}: ${names.join(", ")}`,
+    ...members.map(({ member, problem }) => problem && `${memberLabel(member)} ${problem}`),
+    alarmsText(healths.flatMap(({ alarms }) => alarms)),
+  ].filter((problem) => problem !== undefined);
+  if (problems.length === 0) return healths;
+  throw new CommandError(
+    "FAILED_PRECONDITION",
+    exitCode.partial,
+    `expected ${count} healthy voting ${count === 1 ? "member" : "members"}, but ${problems.join("; ")}`,
+    'read the log of each member that is missing or unhealthy, or run "metastore doctor"',
+  );
 }
 
 async function checkAllMembers({ client, library, options }: Connected): Promise<EndpointHealth[]> {
@@ -108,6 +147,10 @@ async function reasonOf(health: EndpointHealth, connected: Connected): Promise<s
     const { causeText } = await import("../../cli/errors/connection-diagnosis.ts");
     return await causeText(error, connected);
   }
+  return alarmsText(alarms);
+}
+
+function alarmsText(alarms: EndpointHealth["alarms"]): string | undefined {
   if (alarms.length === 0) return undefined;
   const names = alarms.map(({ type }) => type.toUpperCase());
   return `active alarms: ${[...new Set(names)].join(", ")}`;

@@ -62,6 +62,7 @@ const rows: Record<string, Row> = {
     noQuorum: [exitCode.unavailable, /is unhealthy/],
     noPermission: succeeds,
   },
+  "cluster resize": { args: "1 --wait 0", noPermission: [exitCode.usage, /metastore member remove/] },
   "cluster status": { args: "--once", noQuorum: [exitCode.partial, /no leader/], noPermission: succeeds },
   compact: { args: "1 --yes" },
   defrag: { args: "", noQuorum: [exitCode.partial, /^defragmented/] },
