@@ -58,7 +58,7 @@ To form a cluster, start each member with the same --cluster and its own --id, o
 
 When run through a link named etcd, the program starts a server directly and accepts etcd's flags, so existing systemd units and scripts keep working.
 
-SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests and finishes those in flight. Exits with code 74 on a disk failure.`;
+SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests and finishes those in flight. Exits with code 74 on a disk failure, and with code 77 if the member was removed from its cluster.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> --id=1 --cluster=http://127.0.0.1:9021 --port=9121 --grpc-addr=:2379",

@@ -60,6 +60,11 @@ export function toErrorReport(error: unknown): ErrorReport {
       return { ...callReport(cause), ...explanation };
     }
     case "UsageError":
+      if ("isMemberRemoved" in error)
+        return {
+          ...plainReport(exitCode.memberRemoved, "MEMBER_REMOVED", error.message),
+          hint: hintOf(error),
+        };
       return {
         ...plainReport(exitCode.usage, "USAGE", unwrapParserMessage(error.message)),
         hint: hintOf(error),

@@ -4,7 +4,7 @@
  */
 
 import type { Member } from "../../codec/index.ts";
-import { UsageError } from "../../lib/errors.ts";
+import { MemberRemovedError, UsageError } from "../../lib/errors.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { comparableUrl, type InitialMember, type InitialMembers } from "../config/index.ts";
 import { dataLostError } from "../node/index.ts";
@@ -198,7 +198,7 @@ function inconsistentFlagsError(clusterId: bigint, own: MemberIdentity): UsageEr
 }
 
 function removedMemberError(clusterId: bigint, { name, peerUrls }: InitialMember): UsageError {
-  return new UsageError(
+  return new MemberRemovedError(
     `this member was removed: cluster ${hexId(clusterId)} is running and has no member at ${peerUrls.join(",")}`,
     `Run "metastore member add ${name} --peer-urls ${peerUrls.join(",")}", then start with --initial-cluster-state=existing.`,
   );

@@ -46,6 +46,7 @@ const flows: Record<string, (situation: FlowContext) => Promise<void>> = {
     await runNextBlock();
     const back = await hosts.serve(third);
     assert.match(back.output, /the member has been permanently removed from the cluster/);
+    assert.equal(back.exitCode, 77);
     await runNextBlock();
   },
   "All members are lost": async ({ hosts, runNextBlock }) => {
