@@ -422,3 +422,252 @@ tests:
         values: 1x6
     alert_rule_test:
       - { alertname: MetaStoreArchiveStale, eval_time: 6m, exp_alerts: [] }
+
+  - name: MetaStoreMemberMissing fires once for a member that has lost its scrape target
+    interval: 1m
+    input_series:
+      - series: 'etcd_network_active_peers{job="metastore", instance="a", Remote="c"}'
+        values: 1 0x11
+      - series: 'etcd_network_known_peers{job="metastore", instance="a", Remote="c"}'
+        values: 1x12
+      - series: 'etcd_network_active_peers{job="metastore", instance="b", Remote="c"}'
+        values: 1 0x11
+      - series: 'etcd_network_known_peers{job="metastore", instance="b", Remote="c"}'
+        values: 1x12
+      - series: 'etcd_network_active_peers{job="metastore", instance="c", Remote="a"}'
+        values: 1 stale
+      - series: 'etcd_network_known_peers{job="metastore", instance="c", Remote="a"}'
+        values: 1 stale
+      - series: 'etcd_network_active_peers{job="metastore", instance="b", Remote="a"}'
+        values: 1x12
+      - series: 'etcd_network_known_peers{job="metastore", instance="b", Remote="a"}'
+        values: 1x12
+      - series: 'etcd_network_active_peers{job="etcd", instance="x", Remote="y"}'
+        values: 0x12
+      - series: 'etcd_network_known_peers{job="etcd", instance="x", Remote="y"}'
+        values: 1x12
+    alert_rule_test:
+      - { alertname: MetaStoreMemberMissing, eval_time: 3m, exp_alerts: [] }
+      - alertname: MetaStoreMemberMissing
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore, Remote: c }
+            exp_annotations:
+              summary: "No member is connected to member c. Start, replace or remove it before another one fails."
+              runbook_url: docs/operations/troubleshooting.md#a-member-is-missing
+
+  - name: MetaStoreMemberMissing names only the member that is cut off, although that member reaches nobody
+    interval: 1m
+    input_series:
+      - series: 'etcd_network_active_peers{job="metastore", instance="c", Remote="a"}'
+        values: 0x12
+      - series: 'etcd_network_known_peers{job="metastore", instance="c", Remote="a"}'
+        values: 1x12
+      - series: 'etcd_network_active_peers{job="metastore", instance="b", Remote="a"}'
+        values: 1x12
+      - series: 'etcd_network_known_peers{job="metastore", instance="b", Remote="a"}'
+        values: 1x12
+      - series: 'etcd_network_active_peers{job="metastore", instance="a", Remote="c"}'
+        values: 0x12
+      - series: 'etcd_network_known_peers{job="metastore", instance="a", Remote="c"}'
+        values: 1x12
+    alert_rule_test:
+      - alertname: MetaStoreMemberMissing
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore, Remote: c }
+            exp_annotations:
+              summary: "No member is connected to member c. Start, replace or remove it before another one fails."
+              runbook_url: docs/operations/troubleshooting.md#a-member-is-missing
+
+  - name: MetaStoreMemberMissing stays silent while the members restart one after another
+    interval: 1m
+    input_series:
+      - series: 'etcd_network_active_peers{job="metastore", instance="a", Remote="c"}'
+        values: 1 0 0 0 1x8
+      - series: 'etcd_network_known_peers{job="metastore", instance="a", Remote="c"}'
+        values: 1x12
+      - series: 'etcd_network_active_peers{job="metastore", instance="a", Remote="b"}'
+        values: 1 1 1 1 0 0 0 1x5
+      - series: 'etcd_network_known_peers{job="metastore", instance="a", Remote="b"}'
+        values: 1x12
+      - series: 'etcd_network_active_peers{job="metastore", instance="b", Remote="a"}'
+        values: 1x6 0 0 0 1x2
+      - series: 'etcd_network_known_peers{job="metastore", instance="b", Remote="a"}'
+        values: 1x12
+    alert_rule_test:
+      - { alertname: MetaStoreMemberMissing, eval_time: 3m, exp_alerts: [] }
+      - { alertname: MetaStoreMemberMissing, eval_time: 4m, exp_alerts: [] }
+      - { alertname: MetaStoreMemberMissing, eval_time: 6m, exp_alerts: [] }
+      - { alertname: MetaStoreMemberMissing, eval_time: 7m, exp_alerts: [] }
+      - { alertname: MetaStoreMemberMissing, eval_time: 9m, exp_alerts: [] }
+
+  - name: MetaStoreMemberMissing stays silent for a member that was removed, and for one that was just added
+    interval: 1m
+    input_series:
+      - series: 'etcd_network_active_peers{job="metastore", instance="a", Remote="d"}'
+        values: 1 0x11
+      - series: 'etcd_network_known_peers{job="metastore", instance="a", Remote="d"}'
+        values: 1 0x11
+      - series: 'etcd_network_active_peers{job="metastore", instance="a", Remote="e"}'
+        values: _ _ 0 0 1x8
+      - series: 'etcd_network_known_peers{job="metastore", instance="a", Remote="e"}'
+        values: _ _ 1x10
+    alert_rule_test:
+      - { alertname: MetaStoreMemberMissing, eval_time: 3m, exp_alerts: [] }
+      - { alertname: MetaStoreMemberMissing, eval_time: 5m, exp_alerts: [] }
+      - { alertname: MetaStoreMemberMissing, eval_time: 10m, exp_alerts: [] }
+
+  - name: MetaStoreRejoinWaiting fires after three minutes, and not for a member that joins sooner
+    interval: 1m
+    input_series:
+      - series: 'metastore_rejoin_waiting{job="metastore", instance="n1"}'
+        values: 1x4
+      - series: 'metastore_rejoin_waiting{job="metastore", instance="n2"}'
+        values: 1 1 1 stale
+      - series: 'metastore_rejoin_waiting{job="etcd", instance="other"}'
+        values: 1x4
+    alert_rule_test:
+      - { alertname: MetaStoreRejoinWaiting, eval_time: 2m, exp_alerts: [] }
+      - alertname: MetaStoreRejoinWaiting
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: metastore, instance: n1 }
+            exp_annotations:
+              summary: "n1 has no data and cannot join a cluster. Its log says what it waits for."
+              runbook_url: docs/operations/troubleshooting.md#a-member-without-data-waits
+
+  - name: MetaStoreBackupStale fires if no backup has ever succeeded, even if the member restarts meanwhile
+    interval: 1m
+    input_series:
+      - series: 'metastore_backup_saved_timestamp_seconds{job="metastore", instance="n1"}'
+        values: 0x40
+      - series: 'metastore_backup_expected_since_timestamp_seconds{job="metastore", instance="n1"}'
+        values: 60x8 540x31
+      - series: 'metastore_backup_max_age_seconds{job="metastore", instance="n1"}'
+        values: 600x40
+    alert_rule_test:
+      - { alertname: MetaStoreBackupStale, eval_time: 12m, exp_alerts: [] }
+      - alertname: MetaStoreBackupStale
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore }
+            exp_annotations:
+              summary: "No backup has been saved for 12m 0s. Read the log of the backup job."
+              runbook_url: docs/operations/troubleshooting.md#the-last-backup-is-too-old
+
+  - name: MetaStoreBackupStale counts from the last backup of any member, even if that member restarts
+    interval: 1m
+    input_series:
+      - series: 'metastore_backup_saved_timestamp_seconds{job="metastore", instance="n1"}'
+        values: 0x4 300x9 0x25
+      - series: 'metastore_backup_expected_since_timestamp_seconds{job="metastore", instance="n1"}'
+        values: 0x14 900x25
+      - series: 'metastore_backup_max_age_seconds{job="metastore", instance="n1"}'
+        values: 600x40
+      - series: 'metastore_backup_saved_timestamp_seconds{job="metastore", instance="n2"}'
+        values: 0x11 720x2 0x14 1800x10
+      - series: 'metastore_backup_expected_since_timestamp_seconds{job="metastore", instance="n2"}'
+        values: 0x14 900x25
+      - series: 'metastore_backup_max_age_seconds{job="metastore", instance="n2"}'
+        values: 600x40
+    alert_rule_test:
+      - { alertname: MetaStoreBackupStale, eval_time: 12m, exp_alerts: [] }
+      - { alertname: MetaStoreBackupStale, eval_time: 18m, exp_alerts: [] }
+      - { alertname: MetaStoreBackupStale, eval_time: 23m, exp_alerts: [] }
+      - alertname: MetaStoreBackupStale
+        eval_time: 24m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore }
+            exp_annotations:
+              summary: "No backup has been saved for 12m 0s. Read the log of the backup job."
+              runbook_url: docs/operations/troubleshooting.md#the-last-backup-is-too-old
+      - { alertname: MetaStoreBackupStale, eval_time: 30m, exp_alerts: [] }
+
+  - name: MetaStoreBackupStale allows the full age after backups are enabled on a running cluster
+    interval: 1m
+    input_series:
+      - series: 'metastore_backup_saved_timestamp_seconds{job="metastore", instance="n1"}'
+        values: 60x19 0x20
+      - series: 'metastore_backup_expected_since_timestamp_seconds{job="metastore", instance="n1"}'
+        values: _x20 1200x20
+      - series: 'metastore_backup_max_age_seconds{job="metastore", instance="n1"}'
+        values: _x20 600x20
+    alert_rule_test:
+      - { alertname: MetaStoreBackupStale, eval_time: 22m, exp_alerts: [] }
+      - { alertname: MetaStoreBackupStale, eval_time: 31m, exp_alerts: [] }
+      - alertname: MetaStoreBackupStale
+        eval_time: 32m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore }
+            exp_annotations:
+              summary: "No backup has been saved for 12m 0s. Read the log of the backup job."
+              runbook_url: docs/operations/troubleshooting.md#the-last-backup-is-too-old
+
+  - name: MetaStoreBackupStale stays silent without --backup-max-age, and after that flag is removed
+    interval: 1m
+    input_series:
+      - series: 'metastore_backup_saved_timestamp_seconds{job="metastore", instance="n1"}'
+        values: 60x40
+      - series: 'metastore_backup_saved_timestamp_seconds{job="metastore", instance="n2"}'
+        values: 0x40
+      - series: 'metastore_backup_expected_since_timestamp_seconds{job="metastore", instance="n2"}'
+        values: 0x5 stale
+      - series: 'metastore_backup_max_age_seconds{job="metastore", instance="n2"}'
+        values: 600x5 stale
+      - series: 'metastore_backup_saved_timestamp_seconds{job="etcd", instance="other"}'
+        values: 0x40
+      - series: 'metastore_backup_expected_since_timestamp_seconds{job="etcd", instance="other"}'
+        values: 0x40
+      - series: 'metastore_backup_max_age_seconds{job="etcd", instance="other"}'
+        values: 600x40
+    alert_rule_test:
+      - { alertname: MetaStoreBackupStale, eval_time: 13m, exp_alerts: [] }
+      - { alertname: MetaStoreBackupStale, eval_time: 40m, exp_alerts: [] }
+
+  - name: MetaStoreCertificateExpiring fires 30 days before a certificate of one year expires, until it is renewed
+    interval: 1m
+    input_series:
+      - series: 'metastore_tls_certificate_not_before_timestamp_seconds{job="metastore", instance="n1", side="peer", file="ca"}'
+        values: -28944000x19 0x10
+      - series: 'metastore_tls_certificate_not_after_timestamp_seconds{job="metastore", instance="n1", side="peer", file="ca"}'
+        values: 2592570x19 31536000x10
+      - series: 'metastore_tls_certificate_not_before_timestamp_seconds{job="etcd", instance="n1", side="peer", file="cert"}'
+        values: -28944000x30
+      - series: 'metastore_tls_certificate_not_after_timestamp_seconds{job="etcd", instance="n1", side="peer", file="cert"}'
+        values: 0x30
+    alert_rule_test:
+      - { alertname: MetaStoreCertificateExpiring, eval_time: 14m, exp_alerts: [] }
+      - alertname: MetaStoreCertificateExpiring
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore, instance: n1, side: peer, file: ca }
+            exp_annotations:
+              summary: "The ca file of n1 for peer connections expires soon or has expired. Renew it."
+              runbook_url: docs/operations/troubleshooting.md#a-certificate-expires-soon
+      - { alertname: MetaStoreCertificateExpiring, eval_time: 20m, exp_alerts: [] }
+
+  - name: MetaStoreCertificateExpiring waits for the last fifth of a certificate of one hour, and keeps firing after it has expired
+    interval: 1m
+    input_series:
+      - series: 'metastore_tls_certificate_not_before_timestamp_seconds{job="metastore", instance="n1", side="client", file="cert"}'
+        values: 0x70
+      - series: 'metastore_tls_certificate_not_after_timestamp_seconds{job="metastore", instance="n1", side="client", file="cert"}'
+        values: 3600x70
+    alert_rule_test:
+      - { alertname: MetaStoreCertificateExpiring, eval_time: 45m, exp_alerts: [] }
+      - { alertname: MetaStoreCertificateExpiring, eval_time: 53m, exp_alerts: [] }
+      - alertname: MetaStoreCertificateExpiring
+        eval_time: 54m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore, instance: n1, side: client, file: cert }
+            exp_annotations:
+              summary: "The cert file of n1 for client connections expires soon or has expired. Renew it."
+              runbook_url: docs/operations/troubleshooting.md#a-certificate-expires-soon
+      - alertname: MetaStoreCertificateExpiring
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore, instance: n1, side: client, file: cert }
+            exp_annotations:
+              summary: "The cert file of n1 for client connections expires soon or has expired. Renew it."
+              runbook_url: docs/operations/troubleshooting.md#a-certificate-expires-soon

@@ -19,6 +19,27 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is unreachable. Restart or replace it."
           runbook_url: docs/operations/troubleshooting.md#one-member-is-down
+      # A pod that is Pending or deleted has no target, so this rule uses the view of the other members. It selects a
+      # member to which none of them is connected. The delay leaves time for a restart during a rolling upgrade.
+      - alert: MetaStoreMemberMissing
+        expr: |-
+          max by (job, Remote) (etcd_network_active_peers{job="metastore"}) == 0
+          and max by (job, Remote) (etcd_network_known_peers{job="metastore"}) == 1
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: "No member is connected to member {{ $labels.Remote }}. Start, replace or remove it before another one fails."
+          runbook_url: docs/operations/troubleshooting.md#a-member-is-missing
+      # A waiting member can be scraped, but has none of the metrics that the other rules test.
+      - alert: MetaStoreRejoinWaiting
+        expr: metastore_rejoin_waiting{job="metastore"} == 1
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has no data and cannot join a cluster. Its log says what it waits for."
+          runbook_url: docs/operations/troubleshooting.md#a-member-without-data-waits
       - alert: MetaStoreNoLeader
         expr: etcd_server_has_leader{job="metastore"} == 0
         for: 1m
@@ -126,6 +147,34 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has closed a connection after an unexpected exception. Find the stack in its log and report the bug."
           runbook_url: docs/operations/troubleshooting.md#a-connection-was-closed-after-an-exception
+      # The age counts from the last backup, or from when the members first had --backup-max-age if that is later.
+      # The ranges keep both times across restarts of the members. Without the flag, the right side is empty.
+      - alert: MetaStoreBackupStale
+        expr: |-
+          time() - max by (job) (
+            max_over_time(metastore_backup_saved_timestamp_seconds{job="metastore"}[15d])
+            or min by (job) (min_over_time(metastore_backup_expected_since_timestamp_seconds{job="metastore"}[15d]))
+          ) > max by (job) (metastore_backup_max_age_seconds{job="metastore"})
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "No backup has been saved for {{ $value | humanizeDuration }}. Read the log of the backup job."
+          runbook_url: docs/operations/troubleshooting.md#the-last-backup-is-too-old
+      # The second condition keeps the rule silent for a short-lived certificate that is renewed automatically.
+      - alert: MetaStoreCertificateExpiring
+        expr: |-
+          metastore_tls_certificate_not_after_timestamp_seconds{job="metastore"} - time() < 30 * 86400
+          and metastore_tls_certificate_not_after_timestamp_seconds{job="metastore"} - time() < 0.2 * (
+            metastore_tls_certificate_not_after_timestamp_seconds{job="metastore"}
+            - metastore_tls_certificate_not_before_timestamp_seconds{job="metastore"}
+          )
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The {{ $labels.file }} file of {{ $labels.instance }} for {{ $labels.side }} connections expires soon or has expired. Renew it."
+          runbook_url: docs/operations/troubleshooting.md#a-certificate-expires-soon
   # These rules select a job of their own, because the archiver must not count as a member. Without that job they never fire.
   - name: metastore-archiver
     rules:

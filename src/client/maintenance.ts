@@ -349,6 +349,11 @@ export class MaintenanceClient {
     return new SnapshotDownload(this.#downloadOptions(options));
   }
 
+  /** @internal Tells a member that a snapshot has been verified and stored, which its metrics then show. */
+  async reportBackupSaved(options: MemberCallOptions = {}): Promise<void> {
+    await this.#caller.callWithRetries(methods.backupSaved, {}, this.#at(options));
+  }
+
   /**
    * @internal Yields the events of `metastorepb.Archive/Follow`, which proto/metastore.proto describes. The iteration
    * ends only with a MetaStoreError, or when the caller leaves it.

@@ -4580,6 +4580,12 @@ export const unaryMethods = {
     encode: encodeEmptyMessage,
     decode: decodeQuotaListResponse,
   },
+  backupSaved: {
+    path: "/metastorepb.Backup/BackupSaved",
+    isRead: false,
+    encode: encodeEmptyMessage,
+    decode: decodeHeaderOnlyResponse,
+  },
   range: {
     path: "/etcdserverpb.KV/Range",
     isRead: true,

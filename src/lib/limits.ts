@@ -181,6 +181,8 @@ export const limits = {
   compactionBacklogMsMax: 300_000,
   /** Maximum number of backups that one member streams concurrently. */
   backupsMax: 8,
+  /** Maximum of --backup-max-age, in milliseconds (14 days). The alert rule searches 15 days for the last backup. */
+  backupAgeMsMax: 1_209_600_000,
   /** Maximum size of a compressed backup after decompression, in bytes. A forged file could otherwise expand without end. */
   decodedBackupBytesMax: 128 * 2 ** 30,
   /**

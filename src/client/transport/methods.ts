@@ -36,6 +36,7 @@ const leaderlessRequests = new Map<object, (request: never) => boolean>([
   [methods.status, always],
   [methods.hashKv, always],
   [methods.defragment, always],
+  [methods.backupSaved, always],
   // The member's own rejection explains that the cluster has too few running members.
   [methods.memberAdd, always],
   // etcd can also report "no leader" after it has forwarded a promotion, so that error would prove nothing.

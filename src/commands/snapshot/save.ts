@@ -23,7 +23,7 @@ import {
   snapshotRecord,
   snapshotRows,
 } from "../../cli/index.ts";
-import type { SnapshotDownload } from "../../client/index.ts";
+import type { MetaStoreError, SnapshotDownload } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
 import type { BackupReport, RotationResult } from "../../server/index.ts";
@@ -111,7 +111,12 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
     if (dataDir === undefined) {
       const { client, timeoutMs } = await this.connect(flags);
       const download = client.maintenance.snapshot({ timeoutMs, signal });
-      source = { bytes: download, name: () => download.endpoint, progress: () => progressOf(download) };
+      source = {
+        bytes: download,
+        name: () => download.endpoint,
+        progress: () => progressOf(download),
+        reportSaved: () => client.maintenance.reportBackupSaved({ timeoutMs, signal }),
+      };
     } else {
       // A temporary RocksDB is not encrypted, so it must stay out of a destination that is trusted only with ciphertext.
       const scratchParent = destination.encryption.kind === "age" ? tmpdir() : destination.scratchDirectory;
@@ -155,6 +160,13 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
     }
     this.#saving = saving.catch(() => undefined);
     const { file, report, removed, protectedFiles } = await saving.finally(() => out.progress(undefined));
+    await source.reportSaved?.().catch((error: MetaStoreError) => {
+      // etcd does not have this RPC.
+      if (error.code === "UNIMPLEMENTED") return;
+      out.notice(
+        `warning: the snapshot is saved, but reporting it to the cluster failed, so the alert MetaStoreBackupStale does not count it: ${error.message}`,
+      );
+    });
     if (protectedFiles.length > 0) {
       out.notice(
         `warning: --keep does not remove ${protectedFiles.at(-1)} or earlier snapshots (${protectedFiles.length} in total), because that file is unreadable, is from another cluster, or has a higher revision, Raft term or Raft index than the next snapshot. Check that the cluster has not lost data, then move or delete those files.`,
@@ -233,6 +245,8 @@ interface Source {
    */
   readonly name: () => string;
   readonly progress: () => string | undefined;
+  /** Tells the cluster that the snapshot is stored. Undefined for a data directory. */
+  readonly reportSaved?: () => Promise<void>;
 }
 
 function progressOf({ receivedBytes, remainingBytes = 0 }: SnapshotDownload): string {

@@ -14,7 +14,7 @@ import type { FailpointHooks } from "../failpoints/index.ts";
 import type { ServerLog, ServerLogOptions } from "../logging/index.ts";
 import { ServerMetrics } from "../metrics/index.ts";
 import { type ClusterMembers, fetchMembers } from "../peer/index.ts";
-import { type MemberTls, openMemberTls } from "../secrets/index.ts";
+import { declareCertificateMetrics, type MemberTls, openMemberTls } from "../secrets/index.ts";
 import { openTracing, type Tracing } from "../tracing/index.ts";
 
 /**
@@ -76,6 +76,7 @@ export async function createStartContext(
   const tracing = config.tracing && (await openTracing(config.tracing, clock, log.forModule("tracing")));
   const prng = createPrng(secretUint32());
   const tls = await openMemberTls(config, fs, clock, log);
+  declareCertificateMetrics(metrics, tls);
   const failpointHooks =
     config.failpoints &&
     (await (await import("../failpoints/index.ts")).openFailpoints(config.failpoints, clock, prng, log));

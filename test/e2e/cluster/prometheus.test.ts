@@ -152,6 +152,8 @@ describe("Prometheus scraping a three-member cluster under load", function () {
     }[]) {
       // These series exist only while an alarm is active. test/e2e/docs/alert-rules.test.ts raises one.
       if (alert.endsWith("Alarm")) continue;
+      // These queries find data only if something is wrong. alerts.test.ts causes that.
+      if (/(MemberMissing|RejoinWaiting|BackupStale|CertificateExpiring)$/.test(alert)) continue;
       // The load causes only the error NotFound, so that code stands in for the server errors.
       const measured = expr
         .replace(/^absent/, "")

@@ -38,8 +38,18 @@ const allRules: readonly Rule[] = parse(read("deploy/prometheus/alerts.yaml")).g
 const expressionPattern =
   /^(?:(?<increase>increase)\()?(?<metric>\w+)\{job="metastore"(?:, (?<label>\w+="[^"]*"))?\}(?:\[15m\]\))? (?<operator>==|>) (?<bound>[\d.]+)$/;
 
-/** Rules that this file does not trigger on real members. test/e2e/cluster/prometheus.test.ts checks that their queries find data. */
-const untriggered = ["AllMembersDown", "RequestsFailing", "SlowDisk", "EventLoopBlocked", "CorruptAlarm"];
+/** Rules that this file does not trigger on real members. test/e2e/cluster/prometheus.test.ts and alerts.test.ts beside it run them in Prometheus. */
+const untriggered = [
+  "AllMembersDown",
+  "RequestsFailing",
+  "SlowDisk",
+  "EventLoopBlocked",
+  "CorruptAlarm",
+  "MemberMissing",
+  "RejoinWaiting",
+  "BackupStale",
+  "CertificateExpiring",
+];
 /** The rules for members. operations.test.ts checks the metrics of the archiver's rule. */
 const rules = allRules.filter(
   ({ alert, expr }) =>

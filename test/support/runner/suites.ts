@@ -35,7 +35,7 @@ export const extendedCommandFiles = matching(
   /^test\/(e2e\/docs\/(alert-rules|operations)|integration\/(bench\/bench|bulk\/scale|commands\/(cert|dashboard|playground)|test-runners))\.test/,
 );
 export const operatorFiles = matching(/^test\/e2e\/cluster\/operator\//);
-export const prometheusFiles = matching(/^test\/e2e\/cluster\/prometheus\.test/);
+export const prometheusFiles = matching(/^test\/e2e\/cluster\/(alerts|prometheus)\.test/);
 export const matrixFiles = matching(/^test\/e2e\/matrix\//);
 export const eventSourceFiles = matching(/^test\/e2e\/browser\/event-source\.test/);
 const changesViewFiles = matching(/^test\/e2e\/browser\/changes\.test/);

@@ -17,6 +17,7 @@ import { createHistoryService } from "../services/history-service.ts";
 import { createKvService } from "../services/kv/kv-service.ts";
 import { createLeaseService } from "../services/lease/lease-service.ts";
 import { createArchiveService } from "../services/maintenance/archive-service.ts";
+import { createBackupService } from "../services/maintenance/backup-service.ts";
 import { createMaintenanceService } from "../services/maintenance/maintenance-service.ts";
 import { createQuotaService } from "../services/quota-service.ts";
 import type { ServiceContext } from "../services/shared/service-context.ts";
@@ -65,6 +66,7 @@ export function createMethodTable(operations: Operations, options: MethodTableOp
     "metastorepb.History": createHistoryService(context),
     "metastorepb.Quota": createQuotaService(context),
     "metastorepb.Archive": createArchiveService(context),
+    "metastorepb.Backup": createBackupService(context),
     "grpc.health.v1.Health": createHealthService(),
   };
   const { auditLog, tracer } = options;

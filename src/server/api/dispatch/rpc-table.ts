@@ -121,6 +121,7 @@ const services = {
     QuotaList: unary("user", noFields),
   },
   "metastorepb.Archive": { Follow: serverStream("root", codec.decodeFollowRequest) },
+  "metastorepb.Backup": { BackupSaved: unary("root", noFields) },
   "grpc.health.v1.Health": {
     Check: unary("anyone", codec.decodeHealthCheckRequest, "always"),
     List: unary("anyone", noFields, "always"),

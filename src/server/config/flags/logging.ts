@@ -1,6 +1,7 @@
 /** The flags for logs, metrics and tracing. */
 
 import { UsageError } from "../../../lib/errors.ts";
+import { limits } from "../../../lib/limits.ts";
 import type { RawValue } from "../parse/values.ts";
 import { type GivenValue, ruleInput, setting } from "./flag-spec.ts";
 import {
@@ -67,6 +68,11 @@ export const loggingFlags = {
     default: "basic",
     help: "Level of detail of the metrics: basic, or extensive to add histograms of gRPC request latency.",
   }),
+  backupAgeMsMax: setting("backup-max-age", "metastore", "LOGGING", {
+    parser: converted(asDurationMs(), assertBackupAge),
+    default: "0",
+    help: "Age of the last backup by snapshot save at which the alert MetaStoreBackupStale fires, for example 3h for hourly backups. 0 means that no backups are expected.",
+  }),
   enableTracing: ruleInput("enable-distributed-tracing", "etcd", "LOGGING", {
     parser: asBoolean,
     default: "false",
@@ -119,6 +125,14 @@ function isExtensive(value: GivenValue): boolean {
   if (value.text !== "basic" && value.text !== "extensive")
     warnReplaced(value, "is not a known level", "basic");
   return value.text === "extensive";
+}
+
+function assertBackupAge(ageMs: number, { text, source }: GivenValue): number {
+  if (ageMs <= limits.backupAgeMsMax) return ageMs;
+  throw new UsageError(
+    `${source}: ${text} is longer than the alert rule can measure`,
+    `Use at most ${limits.backupAgeMsMax / 3_600_000}h.`,
+  );
 }
 
 function assertCollectorAddress(text: string): string {

@@ -205,6 +205,7 @@ export const casesOf: Readonly<Record<string, (cluster: ClusterState) => Case[]>
   "Maintenance/HashKV": () => rootOnly(),
   "Maintenance/Snapshot": () => [{ request: {}, access: "root", returnsData: true }],
   "Archive/Follow": () => rootOnly({ position: { fingerprint: "other" } }, /another cluster/),
+  "Backup/BackupSaved": () => rootOnly(),
   "Maintenance/MoveLeader": ({ memberId }) => rootOnly({ targetID: memberId }),
   "Maintenance/Downgrade": () => rootOnly({ action: "VALIDATE", version: "1.0" }, /downgrade/i),
   "Auth/AuthEnable": () => rootOnly(),

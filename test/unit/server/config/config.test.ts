@@ -4,6 +4,11 @@ import { serveFlags } from "../../../../src/server/config/flags/flags.ts";
 import { load, usageError } from "./config-fixture.ts";
 
 describe("loadConfig", () => {
+  it("rejects a --backup-max-age that is longer than the alert rule can measure", () => {
+    assert.equal(load({ flags: { "backup-max-age": "336h" } }).backupAgeMsMax, 14 * 86_400_000);
+    assert.throws(() => load({ flags: { "backup-max-age": "337h" } }), usageError(/337h is longer than/));
+  });
+
   it("defaults to localhost:2379 and the data directory default.metastore", () => {
     const config = load();
     assert.deepEqual(config.clientListeners, [
