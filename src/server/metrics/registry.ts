@@ -93,6 +93,8 @@ export class MetricsRegistry implements Metrics {
     return declareOnce(this.#values, description, (declared) => {
       const collect = (): void => {
         metric.reset();
+        // A reset gives a metric without labels the value 0, although it may have no sample.
+        metric.remove({});
         for (const { labels, value } of samplesOf(declared)) metric.inc(labels, value);
       };
       const options = { name, help, labelNames, collect, registers: [this.#registry] };

@@ -43,6 +43,11 @@ describe("The registry of Prometheus metrics", () => {
     assert.ok(!text.includes('id="1"'));
   });
 
+  it("exposes no value for a metric without labels if its callback returns no sample", async () => {
+    registry.gaugeFrom("g", "G.", () => []);
+    assert.doesNotMatch(await registry.render(), /^g /m);
+  });
+
   it("exposes a histogram's cumulative buckets, sum and count, starting at zero", async () => {
     const family = registry.histogramFamily("h", "H.", ["op"], [1, 2]);
     const cell = family({ op: "put" });
