@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { run } from "../tools.ts";
 import { stateFolder } from "./cluster.ts";
 
-const WAIT_TIMEOUT_MS = 300_000;
+const WAIT_TIMEOUT_MS = 180_000;
 const WAIT_INTERVAL_MS = 1_000;
 
 export const kubectl = (...args: string[]): Promise<string> => run("kubectl", ...args);

@@ -10,6 +10,8 @@ export const NAMESPACE = "scenario";
 export const SERVICE_HOST = `metastore.${NAMESPACE}.svc.cluster.local`;
 /** The user of the scenario's clients. As the guide advises, it exists before authentication is enabled. */
 export const APPLICATION_USER = { name: "application", password: "the application's password" };
+/** Timeout of the calls that set up or check a step. Hashing a password takes seconds on a busy host. */
+const CALL_TIMEOUT_MS = 60_000;
 
 export interface Pod {
   readonly metadata: { readonly name: string; readonly uid: string };
@@ -63,7 +65,7 @@ export async function connector(): Promise<
     key: readWorkFile("admin.key"),
   });
   return (host, user = APPLICATION_USER) =>
-    connect({ endpoints: host, ...(user && { user }), ...(hasTls && { tls }) });
+    connect({ endpoints: host, timeoutMs: CALL_TIMEOUT_MS, ...(user && { user }), ...(hasTls && { tls }) });
 }
 
 /** Returns the pods, the latest warnings and the end of each pod's log, for the report of a failure. */
@@ -71,7 +73,7 @@ export async function describeRelease(): Promise<string> {
   const reports = [
     ["get", "pods,persistentvolumeclaims", "--output=wide"],
     ["events", "--types=Warning"],
-    ["logs", "--selector=app.kubernetes.io/instance=metastore", "--prefix", "--tail=15", "--ignore-errors"],
+    ["logs", "--selector=app.kubernetes.io/instance=metastore", "--prefix", "--tail=10", "--ignore-errors"],
   ].map((args) => kubectl(...args, "--request-timeout=20s").catch(String));
   const lastLines = (text: string): string => text.split("\n").slice(-100).join("\n");
   return (await Promise.all(reports)).map(lastLines).join("\n");

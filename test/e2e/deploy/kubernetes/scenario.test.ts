@@ -72,7 +72,7 @@ async function assertIntact(size = 3): Promise<void> {
     );
   });
   await untilWritesSucceed();
-  const { members } = await workload.client.cluster.memberList({ timeoutMs: PAUSE_MS_MAX });
+  const { members } = await workload.client.cluster.memberList();
   assert.deepEqual(
     members.map(({ name, isLearner }) => [name, isLearner]).sort(),
     names.map((name) => [name, false]),

@@ -6,6 +6,7 @@ import { connector, SERVICE_HOST } from "./release.ts";
 
 export const KEY_PREFIX = "writes/";
 const WRITE_INTERVAL_MS = 100;
+const CALL_TIMEOUT_MS = 5_000;
 const PROBE_INTERVAL_MS = 500;
 const PROBE_TIMEOUT_MS = 10_000;
 
@@ -40,7 +41,7 @@ function isRunning(host: string): Promise<boolean> {
 export async function storedKeys(client: MetaStoreClient, serializable = false): Promise<Set<string>> {
   const { kvs } = await client.kv.range(
     prefix(KEY_PREFIX),
-    { keysOnly: true, serializable, timeoutMs: 30_000 },
+    { keysOnly: true, serializable },
   );
   return new Set(kvs.map(({ key }) => key.toString()));
 }
@@ -96,7 +97,7 @@ export class Workload {
   async #write(): Promise<void> {
     const key = `${KEY_PREFIX}${new Date().toISOString()}`;
     try {
-      await this.client.kv.put(key, "value");
+      await this.client.kv.put(key, "value", { timeoutMs: CALL_TIMEOUT_MS });
     } catch {
       this.#observations.failedCount++;
       return;
@@ -113,7 +114,7 @@ export class Workload {
 
   async #listVoters(): Promise<void> {
     // Without a quorum the membership cannot change, so the previous list stays valid.
-    const list = await this.client.cluster.memberList().catch(() => undefined);
+    const list = await this.client.cluster.memberList({ timeoutMs: CALL_TIMEOUT_MS }).catch(() => undefined);
     if (list === undefined) return;
     this.#voters = list.members
       .filter((each) => !each.isLearner)
