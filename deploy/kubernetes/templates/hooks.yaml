@@ -15,12 +15,16 @@
 {{- $_ := set $beforeUpgrade.Values.tls "enabled" false }}
 {{- end }}
 
-{{- /* A rollback runs the hook of the revision to which it returns. That hook is never forced. */}}
+{{- /*
+A rollback runs the hook of the revision to which it returns, so that hook is never forced. It accepts that the last
+member is down, because an upgrade with bad values stops there.
+*/}}
 {{- $timeout := int .Values.hooks.checkTimeoutSeconds }}
 {{- $jobs := list
   (dict "root" $beforeUpgrade "name" "upgrade-check" "events" "pre-upgrade" "weight" 0 "deadlineSeconds" $timeout
     "command" (or $isForced $isRecovery | empty | ternary $resize (append $resize "--force")))
-  (dict "root" . "name" "rollback-check" "events" "pre-rollback" "weight" 0 "deadlineSeconds" $timeout "command" $resize)
+  (dict "root" . "name" "rollback-check" "events" "pre-rollback" "weight" 0 "deadlineSeconds" $timeout
+    "command" (append $resize "--except-last"))
   (dict "root" . "name" "wait" "events" "post-install,post-upgrade,post-rollback" "weight" 0 "retries" 1
     "command" (list "metastore" "cluster" "health" "--members" $replicas "--wait" (printf "%ds" (int .Values.startupTimeoutSeconds))))
 }}

@@ -14,7 +14,7 @@ export interface ResizePlan {
   readonly staying: readonly MemberHealth[];
   /** The members to remove, in an order that keeps the quorum at every step. */
   readonly leaving: readonly MemberHealth[];
-  /** What is wrong with the members that stay. Empty unless the plan is forced. */
+  /** What is wrong with the members that stay. Empty unless the caller accepts it. */
   readonly problems: readonly string[];
 }
 
@@ -27,10 +27,17 @@ interface NumberedMember extends MemberHealth {
  * Plans the change to `size` members.
  *
  * @param isForced - Accepts unhealthy members among those that stay, unless a removal would then be unsafe.
+ * @param isLastExcepted - Accepts that the voter with the last number is unhealthy, if no member leaves. A StatefulSet
+ *   restarts that member first, and restarts no other until it is ready.
  * @throws CommandError if a member that stays is unhealthy, a learner or missing.
  * @throws UsageError if the members are not named PREFIX-NUMBER.
  */
-export function planResize(members: readonly MemberHealth[], size: number, isForced: boolean): ResizePlan {
+export function planResize(
+  members: readonly MemberHealth[],
+  size: number,
+  isForced: boolean,
+  isLastExcepted = false,
+): ResizePlan {
   const numbered = members.map(withNumber).sort((a, b) => a.number - b.number);
   const { prefix } = numbered[0]!;
   const foreign = numbered.find((each) => each.prefix !== prefix);
@@ -48,7 +55,10 @@ export function planResize(members: readonly MemberHealth[], size: number, isFor
   const voters = staying.filter(({ member }) => !member.isLearner);
   const hasQuorum = 2 * voters.filter(isHealthy).length > voters.length;
   const canForce = leaving.every(({ member }) => member.isLearner) || (hasQuorum && missing.length === 0);
-  if (problems.length === 0 || (isForced && canForce)) return { staying, leaving, problems };
+  const isOnlyLastDown =
+    problems.length === 1 && voters.some((each) => each.number === size - 1 && !isHealthy(each));
+  const isExcepted = isLastExcepted && isOnlyLastDown && hasQuorum && leaving.length === 0;
+  if (problems.length === 0 || isExcepted || (isForced && canForce)) return { staying, leaving, problems };
   throw new CommandError(
     "FAILED_PRECONDITION",
     exitCode.partial,

@@ -40,6 +40,10 @@ Exits with code 9 before it removes a member if one that stays is unhealthy, a l
   };
   static override flags = {
     check: Flags.boolean({ description: "Show which members would be removed, and change nothing." }),
+    "except-last": Flags.boolean({
+      description:
+        "Succeed if only the member numbered SIZE-1 is unhealthy and none is removed. Use it if that member restarts first, as in a StatefulSet.",
+    }),
     force: Flags.boolean({
       description:
         "For repairs: succeed even if members that stay are unhealthy, or if the member list cannot be read. A removal that would end the quorum is still rejected.",
@@ -58,7 +62,7 @@ Exits with code 9 before it removes a member if one that stays is unhealthy, a l
     const step = async (): Promise<ResizePlan | undefined> => {
       const members = await checkMembers(connected);
       hasMemberList = true;
-      const current = planResize(members, args.size, flags.force);
+      const current = planResize(members, args.size, flags.force, flags["except-last"]);
       const [next] = current.leaving;
       if (next === undefined || flags.check) return current;
       // The member is recorded first, because a removal whose response is lost may still be applied.
@@ -119,7 +123,7 @@ async function report(out: Output, plan: ResizePlan, removed: readonly Member[])
     });
     return;
   }
-  for (const problem of problems) out.notice(`ignored because of --force: ${problem}`);
+  for (const problem of problems) out.notice(`ignored as requested: ${problem}`);
   for (const { member } of leaving) await out.line(`would remove ${memberLabel(member)}`);
   const healthy = staying.filter(({ problem }) => problem === undefined);
   await out.line(

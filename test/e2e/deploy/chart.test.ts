@@ -309,7 +309,7 @@ describe("The Helm chart", function () {
         await install();
         await upgrade("force=1798401234");
         assert.equal(commandOf(await hooks(), "upgrade-check"), "metastore cluster resize 3 --force");
-        assert.equal(commandOf(await hooks(), "rollback-check"), "metastore cluster resize 3");
+        assert.equal(commandOf(await hooks(), "rollback-check"), "metastore cluster resize 3 --except-last");
         await upgrade();
         assert.equal(commandOf(await hooks(), "upgrade-check"), "metastore cluster resize 3");
       });

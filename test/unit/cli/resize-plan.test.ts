@@ -45,6 +45,22 @@ describe("planResize", () => {
     });
   }
 
+  it("accepts that the last member is down only if it is excepted", () => {
+    assert.deepEqual(planResize(membersOf("0 1 2:down"), 3, false, true).problems, ["db-2 (3) down"]);
+    assert.throws(() => removalsOf("0 1 2:down", 3), { exitCode: 9 });
+  });
+
+  for (const [condition, members] of [
+    ["another member is down", "0 1:down 2"],
+    ["another member is missing too", "0 2:down"],
+    ["the last member is a learner", "0 1 2:learner"],
+    ["a member would be removed", "0 1 2:down 3 4"],
+  ] as const) {
+    it(`rejects the change although the last member is excepted if ${condition}`, () => {
+      assert.throws(() => planResize(membersOf(members), 3, false, true), { exitCode: 9 });
+    });
+  }
+
   it("rejects a forced removal if the members that stay have no quorum", () => {
     assert.throws(() => removalsOf("0 1:down 2:down 3 4", 3, true), {
       exitCode: 9,

@@ -119,7 +119,7 @@ for (const engine of ["memory", "rocksdb"]) {
         /db-1 \(\w+\) is unhealthy at .*--force/s,
       );
       assert.match(await expectExit(9, "cluster health --members 5"), /db-1 \(\w+\) is unhealthy/);
-      assert.match(await expectExit(0, "cluster resize 5 --force"), /ignored because of --force: db-1/);
+      assert.match(await expectExit(0, "cluster resize 5 --force"), /ignored as requested: db-1/);
       await startMember(1);
       assert.match(
         await expectExit(0, "cluster resize 3 --check --wait 2m"),
