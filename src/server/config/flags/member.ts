@@ -88,7 +88,7 @@ export const memberFlags = {
     default: "http://localhost:2379",
     help:
       "URLs to listen on for clients. They serve the etcd API over gRPC, and the HTTP endpoints such as " +
-      "/health, /version and /metrics.",
+      "/health, /version and /metrics. An address that is listed with both http:// and https:// accepts both.",
   }),
   listenClientHttpUrls: ruleInput("listen-client-http-urls", "etcd", "MEMBER", {
     parser: asListenUrls,
