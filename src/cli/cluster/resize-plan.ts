@@ -95,7 +95,7 @@ function withNumber(health: MemberHealth): NumberedMember {
 
 function unnumberedError(member: Member, prefix: string): UsageError {
   return new UsageError(
-    `cannot tell whether member ${memberLabel(member)} at ${member.peerUrls.join(",")} stays: it is not named ${prefix}-NUMBER`,
+    `cannot determine whether member ${memberLabel(member)} at ${member.peerUrls.join(",")} stays: it is not named ${prefix}-NUMBER`,
     `if it should leave, run "metastore member remove ${hexId(member.id)}"`,
   );
 }
