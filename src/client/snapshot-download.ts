@@ -2,7 +2,7 @@
 
 import { Metadata, type ServiceError } from "@grpc/grpc-js";
 import { decodeSnapshotResponse, type SnapshotResponse } from "../codec/index.ts";
-import { DecodeError, grpcCode } from "../lib/errors.ts";
+import { DecodeError, errorTable, grpcCode } from "../lib/errors.ts";
 import { publishRetry } from "./diagnostics.ts";
 import { isMemberUnavailable } from "./errors.ts";
 import type { ResolvedOptions } from "./options.ts";
@@ -124,11 +124,14 @@ export class Download<Message> implements AsyncIterable<Message> {
       const isUnavailable = isMemberUnavailable(failure.grpc);
       const movesOn = chosen === undefined || this.#options.movesOnFailure === true;
       if (movesOn && isUnavailable && !failure.isAboutCredentials) pool.failOver(connection, failure);
+      // A login that is pending when the member loses its leader fails with "leader changed".
+      const isLeaderLost =
+        failure.isNoLeader || (!failure.isSent && failure.message === errorTable.leaderChanged.text);
       // Authentication is retried until the deadline, because it fails during an election or a change of password.
-      const isLogin = failure.isAboutCredentials || failure.isNoLeader;
+      const isLogin = failure.isAboutCredentials || isLeaderLost;
       const delayMs = isLogin && retries > 0 ? backoffMs(retries) : 0;
       if (!isLogin) triesLeft--;
-      if (failure.isNoLeader && !isLocalLogin && this.#path === snapshotPath) leaderless = connection;
+      if (isLeaderLost && !isLocalLogin && this.#path === snapshotPath) leaderless = connection;
       const isExhausted = isLogin ? resolved.clock.nowMs() + delayMs >= deadlineMs : triesLeft <= 0;
       const isLast = isExhausted && leaderless === undefined;
       const error = failure.toError(this.endpoint, false, signal?.reason);

@@ -1,12 +1,13 @@
 import assert from "node:assert/strict";
 import { type MetaStoreClient, MetaStoreError } from "../../../src/client/index.ts";
-import { encodeSnapshotResponse } from "../../../src/codec/index.ts";
-import { grpcCode } from "../../../src/lib/errors.ts";
+import { encodeAuthenticateResponse, encodeSnapshotResponse } from "../../../src/codec/index.ts";
+import { errorTable, grpcCode } from "../../../src/lib/errors.ts";
+import { localLoginHeader } from "../../../src/lib/rest/local-login.ts";
 import { startFakeNetwork, stopFakeNetworks } from "../../support/harness/fake-network.ts";
 import { isBlocked, settleIo, until } from "../../support/harness/polling.ts";
 import { freePort } from "../../support/harness/ports.ts";
 import { TestClock } from "../../support/harness/test-clock.ts";
-import { openClients, type ReadScript, startFakeServer } from "./fake-server.ts";
+import { openClients, type ReadScript, Rejection, startFakeServer, type UnaryScript } from "./fake-server.ts";
 
 function message(text: string, remainingBytes: number): Buffer {
   return encodeSnapshotResponse({
@@ -73,6 +74,21 @@ describe("The client's snapshot download", () => {
     assert.equal(download.endpoint, endpoint);
     const error = await failure(read(client.maintenance.snapshot({ endpointIndex: 0 })));
     assert.deepEqual([error.code, error.endpoint], ["UNAVAILABLE", dead]);
+  });
+
+  it("uses a local login if the member loses its leader during the login and the other endpoint is unreachable", async () => {
+    const login: UnaryScript = (_request, { metadata }) => {
+      if (metadata.get(localLoginHeader).length === 0)
+        throw new Rejection(grpcCode.unavailable, errorTable.leaderChanged.text);
+      return encodeAuthenticateResponse({ header: undefined, token: "local" });
+    };
+    const { endpoint } = await startFakeServer({
+      unary: { "Auth/Authenticate": login },
+      read: { "Maintenance/Snapshot": sending("here") },
+    });
+    const endpoints = [endpoint, `127.0.0.1:${await freePort()}`];
+    const client = openAt({ endpoints, user: { name: "root", password: "secret" }, timeoutMs: 15_000 });
+    assert.equal(await read(client.maintenance.snapshot()), "here");
   });
 
   it("tries the next endpoint if one sends nothing within the timeout", async () => {
