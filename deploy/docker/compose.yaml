@@ -26,6 +26,7 @@ x-member: &member
     ETCD_LISTEN_METRICS_URLS: http://0.0.0.0:2381
     ETCD_AUTO_COMPACTION_RETENTION: 1h
     ETCD_METRICS: extensive
+    METASTORE_REJOIN: "true"
 
 services:
   n1:

@@ -46,8 +46,8 @@ const writers: Record<string, readonly [count: number, reason: string]> = {
   "server/backup/import-etcd-directory.ts": [1, "renames etcd's files, then syncs the directory"],
   "server/backup/save.ts": [2, "streams to a temporary file, syncs it, renames it, then syncs the directory"],
   "server/storage/data-dir.ts": [
-    6,
-    "builds and syncs `member` under a staging name, renames it, then syncs the directory",
+    7,
+    "builds and syncs `member` under a staging name, renames it or sets it aside, then syncs the directory",
   ],
   "server/storage/disk-activity.ts": [2, "only forwards the calls of others"],
   "server/storage/disk/rocks/rocks-database.ts": [1, "syncs the parent of the directory at every start"],

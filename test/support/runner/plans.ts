@@ -222,6 +222,7 @@ export const extendedSteps = (seed: string): readonly Step[] => [
   { name: "The web console's Changes view", command: suite("changes-view"), requires: ["chromium"] },
   { name: "Operator scenarios", command: mocha(...operatorFiles) },
   { name: "Operator scenarios on one cluster under load", command: suite("operator") },
+  { name: "Lost disks with --rejoin", command: suite("rejoin") },
   {
     name: "Rolling upgrade",
     command: suite("upgrade", `--minutes 0.3 --storage mixed --seed ${seed}`),

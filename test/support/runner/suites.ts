@@ -36,11 +36,12 @@ export const extendedCommandFiles = matching(
 );
 export const operatorFiles = matching(/^test\/e2e\/cluster\/operator\//);
 export const prometheusFiles = matching(/^test\/e2e\/cluster\/(alerts|prometheus)\.test/);
+const rejoinFiles = matching(/^test\/e2e\/cluster\/rejoin\//);
 export const matrixFiles = matching(/^test\/e2e\/matrix\//);
 export const eventSourceFiles = matching(/^test\/e2e\/browser\/event-source\.test/);
 const changesViewFiles = matching(/^test\/e2e\/browser\/changes\.test/);
 export const clusterFiles = matching(/^test\/e2e\/cluster\//).filter(
-  (file) => ![...operatorFiles, ...prometheusFiles].includes(file),
+  (file) => ![...operatorFiles, ...rejoinFiles, ...prometheusFiles].includes(file),
 );
 
 /** Every test file that is in no other group, so that a new file cannot be left out by accident. */
@@ -165,6 +166,11 @@ export const suites = {
     summary: "The incidents of the troubleshooting guide, under load",
     time: "5 min",
     command: tsx("test/e2e/cluster/operator.ts"),
+  },
+  rejoin: {
+    summary: "Members with --rejoin lose their disks, crash and are recovered, on both engines",
+    time: "6 min",
+    command: mocha(...rejoinFiles),
   },
   upgrade: {
     summary: "A rolling upgrade and a rollback, under load",

@@ -1,6 +1,6 @@
 /**
  * Implements --rejoin-instance. A removed member must stay out when it is restarted, but join again when it is deployed
- * anew on its old volume. The flag's value tells these cases apart.
+ * again on its old volume. The flag's value distinguishes these cases.
  */
 
 import { readWhole, writeAtomically } from "../../../lib/fs/file-operations.ts";

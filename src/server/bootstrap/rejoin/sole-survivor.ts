@@ -18,7 +18,7 @@ export function isOnlyMember({ membership }: StateMachine, { self }: InitialMemb
   return membership.size === 1 && membership.list().every((member) => haveSameUrls(member, self));
 }
 
-/** Waits until a restored cluster of one member cannot become a second cluster beside that of the listed members. */
+/** Waits until a restored cluster of one member cannot become a second cluster in addition to that of the listed members. */
 export async function waitAfterRestore(options: WaitOptions, { identity }: MemberStorage): Promise<void> {
   const { members, self } = options.context.config.peers;
   const others = members.filter((member) => member !== self);

@@ -1,6 +1,6 @@
 /**
- * The state of a member that was started with --rejoin and may not take part in Raft yet. It polls its peers, and tells
- * them on its peer port whether it has data.
+ * The state of a member that was started with --rejoin and may not take part in Raft yet. It polls its peers, and
+ * reports on its peer port whether it has data.
  */
 
 import { RequestError } from "../../../lib/errors.ts";

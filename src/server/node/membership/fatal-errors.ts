@@ -42,7 +42,7 @@ export function stopError(
 export function removedError(): UsageError {
   return new MemberRemovedError(
     "the member has been permanently removed from the cluster",
-    'To add this host again: move the data directory aside, run "metastore member add", and start with --initial-cluster-state=existing. If another member was started with --force-new-cluster by mistake, while a majority was still available, keep this data directory, stop that member, and restart this member and the others.',
+    'To add this host again: move the data directory aside, run "metastore member add", and start with --initial-cluster-state=existing. With --rejoin, moving the directory aside is enough. If another member was started with --force-new-cluster by mistake, while a majority was still available, keep this data directory, stop that member, and restart this member and the others.',
   );
 }
 

@@ -32,7 +32,7 @@ export class Writers {
   #isStopped = false;
 
   private constructor(count: number, options: ConnectOptions) {
-    this.#clients = Array.from({ length: count }, () => connect({ ...options, timeoutMs: CALL_TIMEOUT_MS }));
+    this.#clients = Array.from({ length: count }, () => connect({ timeoutMs: CALL_TIMEOUT_MS, ...options }));
     this.#counts = this.#clients.map(() => 0);
     this.#running = Promise.all(this.#clients.map((client, writer) => this.#write(client, writer)));
     // `stop()` reports the error.

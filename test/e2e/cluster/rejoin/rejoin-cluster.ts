@@ -137,7 +137,7 @@ export class RejoinCluster {
       anonymous.destroy();
     }
     this.client = connect({ endpoints, user: root, timeoutMs: 10_000 });
-    this.writers = Writers.start(2, endpoints.join(","), { user: root });
+    this.writers = Writers.start(2, endpoints.join(","), { user: root, timeoutMs: 10_000 });
   }
 
   start(host: Host, flags: Flags = {}, failpoints = ""): void {

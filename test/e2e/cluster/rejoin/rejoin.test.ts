@@ -204,7 +204,7 @@ for (const engine of ["memory", "rocksdb"]) {
       await assertReplaced(m0, m1, m2);
     });
 
-    it("does not start a restored member beside a running cluster", async () => {
+    it("does not start a restored member while another cluster is running", async () => {
       await m0.loseDisk();
       await cluster.restore(m0, "backup.snap");
       cluster.start(m0);

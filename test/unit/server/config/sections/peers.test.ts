@@ -12,8 +12,29 @@ describe("A member's peer configuration", () => {
       token: "etcd-cluster",
       listeners: [{ host: "localhost", port: 2380, isTls: false, url: "http://localhost:2380" }],
       tls: undefined,
+      isRejoining: false,
+      instance: undefined,
+      recoverFrom: undefined,
     });
     assert.deepEqual(warnings, []);
+  });
+
+  it("reads --rejoin and its options from the environment, where an empty value means unset", () => {
+    const env = { METASTORE_REJOIN: "true", METASTORE_REJOIN_INSTANCE: "uid", METASTORE_RECOVER_FROM: "" };
+    const { peers } = load({ flags: { cluster: "http://a:2380" }, env });
+    assert.deepEqual([peers.isRejoining, peers.instance, peers.recoverFrom], [true, "uid", undefined]);
+  });
+
+  it("rejects --rejoin without a member list, and its options where they cannot work", () => {
+    const rejoin = { rejoin: true, cluster: "http://a:2380" };
+    for (const [flags, message] of [
+      [{ rejoin: true }, /--rejoin requires a list of the cluster's members/],
+      [{ "recover-from": "a" }, /--recover-from needs --rejoin/],
+      [{ "rejoin-instance": "uid" }, /--rejoin-instance needs --rejoin/],
+      [{ ...rejoin, "rejoin-instance": "uid", "wal-dir": "wal" }, /cannot be used with --wal-dir/],
+    ] as const) {
+      assert.throws(() => load({ flags }), message);
+    }
   });
 
   it("takes its election and membership settings from flags such as --pre-vote and --max-learners", () => {
