@@ -76,7 +76,7 @@ jobs:
           --label "org.opencontainers.image.version=${GITHUB_REF_NAME#v}" .
       - name: Check that the image becomes healthy with RocksDB
         run: |
-          docker run --detach --name member --read-only --env METASTORE_STORAGE=rocksdb "metastore:$ARCH"
+          docker run --detach --name member --read-only "metastore:$ARCH" --storage rocksdb
           trap 'docker logs member' EXIT
           timeout 120 sh -c 'until docker exec member metastore-healthcheck; do sleep 2; done'
       - run: docker save --output "image-$ARCH.tar" "metastore:$ARCH"
@@ -117,6 +117,8 @@ jobs:
     permissions:
       contents: read
       packages: write
+      id-token: write # Signs the provenance statement.
+      attestations: write
     steps:
       - uses: actions/checkout@v6
         with:
@@ -133,6 +135,7 @@ jobs:
           helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
           echo "REGISTRY=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}" >> "$GITHUB_ENV"
       - name: Publish the image
+        id: image
         run: |
           image=$REGISTRY/metastore:${GITHUB_REF_NAME#v}
           for arch in amd64 arm64; do
@@ -141,6 +144,14 @@ jobs:
             docker push "$image-$arch"
           done
           docker buildx imagetools create --tag "$image" "$image-amd64" "$image-arm64"
+          digest=$(docker buildx imagetools inspect "$image" --format '{{json .Manifest}}' | jq --exit-status --raw-output .digest)
+          echo "digest=$digest" >> "$GITHUB_OUTPUT"
+      - name: Sign the image's provenance
+        uses: actions/attest-build-provenance@v3
+        with:
+          subject-name: ${{ env.REGISTRY }}/metastore
+          subject-digest: ${{ steps.image.outputs.digest }}
+          push-to-registry: true
       - name: Publish the chart, with the published image as its default
         run: |
           yq --inplace '.image.repository = strenv(REGISTRY) + "/metastore"' deploy/kubernetes/values.yaml

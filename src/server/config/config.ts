@@ -110,7 +110,8 @@ export interface FailpointConfig {
  */
 export function loadConfig(input: ConfigInput): Config {
   const values = new FlagValues(input);
-  const topology = topologyOf(values);
+  // deploy/docker/entrypoint.sh sets this variable.
+  const topology = topologyOf(values, input.env["METASTORE_IN_CONTAINER"] === "1");
   const settings = values.settings();
   assertConsistent(settings);
   const dataDir = dataDirOf(values, topology.name);

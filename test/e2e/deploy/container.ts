@@ -15,7 +15,7 @@ export interface Mount {
 }
 
 export interface ContainerOptions {
-  readonly image: Image;
+  readonly image: { readonly root: string; readonly config: Pick<Image["config"], "Env" | "WorkingDir"> };
   readonly network: Network;
   readonly host: Host;
   /** The whole command line, including the image's entry point if that is to be used. */
@@ -24,11 +24,13 @@ export interface ContainerOptions {
   readonly uid: number;
   readonly memoryBytes: number;
   readonly mounts: readonly Mount[];
+  /** Capabilities for an init system, which also gets write access to the container's own cgroups. */
+  readonly initCapabilities?: readonly string[];
 }
 
 /** Returns the container's configuration in the format of the OCI runtime specification. */
 function runtimeConfig(id: string, options: ContainerOptions): object {
-  const { image, network, host, command, env, uid, memoryBytes, mounts } = options;
+  const { image, network, host, command, env, uid, memoryBytes, mounts, initCapabilities: granted } = options;
   const bind = ({ source, destination, isReadOnly }: Mount) => ({
     source,
     destination,
@@ -43,7 +45,7 @@ function runtimeConfig(id: string, options: ContainerOptions): object {
       args: command,
       env: [...image.config.Env, ...Object.entries(env).map((pair) => pair.join("="))],
       cwd: image.config.WorkingDir,
-      capabilities: {},
+      capabilities: { bounding: granted, effective: granted, permitted: granted },
       noNewPrivileges: true,
     },
     mounts: [
@@ -51,11 +53,12 @@ function runtimeConfig(id: string, options: ContainerOptions): object {
       { destination: "/dev", type: "tmpfs", source: "tmpfs", options: ["mode=755"] },
       { destination: "/dev/pts", type: "devpts", source: "devpts", options: ["newinstance"] },
       { destination: "/sys", type: "sysfs", source: "sysfs", options: ["ro"] },
-      { destination: "/sys/fs/cgroup", type: "cgroup", source: "cgroup", options: ["ro"] },
+      { destination: "/sys/fs/cgroup", type: "cgroup", source: "cgroup", options: [granted ? "rw" : "ro"] },
       bind({ source: network.hostsFile, destination: "/etc/hosts", isReadOnly: true }),
       ...mounts.map(bind),
     ],
     linux: {
+      readonlyPaths: ["/proc/sys"],
       // A relative path keeps the container within the limits of the test process.
       cgroupsPath: id,
       resources: { memory: { limit: memoryBytes } },

@@ -101,8 +101,9 @@ describe("The container image, run as user 54321 with a read-only root file syst
 
   for (const engine of ["memory", "rocksdb"]) {
     it(`keeps its data across SIGKILL and SIGTERM with the ${engine} engine`, async () => {
-      const { start } = await prepare("member", [`--storage=${engine}`]);
+      const { start, address } = await prepare("member", [`--storage=${engine}`]);
       let container = await healthy(start());
+      assert.equal((await fetch(`http://${address}:2379/readyz`)).status, 200);
       assert.equal(await container.exec("id", "-u"), "54321\n");
       assert.match(await container.exec("grep", " / ", "/proc/mounts"), / ro[, ]/);
       for (const [signal, exitCode] of [["KILL", 137] as const, ["TERM", 0] as const]) {
@@ -124,7 +125,8 @@ describe("The container image, run as user 54321 with a read-only root file syst
 
   it("can be started as /usr/local/bin/etcd, like etcd's image, and stays healthy with TLS and authentication", async () => {
     const urls = [
-      "--listen-client-urls=https://127.0.0.1:2379",
+      "--listen-client-urls=https://0.0.0.0:2379",
+      "--advertise-client-urls=https://member:2379",
       "--listen-metrics-urls=http://127.0.0.1:2381",
     ];
     const { start } = await prepare("member", ["/usr/local/bin/etcd", "--auto-tls", ...urls]);
@@ -133,6 +135,31 @@ describe("The container image, run as user 54321 with a read-only root file syst
     for (const words of ["user add root:secret", "user grant root root", "auth enable"])
       await container.exec("metastore", ...words.split(" "), ...connection);
     await checkHealth(container);
+  });
+
+  it("is healthy with TLS and no address flags, and does not log the health check's connections", async () => {
+    const { start, address } = await prepare("member", ["--auto-tls"]);
+    const container = await healthy(start());
+    await container.exec(
+      "metastore",
+      "put",
+      "a",
+      "b",
+      `--endpoints=https://${address}:2379`,
+      "--insecure-skip-tls-verify",
+    );
+    await checkHealth(container);
+    assert.equal(await container.stop("TERM"), 0);
+    assert.doesNotMatch(container.output, /rejected connection/);
+  });
+
+  it("is unhealthy if its member listens on localhost only, unless HEALTHCHECK_HOST names that address", async () => {
+    const { start, address } = await prepare("member", ["--listen-client-urls=http://127.0.0.1:2379"]);
+    const container = start();
+    await waitUntil("the check passes on localhost", () =>
+      container.exec("env", "HEALTHCHECK_HOST=127.0.0.1", "metastore-healthcheck").then(() => true),
+    );
+    await assert.rejects(checkHealth(container), new RegExp(`no member listens on port 2379 of ${address}`));
   });
 
   it("forms a cluster from the members of the Compose file, which are unhealthy without a quorum", async function () {

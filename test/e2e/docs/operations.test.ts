@@ -221,6 +221,17 @@ describe("The units in deploy/systemd", () => {
     // An unknown setting is only a warning. Warnings about the host's own units are ignored.
     assert.doesNotMatch(stderr, /metastore/);
   });
+
+  for (const name of ["metastore@", "metastore-backup", "metastore-archiver"]) {
+    it(`limit the exposure of ${name}.service to 3.0 in systemd-analyze security`, function () {
+      skipIf(this, !findProgram("systemd-analyze") && "systemd-analyze is not installed");
+      this.timeout(60_000);
+      const unit = join(repositoryRoot, "deploy", "systemd", `${name}.service`);
+      const args = ["security", "--offline=true", "--threshold=30", unit];
+      const { status, stdout, stderr } = spawnSync("systemd-analyze", args, { encoding: "utf8" });
+      assert.equal(status, 0, stdout + stderr);
+    });
+  }
 });
 
 /** Asserts that the client port rejects a client without a certificate, and that the peer port rejects a client's certificate. */

@@ -4,7 +4,7 @@ import { isIP } from "node:net";
 import { UsageError } from "../../../lib/errors.ts";
 import { flags } from "../flags/flags.ts";
 import type { FlagValues } from "../parse/flag-values.ts";
-import { isWildcard, type ListenAddress } from "../parse/urls.ts";
+import { isWildcard, type ListenAddress, parseHostPort } from "../parse/urls.ts";
 import { type PeerConfig, peerConfigOf } from "./peers.ts";
 
 /** This member's name, listen addresses, advertised URLs and peers. */
@@ -26,17 +26,31 @@ export interface Topology {
   readonly peers: PeerConfig;
 }
 
-/** Reads the listen and advertise settings. Throws UsageError for conflicting flags. */
-export function topologyOf(values: FlagValues): Topology {
+const CONTAINER_CLIENT_ADDRESS = parseHostPort({ text: ":2379", source: "" }, undefined);
+/** The address at which the image's health check reads /readyz if the client port uses TLS. */
+const CONTAINER_METRICS_ADDRESS = parseHostPort({ text: "127.0.0.1:2381", source: "" }, undefined);
+
+/**
+ * Reads the listen and advertise settings. Throws UsageError for conflicting flags.
+ *
+ * @param isInContainer - Selects the defaults of the image, in which no client could reach localhost.
+ */
+export function topologyOf(values: FlagValues, isInContainer: boolean): Topology {
   const peers = peerConfigOf(values);
-  const clientListeners = clientListenersOf(values);
+  const clientListeners = clientListenersOf(values, isInContainer);
+  const needsHealthCheckPort =
+    isInContainer &&
+    !values.isSet(flags.listenMetricsUrls) &&
+    clientListeners.some((at) => at.isTls && isWildcard(at) && at.port === CONTAINER_CLIENT_ADDRESS.port);
   return {
     name: peers.self.name,
     clientListeners,
     clientHttpListeners: values.get(flags.listenClientHttpUrls),
     keyApiListener: values.isSet(flags.port) ? withClientTls(values.get(flags.port), values) : undefined,
-    metricsListeners: values.get(flags.listenMetricsUrls),
-    advertiseClientUrls: advertisedClientUrls(values, clientListeners),
+    metricsListeners: needsHealthCheckPort
+      ? [CONTAINER_METRICS_ADDRESS]
+      : values.get(flags.listenMetricsUrls),
+    advertiseClientUrls: advertisedClientUrls(values, clientListeners, isInContainer),
     isAdvertiseGiven: values.isSet(flags.advertiseClientUrls),
     peers,
   };
@@ -77,8 +91,10 @@ export function topologyLogFields(topology: Topology): Record<string, unknown> {
   };
 }
 
-function clientListenersOf(values: FlagValues): ListenAddress[] {
+function clientListenersOf(values: FlagValues, isInContainer: boolean): ListenAddress[] {
   if (!values.isSet(flags.grpcAddr)) {
+    if (isInContainer && !values.isSet(flags.listenClientUrls))
+      return [withClientTls(CONTAINER_CLIENT_ADDRESS, values)];
     const listeners = values.get(flags.listenClientUrls);
     if (listeners.length > 0) return listeners;
     throw new UsageError(
@@ -111,13 +127,17 @@ function withClientTls(address: ListenAddress, values: FlagValues): ListenAddres
 /**
  * Returns the client URLs that this member advertises. Without --advertise-client-urls, they are derived from
  * the listen addresses, whereas etcd would require the flag. Throws UsageError if the flag is missing and
- * --listen-client-urls has only wildcard addresses such as 0.0.0.0, unless a config file is used.
+ * --listen-client-urls has only wildcard addresses such as 0.0.0.0, unless a config file or the image is used.
  */
-function advertisedClientUrls(values: FlagValues, listeners: readonly ListenAddress[]): string[] {
+function advertisedClientUrls(
+  values: FlagValues,
+  listeners: readonly ListenAddress[],
+  isInContainer: boolean,
+): string[] {
   if (values.isSet(flags.advertiseClientUrls)) return values.get(flags.advertiseClientUrls);
   if (listeners.some((address) => !isWildcard(address))) return clientUrlsOf(listeners);
   // etcd requires the advertised URLs on the command line, but not in a config file.
-  if (values.isSet(flags.grpcAddr) || values.isSet(flags.configFile)) {
+  if (isInContainer || values.isSet(flags.grpcAddr) || values.isSet(flags.configFile)) {
     values.warnings.push(
       "this member advertises localhost as its client URL; set --advertise-client-urls if clients run on other hosts",
     );

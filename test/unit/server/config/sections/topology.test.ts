@@ -72,3 +72,36 @@ describe("Parsing the flags for a member's name, URLs and cluster", () => {
     assert.throws(() => load({ flags: { "initial-cluster-state": "old" } }), usageError(/not a valid value/));
   });
 });
+
+describe("The default addresses in the image", () => {
+  /** Returns the client, advertised and metrics URLs. */
+  function urlsWith(flags: Record<string, string | boolean>, file = ""): string[] {
+    const config = load({ flags, env: { METASTORE_IN_CONTAINER: "1" }, files: { "n1.yaml": file } });
+    const { clientListeners, advertiseClientUrls, metricsListeners } = config;
+    return [
+      ...clientListeners.map(({ url }) => url),
+      ...advertiseClientUrls,
+      ...metricsListeners.map(({ url }) => url),
+    ];
+  }
+
+  it("accept clients on all interfaces, whichever other flags or config file are given", () => {
+    const expected = ["http://0.0.0.0:2379", "http://localhost:2379"];
+    assert.deepEqual(urlsWith({ storage: "rocksdb" }), expected);
+    assert.deepEqual(urlsWith({ "config-file": "n1.yaml" }, "name: n1"), expected);
+    assert.deepEqual(urlsWith({ "listen-client-urls": "http://0.0.0.0:2379" }), expected);
+  });
+
+  it("use TLS if a certificate is configured, and add a plain local port for the health check", () => {
+    const expected = ["https://0.0.0.0:2379", "https://localhost:2379", "http://127.0.0.1:2381"];
+    assert.deepEqual(urlsWith({ "cert-file": "n1.pem", "key-file": "n1.key" }), expected);
+    assert.deepEqual(urlsWith({ "auto-tls": true, "listen-client-urls": "https://0.0.0.0:2379" }), expected);
+  });
+
+  it("do not replace an address that is given", () => {
+    const url = "http://127.0.0.1:4001";
+    assert.deepEqual(urlsWith({ "grpc-addr": "127.0.0.1:4001" }), [url, url]);
+    assert.deepEqual(urlsWith({ "config-file": "n1.yaml" }, `listen-client-urls: ${url}`), [url, url]);
+    assert.deepEqual(urlsWith({ "auto-tls": true, "listen-metrics-urls": url }).slice(2), [url]);
+  });
+});
