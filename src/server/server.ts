@@ -179,7 +179,7 @@ async function start(
   try {
     const confirmMembership = async (): Promise<void> => {
       mayRejoin = false;
-      await recordInstance(config, fs, paths);
+      await recordInstance(config, fs, paths, log);
     };
     if (member.begin === undefined) mayRejoin = await isNewInstance(config, fs, paths);
     else await confirmMembership();

@@ -3,6 +3,7 @@
  * again on its old volume. The flag's value distinguishes these cases.
  */
 
+import { isResourceShortage } from "../../../lib/errors.ts";
 import { readWhole, writeAtomically } from "../../../lib/fs/file-operations.ts";
 import type { Fs } from "../../../lib/fs/fs.ts";
 import type { Logger } from "../../../lib/logger.ts";
@@ -17,9 +18,17 @@ export async function isNewInstance({ peers }: Config, fs: Fs, paths: MemberPath
 }
 
 /** Records --rejoin-instance. Call this once the cluster has shown that this process is a member. */
-export async function recordInstance(config: Config, fs: Fs, paths: MemberPaths): Promise<void> {
-  if (await isNewInstance(config, fs, paths))
+export async function recordInstance(config: Config, fs: Fs, paths: MemberPaths, log: Logger): Promise<void> {
+  if (!(await isNewInstance(config, fs, paths))) return;
+  try {
     await writeAtomically(fs, paths.instance, Buffer.from(config.peers.instance ?? "", "utf8"));
+  } catch (error) {
+    // A member must be able to restart on a full disk, so that it can free space.
+    if (!isResourceShortage(error)) throw error;
+    log.warn("could not record --rejoin-instance; if this member is removed, its next start adds it again", {
+      reason: String(error),
+    });
+  }
 }
 
 /** Empties the closed data directory of a removed member. The data is kept in case the removal was a mistake. */
