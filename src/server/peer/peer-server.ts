@@ -29,7 +29,7 @@ import {
 import { type BufferedResponse, jsonResponse, send, sendRaw, textResponse } from "./http/responses.ts";
 import { type PeerLimits, peerLimits } from "./limits.ts";
 import type { RejoinHandler } from "./rejoin/messages.ts";
-import { rejoinResponse } from "./rejoin/rejoin-response.ts";
+import { rejoinResponse, senderProblem } from "./rejoin/rejoin-response.ts";
 import type { UpgradedSocket } from "./stream/connection.ts";
 import { channels, type PeerIdentity, type PeerStatus } from "./types.ts";
 
@@ -66,13 +66,21 @@ export interface PeerServerOptions {
  * that closes them.
  */
 export async function openWaitingPeerPort(
-  options: Pick<PeerServerOptions, "rejoin" | "tls" | "config" | "clock" | "log">,
+  options: Pick<PeerServerOptions, "rejoin" | "tls" | "config" | "clock" | "log"> & {
+    /** Receives the peer URLs of a member that tries to open a Raft connection, if its certificate is valid for them. */
+    readonly onDialled: (peerUrls: readonly string[]) => void;
+  },
 ): Promise<() => Promise<void>> {
   const server = new PeerServer({
     ...options,
     member: undefined,
     limits: peerLimits,
-    admit: () => ({ rejection: waiting }),
+    admit(request) {
+      const peerUrls = decodeHandshake(request.headers).peerUrls.slice(0, peerLimits.announcedUrlsMax);
+      if (peerUrls.length > 0 && senderProblem(request, options.tls, peerUrls) === undefined)
+        options.onDialled(peerUrls);
+      return { rejection: waiting };
+    },
     onStream() {},
     onSnapshot() {},
   });

@@ -28,7 +28,7 @@ export type EmptyStep =
 
 export const wait = (reason: string, hint: string): Wait => ({ kind: "wait", reason, hint });
 
-/** Decides what a member without data does. `reports` has one element for each other listed member. */
+/** Decides what a member without data does. `reports` has one element for each other member that it knows of. */
 export function stepWithoutData(
   initial: InitialMembers,
   recoverFrom: string | undefined,
@@ -134,7 +134,7 @@ function statusesOf(reports: readonly Report[]): RejoinStatus[] {
   return reports.flatMap(({ status }) => (status instanceof Error ? [] : [status]));
 }
 
-function isEmpty({ status }: Report): boolean {
+export function isEmpty({ status }: Report): boolean {
   return !(status instanceof Error) && status.clusterId === 0n;
 }
 

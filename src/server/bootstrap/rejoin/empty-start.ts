@@ -48,7 +48,7 @@ export async function startWithoutData(options: WaitOptions): Promise<ClusterSta
         "Start this member again.",
       );
     const start = await waitForPeers<ClusterStart>(options, 0n, async (attempt) => {
-      const reports = await attempt.survey(peers.members.filter((member) => member !== peers.self));
+      const reports = await attempt.surveyCluster(peers.members.filter((member) => member !== peers.self));
       const step = stepWithoutData(peers, peers.recoverFrom, reports);
       if (step.kind === "wait") return step;
       return await (step.kind === "join" ? join(attempt, peers.self, step) : create(attempt, peers.self));

@@ -22,8 +22,8 @@ export function isOnlyMember({ membership }: StateMachine, { self }: InitialMemb
 export async function waitAfterRestore(options: WaitOptions, { identity }: MemberStorage): Promise<void> {
   const { members, self } = options.context.config.peers;
   const others = members.filter((member) => member !== self);
-  await waitForPeers(options, identity.clusterId, async ({ survey }) =>
-    stepAfterRestore(await survey(others)),
+  await waitForPeers(options, identity.clusterId, async ({ surveyCluster }) =>
+    stepAfterRestore(await surveyCluster(others)),
   );
 }
 
@@ -63,8 +63,8 @@ export async function recoverIfNamed(
       .filter((member) => !listed.some((each) => haveSameUrls(each, member)))
       .map(({ id, name, peerUrls }) => ({ name: name || hexId(id), peerUrls })),
   ];
-  const { kind } = await waitForPeers(options, identity.clusterId, async ({ survey }) =>
-    stepOfSurvivor(identity.clusterId, voters, await survey(others)),
+  const { kind } = await waitForPeers(options, identity.clusterId, async ({ surveyCluster }) =>
+    stepOfSurvivor(identity.clusterId, voters, await surveyCluster(others)),
   );
   if (kind === "start") return opened;
   const recovered = await removeOthers();

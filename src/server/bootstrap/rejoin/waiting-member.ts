@@ -8,7 +8,8 @@ import { secretBytes } from "../../../lib/secure-random.ts";
 import type { InitialMember } from "../../config/index.ts";
 import { createRejoinClient, openWaitingPeerPort, type RejoinClient } from "../../peer/index.ts";
 import type { StartContext } from "../start-context.ts";
-import type { Report, Wait } from "./decisions.ts";
+import { isEmpty, type Report, type Wait } from "./decisions.ts";
+import { DiallingMembers } from "./dialling-members.ts";
 import { urlsInFlags } from "./join-handler.ts";
 
 const POLL_INTERVAL_MS = 500;
@@ -29,6 +30,8 @@ export interface Attempt {
   readonly client: RejoinClient;
   /** Asks the given members for their status, concurrently. */
   survey(members: readonly InitialMember[]): Promise<Report[]>;
+  /** Like `survey`. If all given members are empty, also asks the other members that try to connect to this one. */
+  surveyCluster(members: readonly InitialMember[]): Promise<Report[]>;
 }
 
 /**
@@ -45,6 +48,13 @@ export async function waitForPeers<Step extends { readonly kind: string }>(
   const { config, clock, connectionClock, log, tls, rejoinWaiting } = context;
   const client = createRejoinClient(tls.peer, clock, signal);
   const survey: Attempt["survey"] = (members) => Promise.all(members.map((each) => reportOf(client, each)));
+  const dialling = new DiallingMembers(clock);
+  const surveyCluster: Attempt["surveyCluster"] = async (members) => {
+    const reports = await survey(members);
+    if (!reports.every(isEmpty)) return reports;
+    const unlisted = await dialling.findOthers([config.peers.self, ...members]);
+    return await survey([...members, ...unlisted]);
+  };
   let attempt = "";
   let reason = "the other members have not been asked yet";
   let warnedMs = clock.nowMs();
@@ -57,6 +67,7 @@ export async function waitForPeers<Step extends { readonly kind: string }>(
       status: () => ({ ...urlsInFlags(config), clusterId, leaderUrls: [], attempt }),
       join: async () => ({ reason: "this member is not the leader" }),
     },
+    onDialled: (peerUrls) => dialling.record(peerUrls),
   });
   let closeOtherPorts: (() => Promise<void>) | undefined;
   try {
@@ -65,7 +76,7 @@ export async function waitForPeers<Step extends { readonly kind: string }>(
     tls.watch();
     for (;;) {
       attempt = secretBytes(16).toString("hex");
-      const step = await tryOnce({ id: attempt, client, survey });
+      const step = await tryOnce({ id: attempt, client, survey, surveyCluster });
       attempt = "";
       if (signal?.aborted === true) throw new RequestError("stopped");
       if (!isWait(step)) return step;

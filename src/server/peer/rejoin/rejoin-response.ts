@@ -29,14 +29,24 @@ export async function rejoinResponse(
     if (!(error instanceof DecodeError)) throw error;
     return textResponse(400, error.message);
   }
-  const { peerUrls } = join;
-  if (request.socket instanceof TLSSocket && !peerUrls.every((url) => /^(https|unixs):/.test(url)))
-    return textResponse(403, "a member that joins over TLS must use TLS on all its peer URLs");
-  // The sender chooses its name, so a certificate for that name proves nothing.
-  if (credentialOf(tls, certificateOf(request.socket), { name: "", peerUrls }) !== "member")
-    return textResponse(403, `the certificate is not valid for the peer URLs ${peerUrls.join(",")}`);
+  const problem = senderProblem(request, tls, join.peerUrls);
+  if (problem !== undefined) return textResponse(403, problem);
   const result = await handler.join(join);
   return "reason" in result
     ? textResponse(409, result.reason)
     : jsonResponse(200, encodeMembers(result.members));
+}
+
+/** Returns why the sender of a request cannot be the member at `peerUrls`, or undefined if it can. */
+export function senderProblem(
+  { socket }: IncomingMessage,
+  tls: TlsSource | undefined,
+  peerUrls: readonly string[],
+): string | undefined {
+  if (socket instanceof TLSSocket && !peerUrls.every((url) => /^(https|unixs):/.test(url)))
+    return "a member that joins over TLS must use TLS on all its peer URLs";
+  // The sender chooses its name, so a certificate for that name proves nothing.
+  if (credentialOf(tls, certificateOf(socket), { name: "", peerUrls }) !== "member")
+    return `the certificate is not valid for the peer URLs ${peerUrls.join(",")}`;
+  return undefined;
 }

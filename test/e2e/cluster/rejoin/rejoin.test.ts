@@ -56,6 +56,14 @@ for (const engine of ["memory", "rocksdb"]) {
       assert.match(await (await fetch(`${m0.metricsUrl}/metrics`)).text(), /^metastore_rejoin_waiting 0$/m);
     });
 
+    it("joins instead of creating a second cluster if it lists only itself, like the first member of a grown cluster", async () => {
+      await m0.loseDisk();
+      cluster.start(m0, { "initial-cluster": `m0=${m0.peerUrl}` });
+      await m0.waitForLog(/joining the cluster|creating a cluster/);
+      assert.doesNotMatch(m0.log, /creating a cluster/);
+      await assertReplaced(m0);
+    });
+
     it("waits and changes nothing if a disk is lost while another member is down", async () => {
       await m1.kill();
       await m2.loseDisk();

@@ -1,13 +1,19 @@
 import assert from "node:assert/strict";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { DecodeError } from "../../../../../src/lib/errors.ts";
+import { silentLogger } from "../../../../../src/lib/logger.ts";
+import { defaultConfig } from "../../../../../src/server/config/index.ts";
+import { Dialer, fetchText } from "../../../../../src/server/peer/http/dialer.ts";
+import { paths } from "../../../../../src/server/peer/http/headers.ts";
 import {
   createRejoinClient,
   type JoinRequest,
+  openWaitingPeerPort,
   type RejoinStatus,
 } from "../../../../../src/server/peer/index.ts";
 import { decodeJoinRequest } from "../../../../../src/server/peer/rejoin/messages.ts";
 import type { CertifiedKey, TlsSource } from "../../../../../src/tls/index.ts";
+import { freePort } from "../../../../support/harness/ports.ts";
 import { certificate, createCa } from "../../../tls/tls-fixture.ts";
 import { PeerFixture } from "../peer-fixture.ts";
 
@@ -83,6 +89,34 @@ describe("/rejoin on a peer port with TLS", () => {
     const plain = { ...request, peerUrls: [...request.peerUrls, "http://127.0.0.1:2"] };
     await assert.rejects((await clientOf()).join(url, plain), /must use TLS on all its peer URLs/);
     assert.deepEqual(received, []);
+  });
+
+  it("tells a waiting member who dials it, unless the certificate is for another host or the URL has no TLS", async () => {
+    const [port, clock] = [await freePort(), new SystemClock()];
+    const waitingUrl = `https://127.0.0.1:${port}`;
+    const peers = {
+      ...defaultConfig().peers,
+      listeners: [{ url: waitingUrl, host: "127.0.0.1", port, isTls: true }],
+    };
+    const dialled: (readonly string[])[] = [];
+    const close = await openWaitingPeerPort({
+      config: defaultConfig({ peers }),
+      tls: await tlsOf(ca),
+      clock,
+      log: silentLogger,
+      onDialled: (peerUrls) => dialled.push(peerUrls),
+    });
+    try {
+      const dialer = new Dialer(await tlsOf(ca));
+      for (const own of ["https://elsewhere:1", "http://127.0.0.1:1", "", "https://127.0.0.1:1"]) {
+        const target = { url: waitingUrl, path: paths.snapshot };
+        const dial = { ...target, method: "POST", headers: { "X-Peer-URLs": own } } as const;
+        assert.equal((await fetchText(dialer, dial, 60_000, clock)).status, 503);
+      }
+    } finally {
+      await close();
+    }
+    assert.deepEqual(dialled, [["https://127.0.0.1:1"]]);
   });
 });
 
