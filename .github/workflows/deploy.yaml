@@ -5,7 +5,12 @@ on:
   schedule:
     - cron: "47 3 * * *"
   pull_request:
-    paths: ["deploy/**", "docs/operations/kubernetes.md", "test/e2e/deploy/**"]
+    paths:
+      - deploy/**
+      - docs/operations/kubernetes.md
+      - src/cli/cluster/**
+      - src/server/bootstrap/**
+      - test/e2e/deploy/**
   workflow_dispatch:
 
 permissions:
@@ -14,7 +19,7 @@ permissions:
 jobs:
   kubernetes:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:

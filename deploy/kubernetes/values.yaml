@@ -12,9 +12,9 @@ image:
 # Number of members: 1, or 3 to 9. An upgrade or a rollback adds and removes members to match it.
 replicas: 3
 
-# Lets one upgrade proceed although a member is down, which can end the quorum. It has an effect only if it differs from
-# the previous upgrade's value, so use a new one each time: --set force=$(date +%s)
-force: ""
+# The number of the revision whose upgrade proceeds although a member is down, which can end the quorum. Later upgrades
+# have other numbers, so they are checked even if they reuse this value.
+force: 0
 
 # The name of the pod whose volume has survived the loss of all others. The cluster is rebuilt from its data.
 recoverFrom: ""
@@ -150,7 +150,7 @@ serviceAccount:
 hooks:
   # Time after which the check before a change fails, in seconds. It includes pulling the image.
   checkTimeoutSeconds: 180
-  # Use these to keep a service mesh from adding a sidecar that never exits.
+  # Use these to keep a service mesh from adding a sidecar that never exits. The backup Job has them too.
   podAnnotations: {}
   resources:
     requests:

@@ -28,7 +28,7 @@ export {
   snapshotRecord,
   snapshotRows,
 } from "./cluster/snapshot-summary.ts";
-export { retryFor, waitFlag, withNewClient } from "./cluster/waiting.ts";
+export { requireSteady, retryFor, waitFlag, withNewClient } from "./cluster/waiting.ts";
 export { commandNotFound } from "./dispatch/command-not-found.ts";
 export type { PackageConfig } from "./dispatch/package-config.ts";
 export { showHelp } from "./dispatch/top-level-args.ts";

@@ -164,6 +164,8 @@ export function queueHandshakes<S extends Server>(server: S, clock: Clock, idleT
     socket.once("close", () => idleTimer.cancel());
     socket.once("readable", () => {
       idleTimer.cancel();
+      // The client closed the connection without sending anything, as a TCP probe does.
+      if (socket.readableLength === 0) return void socket.destroy();
       new Handshake(socket, queue, () => {
         for (const listener of listeners) listener.call(server, socket);
       });

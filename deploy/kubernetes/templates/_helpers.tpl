@@ -26,6 +26,11 @@ namespace: {{ (first .).Release.Namespace | quote }}
 labels: {{- include "metastore.labels" (first .) | nindent 2 }}
 {{- end }}
 
+{{/* "true" if the value force names this revision, and otherwise empty. */}}
+{{- define "metastore.isForced" -}}
+{{ if eq (toJson .Values.force) (toString .Release.Revision) }}true{{ end }}
+{{- end }}
+
 {{/* Whether clients use TLS: "off", "optional" or "required". */}}
 {{- define "metastore.clientTls" -}}
 {{ .Values.tls.enabled | ternary (.Values.tls.allowPlaintext | ternary "optional" "required") "off" }}

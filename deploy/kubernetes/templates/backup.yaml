@@ -18,6 +18,7 @@ spec:
           labels:
             {{- include "metastore.labels" . | nindent 12 }}
             app.kubernetes.io/component: backup
+          annotations: {{ toJson .Values.hooks.podAnnotations }}
         spec:
           {{- include "metastore.podSettings" . | nindent 10 }}
           restartPolicy: Never

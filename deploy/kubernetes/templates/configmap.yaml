@@ -26,6 +26,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation
 data:
   ETCD_INITIAL_CLUSTER_STATE: existing
+{{- /* Argo CD, in which `lookup` finds nothing, keeps only the last of two objects with the same name. */}}
+{{- if lookup "v1" "PersistentVolumeClaim" .Release.Namespace "" }}
 ---
 # An uninstallation leaves the objects of hooks behind. This hook replaces the one above, and is then deleted.
 apiVersion: v1
@@ -37,3 +39,4 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 data:
   ETCD_INITIAL_CLUSTER_STATE: existing
+{{- end }}

@@ -4,9 +4,16 @@
 {{- $replicas := int .Values.replicas | toString }}
 {{- $resize := list "metastore" "cluster" "resize" $replicas }}
 
-{{- /* A value of force counts only in the upgrade that introduces it, so that --reuse-values does not repeat it. */}}
-{{- $isForced := and .Values.force (ne (toJson .Values.force) (dig "metadata" "annotations" "metastore/force" "" $live)) }}
-{{- $isRecovery := and .Values.recoverFrom (not $live) }}
+{{- /* A check that passes between two restarts of an unfinished update would let two members restart at once. */}}
+{{- $steadyResize := concat $resize (list "--steady" "15s" "--wait" "1m") }}
+
+{{- /* checks.yaml rejects an unfinished update if it can see the StatefulSet. */}}
+{{- $upgradeCheck := empty $live | ternary $steadyResize $resize }}
+{{- /* A forced check may remove no member, so it must not precede the deletion of pods. */}}
+{{- $isShrinking := lt (int .Values.replicas) (dig "spec" "replicas" 0 $live | int) }}
+{{- if or (and (include "metastore.isForced" .) (not $isShrinking)) (and .Values.recoverFrom (not $live)) }}
+{{- $upgradeCheck = append $resize "--force" }}
+{{- end }}
 
 {{- /* cert-manager issues the secrets only after the upgrade that enables TLS has passed its check. */}}
 {{- $beforeUpgrade := . }}
@@ -22,9 +29,9 @@ member is down, because an upgrade with bad values stops there.
 {{- $timeout := int .Values.hooks.checkTimeoutSeconds }}
 {{- $jobs := list
   (dict "root" $beforeUpgrade "name" "upgrade-check" "events" "pre-upgrade" "weight" 0 "deadlineSeconds" $timeout
-    "command" (or $isForced $isRecovery | empty | ternary $resize (append $resize "--force")))
+    "command" $upgradeCheck)
   (dict "root" . "name" "rollback-check" "events" "pre-rollback" "weight" 0 "deadlineSeconds" $timeout
-    "command" (append $resize "--except-last"))
+    "command" (append $steadyResize "--except-last"))
   (dict "root" . "name" "wait" "events" "post-install,post-upgrade,post-rollback" "weight" 0 "retries" 1
     "command" (list "metastore" "cluster" "health" "--members" $replicas "--wait" (printf "%ds" (int .Values.startupTimeoutSeconds))))
 }}

@@ -11,16 +11,17 @@ metadata:
     metastore/peerTls.generation: {{ int .Values.peerTls.generation | quote }}
     metastore/storage.size: {{ quote .Values.storage.size }}
     metastore/recoverFrom: {{ quote .Values.recoverFrom }}
-    metastore/force: {{ toJson .Values.force | quote }}
 spec:
   serviceName: {{ $name }}-headless
   replicas: {{ .Values.replicas }}
   # A member becomes ready only with a quorum, so no pod may wait for another to be ready. With this policy, an update
   # restarts a pod even if one with a lower number is down. The check in hooks.yaml prevents such an update.
   podManagementPolicy: Parallel
+  # Without a rollingUpdate field, a pod that the update has not reached yet is recreated with its previous template.
   updateStrategy:
     type: RollingUpdate
-  minReadySeconds: 5
+  # The option --steady in hooks.yaml must be longer than this pause between two restarts.
+  minReadySeconds: 8
   selector:
     matchLabels: {{- include "metastore.selector" . | nindent 6 }}
   template:

@@ -40,6 +40,22 @@ export async function retryFor<T>(
   }
 }
 
+/** Calls `observe` repeatedly for `steadyMs`. Throws an error that `retryFor` retries if its result changes. */
+export async function requireSteady(steadyMs: number, observe: () => Promise<string>): Promise<void> {
+  const first = await observe();
+  for (const endMs = performance.now() + steadyMs; performance.now() < endMs; ) {
+    await sleep(RETRY_MS);
+    const current = await observe();
+    if (current === first) continue;
+    throw new CommandError(
+      "FAILED_PRECONDITION",
+      exitCode.partial,
+      `the members are not steady: the state changed from [${first}] to [${current}]`,
+      "wait until the rolling restart has finished, and retry",
+    );
+  }
+}
+
 /**
  * Runs `work` with a client of its own. A new client has no reconnection backoff and no old token, and a load balancer
  * may send it to another member.

@@ -35,7 +35,7 @@ Exits with code 9 if some endpoints are unhealthy, with code 4 if none can serve
     }),
     members: Flags.integer({
       description:
-        "Require exactly this many members, all voting and healthy, or exit with code 9. They are checked at their advertised addresses, with the schemes of --endpoints.",
+        "Require exactly this many members, all voting and healthy, or exit with code 9. A NOSPACE alarm is ignored. They are checked at their advertised addresses, with the schemes of --endpoints.",
       helpValue: "<count>",
       min: 1,
       exclusive: ["cluster"],
@@ -89,17 +89,22 @@ interface ExplainedHealth extends EndpointHealth {
   readonly reason: string | undefined;
 }
 
-/** Returns the health of every member. Throws CommandError unless there are `count` members, all voting and healthy. */
+/**
+ * Returns the health of every member. Throws CommandError unless there are `count` members, all voting and healthy.
+ * NOSPACE is ignored, because it outlasts the rollout that raises the quota.
+ */
 async function requireMembers(count: number, connected: Connected): Promise<EndpointHealth[]> {
   const members = await checkMembers(connected);
-  const healths = members.flatMap(({ check }) => check?.health ?? []);
+  const healths = members
+    .flatMap(({ check }) => check?.health ?? [])
+    .map((health) => ({ ...health, alarms: health.alarms.filter(({ type }) => type !== "noSpace") }));
   const names = members.map(({ member }) => memberLabel(member)).sort();
   const problems = [
     members.length === count ? undefined : `the member list has ${members.length}: ${names.join(", ")}`,
     ...members.map(({ member, problem }) => problem && `${memberLabel(member)} ${problem}`),
     alarmsText(healths.flatMap(({ alarms }) => alarms)),
   ].filter((problem) => problem !== undefined);
-  if (problems.length === 0) return healths;
+  if (problems.length === 0) return healths.map((health) => ({ ...health, isHealthy: true }));
   throw new CommandError(
     "FAILED_PRECONDITION",
     exitCode.partial,

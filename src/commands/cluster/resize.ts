@@ -11,6 +11,7 @@ import {
   type Output,
   planResize,
   type ResizePlan,
+  requireSteady,
   retryFor,
   toMemberRecord,
   waitFlag,
@@ -48,6 +49,11 @@ Exits with code 9 before it removes a member if one that stays is unhealthy, a l
       description:
         "For repairs: succeed even if members that stay are unhealthy, or if the member list cannot be read. A removal that would end the quorum is still rejected.",
     }),
+    steady: waitFlag({
+      description:
+        "First require that no member's health changes for this long. Use it if a rolling restart may be in progress. Default: 0.",
+      exclusive: ["force"],
+    }),
     wait: waitFlag({ description: "How long to wait for healthy members before each step. Default: 30s." }),
   };
 
@@ -58,11 +64,14 @@ Exits with code 9 before it removes a member if one that stays is unhealthy, a l
     const removed = new Map<bigint, Member>();
     let plan: ResizePlan | undefined;
     let hasMemberList = false;
-    /** Checks the members again and removes the next one. Returns the plan once there is nothing left to do. */
-    const step = async (): Promise<ResizePlan | undefined> => {
+    const check = async (): Promise<ResizePlan> => {
       const members = await checkMembers(connected);
       hasMemberList = true;
-      const current = planResize(members, args.size, flags.force, flags["except-last"]);
+      return planResize(members, args.size, flags.force, flags["except-last"]);
+    };
+    /** Checks the members again and removes the next one. Returns the plan once there is nothing left to do. */
+    const step = async (): Promise<ResizePlan | undefined> => {
+      const current = await check();
       const [next] = current.leaving;
       if (next === undefined || flags.check) return current;
       // The member is recorded first, because a removal whose response is lost may still be applied.
@@ -71,8 +80,11 @@ Exits with code 9 before it removes a member if one that stays is unhealthy, a l
       if (!out.isJson) await out.line(`removed ${memberLabel(next.member)}`);
       return undefined;
     };
+    const { steady: steadyMs, wait: waitMs = WAIT_MS_DEFAULT } = flags;
     try {
-      while (plan === undefined) plan = await retryFor(flags.wait ?? WAIT_MS_DEFAULT, connected, step);
+      if (steadyMs)
+        await retryFor(waitMs, connected, () => requireSteady(steadyMs, () => check().then(healthText)));
+      while (plan === undefined) plan = await retryFor(waitMs, connected, step);
     } catch (error) {
       if (!(error instanceof connected.library.MetaStoreError)) throw error;
       if (flags.force && !hasMemberList) {
@@ -89,6 +101,12 @@ Exits with code 9 before it removes a member if one that stays is unhealthy, a l
     }
     await report(out, plan, [...removed.values()]);
   }
+}
+
+function healthText({ staying, leaving }: ResizePlan): string {
+  return [...staying, ...leaving]
+    .map(({ member, problem }) => `${memberLabel(member)} ${problem === undefined ? "healthy" : "unhealthy"}`)
+    .join(", ");
 }
 
 /** Removes a member through the members that stay. If the leader is to leave too, one of them takes over first. */

@@ -105,6 +105,9 @@ describe("The Helm chart", function () {
 
   for (const [setting, message] of Object.entries({
     "recoverFrom=metastore-3": /not a pod of this release/,
+    "resources.limits.memory=256Mi": /at least 384Mi/,
+    "force=true": /--set force=1 /,
+    "force=2": /--set force=1 /,
     "service.type=LoadBalancer": /network policy admits only pods/,
     "restore.from=backup,backup.existingClaim=backups": /needs `helm install`/,
   })) {
@@ -113,6 +116,13 @@ describe("The Helm chart", function () {
 
   it("has no emptyDir volume, which would stop a plain kubectl drain", async () => {
     assert.doesNotMatch(await render(allFeatures), /emptyDir/);
+  });
+
+  it("renders no object twice under helm template, because Argo CD would keep only the last", async () => {
+    const names = parseAllDocuments(await render(allFeatures)).map(
+      (each) => `${each.get("kind")} ${each.getIn(["metadata", "name"])}`,
+    );
+    assert.deepEqual(names, [...new Set(names)]);
   });
 
   it("keeps the pod template when replicas changes, so that no member restarts", async () => {
@@ -242,6 +252,18 @@ describe("The Helm chart", function () {
       const apply = async (...settings: string[]) =>
         kubectl("apply", "-f", write("manifests.yaml", await render(settings, "--no-hooks")));
 
+      const setStatus = (fields: object) => {
+        const status = { replicas: 3, readyReplicas: 3, updatedReplicas: 3, ...fields };
+        const patch = JSON.stringify({ status });
+        return kubectl("patch", "statefulset", "metastore", "--subresource=status", "-p", patch);
+      };
+      const createClaim = (annotations = {}) => {
+        const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
+        const metadata = { name: "data-metastore-2", annotations };
+        const claim = { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata, spec };
+        return kubectl("create", "-f", write("claim.json", JSON.stringify(claim)));
+      };
+
       async function peerSecret(generation: number): Promise<Record<string, string>> {
         const suffix = `-peer-tls-${generation}`;
         return objectOf(await kubectl("get", "secret", `metastore${suffix}`, "-o=yaml"), "Secret", suffix)
@@ -263,6 +285,11 @@ describe("The Helm chart", function () {
           "statefulset,service,configmap,secret,pdb,networkpolicy,serviceaccount",
           "--all",
         );
+        // No controller removes the finalizer of a claim.
+        for (const claim of (await kubectl("get", "pvc", "-o=name")).split("\n").filter(Boolean)) {
+          await kubectl("delete", claim, "--wait=false");
+          await kubectl("patch", claim, "-p", '{"metadata":{"finalizers":null}}');
+        }
       });
 
       it("is upgraded and scaled without changing an immutable field", async () => {
@@ -282,11 +309,12 @@ describe("The Helm chart", function () {
           "clusterDomain=other": /clusterDomain cannot change/,
           "peerTls.secret=own": /peerTls cannot change from chart to secret/,
           "storage.size=16Gi": /Grow the volumes/,
+          "storage.className=fast": /className cannot change/,
           "tls.enabled=true": /client TLS cannot change from off to required/,
           "peerTls.generation=3": /generation cannot change from 1 to 3/,
           "recoverFrom=metastore-0": /kubectl delete statefulset metastore/,
         })) {
-          await assert.rejects(upgrade(setting, "force=1"), message);
+          await assert.rejects(upgrade(setting, "force=2"), message);
         }
         assert.equal(await objects(), installed);
       });
@@ -294,24 +322,46 @@ describe("The Helm chart", function () {
       it("turns client TLS on and off only through allowPlaintext", async () => {
         await install();
         await upgrade("tls.enabled=true", "tls.allowPlaintext=true");
-        const setUpdateRevision = (updateRevision: string) => {
-          const patch = JSON.stringify({ status: { replicas: 3, currentRevision: "a", updateRevision } });
-          return kubectl("patch", "statefulset", "metastore", "--subresource=status", "-p", patch);
-        };
-        await setUpdateRevision("b");
-        await assert.rejects(upgrade("tls.allowPlaintext=false"), /has not reached all pods/);
-        await setUpdateRevision("a");
+        await setStatus({ currentRevision: "a", updateRevision: "b" });
+        await assert.rejects(upgrade("tls.allowPlaintext=false", "force=3"), /TLS cannot take its next step/);
+        await setStatus({ updateRevision: "a" });
         await upgrade("tls.allowPlaintext=false");
         await assert.rejects(upgrade("tls.enabled=false"), /from required to off/);
       });
 
-      it("forces only the upgrade that sets force, and no rollback", async () => {
+      it("rejects an upgrade until an update or a rollback has reached all pods, unless it is forced", async () => {
         await install();
-        await upgrade("force=1798401234");
+        for (const status of [{ updateRevision: "b" }, { updateRevision: "a", updatedReplicas: 2 }]) {
+          await setStatus({ currentRevision: "a", ...status });
+          await assert.rejects(upgrade("image.tag=next"), /has not reached all pods.*--set force=2/);
+        }
+        await upgrade("force=2");
+      });
+
+      it("rejects even a forced upgrade while no pod is ready", async () => {
+        await install();
+        await setStatus({ readyReplicas: 0 });
+        await assert.rejects(upgrade("force=2"), /installation has not finished/);
+        await kubectl("create", "configmap", "metastore-created");
+        await assert.rejects(upgrade("force=2"), /kubectl delete statefulset metastore.*--set force=2/);
+      });
+
+      it("does not force an upgrade that lowers replicas", async () => {
+        await install("replicas=5");
+        await upgrade("force=2", "replicas=3");
+        assert.equal(commandOf(await hooks(), "upgrade-check"), "metastore cluster resize 3");
+      });
+
+      it("forces only the revision that force names, and no rollback", async () => {
+        await install();
+        await upgrade("force=2");
         assert.equal(commandOf(await hooks(), "upgrade-check"), "metastore cluster resize 3 --force");
-        assert.equal(commandOf(await hooks(), "rollback-check"), "metastore cluster resize 3 --except-last");
+        assert.doesNotMatch(commandOf(await hooks(), "rollback-check"), /--force/);
         await upgrade();
         assert.equal(commandOf(await hooks(), "upgrade-check"), "metastore cluster resize 3");
+        await kubectl("delete", "statefulset", "metastore");
+        await upgrade();
+        assert.doesNotMatch(commandOf(await hooks(), "upgrade-check"), /--force/);
       });
 
       it("skips the check of a recovery only while the StatefulSet is deleted", async () => {
@@ -376,11 +426,13 @@ describe("The Helm chart", function () {
         assert.equal(await kubectl("get", "configmap", "metastore", state), "existing");
       });
 
+      it("rejects an installation with another engine than that of the remaining claims", async () => {
+        await createClaim({ "metastore/storage.engine": "rocksdb" });
+        await assert.rejects(install(), /storage.engine cannot change from rocksdb to memory/);
+      });
+
       it("rejects a restore while a member's volume claim exists", async () => {
-        const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
-        const metadata = { name: "data-metastore-2" };
-        const claim = { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata, spec };
-        await kubectl("create", "-f", write("claim.json", JSON.stringify(claim)));
+        await createClaim();
         await assert.rejects(
           install("restore.from=backup", "restore.existingClaim=backups"),
           /data-metastore-2 exists/,

@@ -35,12 +35,13 @@ describe("A TLS server (secureServer)", () => {
   async function listen(
     rules: Partial<TlsRules> = {},
     material: Partial<TlsMaterial> = {},
+    allowHalfOpen = false,
   ): Promise<Listening> {
     const source = {
       rules: { isClientCertRequired: true, ...rules },
       material: { ...pair, ca: Buffer.from(ca.cert), ...material } as TlsMaterial,
     } satisfies TlsSource;
-    const server = createServer(listeningOptions(source, 1_000), (socket) => {
+    const server = createServer({ ...listeningOptions(source, 1_000), allowHalfOpen }, (socket) => {
       socket.on("error", () => {});
       socket.end(`hello ${verifiedCommonName(socket)}`);
     });
@@ -99,6 +100,13 @@ describe("A TLS server (secureServer)", () => {
     for (const { "remote-addr": from } of rejections) assert.match(String(from), /^127\.0\.0\.1:\d+$/);
     assert.equal(rejections[0]?.["error"], "tls: first record does not look like a TLS handshake");
     assert.match(String(rejections[1]?.["error"]), /disconnected during the handshake/);
+  });
+
+  it("does not log a TCP probe if the server allows half-open connections", async () => {
+    const { port } = await listen({}, {}, true);
+    await once(connectTcp(port, "127.0.0.1").resume().end(), "close");
+    await settleIo();
+    assert.deepEqual(rejections, []);
   });
 
   it("accepts only certificates with an allowed common name or host", async () => {

@@ -163,6 +163,32 @@ for (const engine of ["memory", "rocksdb"]) {
       );
     });
 
+    it("report a member whose health changes during --steady, although --except-last accepts each state", async () => {
+      await startMembers(3);
+      await expectExit(0, "cluster resize 3 --except-last --steady 1s");
+      let isDone = false;
+      const steady = expectExit(9, "cluster resize 3 --except-last --steady 1h --wait 0").finally(() => {
+        isDone = true;
+      });
+      while (!isDone) {
+        await processes[2]!.kill("SIGTERM");
+        await expectExit(9, "cluster health --members 3");
+        await startMember(2);
+        await expectExit(0, "cluster health --members 3 --wait 2m");
+      }
+      assert.match(await steady, /not steady: .*db-2 \(\w+\) unhealthy/);
+    });
+
+    it("pass while a NOSPACE alarm is active, so that an upgrade can raise the quota", async () => {
+      await startMembers(1);
+      const { members } = await clientOf().cluster.memberList();
+      const alarm = { action: "ACTIVATE", memberID: `${members[0]!.id}`, alarm: "NOSPACE" };
+      await fetch(`${clientUrl(0)}/v3/maintenance/alarm`, { method: "POST", body: JSON.stringify(alarm) });
+      assert.match(await expectExit(9, "cluster health"), /NOSPACE/);
+      await expectExit(0, "cluster resize 1");
+      await expectExit(0, "cluster health --members 1");
+    });
+
     it("pass at every stage of adding client TLS, while plain-text clients keep writing", async () => {
       const certificates = await createCertificates();
       await startMembers(3);

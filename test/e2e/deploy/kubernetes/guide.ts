@@ -33,8 +33,8 @@ export function follow(
   const pattern = new RegExp(`^<!-- test: ${name} -->\n\`\`\`sh\n(.*?)^\`\`\`$`, "ms");
   const block = pattern.exec(readFileSync(join(repositoryRoot, GUIDE), "utf8"))?.[1];
   assert.ok(block, `${GUIDE} has no block named ${name}`);
-  const flags = settings.map((setting) => `--set '${setting}'`).join(" ");
-  const script = ['PATH="$PWD/bin:$PATH"', `helm() { command helm "$@" ${flags}; }`, block].join("\n");
+  const flags = settings.map((setting) => ` --set '${setting}'`).join("");
+  const script = `PATH="$PWD/bin:$PATH"\n${block.replaceAll(/^helm (install|upgrade)/gm, `$&${flags}`)}`;
   const assignments = Object.entries(variables).map((pair) => pair.join("="));
   return run("env", `--chdir=${workFolder}`, ...assignments, "bash", "-euo", "pipefail", "-c", script);
 }

@@ -189,7 +189,7 @@ function createVolume(worker: Machine): object {
     spec: {
       storageClassName: "local",
       accessModes: ["ReadWriteOnce"],
-      capacity: { storage: "8Gi" },
+      capacity: { storage: "16Gi" },
       local: { path: `/var/lib/volumes/${name}` },
       nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions: [onNode] }] } },
     },
@@ -202,6 +202,8 @@ const storageClass = {
   metadata: { name: "local", annotations: { "storageclass.kubernetes.io/is-default-class": "true" } },
   provisioner: "kubernetes.io/no-provisioner",
   volumeBindingMode: "WaitForFirstConsumer",
+  // Kubernetes then accepts a larger claim, although nothing expands a local folder.
+  allowVolumeExpansion: true,
 };
 
 export const localCluster: Cluster = {

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect, type MetaStoreClient } from "../../../../src/client/index.ts";
+import { run } from "../tools.ts";
 import { workFolder } from "./guide.ts";
 import { kubectl, list } from "./kubectl.ts";
 
@@ -53,6 +54,11 @@ export async function incarnations(): Promise<string[]> {
 /** Returns the members' pod template as text. It is empty if the release does not exist. */
 export const podTemplate = (): Promise<string> =>
   kubectl("get", "statefulset/metastore", "--ignore-not-found", "--output=jsonpath={.spec.template}");
+
+/** Returns the number of the release's latest revision. */
+export async function latestRevision(): Promise<number> {
+  return JSON.parse(await run("helm", "get", "metadata", "metastore", "--output=json")).revision;
+}
 
 /** Returns a function that connects to a host of the release, with TLS if the members have a certificate for clients. */
 export async function connector(): Promise<

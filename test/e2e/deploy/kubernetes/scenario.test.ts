@@ -10,6 +10,7 @@ import { basename, join } from "node:path";
 import { connect as connectTls } from "node:tls";
 import { connect, prefix } from "../../../../src/client/index.ts";
 import { generateCertificate } from "../../../../src/tls/index.ts";
+import { CHART } from "../chart.ts";
 import { run } from "../tools.ts";
 import { follow, resetWorkFolder, workFolder } from "./guide.ts";
 import { IMAGE_TAGS } from "./images.ts";
@@ -25,6 +26,7 @@ import {
   hostOf,
   incarnations,
   isReady,
+  latestRevision,
   memberNames,
   memberPod,
   NAMESPACE,
@@ -134,6 +136,12 @@ async function otherTag(): Promise<string> {
   return IMAGE_TAGS.find((tag) => !template.includes(`"metastore:${tag}"`))!;
 }
 
+/** Starts an upgrade, and returns without waiting for the pods. */
+function startUpgrade(...settings: string[]): Promise<string> {
+  const flags = ["--reset-then-reuse-values", "--no-hooks", `--set=${settings}`];
+  return run("helm", "upgrade", "metastore", CHART, ...flags);
+}
+
 async function leaderName(): Promise<string> {
   const { leader } = await workload.client.maintenance.status();
   return (await workload.client.cluster.memberList()).members.find(({ id }) => id === leader)!.name;
@@ -237,16 +245,47 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
     for (const { spec } of await podsOf("member")) assert.equal(spec.containers[0].image, `metastore:${tag}`);
   });
 
-  step("rejects an upgrade while a pod is Pending, and reports the missing member", async () => {
-    const { nodeName } = (await memberPod("metastore-0")).spec;
-    await kubectl("cordon", nodeName);
-    await kubectl("delete", "pod/metastore-0");
-    await prometheus.untilFiring("MetaStoreMemberMissing");
-    assert.equal((await memberPod("metastore-0")).status.phase, "Pending");
-    const tag = await otherTag();
-    await assertRejected(() => follow("upgrade", { VERSION: tag }), /metastore-0/);
-    await kubectl("uncordon", nodeName);
+  step("rejects an upgrade during a rolling restart, and delays a rollback until its end", async () => {
+    const [tag, revision] = [await otherTag(), await latestRevision()];
+    await startUpgrade(`image.tag=${tag}`);
+    await eventually(async () =>
+      assert.equal((await memberPod("metastore-2")).spec.containers[0].image, `metastore:${tag}`),
+    );
+    await assert.rejects(follow("upgrade", { VERSION: await otherTag() }), /has not reached all pods/);
+    await follow("rollback", { REVISION: revision });
+    assert.equal(await otherTag(), tag);
   });
+
+  step("repairs a member that new values have stopped, by a rollback and by a forced upgrade", async () => {
+    const revision = await latestRevision();
+    const breakLastMember = async () => {
+      await startUpgrade("extraEnv[0].name=ETCD_LOG_LEVEL", "extraEnv[0].value=mistyped");
+      await eventually(async () =>
+        assert.ok((await memberPod("metastore-2")).status.containerStatuses?.[0].restartCount),
+      );
+    };
+    await breakLastMember();
+    await follow("rollback", { REVISION: revision });
+    await assertIntact();
+    await breakLastMember();
+    await follow("force", {}, ["extraEnv[0].name=ETCD_LOG_LEVEL", "extraEnv[0].value=info"]);
+  });
+
+  step(
+    "rejects an upgrade and a rollback while a pod is Pending, and reports the missing member",
+    async () => {
+      const { nodeName } = (await memberPod("metastore-0")).spec;
+      await kubectl("cordon", nodeName);
+      await kubectl("delete", "pod/metastore-0");
+      await prometheus.untilFiring("MetaStoreMemberMissing");
+      assert.equal((await memberPod("metastore-0")).status.phase, "Pending");
+      const tag = await otherTag();
+      await assertRejected(() => follow("upgrade", { VERSION: tag }), /metastore-0/);
+      await assertRejected(() => follow("rollback", { REVISION: 1 }), /metastore-0/);
+      await follow("clear-pending");
+      await kubectl("uncordon", nodeName);
+    },
+  );
 
   step("rejects an upgrade to a mistyped image", async () => {
     const upgrade = () => follow("upgrade", { VERSION: "mistyped" }, ["hooks.checkTimeoutSeconds=10"]);
@@ -265,10 +304,15 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
 
   step("rolls back across a change of size, although the removed members' volumes remain", () =>
     withoutRestarts(async () => {
+      const revision = await latestRevision();
       await follow("scale", { REPLICAS: 5 });
       await assertIntact(5);
-      await follow("rollback");
+      await follow("rollback", { REVISION: revision });
     }),
+  );
+
+  step("accepts larger volumes without a restart", () =>
+    withoutRestarts(() => follow("grow-volumes", { SIZE: "16Gi" })),
   );
 
   step("drains the leader's node, and blocks a second drain", async () => {
@@ -362,8 +406,17 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
       const client = (await connector())(hostOf(survivor));
       const kept = await storedKeys(client, true).finally(() => client.destroy());
       note(`the survivor lacked ${acceptLoss(kept, performance.now()).length} acknowledged writes`);
-      await follow("save-survivor", { SURVIVOR: survivor });
-      await run(process.execPath, "bin/run.js", "snapshot", "status", join(workFolder, "survivor.snap"));
+      for (const block of ["save-survivor", "save-restarted-survivor"]) {
+        await follow(block, { SURVIVOR: survivor });
+        const saved = await run(
+          process.execPath,
+          "bin/run.js",
+          "snapshot",
+          "ls",
+          join(workFolder, "survivor.snap"),
+        );
+        assert.ok(saved.includes(KEY_PREFIX), saved);
+      }
       for (const pod of others) await follow("replace-volume", { POD: pod });
       await follow("recover-from-survivor", { SURVIVOR: survivor });
       const recovered = await keysOf("metastore-0");
@@ -384,10 +437,13 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
       const nodes = await destroyDisks([...memberNames(3), archiver!.metadata.name]);
       await prometheus.untilFiring("MetaStoreAllMembersDown", "MetaStoreArchiveStale");
       const failureMs = [...workload.acknowledged.values()].at(-1)!;
-      for (const node of nodes) await cluster.powerOn(node);
+      const [deadNode, ...repairedNodes] = nodes;
+      for (const node of repairedNodes) await cluster.powerOn(node);
       await prometheus.untilFiring("MetaStoreRejoinWaiting");
+      await kubectl("wait", `node/${deadNode}`, "--for=condition=Ready=Unknown", "--timeout=5m");
       await follow("remove-release");
       await follow("restore-archive");
+      await cluster.powerOn(deadNode!);
       const lostMs = acceptLoss(await keysOf("metastore-0"), failureMs);
       const lossMs = failureMs - (lostMs[0] ?? failureMs);
       note(`the archive lacked ${lostMs.length} acknowledged writes, of the last ${seconds(lossMs)}`);
@@ -417,6 +473,8 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
       await kubectl("wait", `job/${job}`, "--for=condition=Complete", "--timeout=5m");
       await follow("remove-release");
       const removalMs = performance.now();
+      await assert.rejects(follow("restore-backup", {}, ["restore.path=mistyped.snap"]), /mistyped\.snap/);
+      await follow("remove-failed-restore");
       await follow("restore-backup");
       const lostMs = acceptLoss(await keysOf("metastore-0"), removalMs);
       assert.deepEqual(

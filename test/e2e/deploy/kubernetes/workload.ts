@@ -39,10 +39,7 @@ function isRunning(host: string): Promise<boolean> {
 
 /** Returns the workload's keys that a client can read. */
 export async function storedKeys(client: MetaStoreClient, serializable = false): Promise<Set<string>> {
-  const { kvs } = await client.kv.range(
-    prefix(KEY_PREFIX),
-    { keysOnly: true, serializable },
-  );
+  const { kvs } = await client.kv.range(prefix(KEY_PREFIX), { keysOnly: true, serializable });
   return new Set(kvs.map(({ key }) => key.toString()));
 }
 
