@@ -1,0 +1,59 @@
+// Configures VitePress for the pages that collect-pages.js has copied. The navigation is read from docs/README.md.
+import { readFileSync } from "node:fs";
+import { posix } from "node:path";
+
+/** The path under which the site is served, with a slash at each end. */
+export const base = posix.join("/", process.env.SITE_BASE ?? "", "/");
+
+/** One group for each section of the index, with one entry for each link in that section's list. */
+const sidebar = readFileSync(new URL("../pages/docs/index.md", import.meta.url), "utf8")
+  .split(/^## /m)
+  .slice(1)
+  .map((section, index) => ({
+    text: section.slice(0, section.indexOf("\n")),
+    collapsed: index > 0,
+    items: [...section.matchAll(/\[([^\]]+)\]\(([^)]+)\)/g)].map(([, text, link]) => ({
+      text: text[0].toUpperCase() + text.slice(1),
+      link: posix.join("/docs", link).replace(/(index)?\.md$/, ""),
+    })),
+  }));
+
+/** Whether the search finds a page. Notes for maintainers would crowd out the answers that users look for. */
+const isSearchable = (path) =>
+  /^(docs\/(?!internals\/adr|reports\/mutation)|examples\/index|index|SECURITY|CHANGELOG)/.test(path);
+
+export default {
+  title: "MetaStore",
+  description: "A replicated key-value store that speaks the etcd v3 API",
+  lang: "en-GB",
+  base,
+  srcDir: "pages",
+  // The guides link to the web console of a member on the reader's own host.
+  ignoreDeadLinks: "localhostLinks",
+  markdown: {
+    // The links are written for the anchors that GitHub generates.
+    anchor: {
+      slugify: (heading) =>
+        heading
+          .toLowerCase()
+          .replace(/[^\p{L}\d _-]/gu, "")
+          .replaceAll(" ", "-"),
+    },
+    // On GitHub, braces are ordinary text.
+    attrs: { disable: true },
+  },
+  themeConfig: {
+    nav: [{ text: "All documentation", link: "/docs/" }],
+    sidebar,
+    outline: [2, 3],
+    search: {
+      provider: "local",
+      options: {
+        detailedView: true,
+        miniSearch: { searchOptions: { combineWith: "AND" } },
+        _render: (source, env, markdown) =>
+          isSearchable(env.relativePath) ? markdown.render(source, env) : "",
+      },
+    },
+  },
+};
