@@ -202,7 +202,7 @@ module.exports = {
       severity: "error",
       from: {
         path: "^src/(lib|tls|codec|server)/",
-        pathNot: [`^src/lib/(log-file|fs/(fs|socket-path|install-command|${fsInternals}))\\.ts$`],
+        pathNot: [`^src/lib/(log-file|fs/(fs|socket-path|install-command|docs-pointer|${fsInternals}))\\.ts$`],
       },
       to: { path: "^(node:)?fs(/promises)?$" },
     },

@@ -1,13 +1,6 @@
 /** Implements `metastore doctor`, which examines a cluster and prints each problem with its fix. */
 
-import {
-  commandLines,
-  diagnose,
-  exitCodeOf,
-  reportRecord,
-  reportText,
-  withInstalledDocs,
-} from "../cli/doctor/index.ts";
+import { commandLines, diagnose, exitCodeOf, reportRecord, reportText } from "../cli/doctor/index.ts";
 import { ConnectedCommand, ExitWith, exitCode } from "../cli/index.ts";
 
 /** Maximum line width of the `metastore doctor` report on a terminal, in columns. Longer lines are hard to read. */
@@ -31,10 +24,7 @@ Exits with code 4 if the cluster is unreachable or has no quorum, with code 9 if
     const { flags } = await this.parse(Doctor);
     const out = this.outputFor(flags);
     const connected = await this.connect(flags);
-    const report = withInstalledDocs(
-      await diagnose(connected, await commandLines(flags, process.env)),
-      this.config.root,
-    );
+    const report = await diagnose(connected, await commandLines(flags, process.env));
     if (this.isOver) return;
     const columns = out.isTerminal ? Math.min(process.stdout.columns || columnsMax, columnsMax) : undefined;
     if (out.isJson) await out.json(reportRecord(report));

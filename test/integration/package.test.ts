@@ -1,8 +1,17 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { repositoryRoot } from "../support/harness/index.ts";
 import { startTestServer, type TestServer } from "./support/cli-process.ts";
@@ -10,6 +19,11 @@ import { packInto } from "./support/packed-package.ts";
 
 const run = promisify(execFile);
 const tools = join(repositoryRoot, "node_modules");
+
+const textsBelow = (folder: string, ending: RegExp): { path: string; text: string }[] =>
+  readdirSync(folder, { recursive: true, encoding: "utf8" })
+    .filter((name) => ending.test(name))
+    .map((name) => ({ path: join(folder, name), text: readFileSync(join(folder, name), "utf8") }));
 
 /** Installs the packed package into an empty project and uses it in the ways that projects use packages. */
 describe("installed npm package", function () {
@@ -45,6 +59,41 @@ describe("installed npm package", function () {
     assert.deepEqual(
       readdirSync(join(folder, "node_modules")).filter((name) => !name.startsWith(".")),
       ["metastore-kv"],
+    );
+  });
+
+  it("contains the page and the heading of every pointer to the documentation", () => {
+    const pointers = textsBelow(join(repositoryRoot, "src"), /\.tsx?$/).flatMap(({ text }) => [
+      ...text.matchAll(/docsPointer\("([^"]+)"(?:, "([^"]+)")?\)/g),
+    ]);
+    assert.ok(pointers.length > 0);
+    for (const [call, page = "", heading] of pointers) {
+      const text = readFileSync(join(folder, "node_modules/metastore-kv/docs", page), "utf8");
+      assert.ok(heading === undefined || text.includes(`# ${heading}\n`), `${call} names no heading`);
+    }
+  });
+
+  it("prints the absolute path of its own copy of a guide in a message", async () => {
+    const metastore = join(folder, "node_modules/.bin/metastore");
+    // On a busy host, a warning about the disk changes the exit code.
+    const { stdout } = await run(metastore, ["doctor", "--endpoints", server.endpoint], { cwd: "/" }).catch(
+      (error) => error,
+    );
+    const page = join(folder, "node_modules/metastore-kv/docs/operations/deployment.md");
+    assert.ok(stdout.includes(`"Add a member" in ${page}`), stdout);
+  });
+
+  it("contains every file that its guides link to", () => {
+    const docs = join(folder, "node_modules/metastore-kv/docs");
+    const targets = ["guides", "operations"]
+      .flatMap((name) => textsBelow(join(docs, name), /\.md$/))
+      .flatMap(({ path, text }) =>
+        [...text.matchAll(/\]\((?!\w+:)([^)#\s]+)/g)].map(([, link = ""]) => join(dirname(path), link)),
+      );
+    assert.ok(targets.length > 0);
+    assert.deepEqual(
+      targets.filter((target) => !existsSync(target)),
+      [],
     );
   });
 

@@ -116,6 +116,13 @@ const bans: readonly Ban[] = [
     nonMatches: ['"…"', "/\\u00b5s/.test(text)"],
   },
   {
+    title: "points to the documentation only through docsPointer, with a literal page",
+    pattern: /(?<!docsPointer\("[\w/-]+)\.md\b|\bdocs\/|(?<!function )docsPointer\((?!"[^"]+"(, "[^"]+")?\))/,
+    appliesTo: everywhere,
+    matches: ['"See tls.md."', '"See docs/operations."', "docsPointer(page)", 'docsPointer("a.md", heading)'],
+    nonMatches: ['docsPointer("operations/tls.md")', 'docsPointer("operations/tls.md", "Rotate the CAs")'],
+  },
+  {
     title: "has no TODO, FIXME or XXX markers",
     pattern: /\b(FIXME|TODO|XXX)\b/,
     appliesTo: everywhere,

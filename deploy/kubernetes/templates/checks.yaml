@@ -51,7 +51,7 @@ Rejects values that conflict with each other or with the installed release. This
 
 {{- $size := $claim.spec.resources.requests.storage }}
 {{- if ne $.Values.storage.size (get $installed "metastore/storage.size") }}
-{{- fail (printf "storage.size cannot change from %s to %s while the StatefulSet exists. Follow \"Grow the volumes\" in docs/operations/kubernetes.md." $size $.Values.storage.size) }}
+{{- fail (printf "storage.size cannot change from %s to %s while the StatefulSet exists. Follow \"Grow the volumes\" in /usr/local/lib/node_modules/metastore-kv/docs/operations/kubernetes.md, which is part of the image." $size $.Values.storage.size) }}
 {{- end }}
 
 {{- $class := dig "spec" "storageClassName" "" $claim }}

@@ -1,6 +1,7 @@
 /** The check of `metastore doctor` for disabled authentication. */
 
 import type { MetaStoreError } from "../../client/index.ts";
+import { docsPointer } from "../../lib/fs/docs-pointer.ts";
 import { failureText } from "../../monitor/index.ts";
 import { type Examination, isDenied, isInSync } from "./examination.ts";
 import type { Outcome, Step } from "./finding.ts";
@@ -27,7 +28,7 @@ export async function checkAuthentication(examination: Examination): Promise<Out
   const step = (text: string, ...words: string[]): Step => ({ text, command: commands.connected(words) });
   const fix: Step[] = [
     {
-      text: "Create users and roles for your applications first, or they are locked out. See docs/guides/authentication.md.",
+      text: `Create users and roles for your applications first, or they are locked out. See ${docsPointer("guides/authentication.md")}.`,
     },
   ];
   if (roles === undefined) {

@@ -7,6 +7,7 @@ import { X509Certificate } from "node:crypto";
 import { access, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { type Endpoint, parseEndpoints } from "../../client/index.ts";
+import { docsPointer } from "../../lib/fs/docs-pointer.ts";
 import { countText } from "../../lib/text/format.ts";
 import { plainText } from "../../monitor/index.ts";
 import { certificatesIn } from "../../tls/index.ts";
@@ -126,7 +127,9 @@ async function checkValidity(found: Found, tools: Tools): Promise<Finding[]> {
 
 async function renewalSteps({ certificate, listener }: Found, { commands }: Tools): Promise<Step[]> {
   if (certificate.ca && listener === undefined)
-    return [{ text: 'Replace the CA as described in "Rotate the CAs" in docs/operations/tls.md.' }];
+    return [
+      { text: `Replace the CA as described in ${docsPointer("operations/tls.md", "Rotate the CAs")}.` },
+    ];
   const { name, hosts } = summarize(certificate);
   const owner = hosts.length === 0 ? name : `${name}=${hosts.join(",")}`;
   const { caDirectory } = commands;
@@ -140,7 +143,7 @@ async function renewalSteps({ certificate, listener }: Found, { commands }: Tool
   )
     return [
       {
-        text: `Issue a new certificate from the same CA; see "Renew certificates" in docs/operations/tls.md. ${install}`,
+        text: `Issue a new certificate from the same CA; see ${docsPointer("operations/tls.md", "Renew certificates")}. ${install}`,
       },
     ];
   const command = commands.local(["cert", "init", owner, "--overwrite", "--dir", caDirectory]);

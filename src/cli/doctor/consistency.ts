@@ -1,6 +1,7 @@
 /** The checks of `metastore doctor` that compare the members with each other: their versions and their data. */
 
 import type { MetaStoreError } from "../../client/index.ts";
+import { docsPointer } from "../../lib/fs/docs-pointer.ts";
 import { failureText, isLateText } from "../../monitor/index.ts";
 import { type Examination, isInSync, type LiveMember, noMetrics, silentMembers } from "./examination.ts";
 import { type Finding, listText, type Outcome } from "./finding.ts";
@@ -29,8 +30,7 @@ export function checkVersions(examination: Examination): Outcome[] {
     ([version, members]) => `${version} on ${listText(members.map(({ label }) => label))}`,
   );
   const message = `The members run different versions: ${parts.join("; ")}. New features stay off until all members support them.`;
-  const text =
-    "Finish the rolling upgrade: restart the older members with the new version, one at a time. See docs/operations/upgrading.md.";
+  const text = `Finish the rolling upgrade: restart the older members with the new version, one at a time. See ${docsPointer("operations/upgrading.md")}.`;
   return [{ id: "mixed-versions", message, fix: [{ text }] }, ...outcomes];
 }
 

@@ -2,4 +2,4 @@
 
 export { commandLines } from "./command-lines.ts";
 export { diagnose } from "./diagnose.ts";
-export { exitCodeOf, type Report, reportRecord, reportText, withInstalledDocs } from "./report.ts";
+export { exitCodeOf, type Report, reportRecord, reportText } from "./report.ts";

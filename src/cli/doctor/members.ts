@@ -1,5 +1,6 @@
 /** The checks of `metastore doctor` for the quorum, fault tolerance, and members that are down or lagging. */
 
+import { docsPointer } from "../../lib/fs/docs-pointer.ts";
 import { countText } from "../../lib/text/format.ts";
 import { formatCount, formatMs } from "../../monitor/index.ts";
 import { type Examination, isInSync, type ListedMember, silentMembers } from "./examination.ts";
@@ -15,7 +16,7 @@ export const noQuorumFix: readonly Step[] = [
     text: "Start the members that are down, with their data directories. If they are running, repair the network and the certificates between their peer URLs. The cluster then recovers without losing data.",
   },
   {
-    text: 'Only if a majority cannot come back, follow "A majority is permanently lost" in docs/operations/troubleshooting.md.',
+    text: `Only if a majority cannot come back, follow ${docsPointer("operations/troubleshooting.md", "A majority is permanently lost")}.`,
   },
 ];
 
@@ -62,7 +63,7 @@ async function checkSize(
   const fix: Step[] = [
     learner === undefined || voters === 1
       ? {
-          text: `Grow the cluster to ${Math.max(3, voters + 1)} voting members on separate hosts. See "Add a member" in docs/operations/deployment.md.`,
+          text: `Grow the cluster to ${Math.max(3, voters + 1)} voting members on separate hosts. See ${docsPointer("operations/deployment.md", "Add a member")}.`,
         }
       : {
           text: `Promote the learner ${learner}, which has caught up.`,

@@ -1,6 +1,5 @@
 /** Collects the outcomes of the checks of `metastore doctor` into a report, as text or JSON. */
 
-import { join } from "node:path";
 import { Chalk } from "chalk";
 import { countText } from "../../lib/text/format.ts";
 import { type ExitCode, exitCode } from "../errors/exit-codes.ts";
@@ -44,16 +43,6 @@ export function toReport(results: readonly (readonly [string, readonly Outcome[]
     return { ...check, result: notApplicable === undefined ? "passed" : "not-applicable" };
   });
   return { findings, checks };
-}
-
-/** Replaces each path such as docs/operations/tls.md with the place of that page in the package at `root`. */
-export function withInstalledDocs(report: Report, root: string): Report {
-  const installed = (text: string) => text.replace(/\bdocs\/[\w/-]+\.md/g, (path) => join(root, path));
-  const findings = report.findings.map((finding) => ({
-    ...finding,
-    fix: finding.fix.map((step) => ({ ...step, text: installed(step.text) })),
-  }));
-  return { ...report, findings };
 }
 
 /**

@@ -1,5 +1,6 @@
 /** The checks of `metastore doctor` for alarms, the storage quota and compaction. */
 
+import { docsPointer } from "../../lib/fs/docs-pointer.ts";
 import { alarmsIn, formatCount, formatSize } from "../../monitor/index.ts";
 import { type Examination, type LiveMember, noMetrics, silentMembers } from "./examination.ts";
 import { type Finding, type Outcome, percentText, type Step } from "./finding.ts";
@@ -94,7 +95,7 @@ function corruptAlarm(memberId: string | undefined, disarm: Step, examination: E
 }
 
 export const noMajorityStep: Step = {
-  text: 'Stop all members, and decide whose data to keep. See "Members have inconsistent data" in docs/operations/troubleshooting.md.',
+  text: `Stop all members, and decide whose data to keep. See ${docsPointer("operations/troubleshooting.md", "Members have inconsistent data")}.`,
 };
 
 export function checkQuota(examination: Examination): Outcome[] {

@@ -8,6 +8,7 @@
 
 import { join, resolve } from "node:path";
 import { isResourceShortage, StorageFailure, UsageError } from "../../lib/errors.ts";
+import { docsPointer } from "../../lib/fs/docs-pointer.ts";
 import {
   createDirectoryDurably,
   readWhole,
@@ -284,7 +285,7 @@ async function assertPaired(
   if (owner.generation < recorded.generation) {
     throw new UsageError(
       `the WAL directory ${walDir} is an outdated copy of the log of ${member} ${generations}`,
-      `Check --wal-dir, and that the right volumes are mounted. The member last used ${recorded.walDir}. If that start used the wrong copy, or its files are lost, delete nothing and see "Recover from a start with an outdated log" in docs/operations/deployment.md.`,
+      `Check --wal-dir, and that the right volumes are mounted. The member last used ${recorded.walDir}. If that start used the wrong copy, or its files are lost, delete nothing and see ${docsPointer("operations/deployment.md", "Recover from a start with an outdated log")}.`,
     );
   }
   if (owner.generation > recorded.generation + 1)

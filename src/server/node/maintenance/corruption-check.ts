@@ -3,6 +3,7 @@
 import { alarmAction, alarmType } from "../../../codec/index.ts";
 import type { Timer } from "../../../lib/clock.ts";
 import { RequestError, StorageFailure } from "../../../lib/errors.ts";
+import { docsPointer } from "../../../lib/fs/docs-pointer.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { memberItself } from "../../auth/index.ts";
 import type { ContentHash } from "../../mvcc/index.ts";
@@ -110,7 +111,7 @@ export class CorruptionCheck {
     if (!differing.includes(memberId) && !differing.includes(0n)) return;
     throw new StorageFailure(
       `this member's data differs from its peers' at revision ${revision}`,
-      'Keep a copy of its data directory, then replace the member. See "Members have inconsistent data" in docs/operations/troubleshooting.md.',
+      `Keep a copy of its data directory, then replace the member. See ${docsPointer("operations/troubleshooting.md", "Members have inconsistent data")}.`,
     );
   }
 
@@ -191,14 +192,12 @@ export class CorruptionCheck {
       memberId === 0n
         ? "the members' data differs, and no majority of them reports the same data hash"
         : "a member's data differs from the majority's";
-    this.#log.error(
-      `${problem}: raising the CORRUPT alarm, which blocks writes (see docs/operations/troubleshooting.md)`,
-      {
-        ...(memberId === 0n ? {} : { member: memberId.toString(16) }),
-        revision,
-        hashes,
-      },
-    );
+    this.#log.error(`${problem}: raising the CORRUPT alarm, which blocks writes`, {
+      ...(memberId === 0n ? {} : { member: memberId.toString(16) }),
+      revision,
+      see: docsPointer("operations/troubleshooting.md", "Members have inconsistent data"),
+      hashes,
+    });
     await this.#node.proposer.propose(
       { kind: "alarm", request: { action: alarmAction.activate, memberId, alarm } },
       memberItself,

@@ -148,7 +148,7 @@ describe("A separate WAL directory (--wal-dir)", () => {
     fs = fs.reboot("clean", { seed: 1 });
     await (await open(fs, "/stale")).close();
     await assert.rejects(open(fs, "/wal"), ({ hint }: UsageError) =>
-      hint.includes('"Recover from a start with an outdated log" in docs/operations/deployment.md'),
+      /"Recover from a start with an outdated log" in \/.*\.md/.test(hint),
     );
     await copy(fs, "/data", "/data-copy");
     await copy(fs, "/wal", "/wal-copy");
