@@ -8,7 +8,7 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 /**
- * Returns text such as `"Add a member" in /usr/lib/node_modules/metastore-kv/docs/operations/deployment.md`.
+ * Returns the text `"HEADING" in PATH`, or only the path if there is no heading.
  * Pass string literals, because test/integration/package.test.ts reads them from the source to check them.
  *
  * @param page - The page's path below docs/.
