@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 const pages = "docs/site/pages";
 const isImage = (path) => /\.(png|svg)$/.test(path);
 const isFolder = (path) => statSync(path).isDirectory();
-const languages = { ".service": "ini", ".timer": "ini", "": "text" };
+const languages = { ".cjs": "js", ".service": "ini", ".timer": "ini", "": "text" };
 
 /** Returns the file that a link to `path` shows. As on GitHub, a folder shows its README if it has one. */
 function shownFile(path) {

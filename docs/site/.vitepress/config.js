@@ -20,7 +20,7 @@ const sidebar = readFileSync(new URL("../pages/docs/index.md", import.meta.url),
 
 /** Whether the search finds a page. Notes for maintainers would crowd out the answers that users look for. */
 const isSearchable = (path) =>
-  /^(docs\/(?!internals\/adr|reports\/mutation)|examples\/index|index|SECURITY|CHANGELOG)/.test(path);
+  /^(docs\/(?!internals\/(?!glossary|architecture)|reports\/mutation)|examples\/index|index|SECURITY|CHANGELOG)/.test(path);
 
 export default {
   title: "MetaStore",
@@ -28,6 +28,8 @@ export default {
   lang: "en-GB",
   base,
   srcDir: "pages",
+  // Keeps the navigation in one shared file instead of in every page.
+  metaChunk: true,
   // The guides link to the web console of a member on the reader's own host.
   ignoreDeadLinks: "localhostLinks",
   markdown: {
@@ -49,8 +51,16 @@ export default {
     search: {
       provider: "local",
       options: {
-        detailedView: true,
-        miniSearch: { searchOptions: { combineWith: "AND" } },
+        // VitePress sends these functions to the browser as text, so they cannot use this module's variables.
+        miniSearch: {
+          options: {
+            processTerm: (term) => (/^(an?|the|to|of|how|do|i|my)$/i.test(term) ? null : term.toLowerCase()),
+          },
+          searchOptions: {
+            combineWith: "AND",
+            boostDocument: (id) => (/\/docs\/(guides|operations|getting-started)/.test(id) ? 3 : 1),
+          },
+        },
         _render: (source, env, markdown) =>
           isSearchable(env.relativePath) ? markdown.render(source, env) : "",
       },
