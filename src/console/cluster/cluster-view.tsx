@@ -112,8 +112,8 @@ function LostQuorum({ model: { voters } }: { readonly model: ClusterModel }) {
         </li>
         <li>
           Only if most members have lost their data for good, follow every step of “A majority is permanently
-          lost” in the troubleshooting guide. That procedure can lose writes. Until then, delete no data
-          directory.
+          lost” in the troubleshooting guide, whose path <code>metastore doctor</code> prints. That procedure
+          can lose writes. Until then, delete no data directory.
         </li>
       </ol>
     </Notice>

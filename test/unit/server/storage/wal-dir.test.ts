@@ -141,7 +141,7 @@ describe("A separate WAL directory (--wal-dir)", () => {
     }
   });
 
-  it("can be recovered by following the deployment guide after the member was started with an outdated copy of it", async () => {
+  it("can be recovered by following the reference after the member was started with an outdated copy of it", async () => {
     const storage = await open(fs, "/wal");
     await copy(fs, "/wal", "/stale");
     await append(storage);
