@@ -18,9 +18,14 @@ const sidebar = readFileSync(new URL("../pages/docs/index.md", import.meta.url),
     })),
   }));
 
-/** Whether the search finds a page. Notes for maintainers would crowd out the answers that users look for. */
+/** Whether the search finds a page. Pages for maintainers are left out, so that the guides rank first. */
 const isSearchable = (path) =>
-  /^(docs\/(?!internals\/(?!glossary|architecture)|reports\/mutation)|examples\/index|index|SECURITY|CHANGELOG)/.test(path);
+  !/^(src|test|github|docs\/internals(?!\/(glossary|architecture)))\/|^docs\/reports\/mutation/.test(path) &&
+  // The page of a source file has two extensions.
+  !/\.\w+\.md$/.test(path);
+
+/** Keeps the last column of a table readable on a phone, and keeps code from looking like a link. */
+const style = ".vp-doc td:last-child { min-width: 14em } html:root { --vp-code-color: var(--vp-c-text-1) }";
 
 export default {
   title: "MetaStore",
@@ -28,6 +33,7 @@ export default {
   lang: "en-GB",
   base,
   srcDir: "pages",
+  head: [["style", {}, style]],
   // Keeps the navigation in one shared file instead of in every page.
   metaChunk: true,
   // The guides link to the web console of a member on the reader's own host.
