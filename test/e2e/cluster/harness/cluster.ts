@@ -4,9 +4,11 @@
  */
 
 import { mkdirSync } from "node:fs";
+import type { Socket } from "node:net";
 import { join } from "node:path";
 import type { User } from "../../../../src/client/index.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
+import { descriptorsOf, remoteEndOf } from "../../../support/harness/descriptors.ts";
 import { until, untilSucceeds } from "../../../support/harness/polling.ts";
 import { freePort } from "../../../support/harness/ports.ts";
 import type { Storage } from "../../../support/harness/storages.ts";
@@ -35,6 +37,8 @@ export interface ClusterOptions {
   readonly isProxied?: boolean;
   /** If true, each member also serves clients with TLS on `tlsPort`. `flags` must name the certificate and its key. */
   readonly hasTlsPort?: boolean;
+  /** If true, the peer URLs use TLS. `flags` must name the certificate and its key. Link faults then need Linux. */
+  readonly hasPeerTls?: boolean;
   /** The user of each member's `admin`, for tests that enable authentication. */
   readonly adminUser?: User;
   /** Seed for the jitter of slow links. */
@@ -223,18 +227,29 @@ export class Cluster {
     this.#created += 1;
     const name = `m${this.#created}`;
     const peerPort = await freePort();
-    if (this.#options.isProxied === false) return { name, peerPort, url: `http://127.0.0.1:${peerPort}` };
+    const { hasPeerTls, isProxied } = this.#options;
+    const urlOf = (port: number) => `${hasPeerTls ? "https" : "http"}://127.0.0.1:${port}`;
+    if (isProxied === false) return { name, peerPort, url: urlOf(peerPort) };
     const proxy = await PeerProxy.listen({
       name,
       targetPort: peerPort,
       links: this.links,
       nameOf: (id) => this.#names.get(id),
+      diallerOf: hasPeerTls ? (socket) => this.#diallerOf(socket) : undefined,
       names: () => this.names,
       messageSender: this.kind === "etcd" ? etcdMessageSender : () => "dialler",
       prng: createPrng((this.#options.seed ?? 0) + this.#created),
     });
     this.#proxies.set(name, proxy);
-    return { name, peerPort, url: `http://127.0.0.1:${proxy.port}` };
+    return { name, peerPort, url: urlOf(proxy.port) };
+  }
+
+  #diallerOf(socket: Socket): string | undefined {
+    if (socket.destroyed) return undefined;
+    const remoteEnd = remoteEndOf(socket);
+    return this.#members.find(
+      ({ process }) => process.isRunning && descriptorsOf(process.pid).includes(remoteEnd),
+    )?.name;
   }
 
   async #prepare(address: PeerAddress, initialCluster: string, state: "new" | "existing"): Promise<Member> {

@@ -148,7 +148,7 @@ function commandLine(options: MemberOptions, clientPort: number): string[] {
     "--advertise-client-urls",
     clientUrl,
     "--listen-peer-urls",
-    `http://127.0.0.1:${options.peerPort}`,
+    `${new URL(options.advertisedPeerUrl).protocol}//127.0.0.1:${options.peerPort}`,
     "--initial-advertise-peer-urls",
     options.advertisedPeerUrl,
     "--initial-cluster",

@@ -15,6 +15,8 @@ export interface PeerProxyOptions {
    * Returns the name of the member with the given hexadecimal id, or undefined if the id is not known yet.
    */
   readonly nameOf: (memberId: string) => string | undefined;
+  /** Returns the name of the member that has opened a connection. Needed with TLS, which hides the request head. */
+  readonly diallerOf?: ((socket: Socket) => string | undefined) | undefined;
   /** Returns the names of all members. */
   readonly names: () => readonly string[];
   /**
@@ -86,6 +88,7 @@ class ProxiedConnection {
   readonly #onEnd: () => void;
   #head = Buffer.alloc(0);
   #diallerId: string | undefined;
+  #diallerName: string | undefined;
   #messagesFrom: Side = "dialler";
   #relay: Relay | undefined;
 
@@ -116,7 +119,7 @@ class ProxiedConnection {
     this.#head = Buffer.concat([this.#head, bytes]);
     const text = this.#head.toString("latin1");
     const end = text.indexOf("\r\n\r\n");
-    if (end < 0 && this.#head.length < HEAD_BYTES_MAX) return;
+    if (this.#options.diallerOf === undefined && end < 0 && this.#head.length < HEAD_BYTES_MAX) return;
     this.#dialled.off("data", this.#readHead);
     this.#dialled.off("close", this.#closedEarly);
     const head = end < 0 ? text : text.slice(0, end);
@@ -130,9 +133,12 @@ class ProxiedConnection {
   };
 
   #fault(from: Side): LinkFault | undefined {
-    const { name, links, nameOf, names } = this.#options;
+    const { name, links, nameOf, diallerOf, names } = this.#options;
+    // `diallerOf` is slow, so it is called only once it matters.
+    if (links.faultCount === 0) return undefined;
+    this.#diallerName ??= diallerOf?.(this.#dialled);
     const carriesMessages = from === this.#messagesFrom;
-    const dialler = this.#diallerId === undefined ? undefined : nameOf(this.#diallerId);
+    const dialler = this.#diallerId === undefined ? this.#diallerName : nameOf(this.#diallerId);
     const faultWith = (other: string): LinkFault | undefined =>
       from === "dialler"
         ? links.faultOf(other, name, carriesMessages)
