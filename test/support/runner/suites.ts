@@ -26,7 +26,7 @@ export const fastFiles = matching(
 );
 export const commandFiles = matching(/^test\/integration\//);
 const toolFiles = matching(
-  /^test\/(simulation\/model-check|tooling\/(bench|checkers|cluster|crash|etcd-suites|simulation|protocol))\//,
+  /^test\/(simulation\/model-check|tooling\/(bench|checkers|cluster|crash|etcd-suites|release|simulation|soak|protocol))\//,
 );
 export const runbookFiles = matching(/^test\/e2e\/docs\/troubleshooting\.test/);
 export const guideFiles = matching(/^test\/e2e\/docs\//).filter((file) => !runbookFiles.includes(file));
@@ -126,6 +126,12 @@ export const suites = {
     summary: "Real clusters under random faults",
     time: "set by --minutes",
     command: tsx("test/e2e/cluster/chaos.ts"),
+  },
+  soak: {
+    summary: "Memory, descriptors, disk use and latency of a cluster under steady load and periodic faults",
+    time: "2 h; set by --minutes",
+    needs: "Linux",
+    command: tsx("test/e2e/soak/run.ts"),
   },
   locks: {
     summary: "The client's locks and elections under faults, next to Go clients",

@@ -1,0 +1,27 @@
+/**
+ * Preloaded into a process to report its live memory. Each thread has a heap of its own, and a server may run in a
+ * worker. Each thread therefore listens on a socket in the working directory. For each connection, it collects its
+ * garbage and responds with its usage.
+ */
+
+const { createServer } = require("node:net");
+const { getHeapStatistics, setFlagsFromString } = require("node:v8");
+const { runInNewContext } = require("node:vm");
+const { threadId } = require("node:worker_threads");
+
+let collect;
+
+createServer((socket) => {
+  if (collect === undefined) {
+    setFlagsFromString("--expose-gc");
+    collect = runInNewContext("gc");
+    setFlagsFromString("--no-expose-gc");
+  }
+  // Buffers are freed in the background, and the second collection waits for that.
+  collect();
+  collect();
+  const { used_heap_size: heapBytes, external_memory: bufferBytes } = getHeapStatistics();
+  socket.end(JSON.stringify({ heapBytes, bufferBytes }));
+})
+  .listen(`heap-${process.pid}-${threadId}.sock`)
+  .unref();
