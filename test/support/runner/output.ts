@@ -20,6 +20,14 @@ export function countTests(output: string, exitCode: number | null): Counts {
   return counts.failed === 0 && (exitCode !== 0 || isEmpty) ? { ...counts, failed: 1 } : counts;
 }
 
+/** Returns the result of a suite that counts as one test. It is skipped if its own summary has only skips. */
+export function countAsOneTest(output: string, exitCode: number | null): Counts {
+  if (exitCode !== 0) return { passed: 0, failed: 1, skipped: 0 };
+  const own = plainCounts(output);
+  const skipped = own?.passed === 0 && own.skipped > 0 ? 1 : 0;
+  return { passed: 1 - skipped, failed: 0, skipped };
+}
+
 /** Returns the distinct "skipped: ..." lines of the output, without that prefix. */
 export function skipReasons(output: string): string[] {
   return [...new Set([...output.matchAll(/^\s*skipped: (.+)$/gm)].map(([, reason]) => reason!))];

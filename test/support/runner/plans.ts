@@ -31,15 +31,32 @@ export interface Step {
    * Only for steps that have no timeouts.
    */
   readonly isBackground?: boolean;
+  /** Matches the lines of the output that the release report quotes. */
+  readonly quoted?: RegExp;
+  /** Lets a release pass although this step is skipped. */
+  readonly isOptional?: boolean;
 }
 
-const suite = (name: keyof typeof suites, args = ""): Command => [
+export const suite = (name: keyof typeof suites, args = ""): Command => [
   ...suites[name].command,
   ...args.split(" ").filter(Boolean),
 ];
 const npmRun = (script: string): Command => ["npm", "run", "--silent", script];
 const onNode = (major: string, command: Command): Command =>
   tsx("test/support/runner/on-node.ts", major, ...command);
+
+export const stepsOnNode = (major: string): Step[] => [
+  {
+    name: `Release check on Node ${major}`,
+    command: onNode(major, npmRun("release:check")),
+    isOneTest: true,
+  },
+  {
+    name: `npm test on Node ${major}`,
+    command: onNode(major, npmRun("test")),
+    quoted: /^Running with Node /,
+  },
+];
 
 export const fastSteps: readonly Step[] = [
   {
@@ -128,14 +145,7 @@ export const extendedSteps = (seed: string): readonly Step[] => [
   },
   { name: "Backups in S3", command: suite("s3"), requires: ["weed", "age", "etcd"] },
   { name: "Release check", command: npmRun("release:check"), isOneTest: true },
-  ...["22", "24", "26"].flatMap((major) => [
-    {
-      name: `Release check on Node ${major}`,
-      command: onNode(major, npmRun("release:check")),
-      isOneTest: true,
-    },
-    { name: `npm test on Node ${major}`, command: onNode(major, npmRun("test")), isOneTest: true },
-  ]),
+  ...["22", "24", "26"].flatMap(stepsOnNode),
   { name: "Client calls cancelled at each step", command: suite("cancellation") },
   { name: "The package in Next.js, Bun and Deno", command: suite("runtimes") },
   { name: "Tests of the test tools", command: suite("tools") },

@@ -4,15 +4,19 @@
  * `npm test -- SUITE [ARGUMENT...]` runs one suite of `suites.ts` with these arguments, and `npm test -- --list` lists the suites.
  * `npm test -- [fast|extended] [--only REGEX]` runs a plan of `plans.ts`, or those of its steps whose names match. The output of a
  * plan ends with the duration of each step, the reasons for skips, the failures, and the line "N passed, N failed, N skipped".
+ * `npm test -- release [--only REGEX] [--from COMMIT]` verifies a release, as docs/internals/releasing.md describes.
  */
 import { spawn } from "node:child_process";
-import { constants, setPriority } from "node:os";
+import { constants } from "node:os";
 import { delimiter } from "node:path";
 import { parseArgs } from "node:util";
 import { buildEtcd } from "../../compatibility/etcd-suites/programs.ts";
 import { findProgram, repositoryRoot } from "../harness/programs.ts";
-import { type Counts, countTests, failureExcerpt, skipReasons } from "./output.ts";
+import { type Counts, failureExcerpt, skipReasons } from "./output.ts";
 import { defaultSteps, extendedSteps, fastSteps, type Step } from "./plans.ts";
+import { releaseSteps, toolVersions } from "./release/plan.ts";
+import { ReleaseError, verifyRelease } from "./release/verify.ts";
+import { type Result, runStep } from "./step.ts";
 import { type Suite, suites } from "./suites.ts";
 
 const EXIT_USAGE = 2;
@@ -20,52 +24,16 @@ const EXIT_USAGE = 2;
 const plans = {
   fast: "Unit tests of the core (under 1 min)",
   extended: "The slower suites with a new seed, and npm test on Node 22, 24 and 26 (2 h)",
+  release: "Every suite at one commit, with a report. It resumes where it stopped (about 12 h)",
 };
-
-interface Result {
-  readonly name: string;
-  readonly counts: Counts;
-  readonly output: string;
-  readonly seconds: number;
-}
-
-function runCommand({
-  command: [program, ...args],
-  isBackground,
-}: Step): Promise<{ code: number | null; output: string }> {
-  return new Promise((resolve, reject) => {
-    const child = spawn(program, args, { cwd: repositoryRoot, stdio: ["ignore", "pipe", "pipe"] });
-    if (isBackground && child.pid !== undefined) setPriority(child.pid, constants.priority.PRIORITY_LOW);
-    let output = "";
-    for (const stream of [child.stdout, child.stderr]) {
-      stream.setEncoding("utf8").on("data", (text: string) => {
-        if (!isBackground) process.stdout.write(text);
-        output += text;
-      });
-    }
-    child.once("error", reject).once("close", (code) => resolve({ code, output }));
-  });
-}
-
-async function runStep(step: Step): Promise<Result> {
-  const { name, requires = [], isOneTest, isBackground } = step;
-  if (!isBackground) console.log(`\n=== ${name}`);
-  const missing = requires.filter((program) => findProgram(program) === undefined);
-  if (missing.length > 0) {
-    const output = `skipped: ${name}: requires ${missing.join(" and ")} on the PATH`;
-    console.log(output);
-    return { name, counts: { passed: 0, failed: 0, skipped: 1 }, output, seconds: 0 };
-  }
-  const startMs = performance.now();
-  const { code, output } = await runCommand(step);
-  const single = { passed: code === 0 ? 1 : 0, failed: code === 0 ? 0 : 1, skipped: 0 };
-  const counts = isOneTest ? single : countTests(output, code);
-  return { name, counts, output, seconds: (performance.now() - startMs) / 1_000 };
-}
 
 async function runInOrder(steps: readonly Step[]): Promise<Result[]> {
   const results: Result[] = [];
-  for (const step of steps) results.push(await runStep(step));
+  for (const step of steps) {
+    const print = (text: string) => step.isBackground || process.stdout.write(text);
+    print(`\n=== ${step.name}\n`);
+    results.push(await runStep(step, print));
+  }
   return results;
 }
 
@@ -94,28 +62,60 @@ function printSummary(results: readonly Result[]): Counts {
   return total;
 }
 
+const newSeed = (): string => process.env["METASTORE_SEED"] ?? String(Date.now() % 1_000_000);
+
 function stepsOf(plan: string | undefined): readonly Step[] {
   if (plan === undefined) return defaultSteps;
   if (plan === "fast") return fastSteps;
   // The other plans use a fixed seed so that they are repeatable. This one looks for new failures.
-  process.env["METASTORE_SEED"] ??= String(Date.now() % 1_000_000);
+  process.env["METASTORE_SEED"] = newSeed();
   console.log(`To repeat this run, set METASTORE_SEED=${process.env["METASTORE_SEED"]}`);
   return extendedSteps(process.env["METASTORE_SEED"]);
 }
 
+async function runRelease(only: RegExp | undefined, from: string | undefined): Promise<number> {
+  const interruption = new AbortController();
+  // This process outlives the running step, which may have servers to stop and file systems to unmount.
+  for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => interruption.abort());
+  try {
+    const isVerified = await verifyRelease({
+      root: repositoryRoot,
+      stepsOf: releaseSteps,
+      seed: newSeed(),
+      only,
+      from,
+      prepare: () => {
+        addReferenceEtcd();
+        return toolVersions();
+      },
+      print: (text) => process.stdout.write(text),
+      signal: interruption.signal,
+    });
+    return isVerified ? 0 : 1;
+  } catch (error) {
+    if (!(error instanceof ReleaseError)) throw error;
+    console.error(error.message);
+    return EXIT_USAGE;
+  }
+}
+
 /** Runs a plan, or the default one if `plan` is undefined, and returns the exit code. */
 async function runPlan(plan: string | undefined, args: string[]): Promise<number> {
-  let only: RegExp;
+  let only: RegExp | undefined;
+  let from: string | undefined;
   try {
-    const { values } = parseArgs({ args, options: { only: { type: "string", default: "" } } });
-    only = new RegExp(values.only, "i");
+    const { values } = parseArgs({ args, options: { only: { type: "string" }, from: { type: "string" } } });
+    if (values.from !== undefined && plan !== "release") throw new Error("only the release plan has --from");
+    only = values.only === undefined ? undefined : new RegExp(values.only, "i");
+    from = values.from;
   } catch (error) {
     console.error(
-      `${(error as Error).message}\nUsage: npm test -- [fast|extended] [--only REGEX], or npm test -- SUITE [ARGUMENT...]`,
+      `${(error as Error).message}\nUsage: npm test -- [fast|extended|release] [--only REGEX], or npm test -- SUITE [ARGUMENT...]`,
     );
     return EXIT_USAGE;
   }
-  const steps = stepsOf(plan).filter(({ name }) => only.test(name));
+  if (plan === "release") return runRelease(only, from);
+  const steps = stepsOf(plan).filter(({ name }) => only?.test(name) ?? true);
   if (plan !== "fast") addReferenceEtcd();
   const [background, foreground] = await Promise.all([
     runInOrder(steps.filter(({ isBackground }) => isBackground)),

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { countTests, skipReasons } from "../../support/runner/output.ts";
+import { countAsOneTest, countTests, skipReasons } from "../../support/runner/output.ts";
 
 describe("The test runner", () => {
   it("reads Mocha's summary", () => {
@@ -19,6 +19,13 @@ describe("The test runner", () => {
   it("fails a suite that ran no test", () => {
     for (const output of ["", "0 passed, 0 failed\n", "  0 passing\n"])
       assert.equal(countTests(output, 0).failed, 1);
+  });
+
+  it("counts a suite as one skipped test if it exits with 0 but has only skipped", () => {
+    const skipped = "0 passed, 0 failed, 2 skipped\n";
+    assert.deepEqual(countAsOneTest(skipped, 0), { passed: 0, failed: 0, skipped: 1 });
+    assert.deepEqual(countAsOneTest(skipped, 1), { passed: 0, failed: 1, skipped: 0 });
+    assert.deepEqual(countAsOneTest("done\n", 0), { passed: 1, failed: 0, skipped: 0 });
   });
 
   it("collects each reason for a skip once", () => {

@@ -10,7 +10,7 @@ function run(program: string, ...args: string[]) {
 }
 
 const npmTest = (...args: string[]) => run(...tsx("test/support/runner/run.ts", ...args));
-const names = ["fast", "extended", ...Object.keys(suites)];
+const names = ["fast", "extended", "release", ...Object.keys(suites)];
 
 describe("npm test", () => {
   it("prints one line per suite with --list", () => {
