@@ -34,7 +34,9 @@ export function follow(
   const block = pattern.exec(readFileSync(join(repositoryRoot, GUIDE), "utf8"))?.[1];
   assert.ok(block, `${GUIDE} has no block named ${name}`);
   const flags = settings.map((setting) => ` --set '${setting}'`).join("");
-  const script = `PATH="$PWD/bin:$PATH"\n${block.replaceAll(/^helm (install|upgrade)/gm, `$&${flags}`)}`;
+  // The settings follow the block's own, because the last value of a key takes effect.
+  const commands = block.replaceAll(/^helm (install|upgrade)(.*\\\n)*.*/gm, `$&${flags}`);
+  const script = `PATH="$PWD/bin:$PATH"\n${commands}`;
   const assignments = Object.entries(variables).map((pair) => pair.join("="));
   return run("env", `--chdir=${workFolder}`, ...assignments, "bash", "-euo", "pipefail", "-c", script);
 }
