@@ -45,6 +45,11 @@ Rejects values that conflict with each other or with the installed release. This
 {{- end }}
 {{- end }}
 
+{{- $installedReplicas := include "metastore.installedReplicas" . | int }}
+{{- if and (not $live) (lt (int .Values.replicas) $installedReplicas) }}
+{{- fail (printf "replicas cannot drop from %d to %d while the StatefulSet is deleted. Add --set replicas=%d, and shrink the cluster afterwards." $installedReplicas (int .Values.replicas) $installedReplicas) }}
+{{- end }}
+
 {{- with $live }}
 {{- $installed := .metadata.annotations | default dict }}
 {{- $claim := first .spec.volumeClaimTemplates }}

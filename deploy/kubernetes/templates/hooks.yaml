@@ -9,10 +9,12 @@
 
 {{- /* checks.yaml rejects an unfinished update if it can see the StatefulSet. */}}
 {{- $upgradeCheck := empty $live | ternary $steadyResize $resize }}
-{{- /* A forced check may remove no member, so it must not precede the deletion of pods. */}}
-{{- $isShrinking := lt (int .Values.replicas) (dig "spec" "replicas" 0 $live | int) }}
-{{- if or (and (include "metastore.isForced" .) (not $isShrinking)) (and .Values.recoverFrom (not $live)) }}
+{{- if or (include "metastore.isForced" .) (and .Values.recoverFrom (not $live)) }}
 {{- $upgradeCheck = append $resize "--force" }}
+{{- /* Pods may be deleted only after their members have been removed. */}}
+{{- if ge (int .Values.replicas) (include "metastore.installedReplicas" . | int) }}
+{{- $upgradeCheck = append $upgradeCheck "--if-reachable" }}
+{{- end }}
 {{- end }}
 
 {{- /* cert-manager issues the secrets only after the upgrade that enables TLS has passed its check. */}}

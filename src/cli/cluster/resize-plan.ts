@@ -64,7 +64,7 @@ export function planResize(
     exitCode.partial,
     `the cluster is not ready to run with ${size} ${size === 1 ? "member" : "members"}: ${problems.join("; ")}`,
     canForce
-      ? 'start or repair these members, and retry; "metastore doctor" shows how. If this change is the repair, add --force (with the Helm chart, --set force=true)'
+      ? 'start or repair these members, and retry; "metastore doctor" shows how. If this change is the repair, add --force (with the Helm chart, set the value force)'
       : 'start or repair these members before removing others, or keep the current size; "metastore doctor" shows how',
   );
 }

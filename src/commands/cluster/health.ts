@@ -52,9 +52,11 @@ Exits with code 9 if some endpoints are unhealthy, with code 4 if none can serve
     const connected = await this.connect(flags);
     const { members: count, wait: waitMs = 0 } = flags;
     let results: EndpointHealth[];
-    if (count !== undefined)
+    if (count !== undefined) {
       results = await retryFor(waitMs, connected, () => requireMembers(count, connected));
-    else if (flags.cluster) results = await checkAllMembers(connected);
+      if (results.some(({ alarms }) => alarms.length > 0))
+        out.notice('the NOSPACE alarm is active, so writes fail; "metastore doctor" shows how to clear it');
+    } else if (flags.cluster) results = await checkAllMembers(connected);
     else results = await connected.client.maintenance.endpointHealth();
     if (this.isOver) return;
     const healths = await Promise.all(
@@ -95,14 +97,12 @@ interface ExplainedHealth extends EndpointHealth {
  */
 async function requireMembers(count: number, connected: Connected): Promise<EndpointHealth[]> {
   const members = await checkMembers(connected);
-  const healths = members
-    .flatMap(({ check }) => check?.health ?? [])
-    .map((health) => ({ ...health, alarms: health.alarms.filter(({ type }) => type !== "noSpace") }));
+  const healths = members.flatMap(({ check }) => check?.health ?? []);
   const names = members.map(({ member }) => memberLabel(member)).sort();
   const problems = [
     members.length === count ? undefined : `the member list has ${members.length}: ${names.join(", ")}`,
     ...members.map(({ member, problem }) => problem && `${memberLabel(member)} ${problem}`),
-    alarmsText(healths.flatMap(({ alarms }) => alarms)),
+    alarmsText(healths.flatMap(({ alarms }) => alarms).filter(({ type }) => type !== "noSpace")),
   ].filter((problem) => problem !== undefined);
   if (problems.length === 0) return healths.map((health) => ({ ...health, isHealthy: true }));
   throw new CommandError(

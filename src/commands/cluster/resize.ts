@@ -47,7 +47,12 @@ Exits with code 9 before it removes a member if one that stays is unhealthy, a l
     }),
     force: Flags.boolean({
       description:
-        "For repairs: succeed even if members that stay are unhealthy, or if the member list cannot be read. A removal that would end the quorum is still rejected.",
+        "For repairs: succeed even if members that stay are unhealthy. A removal that would end the quorum is still rejected.",
+    }),
+    "if-reachable": Flags.boolean({
+      description:
+        "With --force, also succeed if the member list cannot be read. Do not use it to shrink a cluster, because no member is removed in that case.",
+      dependsOn: ["force"],
     }),
     steady: waitFlag({
       description:
@@ -87,7 +92,7 @@ Exits with code 9 before it removes a member if one that stays is unhealthy, a l
       while (plan === undefined) plan = await retryFor(waitMs, connected, step);
     } catch (error) {
       if (!(error instanceof connected.library.MetaStoreError)) throw error;
-      if (flags.force && !hasMemberList) {
+      if (flags["if-reachable"] && !hasMemberList) {
         out.notice(
           `no member was checked or removed, because the member list cannot be read: ${error.message}`,
         );

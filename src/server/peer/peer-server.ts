@@ -47,6 +47,8 @@ export interface PeerServerOptions {
     | { readonly identity: PeerIdentity; readonly serverVersion: string; readonly status: () => PeerStatus }
     | undefined;
   readonly rejoin?: RejoinHandler | undefined;
+  /** Receives each request for `/rejoin` before `rejoin` does. */
+  readonly onRejoinRequest?: (request: IncomingMessage) => void;
   readonly tls: TlsSource | undefined;
   readonly config: Config;
   readonly clock: Clock;
@@ -67,18 +69,22 @@ export interface PeerServerOptions {
  */
 export async function openWaitingPeerPort(
   options: Pick<PeerServerOptions, "rejoin" | "tls" | "config" | "clock" | "log"> & {
-    /** Receives the peer URLs of a member that tries to open a Raft connection, if its certificate is valid for them. */
+    /** Receives the peer URLs that a member with data sends in a request, if its certificate is valid for them. */
     readonly onDialled: (peerUrls: readonly string[]) => void;
   },
 ): Promise<() => Promise<void>> {
+  const reportSender = (request: IncomingMessage): void => {
+    const peerUrls = decodeHandshake(request.headers).peerUrls.slice(0, peerLimits.announcedUrlsMax);
+    if (peerUrls.length > 0 && senderProblem(request, options.tls, peerUrls) === undefined)
+      options.onDialled(peerUrls);
+  };
   const server = new PeerServer({
     ...options,
     member: undefined,
     limits: peerLimits,
+    onRejoinRequest: reportSender,
     admit(request) {
-      const peerUrls = decodeHandshake(request.headers).peerUrls.slice(0, peerLimits.announcedUrlsMax);
-      if (peerUrls.length > 0 && senderProblem(request, options.tls, peerUrls) === undefined)
-        options.onDialled(peerUrls);
+      reportSender(request);
       return { rejection: waiting };
     },
     onStream() {},
@@ -233,6 +239,7 @@ export class PeerServer {
     }
     const path = request.url ?? "";
     if (path === paths.rejoin && rejoin !== undefined) {
+      this.#options.onRejoinRequest?.(request);
       rejoinResponse(request, rejoin, tls).then(
         (reply) => send(request, response, reply, clock),
         (error: unknown) => {

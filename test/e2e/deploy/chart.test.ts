@@ -346,16 +346,21 @@ describe("The Helm chart", function () {
         await assert.rejects(upgrade("force=2"), /kubectl delete statefulset metastore.*--set force=2/);
       });
 
-      it("does not force an upgrade that lowers replicas", async () => {
+      it("lowers replicas only through a check that removes the members, even if the upgrade is forced", async () => {
         await install("replicas=5");
         await upgrade("force=2", "replicas=3");
-        assert.equal(commandOf(await hooks(), "upgrade-check"), "metastore cluster resize 3");
+        assert.equal(commandOf(await hooks(), "upgrade-check"), "metastore cluster resize 3 --force");
+        await kubectl("delete", "statefulset", "metastore");
+        await assert.rejects(upgrade("force=3", "replicas=1"), /Add --set replicas=3/);
       });
 
       it("forces only the revision that force names, and no rollback", async () => {
         await install();
         await upgrade("force=2");
-        assert.equal(commandOf(await hooks(), "upgrade-check"), "metastore cluster resize 3 --force");
+        assert.equal(
+          commandOf(await hooks(), "upgrade-check"),
+          "metastore cluster resize 3 --force --if-reachable",
+        );
         assert.doesNotMatch(commandOf(await hooks(), "rollback-check"), /--force/);
         await upgrade();
         assert.equal(commandOf(await hooks(), "upgrade-check"), "metastore cluster resize 3");
@@ -368,7 +373,10 @@ describe("The Helm chart", function () {
         await install();
         await kubectl("delete", "statefulset", "metastore");
         await upgrade("recoverFrom=metastore-1");
-        assert.equal(commandOf(await hooks(), "upgrade-check"), "metastore cluster resize 3 --force");
+        assert.equal(
+          commandOf(await hooks(), "upgrade-check"),
+          "metastore cluster resize 3 --force --if-reachable",
+        );
         await upgrade();
         assert.equal(commandOf(await hooks(), "upgrade-check"), "metastore cluster resize 3");
       });

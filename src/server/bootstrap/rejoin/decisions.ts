@@ -53,7 +53,7 @@ export function stepWithoutData(
   if (!reports.every(isEmpty)) {
     return wait(
       `a member that does not respond may have data: ${describe(reports)}`,
-      "Start all members in --initial-cluster with --rejoin, and check that they can reach each other's peer URLs.",
+      "Start all members in --initial-cluster with --rejoin, and check that they can reach each other's peer URLs. If an unlisted member is permanently gone, restart this member.",
     );
   }
   return stepIfAllEmpty(initial, recoverFrom, reports);
@@ -97,7 +97,7 @@ export function stepAfterRestore(reports: readonly Report[]): { readonly kind: "
   if (reports.every(isEmpty)) return { kind: "start" };
   return wait(
     `this member was restored as a new cluster, but other members may have data: ${describe(reports)}`,
-    "To use the restored data, start all other members with --rejoin and empty data directories. To keep their data instead, move this member's data directory aside and do not restore it again.",
+    "To use the restored data, start all other members with --rejoin and empty data directories. To keep their data instead, move this member's data directory aside and do not restore it again. If an unlisted member is permanently gone, restart this member.",
   );
 }
 

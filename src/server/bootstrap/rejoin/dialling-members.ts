@@ -8,16 +8,17 @@ import type { InitialMember } from "../../config/index.ts";
 import { peerLimits } from "../../peer/index.ts";
 import { haveSameUrls } from "../cluster-bootstrap.ts";
 
-/** Time within which a running member dials again, with a margin for a busy host. */
-const LISTEN_MS = 3 * peerLimits.redialMsMax;
-/** Time after its last connection attempt at which a member counts as stopped. */
-const EXPIRY_MS = 2 * peerLimits.dialTimeoutMs;
+/** Time within which a running member dials again, even if its last attempt gets no response. It includes a margin. */
+const LISTEN_MS = peerLimits.dialTimeoutMs + 2 * peerLimits.redialMsMax;
 
-/** The members that have recently tried to connect to a waiting member. Create it when the peer port opens. */
+/**
+ * The members that have tried to connect to a waiting member. None is forgotten when it stops, because it still has its
+ * data. Create this object when the peer port opens.
+ */
 export class DiallingMembers {
   readonly #clock: Clock;
   readonly #openedMs: number;
-  #dials: { readonly peerUrls: readonly string[]; readonly atMs: number }[] = [];
+  #members: InitialMember[] = [];
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -25,9 +26,9 @@ export class DiallingMembers {
   }
 
   record(peerUrls: readonly string[]): void {
-    const others = this.#dials.filter((dial) => !haveSameUrls(dial, { peerUrls }));
-    const dial = { peerUrls, atMs: this.#clock.nowMs() };
-    this.#dials = [dial, ...others].slice(0, peerLimits.provisionalPeersMax);
+    const member = { name: `the unlisted member at ${peerUrls.join(",")}`, peerUrls };
+    const others = this.#members.filter((each) => !haveSameUrls(each, member));
+    this.#members = [member, ...others].slice(0, peerLimits.provisionalPeersMax);
   }
 
   /** Waits until every running member has had time to dial, and returns those that are not among `known`. */
@@ -35,10 +36,6 @@ export class DiallingMembers {
     const clock = this.#clock;
     const leftMs = this.#openedMs + LISTEN_MS - clock.nowMs();
     if (leftMs > 0) await new Promise<void>((resolve) => clock.after(leftMs, resolve));
-    return this.#dials
-      .filter(
-        (dial) => clock.nowMs() - dial.atMs < EXPIRY_MS && !known.some((each) => haveSameUrls(each, dial)),
-      )
-      .map(({ peerUrls }) => ({ name: `the unlisted member at ${peerUrls.join(",")}`, peerUrls }));
+    return this.#members.filter((member) => !known.some((each) => haveSameUrls(each, member)));
   }
 }

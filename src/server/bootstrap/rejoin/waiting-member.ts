@@ -46,7 +46,9 @@ export async function waitForPeers<Step extends { readonly kind: string }>(
   tryOnce: (attempt: Attempt) => Promise<Step | Wait>,
 ): Promise<Step> {
   const { config, clock, connectionClock, log, tls, rejoinWaiting } = context;
-  const client = createRejoinClient(tls.peer, clock, signal);
+  // A waiting member opens no Raft connections, so its polls must show that it has data.
+  const announcedUrls = clusterId === 0n ? [] : config.peers.self.peerUrls;
+  const client = createRejoinClient(tls.peer, clock, { signal, announcedUrls });
   const survey: Attempt["survey"] = (members) => Promise.all(members.map((each) => reportOf(client, each)));
   const dialling = new DiallingMembers(clock);
   const surveyCluster: Attempt["surveyCluster"] = async (members) => {

@@ -58,15 +58,13 @@ export interface Handshake {
 }
 
 export function encodeHandshake(handshake: Handshake): Record<string, string> {
-  // URLs come from flags and may contain characters that are not allowed in a header.
-  const urls = handshake.peerUrls.filter((url) => /^[\x21-\x7e]+$/.test(url)).join(",");
   return {
     [CLUSTER_HEADER]: hexId(handshake.clusterId),
     [FROM_HEADER]: hexId(handshake.from),
     "X-Raft-To": hexId(handshake.to),
     "X-Server-Version": handshake.serverVersion,
     "X-Metastore-Version-Known": String(handshake.versionKnown),
-    "X-Peer-URLs": urls.length <= PEER_URLS_BYTES_MAX ? urls : "",
+    ...peerUrlsHeader(handshake.peerUrls),
     [FINGERPRINT_HEADER]: handshake.fingerprint,
     "X-Metastore-Has-Started": String(handshake.hasReceiverStarted),
     "X-Metastore-Last-Index": String(handshake.lastIndex),
@@ -74,6 +72,13 @@ export function encodeHandshake(handshake: Handshake): Record<string, string> {
     "X-Metastore-Process": handshake.process,
     "X-Metastore-Connected-Process": handshake.connectedProcess,
   };
+}
+
+/** Returns the header with the sender's peer URLs, which `decodeHandshake` reads. */
+export function peerUrlsHeader(peerUrls: readonly string[]): Record<string, string> {
+  // URLs come from flags and may contain characters that are not allowed in a header.
+  const urls = peerUrls.filter((url) => /^[\x21-\x7e]+$/.test(url)).join(",");
+  return { "X-Peer-URLs": urls.length <= PEER_URLS_BYTES_MAX ? urls : "" };
 }
 
 export function decodeHandshake(headers: IncomingHttpHeaders): Handshake {

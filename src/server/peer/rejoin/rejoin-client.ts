@@ -6,7 +6,7 @@ import type { TlsSource } from "../../../tls/index.ts";
 import { comparableUrl } from "../../config/index.ts";
 import { decodeMembers } from "../admission/members-json.ts";
 import { Dialer, type DialRequest, fetchText, printable } from "../http/dialer.ts";
-import { paths } from "../http/headers.ts";
+import { paths, peerUrlsHeader } from "../http/headers.ts";
 import {
   decodeStatus,
   encodeJoinRequest,
@@ -27,11 +27,17 @@ export interface RejoinClient {
   join(url: string, request: JoinRequest): Promise<Member[]>;
 }
 
-/** @param signal - Cancels the calls in flight. */
+/**
+ * @param signal - Cancels the calls in flight.
+ * @param announcedUrls - The peer URLs at which the receiver of a status request can ask the sender in return.
+ */
 export function createRejoinClient(
   tls: TlsSource | undefined,
   clock: Clock,
-  signal?: AbortSignal,
+  {
+    signal,
+    announcedUrls = [],
+  }: { signal?: AbortSignal | undefined; announcedUrls?: readonly string[] } = {},
 ): RejoinClient {
   const dialer = new Dialer(tls);
   const call = async (request: Omit<DialRequest, "path">, timeoutMs: number): Promise<string> => {
@@ -42,7 +48,8 @@ export function createRejoinClient(
   };
   return {
     async statusAt(url) {
-      const status = decodeStatus(await call({ url, method: "GET", headers: {} }, STATUS_TIMEOUT_MS));
+      const headers = peerUrlsHeader(announcedUrls);
+      const status = decodeStatus(await call({ url, method: "GET", headers }, STATUS_TIMEOUT_MS));
       if (status.peerUrls.some((own) => comparableUrl(own) === comparableUrl(url))) return status;
       throw new Error(`the process that responds has the peer URLs ${printable(status.peerUrls.join(","))}`);
     },

@@ -156,9 +156,9 @@ for (const engine of ["memory", "rocksdb"]) {
 
       await writers!.stop();
       await processes[0]!.kill();
-      await expectExit(4, "cluster resize 1 --wait 0");
+      await expectExit(4, "cluster resize 1 --wait 0 --force");
       assert.match(
-        await expectExit(0, "cluster resize 1 --wait 0 --force"),
+        await expectExit(0, "cluster resize 1 --wait 0 --force --if-reachable"),
         /no member was checked or removed/,
       );
     });
@@ -186,7 +186,7 @@ for (const engine of ["memory", "rocksdb"]) {
       await fetch(`${clientUrl(0)}/v3/maintenance/alarm`, { method: "POST", body: JSON.stringify(alarm) });
       assert.match(await expectExit(9, "cluster health"), /NOSPACE/);
       await expectExit(0, "cluster resize 1");
-      await expectExit(0, "cluster health --members 1");
+      assert.match(await expectExit(0, "cluster health --members 1"), /NOSPACE alarm is active/);
     });
 
     it("pass at every stage of adding client TLS, while plain-text clients keep writing", async () => {

@@ -155,6 +155,23 @@ for (const engine of ["memory", "rocksdb"]) {
       await assertReplaced();
     });
 
+    it("creates no cluster if it lists only itself, while an unlisted survivor waits for its recovery", async () => {
+      const survived = await cluster.writesOn(m1);
+      await m1.kill();
+      for (const host of [m0, m2]) await host.loseDisk();
+      cluster.writers.rollBackTo(survived);
+      cluster.start(m1, { "recover-from": "m1" });
+      cluster.start(m0, { "initial-cluster": `m0=${m0.peerUrl}` });
+      await m0.waitForLog(/the unlisted member at \S+ has data|creating a cluster/);
+      assert.doesNotMatch(m0.log, /creating a cluster/);
+      cluster.start(m2);
+      await assertReplaced(m0, m2);
+      // A start without the flag allows the next recovery.
+      await m1.kill();
+      cluster.start(m1);
+      await assertReplaced();
+    });
+
     it("recovers from one survivor only with --recover-from, and only once both others confirm that they are empty", async () => {
       // The writers continue until the quorum is lost, so the survivor may lack the last acknowledged writes.
       const survived = await cluster.writesOn(m1);
