@@ -353,7 +353,7 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
     const stranger = (await connector())(SERVICE_HOST, null);
     await follow("authentication");
     await assert
-      .rejects(storedKeys(stranger), { code: "PERMISSION_DENIED" })
+      .rejects(storedKeys(stranger), { etcdCode: "userEmpty" })
       .finally(() => stranger.destroy());
   });
 
