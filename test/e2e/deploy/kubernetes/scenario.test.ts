@@ -399,11 +399,13 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
     async () => {
       const [survivor, others] = ["metastore-1", ["metastore-0", "metastore-2"]];
       await untilWritesSucceed();
+      // This read logs the client in, which needs a quorum.
+      const client = (await connector())(hostOf(survivor));
+      await storedKeys(client);
       const nodes = await destroyDisks(others);
       await prometheus.untilFiring("MetaStoreNoLeader", "MetaStoreMemberMissing");
       for (const node of nodes) await cluster.powerOn(node);
       await prometheus.untilFiring("MetaStoreNoLeader", "MetaStoreRejoinWaiting");
-      const client = (await connector())(hostOf(survivor));
       const kept = await storedKeys(client, true).finally(() => client.destroy());
       note(`the survivor lacked ${acceptLoss(kept, performance.now()).length} acknowledged writes`);
       for (const block of ["save-survivor", "save-restarted-survivor"]) {
