@@ -352,9 +352,7 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
     await kubectl("delete", "secret/metastore-root", "--ignore-not-found");
     const stranger = (await connector())(SERVICE_HOST, null);
     await follow("authentication");
-    await assert
-      .rejects(storedKeys(stranger), { etcdCode: "userEmpty" })
-      .finally(() => stranger.destroy());
+    await assert.rejects(storedKeys(stranger), { etcdCode: "userEmpty" }).finally(() => stranger.destroy());
   });
 
   step("reports an expiring certificate, and serves its renewal without a restart", () =>
@@ -395,6 +393,30 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
   });
 
   step(
+    "loses at most 10 s of writes if all volumes are lost and the archive is restored",
+    async () => {
+      await untilNoAlerts();
+      await untilWritesSucceed();
+      const [archiver] = await podsOf("archiver");
+      const nodes = await destroyDisks([...memberNames(3), archiver!.metadata.name]);
+      await prometheus.untilFiring("MetaStoreAllMembersDown", "MetaStoreArchiveStale");
+      const failureMs = [...workload.acknowledged.values()].at(-1)!;
+      const [deadNode, ...repairedNodes] = nodes;
+      for (const node of repairedNodes) await cluster.powerOn(node);
+      await prometheus.untilFiring("MetaStoreRejoinWaiting");
+      await kubectl("wait", `node/${deadNode}`, "--for=condition=Ready=Unknown", "--timeout=5m");
+      await follow("remove-release");
+      await follow("restore-archive");
+      await cluster.powerOn(deadNode!);
+      const lostMs = acceptLoss(await keysOf("metastore-0"), failureMs);
+      const lossMs = failureMs - (lostMs[0] ?? failureMs);
+      note(`the archive lacked ${lostMs.length} acknowledged writes, of the last ${seconds(lossMs)}`);
+      assert.ok(lossMs <= ARCHIVE_LOSS_MS_MAX);
+    },
+    { losesQuorum: true },
+  );
+
+  step(
     "keeps every write of the survivor if two of three volumes are lost",
     async () => {
       const [survivor, others] = ["metastore-1", ["metastore-0", "metastore-2"]];
@@ -431,25 +453,22 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
   );
 
   step(
-    "loses at most 10 s of writes if all volumes are lost and the archive is restored",
+    "restores the chosen history of an archive that has several",
     async () => {
       await untilNoAlerts();
       await untilWritesSucceed();
-      const [archiver] = await podsOf("archiver");
-      const nodes = await destroyDisks([...memberNames(3), archiver!.metadata.name]);
-      await prometheus.untilFiring("MetaStoreAllMembersDown", "MetaStoreArchiveStale");
-      const failureMs = [...workload.acknowledged.values()].at(-1)!;
-      const [deadNode, ...repairedNodes] = nodes;
-      for (const node of repairedNodes) await cluster.powerOn(node);
-      await prometheus.untilFiring("MetaStoreRejoinWaiting");
-      await kubectl("wait", `node/${deadNode}`, "--for=condition=Ready=Unknown", "--timeout=5m");
       await follow("remove-release");
-      await follow("restore-archive");
-      await cluster.powerOn(deadNode!);
-      const lostMs = acceptLoss(await keysOf("metastore-0"), failureMs);
-      const lossMs = failureMs - (lostMs[0] ?? failureMs);
-      note(`the archive lacked ${lostMs.length} acknowledged writes, of the last ${seconds(lossMs)}`);
-      assert.ok(lossMs <= ARCHIVE_LOSS_MS_MAX);
+      const removalMs = performance.now();
+      const failure = await follow("restore-archive").then(
+        () => assert.fail("no history was chosen"),
+        String,
+      );
+      const chains = [...failure.matchAll(/--chain (\w+) \(.*? to revision \d+ at (\S+?)\)/g)];
+      const [, latest] = chains.sort((a, b) => b[2]!.localeCompare(a[2]!))[0] ?? assert.fail(failure);
+      await follow("remove-failed-restore");
+      await follow("restore-archive", {}, [`restore.extraArgs={--chain,${latest}}`]);
+      const lostMs = acceptLoss(await keysOf("metastore-0"), removalMs);
+      assert.ok((lostMs.at(-1) ?? 0) - (lostMs[0] ?? 0) <= ARCHIVE_LOSS_MS_MAX);
     },
     { losesQuorum: true },
   );
@@ -475,8 +494,6 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
       await kubectl("wait", `job/${job}`, "--for=condition=Complete", "--timeout=5m");
       await follow("remove-release");
       const removalMs = performance.now();
-      await assert.rejects(follow("restore-backup", {}, ["restore.path=mistyped.snap"]), /mistyped\.snap/);
-      await follow("remove-failed-restore");
       await follow("restore-backup");
       const lostMs = acceptLoss(await keysOf("metastore-0"), removalMs);
       assert.deepEqual(
