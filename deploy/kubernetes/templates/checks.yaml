@@ -45,8 +45,9 @@ Rejects values that conflict with each other or with the installed release. This
 {{- end }}
 {{- end }}
 
+{{- /* A recovery may leave out the pods of a failed scale-up, because the survivor waits for every member in its data. */}}
 {{- $installedReplicas := include "metastore.installedReplicas" . | int }}
-{{- if and (not $live) (lt (int .Values.replicas) $installedReplicas) }}
+{{- if and (not $live) (not .Values.recoverFrom) (lt (int .Values.replicas) $installedReplicas) }}
 {{- fail (printf "replicas cannot drop from %d to %d while the StatefulSet is deleted. Add --set replicas=%d, and shrink the cluster afterwards." $installedReplicas (int .Values.replicas) $installedReplicas) }}
 {{- end }}
 

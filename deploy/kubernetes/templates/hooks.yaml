@@ -9,10 +9,11 @@
 
 {{- /* checks.yaml rejects an unfinished update if it can see the StatefulSet. */}}
 {{- $upgradeCheck := empty $live | ternary $steadyResize $resize }}
-{{- if or (include "metastore.isForced" .) (and .Values.recoverFrom (not $live)) }}
+{{- $isRecovering := and .Values.recoverFrom (not $live) }}
+{{- if or (include "metastore.isForced" .) $isRecovering }}
 {{- $upgradeCheck = append $resize "--force" }}
 {{- /* Pods may be deleted only after their members have been removed. */}}
-{{- if ge (int .Values.replicas) (include "metastore.installedReplicas" . | int) }}
+{{- if or $isRecovering (ge (int .Values.replicas) (include "metastore.installedReplicas" . | int)) }}
 {{- $upgradeCheck = append $upgradeCheck "--if-reachable" }}
 {{- end }}
 {{- end }}

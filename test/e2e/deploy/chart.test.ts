@@ -369,10 +369,10 @@ describe("The Helm chart", function () {
         assert.doesNotMatch(commandOf(await hooks(), "upgrade-check"), /--force/);
       });
 
-      it("skips the check of a recovery only while the StatefulSet is deleted", async () => {
-        await install();
+      it("skips the check of a recovery only while the StatefulSet is deleted, also after a failed scale-up", async () => {
+        await install("replicas=5");
         await kubectl("delete", "statefulset", "metastore");
-        await upgrade("recoverFrom=metastore-1");
+        await upgrade("recoverFrom=metastore-1", "replicas=3");
         assert.equal(
           commandOf(await hooks(), "upgrade-check"),
           "metastore cluster resize 3 --force --if-reachable",

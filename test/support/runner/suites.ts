@@ -314,7 +314,7 @@ export const suites = {
   },
   "deploy-kubernetes": {
     summary: "The Kubernetes guide on a real cluster, under writes and with alerts",
-    time: "25 min",
+    time: "30 min",
     needs: "root on Linux, and the programs in test/e2e/deploy/kubernetes/README.md",
     command: tsx("test/e2e/deploy/kubernetes/run.ts"),
   },

@@ -122,7 +122,7 @@ export function stepOfSurvivor(
   if (reports.every(isEmpty)) return { kind: "recover" };
   return wait(
     `--recover-from needs every other member to confirm that it has no data: ${describe(reports)}`,
-    "Start all other members with --rejoin. If several still have data, name the one with the newest data, and move the others' data directories aside.",
+    "Start all other members with --rejoin. If several still have data, name the one with the newest data, and move the others' data directories aside. If an unlisted member is permanently gone, restart this member.",
   );
 }
 

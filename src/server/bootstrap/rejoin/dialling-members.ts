@@ -13,16 +13,21 @@ const LISTEN_MS = peerLimits.dialTimeoutMs + 2 * peerLimits.redialMsMax;
 
 /**
  * The members that have tried to connect to a waiting member. None is forgotten when it stops, because it still has its
- * data. Create this object when the peer port opens.
+ * data.
  */
 export class DiallingMembers {
   readonly #clock: Clock;
-  readonly #openedMs: number;
+  #openedMs: number;
   #members: InitialMember[] = [];
 
   constructor(clock: Clock) {
     this.#clock = clock;
     this.#openedMs = clock.nowMs();
+  }
+
+  /** Starts the time in which running members can dial. */
+  markPortOpen(): void {
+    this.#openedMs = this.#clock.nowMs();
   }
 
   record(peerUrls: readonly string[]): void {

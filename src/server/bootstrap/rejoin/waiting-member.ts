@@ -71,6 +71,7 @@ export async function waitForPeers<Step extends { readonly kind: string }>(
     },
     onDialled: (peerUrls) => dialling.record(peerUrls),
   });
+  dialling.markPortOpen();
   let closeOtherPorts: (() => Promise<void>) | undefined;
   try {
     rejoinWaiting.value = 1;
@@ -102,12 +103,10 @@ function isWait(step: { readonly kind: string }): step is Wait {
   return step.kind === "wait";
 }
 
-/** Tries the member's peer URLs in order, and returns the first status or the last error. */
+/** Tries the member's peer URLs concurrently, so that a poll has a bounded duration. Returns the first status or the last error. */
 async function reportOf(client: RejoinClient, { name, peerUrls }: InitialMember): Promise<Report> {
-  let status: Report["status"] = new Error("it has no peer URL");
-  for (const url of peerUrls) {
-    status = await client.statusAt(url).catch((error: Error) => error);
-    if (!(status instanceof Error)) break;
-  }
+  const status = await Promise.any(peerUrls.map((url) => client.statusAt(url))).catch(
+    ({ errors }: AggregateError): Error => errors.at(-1) ?? new Error("it has no peer URL"),
+  );
   return { name, status };
 }
