@@ -110,12 +110,8 @@ function panelOf(
     ),
     ...[0, 1, 2, 3, 4].map((quarter) => {
       const minute = (quarter * minutes) / 4;
-      return text(
-        x(minute),
-        plotHeight + 16,
-        quarter === 4 ? `${minute} min` : minute,
-        'text-anchor="middle"',
-      );
+      const [label, anchor] = quarter === 4 ? [`${minute} min`, "end"] : [minute, "middle"];
+      return text(x(minute), plotHeight + 16, label, `text-anchor="${anchor}"`);
     }),
     ...series.map(({ subject, points }) => {
       const path = points.map(([minute, value]) => `${x(minute)},${y(value)}`).join(" ");
@@ -135,7 +131,7 @@ export function svgOf({ minutes, series }: Run): string {
   });
   const legend = [...subjects.map((subject) => [subject, colorOf(subject)]), ["warm-up", "#eaeef2"]].map(
     ([label, color], at) =>
-      `<rect x="${PANEL.left + at * 160}" y="16" width="11" height="11" fill="${color}"/>${text(PANEL.left + at * 160 + 16, 26, label!)}`,
+      `<rect x="${PANEL.left + at * 170}" y="16" width="11" height="11" fill="${color}"/>${text(PANEL.left + at * 170 + 16, 26, label!)}`,
   );
   const [width, height] = [2 * PANEL.width, LEGEND_HEIGHT + Math.ceil(panels.length / 2) * PANEL.height];
   // The opaque background keeps the figure legible on dark pages.
