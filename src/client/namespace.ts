@@ -198,8 +198,7 @@ export class Namespace {
    * @param options - Timeout and cancellation.
    * @returns The revision.
    * @throws {@link TimeCompactedError} if the time is before the retained history.
-   * @throws {@link MetaStoreError} with `code` `"UNIMPLEMENTED"` if the server is etcd, or if some member of the
-   *   cluster runs a release that does not record commit times.
+   * @throws {@link MetaStoreError} with `code` `"UNIMPLEMENTED"` if the server is etcd.
    */
   revisionAt(time: Date, options: CallOptions = {}): Promise<number> {
     return this.#scope.run("revisionAt", allKeys, () => revisionAt(this.#scope, "revisionAt", time, options));
@@ -213,8 +212,7 @@ export class Namespace {
    * @param options - The timeout of each request, and cancellation. A long list takes several requests.
    * @returns The time of each revision. It is undefined if the revision is compacted, does not exist yet, or was
    *   committed before the cluster began to record times.
-   * @throws {@link MetaStoreError} with `code` `"UNIMPLEMENTED"` if the server is etcd, or if some member of the
-   *   cluster runs a release that does not record commit times.
+   * @throws {@link MetaStoreError} with `code` `"UNIMPLEMENTED"` if the server is etcd.
    */
   commitTimes(revisions: readonly number[], options: CallOptions = {}): Promise<(Date | undefined)[]> {
     return commitTimes(this.#scope, revisions, options);

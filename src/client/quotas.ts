@@ -54,7 +54,7 @@ const limitKinds = { keysMax: kinds.count, liveBytesMax: kinds.count, historyByt
  * Manages the quotas per prefix. Available as {@link MetaStoreClient.quotas}. A write that would exceed a quota
  * fails with `etcdCode` `"quotaExceeded"`, and changes nothing.
  *
- * Every method rejects with the code `"UNIMPLEMENTED"` if the server is etcd or an older MetaStore, and with a
+ * Every method rejects with the code `"UNIMPLEMENTED"` if the server is etcd, and with a
  * `TypeError` if an argument has the wrong type or an option is unknown.
  */
 export class QuotaClient {
@@ -131,8 +131,8 @@ export class QuotaClient {
     try {
       return await this.#caller.callWithRetries(method, request, options);
     } catch (error) {
-      if (!(error instanceof MetaStoreError) || error.code !== "UNIMPLEMENTED" || error.etcdCode) throw error;
-      const message = `${error.endpoint} does not support quotas per prefix, because it is etcd or an older MetaStore`;
+      if (!(error instanceof MetaStoreError) || error.code !== "UNIMPLEMENTED") throw error;
+      const message = `${error.endpoint} does not support quotas per prefix, because it is etcd`;
       throw error.with({ message, cause: error });
     }
   }

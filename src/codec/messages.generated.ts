@@ -1284,7 +1284,7 @@ export interface ProposedCommand {
   /** Not set if the client had no credentials, or if authentication was disabled on the proposing member. */
   readonly caller?: Caller | undefined;
   /**
-   * Set from cluster version 5 on, for a command that can change keys and has a note or no authenticated user. Unlike
+   * Set for a command that can change keys and has a note or no authenticated user. Unlike
    * the caller, it has no effect on authorization.
    */
   readonly origin?: Origin | undefined;
@@ -2070,7 +2070,7 @@ export interface KeyRecord {
   readonly lease: bigint;
   /** The key was deleted: version, create_revision, value and lease are unset. */
   readonly tombstone: boolean;
-  /** Not set for a change that was made before cluster version 5, or restored from a backup. */
+  /** Not set for a change that was restored from a backup. */
   readonly stamp?: StoredStamp | undefined;
 }
 

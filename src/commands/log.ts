@@ -172,7 +172,7 @@ async function selectRevisions(
     throw new CommandError(
       "UNIMPLEMENTED",
       exitCode.runtime,
-      `cannot use --${unsupported}: the server does not record times and authors, because it is etcd or an older MetaStore release`,
+      `cannot use --${unsupported}: the server does not record times and authors, because it is etcd`,
       `select revisions with --rev A..B or --limit N instead; the current revision is ${current}`,
     );
   }

@@ -163,10 +163,6 @@ export const errorTable = {
   quotaOverlap: request(grpcCode.failedPrecondition, "etcdserver: quotas must not overlap"),
   quotaNotFound: request(grpcCode.notFound, "etcdserver: the prefix has no quota"),
   quotasTooMany: request(grpcCode.failedPrecondition, "etcdserver: too many quotas"),
-  quotasUnsupported: request(
-    grpcCode.unimplemented,
-    "etcdserver: the cluster does not support quotas until every member is upgraded and running",
-  ),
   // etcd's server also sends the "too many requests" error with the status code Unknown.
   tooManyRequests: unavailable(grpcCode.unknown, "etcdserver: too many requests"),
   noLeader: unavailable(grpcCode.unavailable, "etcdserver: no leader"),

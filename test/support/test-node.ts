@@ -28,7 +28,7 @@ import { SimClock } from "../simulation/environment/clock.ts";
 /** The node, with write access to its store and with records of what it was asked to do. */
 export type TestNode = {
   readonly commitTimes: CommitTimes;
-  /** The commands that were applied, apart from those that keep the leases' time. */
+  /** The commands that were applied, apart from those that keep the leases' time or record commit times. */
   readonly commands: Command[];
   /** Number of read barriers that were requested. */
   barriers: number;
@@ -114,7 +114,7 @@ function withRecords(member: MemberNode, state: StateMachine): TestNode {
   const node = Object.assign(member, { commands: [] as Command[], barriers: 0 }) as TestNode;
   const apply = state.apply.bind(state);
   state.apply = (command, ...rest) => {
-    if (command.kind !== "leaseTick" && command.kind !== "leaseFloat") node.commands.push(command);
+    if (!["leaseTick", "leaseFloat", "commitTime"].includes(command.kind)) node.commands.push(command);
     return apply(command, ...rest);
   };
   const waitForReadIndex = node.reads.waitForReadIndex.bind(node.reads);

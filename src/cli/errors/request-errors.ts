@@ -59,11 +59,6 @@ export const requestErrorTexts: Partial<Readonly<Record<ErrorName, RequestErrorT
     message: `at most ${limits.quotasMax} prefixes can have a quota`,
     hint: "replace several quotas with one for their common prefix",
   },
-  quotasUnsupported: {
-    exitCode: runtime,
-    message: "the cluster does not support quotas yet, because it is not fully upgraded",
-    hint: 'upgrade and start every member; "metastore cluster status" shows them',
-  },
   corrupt: {
     exitCode: exitCode.noSpace,
     message: "the cluster has raised a CORRUPT alarm",

@@ -127,10 +127,9 @@ async function call(
   try {
     return await scope.parts.innerCaller.callWithRetries(methods.commitTimes, request, options);
   } catch (error) {
-    // A member that has the method explains for itself why it cannot serve the call.
-    if (!isUnimplemented(error) || !/^unknown (service|method)/.test(error.message)) throw error;
+    if (!isUnimplemented(error)) throw error;
     throw error.with({
-      message: `the server at ${error.endpoint} does not record commit times, because it is etcd or an older MetaStore release; use a revision instead of a time`,
+      message: `the server at ${error.endpoint} does not record commit times, because it is etcd; use a revision instead of a time`,
     });
   }
 }

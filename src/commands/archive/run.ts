@@ -126,7 +126,7 @@ The log goes to stderr, as JSON with --json.`;
       log.info("stopped the archiver", { revision: archiver.revision });
     } catch (error) {
       if (errorCode(error) !== "UNIMPLEMENTED") throw error;
-      const hint = "An archive needs a current release of MetaStore. For etcd, use metastore snapshot save.";
+      const hint = "An archive needs a MetaStore server. For etcd, use metastore snapshot save.";
       throw new CommandError(
         "UNIMPLEMENTED",
         exitCode.runtime,

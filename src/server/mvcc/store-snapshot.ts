@@ -22,8 +22,6 @@ export interface StoreState {
    * is lower than `compactRevision` if the snapshot may still contain versions that a later compaction must remove.
    */
   readonly finishedCompactRevision: number;
-  /** The cluster version of a snapshot that is being restored. It selects the format of the disk engine. */
-  readonly clusterVersion?: number;
 }
 
 /**

@@ -365,7 +365,7 @@ export class Store implements KvReader, KvWriter {
       state.compactRevision <= state.currentRevision,
       "cannot restore the key-value store: the snapshot's compact revision is higher than its current revision",
     );
-    const replacement = this.#engine.beginReplacement(state.clusterVersion);
+    const replacement = this.#engine.beginReplacement();
     const attachments = new LeaseAttachments();
     return {
       append: (records) => {

@@ -113,8 +113,7 @@ export class DurableState {
       !this.#state.isTorn,
       "the storage engine tried to save the state machine while a Raft log entry was only partly applied",
     );
-    const { clusterVersion } = this.#state;
-    if (this.#state.appliedIndex === 0) return { meta: new Uint8Array(0), changes: [], clusterVersion };
+    if (this.#state.appliedIndex === 0) return { meta: new Uint8Array(0), changes: [] };
     const changes: SideChange[] = this.#state.lessor.takeChanges().map(({ id, record }) => ({
       name: leaseName(id),
       value: record === undefined ? undefined : encodeLease(record),
@@ -129,7 +128,7 @@ export class DurableState {
     if (quotas !== this.#writtenQuotas)
       changes.push({ name: quotasName, value: quotas && encodeQuotaRules(quotas) });
     this.#writtenQuotas = quotas;
-    return { meta: encodeMeta({ ...meta, auth: EMPTY }, this.#state.position), changes, clusterVersion };
+    return { meta: encodeMeta({ ...meta, auth: EMPTY }, this.#state.position), changes };
   }
 }
 

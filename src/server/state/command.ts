@@ -19,7 +19,7 @@ export type CommandOf<K extends CommandKind> = Extract<Command, { kind: K }>;
 
 /**
  * The id of every `commitTime` command. It need not be unique, because the command is never retried and no caller waits
- * for its result. Sequence 1 states that the leader records a time before every command with `needsCommitTime`. A leader
- * that writes sequence 0 does so only before commands that may create a revision.
+ * for its result. Sequence 1 states that the leader records a time before every command with `needsCommitTime`. Sequence 0,
+ * which the fixture archive v1 contains, states that only for the commands that may create a revision.
  */
 export const commitTimeId = { proposer: 0n, incarnationId: 0, sequence: 1 } as const;

@@ -44,10 +44,7 @@ export class Stamper {
   readonly #users = new StampPool(toAuthor);
   readonly #others = new StampPool((author) => author as ByteString);
 
-  /**
-   * Returns the stamp of a command. Returns undefined if the command names no author, because its proposer did not know
-   * yet that the cluster records stamps.
-   */
+  /** Returns the stamp of a command, or undefined if the command names no author. */
   stampOf(caller: Caller | undefined, origin: Origin | undefined, timeMs: number): RecordStamp | undefined {
     const note = origin?.note ?? EMPTY;
     if (caller !== undefined && caller.user !== "")

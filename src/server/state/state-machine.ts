@@ -21,7 +21,6 @@ import { type ConfChange, confChangeType, type SnapshotMetadata } from "../raft/
 import {
   assertClusterVersionKnown,
   clusterVersionBaseline,
-  clusterVersionStamps,
   clusterVersionText,
 } from "../storage/cluster-version.ts";
 import {
@@ -399,10 +398,9 @@ export class StateMachine {
       if (this.alarms.isActive(alarmType.noSpace) && spec.needsSpace(command))
         throw new RequestError("noSpace");
       if (!spec.isWithinKeyLimit(command, this)) throw new RequestError("txnKeysTooMany");
-      this.store.stamp =
-        spec.mayCreateRevision && this.#clusterVersion >= clusterVersionStamps
-          ? this.#stamper.stampOf(caller, origin, this.commitTimes.latestTimeMs ?? 0)
-          : undefined;
+      this.store.stamp = spec.mayCreateRevision
+        ? this.#stamper.stampOf(caller, origin, this.commitTimes.latestTimeMs ?? 0)
+        : undefined;
       const result = tapError(spec.apply(command, this, isAwaited, isLoaded), this.#markTornUnlessRejection);
       this.authorizer.recordAttachedKeys();
       return result;

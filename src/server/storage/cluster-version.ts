@@ -11,28 +11,16 @@ import { UsageError } from "../../lib/errors.ts";
  * sets a version.
  *
  * A cluster version is a number that defines which commands the log may contain and how they are applied.
- * Versions 0 to 2 belonged to unreleased builds. They are not reused, so that members and data from those
+ * Lower versions belonged to unreleased builds. They are not reused, so that members and data from those
  * builds can be rejected.
  */
-export const clusterVersionBaseline = 3;
+export const clusterVersionBaseline = 6;
 
 /**
  * Maps the internal cluster version numbers, oldest first, to the etcd release that is reported to clients.
  * Several numbers may map to the same release. state/DESIGN.md explains how to add a version.
  */
-export const clusterVersions: readonly string[] = ["3.7.0", "3.7.0", "3.7.0", "3.7.0"];
-
-/** The first cluster version in which the RocksDB engine writes its packed format, which earlier builds cannot read. */
-export const clusterVersionPacked = 6;
-
-/** The first cluster version in which the members record commit times. */
-export const clusterVersionCommitTimes = 4;
-
-/** The first cluster version in which the members store a stamp with each version of a key. */
-export const clusterVersionStamps = 5;
-
-/** The first cluster version in which prefixes can have quotas. */
-export const clusterVersionQuotas = 6;
+export const clusterVersions: readonly string[] = ["3.7.0"];
 
 /** The newest cluster version that this build supports. */
 export const clusterVersionKnown = clusterVersionBaseline + clusterVersions.length - 1;

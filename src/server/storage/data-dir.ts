@@ -15,7 +15,7 @@ import { removeTempSnapshots } from "./snapshot/index.ts";
 
 /**
  * The oldest and newest data directory format that this build reads. Each cluster version has its own format,
- * so that a build rejects a directory whose Raft log it would apply incorrectly. Formats 1 to 3 were used
+ * so that a build rejects a directory whose Raft log it would apply incorrectly. Lower formats were used
  * only by unreleased builds.
  */
 export const dataDirFormats = { first: clusterVersionBaseline + 1, last: clusterVersionKnown + 1 };

@@ -371,12 +371,8 @@ export interface Engine extends EngineView {
    * committed, reads throw the RequestError `leaderChanged`, and `stats` keeps its last result.
    */
   release?(): void;
-  /**
-   * Starts loading a snapshot. The engine's contents stay unchanged until commit().
-   *
-   * @param clusterVersion - The snapshot's cluster version, which selects the on-disk format. Default: the newest format.
-   */
-  beginReplacement(clusterVersion?: number): EngineReplacement;
+  /** Starts loading a snapshot. The engine's contents stay unchanged until commit(). */
+  beginReplacement(): EngineReplacement;
 }
 
 /**

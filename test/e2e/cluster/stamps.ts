@@ -1,11 +1,10 @@
 /**
  * Checks on real processes that all members report the same author, time and note of every version:
- * npm test -- stamps [--from REV | --program PATH] [--keep]
+ * npm test -- stamps [--keep]
  *
- * A cluster with both engines is upgraded member by member, sends snapshots from each engine to the other, is compacted
- * and is restarted. etcd receives the same writes, and must have the same HashKV. The old build is the last revision
- * without stamps, unless --from (a revision, which is built) or --program (a bin/run.js) names another. Requires etcd and
- * `npm run build`. Ends with "N passed, N failed, N skipped".
+ * A cluster with both engines sends snapshots from each engine to the other, is compacted and is restarted. etcd
+ * receives the same writes, and must have the same HashKV. Requires etcd and `npm run build`.
+ * Ends with "N passed, N failed, N skipped".
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -13,32 +12,17 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { connect, type MetaStoreClient, prefix, type Stamp } from "../../../src/client/index.ts";
-import { clusterVersionStamps } from "../../../src/server/state/index.ts";
-import {
-  buildRevision,
-  checkBuild,
-  findProgram,
-  hasRevision,
-  repositoryRoot,
-  ServerProcess,
-} from "../../support/harness/index.ts";
-import { until, untilSucceeds } from "../../support/harness/polling.ts";
+import { checkBuild, findProgram, ServerProcess } from "../../support/harness/index.ts";
+import { untilSucceeds } from "../../support/harness/polling.ts";
 import { Cluster, type Member } from "./harness/index.ts";
 
-const { values: flags } = parseArgs({
-  options: {
-    from: { type: "string", default: "61a312e7" },
-    program: { type: "string" },
-    keep: { type: "boolean", default: false },
-  },
-});
+const { values: flags } = parseArgs({ options: { keep: { type: "boolean", default: false } } });
 
 const LIMIT_MS = 60_000;
 /** With these flags, a member that misses one call of `write` needs a snapshot. */
 const SERVER_FLAGS = ["--snapshot-count", "10", "--snapshot-catchup-entries", "5", "--bcrypt-cost", "4"];
 const WRITES_PER_STEP = 60;
 const USERS = ["root", "zoë", "bob"];
-const currentProgram = join(repositoryRoot, "bin", "run.js");
 
 /** A version that was written, with the stamp that it must have. */
 interface Written {
@@ -54,7 +38,6 @@ class Scenario {
   readonly #cluster: Cluster;
   readonly #etcd: MetaStoreClient;
   readonly #written: Written[] = [];
-  #isStamped = false;
   #hasAuth = false;
   passed = 0;
 
@@ -63,23 +46,10 @@ class Scenario {
     this.#etcd = etcd;
   }
 
-  async run(oldProgram: string): Promise<void> {
+  async run(): Promise<void> {
     const { members } = this.#cluster;
-    const [memory, rocksdb, last] = members as [Member, Member, Member];
-    await this.#step("the old build records no stamps", () => this.#write());
-    for (const member of [memory, rocksdb]) {
-      await this.#step(`nobody records stamps after the upgrade of ${member.name}`, async () => {
-        await this.#restart(member, currentProgram);
-        await this.#lead(member);
-        await this.#write();
-      });
-    }
-    await this.#step("all members record stamps after the last upgrade", async () => {
-      await this.#restart(last, currentProgram);
-      await until(() => members.every(hasStampFormat), "all members have the new cluster version", LIMIT_MS);
-      this.#isStamped = true;
-      await this.#write();
-    });
+    const [memory, rocksdb] = members as [Member, Member];
+    await this.#step("all members record stamps from the first write", () => this.#write());
     await this.#step("the author is the user once authentication is enabled", async () => {
       await this.#enableAuth();
       await this.#write();
@@ -98,16 +68,6 @@ class Scenario {
       await this.#write();
       await Promise.all(members.map((member) => member.kill()));
       await this.#cluster.heal(LIMIT_MS);
-    });
-    await this.#step("the old build rejects the data of both engines, and does not harm it", async () => {
-      for (const member of [memory, rocksdb]) {
-        await member.stop();
-        member.setProgram(oldProgram);
-        member.spawn();
-        await member.exited;
-        assert.match(logOf(member), /written by a newer MetaStore/);
-        await this.#restart(member, currentProgram);
-      }
     });
   }
 
@@ -158,7 +118,7 @@ class Scenario {
         key,
         revision,
         isDeletion,
-        stamp: this.#isStamped ? { ...author, note } : undefined,
+        stamp: { ...author, note },
       });
     }
   }
@@ -171,7 +131,7 @@ class Scenario {
     do {
       await to.stop();
       await this.#write();
-      await this.#restart(to, currentProgram);
+      await this.#restart(to);
       await this.#as("root", to, (client) => client.get("key/0"));
       assert.ok(this.#written.length < 100 * WRITES_PER_STEP, `${to.name} never needed a snapshot`);
     } while (snapshotsOf() === before);
@@ -203,9 +163,8 @@ class Scenario {
     this.#hasAuth = true;
   }
 
-  async #restart(member: Member, program: string): Promise<void> {
+  async #restart(member: Member): Promise<void> {
     await member.stop();
-    member.setProgram(program);
     member.spawn();
     await member.ready(LIMIT_MS);
   }
@@ -235,19 +194,9 @@ function logOf({ folder }: Member): string {
   return readFileSync(join(folder, "server.log"), "utf8");
 }
 
-/** Returns whether a member has applied the cluster version, which it records as the format of its data directory. */
-function hasStampFormat({ folder }: Member): boolean {
-  return JSON.parse(readFileSync(join(folder, "data/member/metadata"), "utf8")).format > clusterVersionStamps;
-}
-
 async function main(): Promise<number> {
-  const isRevisionMissing = flags.program === undefined && !hasRevision(flags.from);
-  if (isRevisionMissing || findProgram("etcd") === undefined) {
-    console.log(
-      isRevisionMissing
-        ? `revision ${flags.from} is not in this clone; run git fetch --unshallow to get it`
-        : "etcd is not on the PATH",
-    );
+  if (findProgram("etcd") === undefined) {
+    console.log("etcd is not on the PATH");
     console.log("\n0 passed, 0 failed, 1 skipped");
     return 0;
   }
@@ -257,16 +206,13 @@ async function main(): Promise<number> {
   let scenario: Scenario | undefined;
   let failed = 0;
   try {
-    const built = flags.program === undefined ? buildRevision(flags.from, folder) : undefined;
-    cleanups.push(() => built?.remove());
-    const program = flags.program ?? built!.program;
     const etcd = await ServerProcess.start({ kind: "etcd", folder: join(folder, "etcd") });
     cleanups.push(() => etcd.kill());
-    const options = { size: 3, folder, program, flags: SERVER_FLAGS, isProxied: false };
+    const options = { size: 3, folder, flags: SERVER_FLAGS, isProxied: false };
     const cluster = await Cluster.start({ ...options, kind: "metastore", storage: "mixed" });
     cleanups.push(() => cluster.close());
     scenario = new Scenario(cluster, connect({ endpoints: etcd.endpoint, timeoutMs: LIMIT_MS }));
-    await scenario.run(program);
+    await scenario.run();
   } catch (error) {
     console.log("FAILED:", error);
     failed = 1;

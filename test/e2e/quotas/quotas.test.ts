@@ -1,8 +1,7 @@
 /**
  * Checks the quotas per prefix on three real members with both engines: npm test -- quotas
  *
- * The steps share one cluster, and build on each other. The upgrade starts from the last revision without quotas, or
- * from the bin/run.js in METASTORE_OLD_PROGRAM. Requires `npm run build`.
+ * The steps share one cluster, and build on each other. Requires `npm run build`.
  */
 
 import assert from "node:assert/strict";
@@ -11,21 +10,12 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
-import {
-  buildRevision,
-  checkBuild,
-  findProgram,
-  hasRevision,
-  repositoryRoot,
-  ServerProcess,
-} from "../../support/harness/index.ts";
-import { untilSucceeds } from "../../support/harness/polling.ts";
+import { checkBuild, findProgram, repositoryRoot, ServerProcess } from "../../support/harness/index.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { flood, usageOf } from "../../support/quota-flood.ts";
 import { Cluster, type Member } from "../cluster/harness/index.ts";
 
 const LIMIT_MS = 60_000;
-const REVISION_WITHOUT_QUOTAS = "ba0b00e8";
 const program = join(repositoryRoot, "bin", "run.js");
 const exceeded = { etcdCode: "quotaExceeded" };
 
@@ -40,7 +30,7 @@ describe("Quotas per prefix on real members", function () {
     return client;
   };
   const cli = (...words: string[]) => spawnSync(process.execPath, [program, ...words], { encoding: "utf8" });
-  const start = async (name: string, options: { readonly program?: string; readonly flags?: string[] }) => {
+  const start = async (name: string, options: { readonly flags?: string[] }) => {
     const started = await Cluster.start({
       kind: "metastore",
       size: 3,
@@ -54,15 +44,13 @@ describe("Quotas per prefix on real members", function () {
     cleanups.push(() => started.close());
     return started;
   };
-  const enableQuotas = (member: Member) =>
-    untilSucceeds(() => clientOf(member).quotas.set("first/", { keysMax: 1 }), LIMIT_MS);
 
   before(async () => {
     checkBuild();
     folder = mkdtempSync(join(tmpdir(), "metastore-quotas-"));
     const snapshots = ["--snapshot-count=500", "--snapshot-catchup-entries=100"];
     cluster = await start("flood", { flags: ["--quota-backend-bytes=67108864", ...snapshots] });
-    await enableQuotas(cluster.members[0]!);
+    await clientOf(cluster.members[0]!).quotas.set("first/", { keysMax: 1 });
   });
 
   after(async () => {
@@ -155,37 +143,5 @@ describe("Quotas per prefix on real members", function () {
     const { status, stderr } = cli("quota", "list", "--endpoints", server.endpoint);
     assert.match(`${status} ${stderr}`, /^1 .*does not support quotas per prefix, because it is etcd/);
     await server.kill();
-  });
-
-  it("can be set only after the last member of a rolling upgrade has been restarted", async function () {
-    const given = process.env["METASTORE_OLD_PROGRAM"];
-    skipIf(
-      this,
-      !given &&
-        !hasRevision(REVISION_WITHOUT_QUOTAS) &&
-        `revision ${REVISION_WITHOUT_QUOTAS} is not in this clone`,
-    );
-    await cluster.close();
-    const built = given ? undefined : buildRevision(REVISION_WITHOUT_QUOTAS, folder);
-    cleanups.push(() => built?.remove());
-    const { members } = await start("upgrade", { program: given ?? built!.program });
-    const [first, , last] = members as [Member, Member, Member];
-    await clientOf(first).kv.put("first/1", "");
-    for (const member of members) {
-      await assert.rejects(clientOf(last).quotas.set("first/", { keysMax: 1 }), /etcd or an older MetaStore/);
-      if (member !== first)
-        await assert.rejects(clientOf(first).quotas.set("first/", { keysMax: 1 }), {
-          etcdCode: "quotasUnsupported",
-        });
-      await member.stop();
-      member.setProgram(program);
-      member.spawn();
-      await member.ready(LIMIT_MS);
-    }
-    await enableQuotas(first);
-    for (const client of members.map(clientOf)) {
-      await client.ready();
-      await assert.rejects(client.kv.put("first/2", ""), exceeded);
-    }
   });
 });

@@ -30,8 +30,8 @@ describe("Quotas per prefix", function () {
     cluster = await startCluster({ members: 3, flags: { "bcrypt-cost": 4, "audit-log": auditLog } });
     clients = cluster.endpoints.map((endpoints) => cluster.connect({ endpoints, timeoutMs: 60_000 }));
     root = clients[0]!;
-    const isSet = async () => (await cli("quota set full/ --max-keys 1 --max-bytes 1.5kB")).exitCode === 0;
-    await until(isSet, "the cluster version allows quotas", 60_000);
+    const { exitCode, stderr } = await cli("quota set full/ --max-keys 1 --max-bytes 1.5kB");
+    assert.equal(exitCode, 0, stderr);
     await root.put("full/1", "v");
   });
 

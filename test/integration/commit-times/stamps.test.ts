@@ -4,7 +4,6 @@ import { limits } from "../../../src/lib/limits.ts";
 import type { History } from "../../../src/lib/rest/types.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { findProgram, ServerProcess } from "../../support/harness/index.ts";
-import { until } from "../../support/harness/polling.ts";
 import { skip } from "../../support/harness/skip.ts";
 import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
 
@@ -244,14 +243,10 @@ describe("The stamp of a write that a follower forwards", function () {
       cluster.connect({ endpoints: endpoint, timeoutMs: 60_000 }),
     );
     const writer = clients[cluster.members.findIndex((member) => member !== leader)]!;
-    // A new cluster records stamps only after its members have agreed on the cluster version.
-    const { version, stamp } = await until(async () => {
-      const version = { key: "a", ...(await writer.put("a", "", { note: "forwarded" })) };
-      const [stamp] = await writer.stamps([version]);
-      return stamp && { version, stamp };
-    });
+    const version = { key: "a", ...(await writer.put("a", "", { note: "forwarded" })) };
+    const [stamp] = await writer.stamps([version]);
     assert.equal(brief(stamp), local("forwarded"));
-    assert.ok(stamp.time !== undefined);
+    assert.ok(stamp?.time !== undefined);
     for (const client of clients) assert.deepEqual(await client.stamps([version]), [stamp]);
   });
 });

@@ -87,7 +87,7 @@ describe("An archive of a simulated cluster", function () {
       it(`restores the cluster's state at every sampled index under crashes and partitions (${hasDatabase ? "disk" : "memory"} engine, seed ${seed})`, async () => {
         const random = new Random(seed, `archive ${hasDatabase}`);
         const settings = { snapshotCatchUpEntries: 5, snapshotCount: 80, snapshotLogBytesMin: 1 };
-        const cluster = await startCluster(3, { hasDatabase, node: { settings } }, false);
+        const cluster = await startCluster(3, { hasDatabase, node: { settings } });
         const chains = [await catchUp(cluster, new Recording(), cluster.leader)];
         const samples = new Map<number, object>();
         const commands = randomCommands(random, 600);
@@ -106,7 +106,6 @@ describe("An archive of a simulated cluster", function () {
               if (!isRunning) await cluster.settle(cluster.start(id));
           } else if (fault <= 6) chains.at(-1)!.disconnect();
           const running = cluster.members.filter(({ isServing, isRunning }) => isServing && isRunning);
-          if (round === 10) for (const { node } of running) node.versionUpgrade.proposeIfSupported();
           for (const command of [...commands.splice(0, 10), randomAuthCommand(random)])
             random
               .pick(running)
@@ -262,13 +261,13 @@ describe("An archive of a simulated cluster", function () {
     assert.equal(leader.state.store.currentRevision, 3);
   });
 
-  it("replays across an upgrade of the cluster version", async () => {
-    const cluster = await startCluster(1, {}, false);
+  it("replays across an entry that sets the cluster version", async () => {
+    const cluster = await startCluster(1);
     const recording = await catchUp(cluster, new Recording(), cluster.leader);
     await putMany(cluster, 3);
-    assert.ok(cluster.leader.state.clusterVersion < clusterVersionKnown);
-    cluster.leader.node.versionUpgrade.proposeIfSupported();
-    await cluster.pass(100);
+    await cluster.settle(
+      cluster.leader.node.proposer.proposeAsLeader({ kind: "clusterVersion", version: clusterVersionKnown }),
+    );
     await putMany(cluster, 3);
     await assertRestores(cluster, recording, cluster.leader);
     assert.ok(recording.entries.some(({ data }) => hasCommandKind(data, "clusterVersion")));

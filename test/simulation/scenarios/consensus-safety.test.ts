@@ -117,6 +117,10 @@ describe("A snapshot from the leader", () => {
         await cluster.pass(500);
       }
       const { leader } = cluster;
+      // The leader records this second's commit time now, so that no such entry comes between those below.
+      await cluster.pass(1_000 - (cluster.clock.wallMs() % 1_000));
+      await cluster.settle(put(leader, "first"));
+      await cluster.pass(100);
       const entries = new Map<number, Entry>();
       cluster.onSend = (from, message) => {
         if (from === leader.id) for (const entry of message.entries) entries.set(entry.index, entry);

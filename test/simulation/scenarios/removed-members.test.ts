@@ -86,6 +86,9 @@ describe("A leader that has been removed from the cluster", () => {
     await cluster.begin();
     const left = cluster.leader;
     const [removed] = cluster.followers as [ScriptedMember];
+    // The first command is followed by a commit time, which must not delay the transfer.
+    await cluster.settle(put(left, "first"));
+    await cluster.pass(100);
     // Remove the follower and concurrently transfer leadership to it.
     left.node.members.remove(removed.id).catch(() => {});
     left.node.leaderTransfer.transferTo(removed.id).catch(() => {});

@@ -1,7 +1,6 @@
 /** Clusters of production members in which disks hang or are slow. */
 
 import assert from "node:assert/strict";
-import { RequestError } from "../../../src/lib/errors.ts";
 import { type Logger, silentLogger } from "../../../src/lib/logger.ts";
 import { put, ScriptedCluster, type ScriptedMember } from "../members/scripted-cluster.ts";
 
@@ -32,15 +31,6 @@ function slowDown({ clock }: ScriptedCluster, member: ScriptedMember, delayMs: n
 
 function cut(cluster: ScriptedCluster, ...ends: ScriptedMember[]): void {
   cluster.isCut = (from, to) => ends.every(({ id }) => id === from || id === to);
-}
-
-/** Makes the member reject the calls about its disk, as the peer transport of a build without them does. */
-function removeDiskCalls({ handler }: ScriptedMember): void {
-  const { handleCall } = handler!;
-  handler!.handleCall = (from, method, body) =>
-    method.startsWith("disk-of-")
-      ? Promise.reject(new RequestError("timeoutConnectionLost"))
-      : handleCall(from, method, body);
 }
 
 /** Writes a new key through `member` ten times per second. Returns the times at which the writes succeeded. */
@@ -103,9 +93,8 @@ describe("a cluster with one sick disk", () => {
     }
   }
 
-  it("replaces a leader whose log hangs and expires leases, if the followers run an older build", async () => {
+  it("replaces a leader whose log hangs and expires leases", async () => {
     const { cluster, leader, near } = await begin();
-    cluster.followers.forEach(removeDiskCalls);
     await cluster.settle(near.node.leases.grant(LEASE, 3));
     leader.holdDisk();
     keepWriting(cluster, near);
@@ -113,17 +102,14 @@ describe("a cluster with one sick disk", () => {
     await cluster.until(() => !near.state.lessor.has(LEASE), 8_000);
   });
 
-  for (const build of ["the same", "an older"]) {
-    it(`does not choose a successor that lacks committed entries and runs ${build} build`, async () => {
-      const { cluster, leader, near: lagging, far } = await begin();
-      if (build === "an older") removeDiskCalls(lagging);
-      cluster.passes = (from, to) => from !== leader.id || to !== lagging.id;
-      await cluster.settle(put(leader, "key"));
-      leader.holdDisk();
-      keepWriting(cluster, far);
-      await cluster.until(() => far.isLeader, 2 * ELECTION_MS);
-    });
-  }
+  it("does not choose a successor that lacks committed entries", async () => {
+    const { cluster, leader, near: lagging, far } = await begin();
+    cluster.passes = (from, to) => from !== leader.id || to !== lagging.id;
+    await cluster.settle(put(leader, "key"));
+    leader.holdDisk();
+    keepWriting(cluster, far);
+    await cluster.until(() => far.isLeader, 2 * ELECTION_MS);
+  });
 
   it("keeps a leader with a hung log and the leases that it cannot renew, if it is the only link between the followers", async () => {
     const { cluster, leader, near, far } = await begin();
@@ -181,15 +167,6 @@ describe("a cluster whose disks are equally slow", () => {
       assert.deepEqual([isStalled(), near.node.term, near.state.lessor.has(LEASE)], [false, term, true]);
     });
   }
-
-  it("keeps a leader that is not blocked, if the followers run an older build", async () => {
-    const { cluster, leader, near } = await begin();
-    cluster.followers.forEach(removeDiskCalls);
-    for (const member of cluster.members) slowDown(cluster, member, 850);
-    keepWriting(cluster, near);
-    await cluster.pass(5_000);
-    assert.ok(leader.isLeader);
-  });
 
   it("expires a lease that is not renewed", async () => {
     const { cluster, near } = await begin();

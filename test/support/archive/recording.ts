@@ -117,17 +117,16 @@ export async function describeState(state: StateMachine): Promise<object> {
   return { ...described, digest };
 }
 
-/** Starts a cluster that runs at the newest cluster version, unless `isUpgraded` is false. */
+/** Starts a cluster that runs at the newest cluster version. */
 export async function startCluster(
   size: number,
   changes: StartChanges & { readonly hasDatabase?: boolean } = {},
-  isUpgraded = true,
 ): Promise<ScriptedCluster> {
   const cluster = new ScriptedCluster([1n, 2n, 3n].slice(0, size), () => changes);
   cluster.stepMs = 10;
   await cluster.begin();
   await cluster.settle(cluster.leader.node.publish(["http://127.0.0.1:2379"]));
-  if (isUpgraded) cluster.leader.node.versionUpgrade.proposeIfSupported();
+  cluster.leader.node.versionUpgrade.proposeIfSupported();
   await cluster.pass(200);
   return cluster;
 }

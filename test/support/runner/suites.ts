@@ -184,7 +184,7 @@ export const suites = {
     command: tsx("test/e2e/cluster/upgrade.ts"),
   },
   stamps: {
-    summary: "Authors and notes across restarts, snapshots and an upgrade",
+    summary: "Authors and notes across restarts and snapshots",
     time: "2 min",
     needs: "etcd",
     command: tsx("test/e2e/cluster/stamps.ts"),

@@ -131,7 +131,7 @@ describe("startServer", () => {
     assert.equal((await again.kv.get("k199"))?.value.toString(), "199");
   });
 
-  it("upgrades a single-member cluster to the latest cluster version before it serves clients", async () => {
+  it("has a single-member cluster at the latest cluster version before it serves clients", async () => {
     const server = await fixture.start();
     const metadata = readFileSync(join(fixture.folder, "data", "member", "metadata"), "utf8");
     assert.equal(JSON.parse(metadata).format, 1 + clusterVersionKnown);

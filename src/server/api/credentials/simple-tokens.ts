@@ -55,7 +55,7 @@ export class SimpleTokens implements Tokens {
   async verify(token: string): Promise<Caller | undefined> {
     const key = this.#refreshKey();
     const end = token.lastIndexOf(".");
-    const [name = "", checkedAt, issuedSeconds, issuer] = token.slice(0, end).split(".", 4);
+    const [name = "", checkedAt, issuedSeconds, issuer = ""] = token.slice(0, end).split(".", 4);
     const caller = { user: Buffer.from(name, "base64url").toString("utf8"), checkedAt: Number(checkedAt) };
     const passwordHash = this.#passwordHashOf(caller.user);
     const isSigned = isEqualInConstantTime(
@@ -67,9 +67,8 @@ export class SimpleTokens implements Tokens {
     // Reject a token that claims a future auth revision. Once cached, or used on an open stream, it would
     // stay valid after the next password change.
     if (!(caller.checkedAt <= this.#users.revision)) return undefined;
-    // The tokens of earlier releases do not name their issuer.
-    const issuerId = /^\d{1,20}$/.test(issuer ?? "") ? BigInt(issuer as string) : this.#memberId;
-    const ageMs = (await this.#memberClocks.wallMsOf(issuerId)) - Number(issuedSeconds) * 1_000;
+    if (!/^\d{1,20}$/.test(issuer)) return undefined;
+    const ageMs = (await this.#memberClocks.wallMsOf(BigInt(issuer))) - Number(issuedSeconds) * 1_000;
     // The age is negative if the issuer's clock has been set back. The key may have changed during the wait.
     if (!(Math.abs(ageMs) < this.#ttlMs) || key !== this.#refreshKey()) return undefined;
     this.#cache.add(token, { caller, expiresAtMs: this.#clock.nowMs() + this.#ttlMs });

@@ -13,7 +13,6 @@ import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { KvReader } from "../../mvcc/index.ts";
 import { FIRST_REVISION } from "../../mvcc/index.ts";
-import { clusterVersionCommitTimes } from "../../state/index.ts";
 import type { Handlers } from "../dispatch/rpc-table.ts";
 import { headerAt } from "../response-header.ts";
 import type { CallContext } from "../transport/transport.ts";
@@ -39,12 +38,6 @@ export function createHistoryService(context: ServiceContext): Handlers<"metasto
       );
     }
     await node.reads.waitForReadIndex();
-    if (node.clusterVersion < clusterVersionCommitTimes) {
-      throw new StatusError(
-        grpcCode.unimplemented,
-        "the cluster does not record commit times yet, because it is not fully upgraded; upgrade and start every member, or use a revision instead of a time",
-      );
-    }
     const { kv, commitTimes: table } = node;
     const oldestRevision = Math.max(FIRST_REVISION, kv.compactRevision);
     return encodeCommitTimesResponse({

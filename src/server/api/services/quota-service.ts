@@ -6,8 +6,7 @@ import {
   type QuotaListResponse,
 } from "../../../codec/index.ts";
 import { prefixEnd } from "../../../lib/bytes.ts";
-import { RequestError } from "../../../lib/errors.ts";
-import { assertValidQuota, type CommandOf, clusterVersionQuotas } from "../../state/index.ts";
+import { assertValidQuota, type CommandOf } from "../../state/index.ts";
 import type { Handlers } from "../dispatch/rpc-table.ts";
 import type { Operations } from "../operations.ts";
 import { completeHeader, headerAt } from "../response-header.ts";
@@ -20,8 +19,6 @@ export function createQuotaService({ node, operations }: ServiceContext): Handle
     command: CommandOf<"quotaSet" | "quotaRemove">,
     call: CallContext,
   ): Promise<Buffer> => {
-    if (node.clusterVersion < clusterVersionQuotas) await node.reads.waitForReadIndex();
-    if (node.clusterVersion < clusterVersionQuotas) throw new RequestError("quotasUnsupported");
     const response = await operations.propose<"quotaSet" | "quotaRemove">(command, call);
     return encodeQuotaChangeResponse(completeHeader(response, node));
   };

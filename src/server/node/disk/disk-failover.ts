@@ -55,9 +55,8 @@ export class DiskFailover {
     if (role === "voter") return diskProgress.writeLatencyMs <= latencyMsMax;
     if (diskProgress.isBlocked || diskProgress.latencyMs > latencyMsMax) return false;
     const votesNeeded = Math.floor((this.#otherVoters().length + 1) / 2);
-    const canVote = async (member: bigint): Promise<boolean> =>
-      (await peerRpc.isDiskFast(member, { role: "voter", latencyMsMax }, settings.electionTimeoutMs / 2)) ??
-      true;
+    const canVote = (member: bigint): Promise<boolean> =>
+      peerRpc.isDiskFast(member, { role: "voter", latencyMsMax }, settings.electionTimeoutMs / 2);
     const voters = await firstToAgree(this.#otherVoters(), votesNeeded, canVote);
     return voters.length >= votesNeeded;
   }
@@ -69,9 +68,8 @@ export class DiskFailover {
     this.#isTransferring = true;
     try {
       const question = { role: "successor", latencyMsMax: waitMs / FASTER_FACTOR } as const;
-      // The disk of an older build may be just as slow, which is worth the risk only if this member is blocked.
-      const canLead = async (member: bigint): Promise<boolean> =>
-        (await peerRpc.isDiskFast(member, question, settings.electionTimeoutMs)) ?? diskProgress.isBlocked;
+      const canLead = (member: bigint): Promise<boolean> =>
+        peerRpc.isDiskFast(member, question, settings.electionTimeoutMs);
       const [successor] = await firstToAgree(this.#upToDateVoters(), 1, canLead);
       if (successor === undefined || !raft.isLeader) return;
       log.warn("the disk is slow or has stalled: transferring leadership to another member", {

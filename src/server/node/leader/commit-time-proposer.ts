@@ -3,7 +3,7 @@
  * See `docs/internals/adr/0012-commit-times.md`.
  */
 
-import { clusterVersionCommitTimes, commitTimeId, encodeCommand } from "../../state/index.ts";
+import { commitTimeId, encodeCommand } from "../../state/index.ts";
 import type { MemberNode } from "../node.ts";
 
 /** Interval between two readings of a peer's clock. */
@@ -64,7 +64,7 @@ export class CommitTimeProposer {
     const wallMs = clock.wallMs();
     if (this.#isRecorded(wallMs + this.#correctionMs)) return;
     // The cluster fingerprint is derived from the id of the first command, and a `commitTime` command has none.
-    if (state.clusterVersion < clusterVersionCommitTimes || state.isBeforeFirstCommand) return;
+    if (state.isBeforeFirstCommand) return;
     const timeMs = Math.max(1, Math.floor(this.#agreedTimeMs(wallMs)));
     this.#correctionMs = timeMs - wallMs;
     if (
@@ -95,10 +95,10 @@ export class CommitTimeProposer {
    * of its own clock. Does not ask if there are fewer than three voters.
    */
   tick(): void {
-    const { memberId, clock, raft, state } = this.#node;
+    const { memberId, clock, raft } = this.#node;
     const { voters } = raft.confState;
     for (const id of this.#peers.keys()) if (!voters.includes(id)) this.#peers.delete(id);
-    if (voters.length < 3 || state.clusterVersion < clusterVersionCommitTimes) return;
+    if (voters.length < 3) return;
     const nowMs = clock.nowMs();
     const ownOffsetMs = clock.wallMs() - nowMs;
     // The monotonic clock stands still while the host is suspended, which invalidates all readings.

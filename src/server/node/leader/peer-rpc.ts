@@ -22,7 +22,7 @@ import {
   type LeaseTimeToLiveResponse,
   type Member,
 } from "../../../codec/index.ts";
-import { DecodeError, RequestError } from "../../../lib/errors.ts";
+import { DecodeError } from "../../../lib/errors.ts";
 import type { ContentHash } from "../../mvcc/index.ts";
 import { type ConfChange, decodeConfChange, encodeConfChange } from "../../raft/index.ts";
 import { decodeForwardedChange } from "../../state/index.ts";
@@ -105,21 +105,10 @@ export class PeerRpc {
       : this.#call(member, methods.statusReport, new Uint8Array(0), timeoutMs);
   }
 
-  /** Asks another member whether its disk is fast enough. Returns undefined if its build lacks this call. */
-  async isDiskFast(
-    member: bigint,
-    { role, latencyMsMax }: DiskCheck,
-    timeoutMs: number,
-  ): Promise<boolean | undefined> {
+  /** Asks another member whether its disk is fast enough. */
+  async isDiskFast(member: bigint, { role, latencyMsMax }: DiskCheck, timeoutMs: number): Promise<boolean> {
     const request = Buffer.from(String(latencyMsMax), "latin1");
-    try {
-      return (await this.#call(member, methods[role], request, timeoutMs))[0] === 1;
-    } catch (error) {
-      // A peer rejects an unknown method with the error that a missing connection also causes.
-      const isNotExecuted = error instanceof RequestError && error.code === "timeoutConnectionLost";
-      if (isNotExecuted && this.#node.network.connectedSinceMs(member) !== undefined) return undefined;
-      throw error;
-    }
+    return (await this.#call(member, methods[role], request, timeoutMs))[0] === 1;
   }
 
   #call(

@@ -13,7 +13,6 @@ import {
   type ApplyResults,
   type Command,
   type CommandId,
-  clusterVersionStamps,
   encodeMemberChange,
   encodeProposed,
   type MemberChange,
@@ -91,12 +90,11 @@ export class Proposer {
     const sequence = this.#nextSequence();
     const id = { proposer: incarnation.proposer, incarnationId: incarnation.incarnationId, sequence };
     const spec = specOf<Command["kind"]>(command);
-    const isStamped = spec.mayCreateRevision && state.clusterVersion >= clusterVersionStamps;
     const proposed = {
       id,
       command,
       caller: state.authorizer.users.isEnabled ? caller : undefined,
-      origin: isStamped ? (caller?.user === "" ? serverOrigin : origin) : undefined,
+      origin: spec.mayCreateRevision ? (caller?.user === "" ? serverOrigin : origin) : undefined,
     };
     const data = encodeProposed(proposed);
     const bytesMax = settings.requestSizeBytesMax + COMMAND_OVERHEAD_BYTES;

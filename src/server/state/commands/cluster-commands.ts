@@ -1,7 +1,7 @@
 /** The rows of the command table that concern the cluster as a whole. */
 
 import { type AlarmMember, alarmAction, encodeAlarmRequest, toJson } from "../../../codec/index.ts";
-import { clusterVersionCommitTimes, clusterVersionKnown } from "../../storage/cluster-version.ts";
+import { clusterVersionKnown } from "../../storage/cluster-version.ts";
 import type { CommandSpec } from "./command-spec.ts";
 
 /** Its result is the alarms that it raised or cleared, or the active alarms that match a request to list them. */
@@ -82,9 +82,6 @@ export const commitTime: CommandSpec<"commitTime", undefined> = {
   isWithinKeyLimit: () => true,
   isRejectedIfCorrupt: false,
   needsSpace: () => false,
-  apply: ({ timeMs }, state) => {
-    if (state.clusterVersion >= clusterVersionCommitTimes) state.commitTimes.record(timeMs);
-    return undefined;
-  },
+  apply: ({ timeMs }, { commitTimes }) => void commitTimes.record(timeMs),
   describe: ({ timeMs }) => ({ timeMs }),
 };

@@ -1,4 +1,4 @@
-/** The rows of the command table for quotas per prefix. No member proposes them before `clusterVersionQuotas`. */
+/** The rows of the command table for quotas per prefix. */
 
 import type { QuotaChangeResponse, TxnResponse } from "../../../codec/index.ts";
 import { toBytes } from "../../../lib/bytes.ts";

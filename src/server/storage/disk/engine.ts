@@ -7,7 +7,6 @@ import type { Steps } from "../../../lib/async/time-slicing.ts";
 import { type ByteString, EMPTY } from "../../../lib/bytes.ts";
 import { isDiskFull } from "../../../lib/errors.ts";
 import type { Metrics } from "../../../lib/metrics/metrics.ts";
-import { clusterVersionPacked } from "../cluster-version.ts";
 import {
   type Engine,
   type EngineLoader,
@@ -34,7 +33,7 @@ import {
   space,
 } from "./layout.ts";
 import { PART_BYTES_MAX, RecordStore } from "./record-store.ts";
-import { type DiskRoot, decodeRoot, encodeRoot, isPackedFormat, packedFormatOf, rootFormat } from "./root.ts";
+import { type DiskRoot, decodeRoot, encodeRoot, rootFormat } from "./root.ts";
 import { undoAfter } from "./undo.ts";
 
 /**
@@ -71,8 +70,6 @@ export interface SideChange {
  */
 export interface EngineCheckpoint {
   readonly meta: Uint8Array;
-  /** The state's cluster version, which selects the format of new entries. Default: the newest format. */
-  readonly clusterVersion?: number;
   /**
    * The puts and deletes that save the state machine's auxiliary data, such as its leases. Only changes since
    * the last save are listed.
@@ -183,11 +180,7 @@ export class DiskEngine implements Engine {
     const meta = root === undefined ? undefined : Buffer.from(root.side, "base64");
     this.recovered = { meta, ...found };
     this.#meta = meta ?? new Uint8Array(0);
-    this.#store = this.#createStore(
-      root?.generation ?? FIRST_GENERATION,
-      root ?? emptyTotals,
-      isPackedFormat(root?.format),
-    );
+    this.#store = this.#createStore(root?.generation ?? FIRST_GENERATION, root ?? emptyTotals);
     this.loader = {
       load: (readSet) => this.#store.load(readSet),
       view: (readSet, isForResponse, bytesMax) => this.#store.view(readSet, isForResponse, bytesMax),
@@ -339,10 +332,10 @@ export class DiskEngine implements Engine {
     }
   }
 
-  beginReplacement(clusterVersion?: number): EngineReplacement {
+  beginReplacement(): EngineReplacement {
     const { database } = this.#options;
     const generation = this.#store.layout.generation + 1;
-    const next = this.#createStore(generation, emptyTotals, allowsPacking(clusterVersion));
+    const next = this.#createStore(generation, emptyTotals);
     let cleared: Promise<void> | undefined;
     let unwritten = 0;
     let isCommitted = false;
@@ -381,22 +374,18 @@ export class DiskEngine implements Engine {
       .catch((error: unknown) => this.#fail(error as Error));
   }
 
-  #createStore(generation: number, totals: StoreTotals, isPackedAtFirst: boolean): RecordStore {
+  #createStore(generation: number, totals: StoreTotals): RecordStore {
     const { database, cacheSizeBytes, yieldControl } = this.#options;
     const { partBytesMax = PART_BYTES_MAX, readBytesMax = Number.POSITIVE_INFINITY } = this.#options;
     const layout = new DiskLayout(generation);
     const isInUse = (): boolean => this.#store === undefined || this.#store.layout === layout;
-    let hasPackedFormat = isPackedAtFirst;
     const checkpointOf = (operations: readonly DiskOperation[]): Checkpoint => {
       const side = Buffer.from(this.#meta).toString("base64");
       const isWritten = isInUse();
-      const isPacked = hasPackedFormat;
       return {
         operations,
-        isPacked,
-        root: (totals, plainFormat) => {
+        root: (totals, format) => {
           if (!isWritten || !isInUse()) return undefined;
-          const format = isPacked ? packedFormatOf(plainFormat) : plainFormat;
           return { key: rootKey, value: encodeRoot({ ...totals, format, generation, side }) };
         },
       };
@@ -412,9 +401,10 @@ export class DiskEngine implements Engine {
       delayFlush: this.#options.delayFlush,
       checkpoint: () => {
         if (!isInUse()) return checkpointOf([]);
-        const state: EngineCheckpoint = this.#checkpointSource?.() ?? { meta: this.#meta, changes: [] };
-        const { meta, changes, clusterVersion } = state;
-        hasPackedFormat ||= allowsPacking(clusterVersion);
+        const { meta, changes }: EngineCheckpoint = this.#checkpointSource?.() ?? {
+          meta: this.#meta,
+          changes: [],
+        };
         this.#meta = meta;
         return checkpointOf(changes.map(({ name, value }) => ({ key: layout.side(name), value })));
       },
@@ -469,22 +459,15 @@ export class DiskEngine implements Engine {
   }
 }
 
-/** Returns whether a member at this cluster version can no longer be rolled back to a build without the packed format. */
-function allowsPacking(clusterVersion = clusterVersionPacked): boolean {
-  return clusterVersion >= clusterVersionPacked;
-}
-
 /** Removes the incomplete data that a crash has left. */
 async function repair(database: DiskDatabase, root: DiskRoot | undefined, layout: DiskLayout): Promise<void> {
   const { generation } = layout;
   // Delete all copies of the data except the current one. An interrupted snapshot restore may have left one behind.
   await clearAll(database, generationStart(0), generationStart(root === undefined ? 0 : generation));
   await clearAll(database, generationStart(root === undefined ? 0 : generation + 1), rootKey);
-  const isPacked = isPackedFormat(root?.format);
-  const format = isPacked ? rootFormat.packed : rootFormat.whole;
-  if (root === undefined || root.format === format) return;
-  await undoAfter(database, layout, root.last, isPacked);
-  await database.write([{ key: rootKey, value: encodeRoot({ ...root, format }) }], {
+  if (root === undefined || root.format === rootFormat.whole) return;
+  await undoAfter(database, layout, root.last);
+  await database.write([{ key: rootKey, value: encodeRoot({ ...root, format: rootFormat.whole }) }], {
     isSynced: true,
   });
 }

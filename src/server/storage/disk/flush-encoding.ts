@@ -76,8 +76,6 @@ export class BackgroundFlush {
  */
 export interface Checkpoint {
   readonly operations: readonly DiskOperation[];
-  /** Whether the records that are written with this metadata may use the packed format. */
-  readonly isPacked: boolean;
   /**
    * Returns the database write that stores the state machine's metadata and marks this copy of the data as
    * the current one. Returns undefined while the copy is not the current one, for example while it is still
@@ -93,16 +91,15 @@ export interface Checkpoint {
 export async function encodeLayer(
   layer: DiskLayer,
   layout: DiskLayout,
-  isPacked: boolean,
   operations: DiskOperation[],
   yieldControl: () => Promise<void>,
 ): Promise<void> {
   for (let at = 0; at < layer.records.length; ) {
-    at = layer.encodeRecords(layout, isPacked, at, ENCODE_RECORDS, operations);
+    at = layer.encodeRecords(layout, at, ENCODE_RECORDS, operations);
     await yieldControl();
   }
   let encoded = 0;
-  for (const operation of layer.encodeKeys(layout, isPacked)) {
+  for (const operation of layer.encodeKeys(layout)) {
     operations.push(operation);
     if (++encoded % ENCODE_RECORDS === 0) await yieldControl();
   }

@@ -151,17 +151,11 @@ export class DiskLayer {
    * Encodes about `count` of the buffered key versions, starting at index `from`, as RocksDB write
    * operations. Appends the operations to the array `into`, and returns the index at which to continue.
    */
-  encodeRecords(
-    layout: DiskLayout,
-    isPacked: boolean,
-    from: number,
-    count: number,
-    into: DiskOperation[],
-  ): number {
+  encodeRecords(layout: DiskLayout, from: number, count: number, into: DiskOperation[]): number {
     const end = Math.min(this.#records.length, from + count);
     let at = from;
     while (at < end) {
-      if (isPacked && this.#isBlockAt(at)) {
+      if (this.#isBlockAt(at)) {
         const deleted = this.#superseded.slice(at, at + BLOCK_DELETIONS) as VersionedRecord[];
         at += BLOCK_DELETIONS;
         encodeBlock(layout, this.#records[at - 1] as VersionedRecord, deleted, into);
@@ -218,7 +212,7 @@ export class DiskLayer {
    * Yields the RocksDB write operations that update the latest value and the attached lease of each key in
    * this write buffer. Call this only once.
    */
-  *encodeKeys(layout: DiskLayout, isPacked: boolean): Generator<DiskOperation> {
+  *encodeKeys(layout: DiskLayout): Generator<DiskOperation> {
     const cursor = this.#keys.seek(EMPTY);
     for (let rank = 0; !cursor.isDone; ) {
       const emptied = this.#emptied.get(rank);
@@ -231,7 +225,7 @@ export class DiskLayer {
       const { base, history } = cursor.value;
       cursor.advance();
       const newest = history.at(-1) as VersionedRecord;
-      yield { key: layout.newest(key), value: newest.tombstone ? undefined : encodeNewest(newest, isPacked) };
+      yield { key: layout.newest(key), value: newest.tombstone ? undefined : encodeNewest(newest) };
       const before = base?.lease ?? 0n;
       const after = newest.tombstone ? 0n : newest.lease;
       if (before === after) continue;

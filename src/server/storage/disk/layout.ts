@@ -298,12 +298,12 @@ export function readStamp(bytes: Buffer, versionAt: number, stampAt: number): Re
 
 /**
  * Encodes the current version of a key as a RocksDB value. The fields, with sizes in bytes, are modRevision
- * (8), sub-revision (4), createRevision (8), version (8), lease id (8), then the stamp and the key's value. In the
- * packed format, a large value is replaced by its length (4).
+ * (8), sub-revision (4), createRevision (8), version (8), lease id (8), then the stamp and the key's value. A large
+ * value is replaced by its length (4).
  */
-export function encodeNewest(record: VersionedRecord, isPacked: boolean): Buffer {
+export function encodeNewest(record: VersionedRecord): Buffer {
   const { value } = record;
-  const isReference = isPacked && value.length >= LARGE_VALUE_BYTES;
+  const isReference = value.length >= LARGE_VALUE_BYTES;
   const valueAt = NEWEST_HEADER_BYTES + stampBytesOf(record.stamp);
   const bytes = Buffer.allocUnsafe(valueAt + (isReference ? 4 : value.length));
   writePosition(bytes, 0, record.modRevision, record.sub);

@@ -36,7 +36,7 @@ import { DiskLayer } from "./layer.ts";
 import type { DiskLayout, RecordPosition, StoreTotals } from "./layout.ts";
 import { alive, LoadedReads } from "./loaded-reads.ts";
 import { RecordCache } from "./record-cache.ts";
-import { type RootFormat, rootFormat } from "./root.ts";
+import { rootFormat } from "./root.ts";
 import { isBefore, type ReadPoint } from "./scan.ts";
 import { ReadBudget, ViewReader } from "./view-reader.ts";
 
@@ -120,8 +120,6 @@ export class RecordStore {
    * the last buffer.
    */
   #layers: DiskLayer[];
-  /** Until the first stamp, a crash must leave a format that the previous release can recover, for a rollback. */
-  #partFormat: RootFormat = rootFormat.inPartsWithoutStamps;
   #loaded: LoadedReads | undefined;
   readonly #reader: ViewReader;
   /** Number and total size of all key-value records, including those not yet written to the database. */
@@ -275,7 +273,6 @@ export class RecordStore {
       "key versions must be appended to the disk storage engine in ascending revision order",
     );
     const previous = this.#newestNow(key);
-    if (record.stamp !== undefined) this.#partFormat = rootFormat.inParts;
     this.#active.append(record, previous);
     this.cache.append(record, previous);
     this.#loaded?.append(record, previous);
@@ -464,7 +461,7 @@ export class RecordStore {
     const checkpoint = this.#options.checkpoint();
     const operations: DiskOperation[] = [...checkpoint.operations];
     // Close the layer first. Saving the counts merges the emptied buckets that it looks for.
-    const encoded = this.#closeLayer(checkpoint, operations);
+    const encoded = this.#closeLayer(operations);
     encodeCountChanges(this.counts, layout, operations);
     await encoded;
     const root = checkpoint.root(totals, rootFormat.whole);
@@ -485,8 +482,8 @@ export class RecordStore {
   async #writePart(): Promise<void> {
     const { last } = this.#totals;
     const operations: DiskOperation[] = [];
-    await this.#closeLayer(this.#storedCheckpoint, operations);
-    const root = this.#storedCheckpoint.root(this.#stored, this.#partFormat);
+    await this.#closeLayer(operations);
+    const root = this.#storedCheckpoint.root(this.#stored, rootFormat.inParts);
     await this.#options.database.write(root === undefined ? operations : [...operations, root], {
       isSynced: false,
     });
@@ -498,12 +495,12 @@ export class RecordStore {
    * Replaces the in-memory write buffer with an empty one. Converts the key-value records of the old buffer
    * into database writes, and appends those to the `operations` list.
    */
-  #closeLayer({ isPacked }: Checkpoint, operations: DiskOperation[]): Promise<void> {
+  #closeLayer(operations: DiskOperation[]): Promise<void> {
     const { layout, yieldControl } = this.#options;
     const layer = this.#active;
     layer.close(this.counts);
     this.#layers.push(new DiskLayer(this.#totals.last.modRevision));
-    return encodeLayer(layer, layout, isPacked, operations, yieldControl);
+    return encodeLayer(layer, layout, operations, yieldControl);
   }
 
   /**
@@ -541,7 +538,7 @@ export class RecordStore {
     });
     const stored = without(this.#stored);
     const isInParts = isBefore(stored.last, this.#written);
-    const root = this.#storedCheckpoint.root(stored, isInParts ? this.#partFormat : rootFormat.whole);
+    const root = this.#storedCheckpoint.root(stored, isInParts ? rootFormat.inParts : rootFormat.whole);
     await database.write(root === undefined ? operations : [...operations, root], { isSynced: false });
     this.#stored = stored;
     this.#totals = without(this.#totals);

@@ -4,31 +4,12 @@ import { StorageFailure } from "../../../lib/errors.ts";
 import { corruptDatabase, type RecordPosition } from "./layout.ts";
 
 /**
- * The format numbers that are stored in the database's metadata. `whole` or `packed` is the normal value. The others
- * are stored while a large Raft command is only partly written, and make crash recovery roll that command back.
- *
- * Builds without stamps know only `inPartsWithoutStamps`. They must not roll back records with stamps, and would do so
- * before they check the cluster version.
- *
- * A packed database may contain the entries of the folder `packed/`, in addition to those of the earlier formats.
+ * The format numbers that are stored in the database's metadata. `whole` is the normal value. `inParts` is stored while
+ * a large Raft command is only partly written, and makes crash recovery roll that command back. Lower numbers belonged
+ * to unreleased builds, and are not reused.
  */
-export const rootFormat = {
-  whole: 1,
-  inPartsWithoutStamps: 2,
-  inParts: 3,
-  packed: 4,
-  packedInParts: 5,
-} as const;
+export const rootFormat = { whole: 4, inParts: 5 } as const;
 export type RootFormat = (typeof rootFormat)[keyof typeof rootFormat];
-
-export function isPackedFormat(format: RootFormat | undefined): boolean {
-  return format === rootFormat.packed || format === rootFormat.packedInParts;
-}
-
-/** Returns the packed format that corresponds to one of the earlier formats. */
-export function packedFormatOf(format: RootFormat): RootFormat {
-  return format === rootFormat.whole ? rootFormat.packed : rootFormat.packedInParts;
-}
 
 /**
  * The database's root entry: metadata that describes the database as a whole. It is stored as JSON under a
@@ -71,8 +52,8 @@ export function decodeRoot(bytes: Buffer): DiskRoot {
   const root = parsedRoot(bytes);
   if (root.format !== undefined && !isFormat(root.format)) {
     throw new StorageFailure(
-      `the database has format ${String(root.format)}, but this version of MetaStore reads only formats 1 to 5`,
-      "Start the member with the version of MetaStore that wrote the database, or a later one.",
+      `the database has format ${String(root.format)}, but this version of MetaStore reads only formats ${Object.values(rootFormat).join(" and ")}`,
+      "Start the member with the version of MetaStore that wrote the database.",
     );
   }
   if (!isComplete(root))

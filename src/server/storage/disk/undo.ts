@@ -43,7 +43,6 @@ export async function undoAfter(
   database: DiskDatabase,
   layout: DiskLayout,
   last: RecordPosition,
-  isPacked: boolean,
 ): Promise<void> {
   const start = layout.record({ modRevision: last.modRevision, sub: last.sub + 1 });
   const end = layout.record({ modRevision: Number.MAX_SAFE_INTEGER, sub: 0 });
@@ -65,7 +64,7 @@ export async function undoAfter(
           isBlockEnd: step.record.sub === position.sub,
         }));
       });
-      for (const batch of batchesOf(steps)) await undo(database, layout, last, isPacked, batch);
+      for (const batch of batchesOf(steps)) await undo(database, layout, last, batch);
     }
   } finally {
     await iterator.close();
@@ -98,7 +97,6 @@ async function undo(
   database: DiskDatabase,
   layout: DiskLayout,
   last: RecordPosition,
-  isPacked: boolean,
   steps: readonly Step[],
 ): Promise<void> {
   const found = await database.getMany(steps.map(({ record }) => layout.newest(record.key)));
@@ -124,7 +122,7 @@ async function undo(
         if (restored.lease !== 0n)
           operations.push({ key: layout.attachment(restored.lease, key), value: Buffer.alloc(0) });
       }
-      operations.push({ key: layout.newest(key), value: restored && encodeNewest(restored, isPacked) });
+      operations.push({ key: layout.newest(key), value: restored && encodeNewest(restored) });
       settled.set(key, restored);
     }
     if (lease !== 0n && settled.get(key)?.lease !== lease) remove(layout.attachment(lease, key));

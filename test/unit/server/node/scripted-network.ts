@@ -37,6 +37,7 @@ export class ScriptedNetwork implements PeerNetwork {
   responseTo: (message: Message) => Message | undefined = responseTo;
   readonly sent: Message[] = [];
   readonly snapshots: Message[] = [];
+  /** The calls to peers, apart from the periodic readings of their clocks. */
   readonly calls: { readonly peer: bigint; readonly method: string }[] = [];
   peers: readonly Peer[] = [];
 
@@ -76,7 +77,7 @@ export class ScriptedNetwork implements PeerNetwork {
   }
 
   callPeer(peer: bigint, method: string): Promise<Uint8Array> {
-    this.calls.push({ peer, method });
+    if (method !== "wall-clock") this.calls.push({ peer, method });
     return new Promise(() => undefined);
   }
 

@@ -9,7 +9,6 @@ import { authChange } from "../../../../src/server/auth/index.ts";
 import { putCost } from "../../../../src/server/mvcc/index.ts";
 import {
   authorKind,
-  clusterVersionStamps,
   decodeCommandEntry,
   encodeProposed,
   type Origin,
@@ -44,22 +43,17 @@ const stampOf = (state: StateMachine, key: string) =>
 describe("The stamps that the state machine stores", () => {
   function stampingState(): StateMachine {
     const state = createState();
-    state.apply({ kind: "clusterVersion", version: clusterVersionStamps });
     state.apply({ kind: "commitTime", timeMs: 5_000 });
     return state;
   }
 
-  it("begin with the cluster version that introduces them", () => {
+  it("begin with the first entry of a cluster, which has no time yet", () => {
     const state = createState();
-    state.apply({ kind: "clusterVersion", version: clusterVersionStamps - 1 });
-    state.apply(putOf("before"), true, true, callerOf("ada"), origin);
-    state.apply({ kind: "clusterVersion", version: clusterVersionStamps });
-    state.apply(putOf("after"), true, true, undefined, origin);
-    assert.equal(stampOf(state, "before"), undefined);
-    assert.deepEqual(stampOf(state, "after"), { ...origin, timeMs: 0 });
+    state.apply(putOf("a"), true, true, undefined, origin);
+    assert.deepEqual(stampOf(state, "a"), { ...origin, timeMs: 0 });
   });
 
-  it("name no author for a command that was proposed before that version", () => {
+  it("are missing for a command without a caller and an origin", () => {
     const state = stampingState();
     state.apply(putOf("a"), true, true, undefined, origin);
     state.apply(putOf("b"));
@@ -170,7 +164,7 @@ describe("The origin of a client's write", () => {
     assert.equal(originOf(callWith({}), callerOf("ada")), undefined);
   });
 
-  it("enters the log only from the cluster version that introduces it", async () => {
+  it("enters the log", async () => {
     const notes: unknown[] = [];
     const propose = node.raft.propose.bind(node.raft);
     stub(node.raft, {
@@ -180,11 +174,8 @@ describe("The origin of a client's write", () => {
         return propose(data);
       },
     });
-    for (const version of [clusterVersionStamps - 1, clusterVersionStamps]) {
-      node.state.raiseClusterVersion(version);
-      await put(notedCall());
-    }
-    assert.deepEqual(notes, [undefined, "why"]);
+    await put(notedCall());
+    assert.deepEqual(notes, ["why"]);
   });
 
   it("counts with its note in the check of the quota", async () => {

@@ -47,6 +47,8 @@ describe("DataDir", () => {
       database: `${path}/member/db`,
       quotaMarker: `${path}/member/quota-full`,
       dataLossMarker: `${path}/member/past-forgotten`,
+      recoveryMarker: `${path}/member/recovered`,
+      instance: `${path}/member/instance`,
       member: `${path}/member`,
     });
   });
@@ -227,7 +229,7 @@ describe("DataDir", () => {
   });
 
   it("refuses to open a directory in a pre-release data format, and explains how to migrate it", async () => {
-    for (const format of [1, 2, 3]) {
+    for (const format of [1, 4, 6]) {
       const fs = await initialized();
       fs.place(
         `${path}/member/metadata`,
@@ -280,7 +282,7 @@ describe("DataDir", () => {
       fs.place(`${path}/member/metadata`, metadata.subarray(0, length));
       await assert.rejects(DataDir.open(fs, path), StorageFailure, `${length} bytes`);
     }
-    for (const text of ["null", "7", '{"format":4}', '{"format":4,"clusterId":"c1","memberId":"xyz"}']) {
+    for (const text of ["null", "7", '{"format":7}', '{"format":7,"clusterId":"c1","memberId":"xyz"}']) {
       fs.place(`${path}/member/metadata`, Buffer.from(text));
       await assert.rejects(DataDir.open(fs, path), /is corrupt/);
     }

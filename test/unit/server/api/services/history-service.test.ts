@@ -2,8 +2,7 @@ import assert from "node:assert/strict";
 import { decodeCommitTimesResponse, encodeCommitTimesRequest } from "../../../../../src/codec/index.ts";
 import { grpcCode } from "../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
-import { clusterVersionCommitTimes } from "../../../../../src/server/state/index.ts";
-import { startTestNode, stub, type TestNode } from "../../../../support/test-node.ts";
+import { startTestNode, type TestNode } from "../../../../support/test-node.ts";
 import { referenceCodec } from "../../../codec/reference.ts";
 import { FakeApi, FakeContext } from "../fake-call.ts";
 
@@ -12,7 +11,6 @@ describe("The gRPC service that maps revisions to commit times (History)", () =>
 
   beforeEach(async () => {
     node = await startTestNode();
-    stub(node, { clusterVersion: clusterVersionCommitTimes });
   });
 
   afterEach(() => node.watchHub.close());
@@ -48,14 +46,6 @@ describe("The gRPC service that maps revisions to commit times (History)", () =>
     };
     const response = await call(encodeCommitTimesRequest({ revisions: [], timeMs: 0 }));
     assert.equal(decodeCommitTimesResponse(response).earliestTimeMs, 5_000);
-  });
-
-  it("fails with UNIMPLEMENTED until the cluster version is high enough to record commit times", async () => {
-    stub(node, { clusterVersion: clusterVersionCommitTimes - 1 });
-    await assert.rejects(call(Buffer.alloc(0)), {
-      grpc: grpcCode.unimplemented,
-      message: /not fully upgraded/,
-    });
   });
 
   it("rejects a request with too many revisions", async () => {

@@ -13,15 +13,11 @@ for (const hasDatabase of [false, true]) {
     this.timeout(120_000);
     let cluster: ScriptedCluster;
 
-    async function begin(founders: bigint[], isUpgraded = true): Promise<void> {
+    async function begin(founders: bigint[]): Promise<void> {
       const node = { settings: { snapshotCount: 10, snapshotLogBytesMin: 1, snapshotCatchUpEntries: 2 } };
       cluster = new ScriptedCluster(founders, () => ({ hasDatabase, node }));
       await cluster.begin();
-      if (isUpgraded) await upgrade();
-    }
-
-    async function upgrade(): Promise<void> {
-      cluster.leader.node.versionUpgrade.proposeIfSupported();
+      await cluster.settle(cluster.leader.node.publish([]));
       await cluster.until(() => cluster.members.every(({ state }) => state.commitTimes.size > 0));
       await cluster.pass(200);
     }
@@ -95,20 +91,17 @@ for (const hasDatabase of [false, true]) {
       await assertOnEveryMember([first, await write(member)]);
     });
 
-    it("add one Raft log entry for each second that has writes, and none while idle or at an older cluster version", async () => {
-      await begin([1n], false);
+    it("add one Raft log entry for each second that has writes, and none while idle", async () => {
+      await begin([1n]);
       const { node } = cluster.leader;
       const entriesOf = async (work: () => Promise<unknown>): Promise<number> => {
         const before = node.appliedIndex;
         await work();
         return node.appliedIndex - before;
       };
-      assert.equal(await entriesOf(() => write(cluster.leader)), 1);
-      await upgrade();
       assert.equal(await entriesOf(() => cluster.pass(2_000)), 0);
       assert.equal(await entriesOf(() => write(cluster.leader)), 2);
       assert.equal(await entriesOf(() => cluster.settle(put(cluster.leader, "key"))), 1);
-      assert.equal(node.commitTimes.timeOf(2), undefined);
     });
   });
 }

@@ -109,7 +109,7 @@ describe("A key range scan in the disk engine", () => {
         }
         if (part > 0) layers.push(layer);
         else {
-          const operations: DiskOperation[] = [...layer.encodeKeys(layout, true)];
+          const operations: DiskOperation[] = [...layer.encodeKeys(layout)];
           await database.write(operations);
         }
       }

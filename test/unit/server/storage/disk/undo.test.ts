@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { setImmediate as nextIteration } from "node:timers/promises";
-import { EMPTY } from "../../../../../src/lib/bytes.ts";
 import { DiskEngine } from "../../../../../src/server/storage/disk/engine.ts";
 import { DiskLayout, LARGE_VALUE_BYTES, rootKey } from "../../../../../src/server/storage/disk/layout.ts";
 import { decodeRoot, rootFormat } from "../../../../../src/server/storage/disk/root.ts";
@@ -94,22 +93,6 @@ async function changeInParts(engine: DiskEngine, records = changeOf()): Promise<
 }
 
 describe("Rolling back a revision that was only partly written to disk", () => {
-  it("is left to a build with stamps only if the revision has them", async () => {
-    const stamp = { authorKind: 1, author: EMPTY, timeMs: 1, note: EMPTY };
-    for (const [records, format] of [
-      [changeOf().map((record) => ({ ...record, stamp: undefined })), rootFormat.inPartsWithoutStamps],
-      [changeOf().map((record) => ({ ...record, stamp })), rootFormat.inParts],
-    ] as const) {
-      const database = new SimDiskDatabase({ seed: 1 });
-      await changeInParts(
-        await open(database),
-        records.filter(({ tombstone }) => !tombstone),
-      );
-      const [root] = await database.getMany([rootKey]);
-      assert.equal(decodeRoot(root!).format, format);
-    }
-  });
-
   it("restores the previous database contents exactly if a crash interrupted the writing of a large revision", async () => {
     let inParts = 0;
     for (let seed = 1; seed <= 6; seed++) {
@@ -118,7 +101,7 @@ describe("Rolling back a revision that was only partly written to disk", () => {
       await changeInParts(engine);
       const crashed = database.reboot("torn", { seed });
       const [root] = await crashed.getMany([rootKey]);
-      if (root !== undefined && decodeRoot(root).format === rootFormat.packedInParts) {
+      if (root !== undefined && decodeRoot(root).format === rootFormat.inParts) {
         inParts++;
         assert.notDeepEqual(await pairsOf(crashed), before);
       }
@@ -142,11 +125,11 @@ describe("Rolling back a revision that was only partly written to disk", () => {
     let crashes = 0;
     for (let isFinished = false; !isFinished; ) {
       const first = database.reboot("dropped", { seed: crashes, crashAt: crashes + 1 });
-      const undone = undoAfter(first, layout, last, true).then(() => true);
+      const undone = undoAfter(first, layout, last).then(() => true);
       isFinished = await Promise.race([undone, first.crashed.then(() => false)]);
       if (!isFinished) crashes++;
       const second = first.reboot("torn", { seed: crashes });
-      await undoAfter(second, layout, last, true);
+      await undoAfter(second, layout, last);
       assert.deepEqual(await records(second), before, `${crashes} crashes`);
     }
     assert.ok(crashes >= 4, `${crashes} crashes`);

@@ -98,8 +98,7 @@ export class StatusCollector {
     if (this.#node.network.connectedSinceMs(id) === undefined)
       return name === "" ? "not started" : "not connected";
     if (error.code === "timeout") return timedOutText;
-    if (error.code === "timeoutConnectionLost")
-      return "connected, but no status; it may run an older release";
+    if (error.code === "timeoutConnectionLost") return "connected, but no status";
     return error.message.replace(/^etcdserver: /, "");
   }
 }

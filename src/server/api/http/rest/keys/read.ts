@@ -5,7 +5,6 @@ import { type ByteString, EMPTY, keyAfter, OPEN_END, prefixEnd } from "../../../
 import { limits } from "../../../../../lib/limits.ts";
 import type { KeyList } from "../../../../../lib/rest/types.ts";
 import type { MemberNode } from "../../../../node/index.ts";
-import { clusterVersionCommitTimes } from "../../../../state/index.ts";
 import { readChunk } from "../../../services/kv/range-stream.ts";
 import { waitForResponseTurn } from "../../../services/shared/response-turn.ts";
 import { LARGE_BYTES } from "../../io/chunked-json.ts";
@@ -173,10 +172,6 @@ function rangeRequest(range: Pick<RangeRequest, "key" | "rangeEnd">, options: Re
 /** Returns the revision that `revision` or `at` selects, or 0 for the current one. */
 function selectedRevision(node: MemberNode, { revision = 0, at }: ReadOptions): number {
   if (at === undefined) return revision;
-  if (node.clusterVersion < clusterVersionCommitTimes) {
-    const message = "the cluster does not record commit times yet, because it is not fully upgraded";
-    throw new ProblemError(400, "times-not-recorded", message, "upgrade every member, or use ?revision=");
-  }
   const found = node.commitTimes.revisionAt(Date.parse(at));
   if (found !== undefined) return found;
   const { earliestTimeMs } = node.commitTimes;

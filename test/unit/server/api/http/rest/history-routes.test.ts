@@ -11,8 +11,9 @@ describe("GET /v1/history/KEY", () => {
   before(async () => {
     fixture = await HttpFixture.start();
     const { node } = fixture;
-    await node.leases.grant(-1n, 60);
+    // This put has no time, because the first commit time follows the first command.
     node.kv.put({ ...putRequest("", "é"), key });
+    await node.leases.grant(-1n, 60);
     node.commitTimes.record(Date.parse(time));
     await node.kv.deleteRange({ key, rangeEnd: EMPTY, prevKv: false });
     node.kv.put({ ...putRequest("", ""), key, value: "\xfe" as ByteString, lease: -1n });

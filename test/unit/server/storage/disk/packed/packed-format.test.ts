@@ -2,15 +2,8 @@ import assert from "node:assert/strict";
 import { createDeferred } from "../../../../../../src/lib/async/deferred.ts";
 import { createPrng, type Prng } from "../../../../../../src/lib/prng.ts";
 import { viewOf } from "../../../../../../src/server/mvcc/index.ts";
-import { clusterVersionPacked } from "../../../../../../src/server/storage/cluster-version.ts";
 import type { DiskDatabase } from "../../../../../../src/server/storage/disk/database.ts";
-import {
-  DiskLayout,
-  LARGE_VALUE_BYTES,
-  rootKey,
-  space,
-} from "../../../../../../src/server/storage/disk/layout.ts";
-import { decodeRoot, rootFormat } from "../../../../../../src/server/storage/disk/root.ts";
+import { DiskLayout, LARGE_VALUE_BYTES, space } from "../../../../../../src/server/storage/disk/layout.ts";
 import type { DiskEngine, VersionedRecord } from "../../../../../../src/server/storage/index.ts";
 import { keyOf, openMetered, putsOf } from "../../../mvcc/history-fixture.ts";
 import { bytes, deleteOf, putOf, rangeOf, type StoreDriver } from "../../../mvcc/store-fixture.ts";
@@ -71,19 +64,12 @@ async function readsOf({ store, engine }: StoreDriver, pageRecords: number): Pro
 describe("The packed format of the disk engine", function () {
   this.timeout(120_000);
 
-  it("serves the same reads as the memory engine, also from data that was begun in the earlier format", async () => {
+  it("serves the same reads as the memory engine", async () => {
     for (let seed = 1; seed <= Number(process.env["PACKED_FORMAT_RUNS"] ?? 3); seed++) {
       const prng = createPrng(seed);
       const memory = await openMetered("memory");
       const { driver, database, flush } = await openMetered("disk", seed, seed % 2 === 0 ? 5_000 : 1 << 22);
-      let clusterVersion = clusterVersionPacked - 1;
-      (driver.engine as DiskEngine).setCheckpointSource(() => ({
-        meta: Buffer.alloc(0),
-        changes: [],
-        clusterVersion,
-      }));
       for (let step = 0; step < 25; step++) {
-        if (step === 5) clusterVersion++;
         const run = step === 0 ? (each: StoreDriver) => each.txn(putsOf(0, KEYS)) : randomStep(prng);
         await run(memory.driver);
         await run(driver);
@@ -103,43 +89,11 @@ describe("The packed format of the disk engine", function () {
     }
   });
 
-  it("stores a large value once, but only from the cluster version that rules out a rollback", async () => {
-    for (const [clusterVersion, copies, format] of [
-      [clusterVersionPacked - 1, 2, rootFormat.whole],
-      [clusterVersionPacked, 1, rootFormat.packed],
-    ] as const) {
-      const { driver, database, flush } = await openMetered("disk");
-      (driver.engine as DiskEngine).setCheckpointSource(() => ({
-        meta: Buffer.alloc(0),
-        changes: [],
-        clusterVersion,
-      }));
-      await driver.put(putOf("k", large));
-      await flush();
-      assert.equal(await copiesOf(database, large), copies);
-      assert.equal(decodeRoot((await database.getMany([rootKey]))[0]!).format, format);
-    }
-  });
-
-  it("is used for an incoming snapshot only if the snapshot's cluster version allows it", async () => {
-    for (const [clusterVersion, format] of [
-      [clusterVersionPacked - 1, rootFormat.whole],
-      [clusterVersionPacked, rootFormat.packed],
-    ] as const) {
-      const { driver, database, flush } = await openMetered("disk");
-      const old = { meta: Buffer.alloc(0), changes: [], clusterVersion: clusterVersionPacked - 1 };
-      (driver.engine as DiskEngine).setCheckpointSource(() => old);
-      const restore = driver.store.restore({
-        currentRevision: 1,
-        compactRevision: 0,
-        finishedCompactRevision: 0,
-        clusterVersion,
-      });
-      await restore.prepare();
-      restore.finish();
-      await flush();
-      assert.equal(decodeRoot((await database.getMany([rootKey]))[0]!).format, format);
-    }
+  it("stores a large value once", async () => {
+    const { driver, database, flush } = await openMetered("disk");
+    await driver.put(putOf("k", large));
+    await flush();
+    assert.equal(await copiesOf(database, large), 1);
   });
 
   it("adds about one entry for each key of a large delete", async () => {
@@ -167,11 +121,6 @@ describe("The packed format of the disk engine", function () {
   it("does not report corruption if a compaction removes a replaced large value during a list at a past revision", async () => {
     const { driver, database, flush } = await openMetered("disk");
     const engine = driver.engine as DiskEngine;
-    engine.setCheckpointSource(() => ({
-      meta: Buffer.alloc(0),
-      changes: [],
-      clusterVersion: clusterVersionPacked,
-    }));
     await driver.put(putOf("a", "v"));
     await driver.put(putOf("z", large));
     await flush();

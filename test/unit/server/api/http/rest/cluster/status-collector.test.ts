@@ -100,9 +100,9 @@ describe("Collection of all members' status", () => {
     }
   });
 
-  it("distinguishes members that run an older release, are down, or have never started", async () => {
+  it("distinguishes members that give no status, are down, or have never started", async () => {
     respond = () => Promise.reject(new RequestError("timeoutConnectionLost"));
-    assert.match((await sampleOfOther()).failure ?? "", /older release/);
+    assert.equal((await sampleOfOther()).failure, "connected, but no status");
     stub(node.network, { connectedSinceMs: () => undefined });
     assert.equal((await sampleOfOther()).failure, "not connected");
     cluster.list = cluster.list.map((member) => ({ ...member, name: "", clientUrls: [] }));

@@ -6,8 +6,6 @@ import { type ByteString, EMPTY } from "../../../../../../../src/lib/bytes.ts";
 import { RequestError } from "../../../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../../../src/lib/limits.ts";
 import type { JsonKey, KeyList } from "../../../../../../../src/lib/rest/types.ts";
-import { clusterVersionCommitTimes } from "../../../../../../../src/server/state/index.ts";
-import { stub } from "../../../../../../support/test-node.ts";
 import { HttpFixture } from "../../http-fixture.ts";
 
 const encode = (bytes: string): string => Buffer.from(bytes, "latin1").toString("hex").replace(/../g, "%$&");
@@ -173,8 +171,7 @@ describe("Reading keys over REST", () => {
   it("returns the keys as they were at the time given in ?at", async () => {
     const { node } = fixture;
     const codeAt = async (time: string) => JSON.parse((await get(`k?at=${time}`)).text).code;
-    assert.equal(await codeAt("2030-01-01T00:30:00Z"), "times-not-recorded");
-    stub(node, { clusterVersion: clusterVersionCommitTimes });
+    assert.equal(await codeAt("2030-01-01T00:30:00Z"), "revision-compacted");
     for (const hour of ["00", "01"]) {
       node.commitTimes.record(Date.parse(`2030-01-01T${hour}:00:00Z`));
       store("k", hour);
