@@ -229,7 +229,7 @@ describe("startServer", () => {
     };
     const waiting = startServer(fixture.config(mistyped), stopWaiting.signal);
     const isWaiting = () => existsSync(ownLog) && /could win an election/.test(readFileSync(ownLog, "utf8"));
-    await until(isWaiting, "the member is waiting for its peer", 5_000);
+    await until(isWaiting, "the member is waiting for its peer");
     stopWaiting.abort();
     await assert.rejects(waiting);
     assert.ok(existsSync(join(fixture.folder, "data", "member")));
