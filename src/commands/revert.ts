@@ -97,6 +97,6 @@ async function compactedError(client: MetaStoreClient, error: MetaStoreError, na
   return new ExplainedError(error, {
     message: `cannot revert ${name}, because the earlier values have been compacted`,
     ...(oldest && { why: `the oldest revision that can be reverted is ${oldest.revision + 1}` }),
-    hint: "restore a backup into a separate cluster, export the keys there, and import them here; --ignore-existing keeps the newer values",
+    hint: 'read the keys from a backup with "metastore export --snapshot FILE", and import them; --ignore-existing keeps the newer values. "metastore archive restore --output FILE" makes a backup from an archive',
   });
 }

@@ -27,7 +27,8 @@ export function assertRestoredMembers(
       `${restoredUrls}, but the flags describe the member at ${initial.self.peerUrls.join(",")} in a cluster of ` +
       `${initial.members.map(({ peerUrls }) => peerUrls.join(",")).join("; ")}`,
     "Start with the same --name, --initial-cluster and --initial-advertise-peer-urls as the restore, or " +
-      "set --data-dir to the directory that was restored for this member.",
+      "set --data-dir to the directory that was restored for this member. To let empty members join a " +
+      "member that was restored alone, start all of them with --rejoin.",
   );
 }
 
