@@ -177,7 +177,7 @@ export async function startMember(
  * Returns a digest of the replicated state, for comparing members. It describes the state at the time of the
  * call, even if commands are applied while records on disk are being hashed.
  */
-export async function digestOf(state: StateMachine): Promise<string> {
+export async function digestOf(state: StateMachine, { hasCommitTimes = true } = {}): Promise<string> {
   const { store, lessor, alarms } = state;
   const hashing = store.hashKv(0);
   const view = lessor.openSnapshot();
@@ -186,7 +186,7 @@ export async function digestOf(state: StateMachine): Promise<string> {
   );
   view.close();
   const leasesAndAlarms = [lessor.leaseTimeMs, leases.join(" "), alarms.list().length];
-  const commitTimes = state.commitTimes.encode().toString("base64");
+  const commitTimes = hasCommitTimes ? state.commitTimes.encode().toString("base64") : "";
   const revisions = [store.currentRevision, store.compactRevision];
   const { hash } = await hashing;
   return [...revisions, hash, ...leasesAndAlarms, commitTimes].join("|");

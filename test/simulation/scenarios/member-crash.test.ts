@@ -97,12 +97,14 @@ async function recoveredPrefix(
 ): Promise<void> {
   const clock = new SimClock();
   const member = (await drive(clock, startMember(fs, clock, seed + 1))) as SimMember;
-  const found = await drive(clock, digestOf(member.state));
+  // The model gets only the clients' commands, and the member proposes the commit times itself.
+  const compared = { hasCommitTimes: false };
+  const found = await drive(clock, digestOf(member.state, compared));
   const model = createState();
   for (let i = 0; i < run.acknowledged; i++) applyTo(model, commands[i]!);
   for (let count = run.acknowledged; count <= run.proposed; count++) {
     if (count > run.acknowledged) applyTo(model, commands[count - 1]!);
-    if ((await digestOf(model)) === found) {
+    if ((await digestOf(model, compared)) === found) {
       await drive(clock, member.close());
       return;
     }
