@@ -189,7 +189,11 @@ export const installing: TrioScenario = {
   name: "installing",
   hasSitesPerEngine: true,
   from: "create data/member/snap/",
-  expectedSites: () => [/^write .*snap\//, /^read .*\.snap$/],
+  expectedSites: ({ engine }) => [
+    /^write .*snap\//,
+    /^read .*\.snap$/,
+    ...(engine === "rocksdb" ? [/^truncate .*\.sst$/] : []),
+  ],
   async runInTrio(trio, window) {
     const { workload, healthy } = trio;
     await trio.elect(healthy[0]);
@@ -199,6 +203,8 @@ export const installing: TrioScenario = {
     await window.open();
     const member = await trio.restartSubject().ready();
     await untilLogged(member, "applied snapshot", 0, window);
+    // RocksDB may merge its files on its own after an installation. Requesting that gives every run the same sites.
+    if (trio.setup.engine === "rocksdb") await outlastStalls(() => member.client.maintenance.defragment());
   },
 };
 
