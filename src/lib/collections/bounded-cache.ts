@@ -39,6 +39,10 @@ export class BoundedCache<V> {
     if (this.#entries.delete(key)) this.#bytes -= bytesOf(key);
   }
 
+  deleteIf(isStale: (value: V) => boolean): void {
+    for (const [key, value] of this.#entries) if (isStale(value)) this.delete(key);
+  }
+
   clear(): void {
     this.#entries.clear();
     this.#bytes = 0;

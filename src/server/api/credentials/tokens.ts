@@ -1,5 +1,6 @@
 /** The interface and the cache that the two kinds of authentication token (simple and JWT) share. */
 
+import type { Clock } from "../../../lib/clock.ts";
 import type { BoundedCache } from "../../../lib/collections/bounded-cache.ts";
 import type { Caller } from "../../auth/index.ts";
 import type { ClientMemory } from "../memory/client-memory.ts";
@@ -23,6 +24,9 @@ export interface Tokens {
   issue(caller: Caller): Promise<string>;
 }
 
+/** Shortest time between two searches for expired tokens. A search visits the whole cache. */
+const SWEEP_INTERVAL_MS = 60_000;
+
 interface CachedToken {
   readonly caller: Caller;
   expiresAtMs: number;
@@ -34,9 +38,12 @@ interface CachedToken {
  */
 export class TokenCache {
   readonly #tokens: BoundedCache<CachedToken>;
+  readonly #clock: Clock;
+  #nextSweepAtMs = 0;
 
   constructor(memory: ClientMemory) {
     this.#tokens = memory.createCache();
+    this.#clock = memory.clock;
   }
 
   /**
@@ -51,6 +58,12 @@ export class TokenCache {
   }
 
   add(token: string, known: CachedToken): void {
+    // Most tokens are never presented after they expire, so `get` alone would leave them until the cache is full.
+    const nowMs = this.#clock.nowMs();
+    if (nowMs >= this.#nextSweepAtMs) {
+      this.#nextSweepAtMs = nowMs + SWEEP_INTERVAL_MS;
+      this.#tokens.deleteIf(({ expiresAtMs }) => expiresAtMs <= nowMs);
+    }
     this.#tokens.set(token, known);
   }
 

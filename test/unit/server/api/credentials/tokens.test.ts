@@ -222,6 +222,21 @@ describe("The cache of authentication tokens", () => {
     assert.deepEqual(known.get(tokenAt(31), 0)?.caller, caller);
     assert.equal(known.get(tokenAt(31), 1), undefined);
   });
+
+  it("does not grow with tokens that expire without being presented again", () => {
+    const clock = new TestClock();
+    const memory = createMemory(clock);
+    const known = new TokenCache(memory);
+    const cachedBytes = () => memory.uses.find(({ name }) => name === "caches")?.bytes;
+    known.add("lasting", { caller, expiresAtMs: Number.POSITIVE_INFINITY });
+    const sizes = new Set<number | undefined>();
+    for (let at = 0; at < 10; at++, clock.advance(2 * TTL_MS)) {
+      known.add(`token ${at}`, { caller, expiresAtMs: clock.nowMs() + TTL_MS });
+      sizes.add(cachedBytes());
+    }
+    assert.equal(sizes.size, 1);
+    assert.deepEqual(known.get("lasting", clock.nowMs())?.caller, caller);
+  });
 });
 
 describe("A JSON Web Token with spaces in its signature", () => {
