@@ -64,7 +64,7 @@ export const memberFlags = {
   }),
   rejoinInstance: ruleInput("rejoin-instance", "metastore", "CLUSTER", {
     parser: asOptionalText,
-    help: "Text that changes when this member is deployed anew but not when it restarts, such as a pod's UID. If the member was removed before the text changed, it moves its data to member.removed and joins again instead of exiting. Needs --rejoin.",
+    help: "Text that changes when this member is redeployed but not when it restarts, such as a pod's UID. If the member was removed before the text changed, it moves its data to member.removed and joins again instead of exiting. Needs --rejoin.",
   }),
   recoverFrom: ruleInput("recover-from", "metastore", "CLUSTER", {
     parser: asOptionalText,

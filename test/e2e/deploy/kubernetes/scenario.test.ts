@@ -350,9 +350,9 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
 
   step("has enabled authentication when Helm returns", async () => {
     await kubectl("delete", "secret/metastore-root", "--ignore-not-found");
-    const stranger = (await connector())(SERVICE_HOST, null);
+    const anonymous = (await connector())(SERVICE_HOST, null);
     await follow("authentication");
-    await assert.rejects(storedKeys(stranger), { etcdCode: "userEmpty" }).finally(() => stranger.destroy());
+    await assert.rejects(storedKeys(anonymous), { etcdCode: "userEmpty" }).finally(() => anonymous.destroy());
   });
 
   step("reports an expiring certificate, and serves its renewal without a restart", () =>
