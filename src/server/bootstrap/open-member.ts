@@ -220,8 +220,11 @@ function isRestoredForRejoin({ peers }: Config, found: InspectedMember): boolean
   return peers.isRejoining && isFirstStartOfRestored(found) && isOnlyMember(found.state, peers);
 }
 
-/** Returns whether this is the member's first start after a restore from a backup. */
+/**
+ * Returns whether this is the member's first start after a restore from a backup. A new member that has stopped right after
+ * receiving its first snapshot has no entries and no name either, but its cluster has applied commands.
+ */
 function isFirstStartOfRestored({ opened, identity, state }: InspectedMember): boolean {
   const isAtSnapshot = opened.snapshotRecord !== undefined && opened.entries.length === 0;
-  return isAtSnapshot && state.membership.get(identity.memberId)?.name === "";
+  return isAtSnapshot && state.isBeforeFirstCommand && state.membership.get(identity.memberId)?.name === "";
 }

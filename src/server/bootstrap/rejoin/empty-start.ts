@@ -83,7 +83,7 @@ async function join(
   }
   return wait(
     `the leader has not added this member yet: ${failures.join("; ")}`,
-    'Members are added one at a time, once a quorum has been connected for 5 seconds. If this lasts, run "metastore doctor".',
+    'Members are added once a quorum has been connected for 5 seconds. If this lasts, run "metastore doctor".',
   );
 }
 

@@ -204,13 +204,13 @@ export class MemberChanges {
 
   /**
    * Throws if adding a member could cause a loss of quorum. A new voter raises the quorum before it can help
-   * to reach it. Learners that await automatic promotion count as voters.
+   * to reach it. For a new voter, the learners that await automatic promotion count as voters. For a new learner they
+   * do not, so that one that has died does not keep others from joining. Each promotion is checked on its own.
    */
   #assertSafeToAdd(isLearner: boolean): void {
     const { membership } = this.#node.state;
-    const voters = membership
-      .list()
-      .filter(({ id, isLearner }) => !isLearner || membership.isPendingVoter(id));
+    const pending = isLearner ? [] : membership.list().filter(({ id }) => membership.isPendingVoter(id));
+    const voters = [...this.#voters(), ...pending];
     const started = voters.filter(isStarted).length;
     const isFirstPair = started === 1 && voters.length === 1;
     if (!isLearner && !isFirstPair && started < quorum(voters.length + 1)) {

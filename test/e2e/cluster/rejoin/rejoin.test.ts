@@ -229,6 +229,17 @@ for (const engine of ["memory", "rocksdb"]) {
       await assertReplaced(m0, m1, m2);
     });
 
+    it("starts again after a crash while it loads its first snapshot, although it lists only a part of the cluster", async () => {
+      // The log of the restored cluster begins with a snapshot, so every new member needs one.
+      const flags = { "initial-cluster": `m1=${m1.peerUrl},m2=${m2.peerUrl}` };
+      await m1.loseDisk();
+      cluster.start(m1, flags, "applyAfterOpenSnapshot=panic");
+      await m1.exitCode();
+      assert.equal(m1.hasData, true);
+      cluster.start(m1, flags);
+      await assertReplaced(m1);
+    });
+
     it("does not start a restored member while another cluster is running", async () => {
       await m0.loseDisk();
       await cluster.restore(m0, "backup.snap");

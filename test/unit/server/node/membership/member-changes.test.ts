@@ -117,6 +117,18 @@ describe("Handling of membership change requests", () => {
     await assert.rejects(pair.changes.add(["http://x:1"], false), /not enough started members/);
   });
 
+  for (const voters of [[up(1n)], [up(1n), up(2n), up(3n), up(4n, { connectedForMs: undefined })]]) {
+    it(`adds a learner although one that awaits its promotion has died (voters: ${voters.length})`, async () => {
+      const { changes, membership } = setUp([
+        ...voters,
+        up(7n, { connectedForMs: undefined, isLearner: true }),
+      ]);
+      membership.restore({ members: membership.list(), removed: [], pendingVoters: [7n] });
+      await changes.addPendingVoter(["http://x:1"]);
+      assert.deepEqual(membership.pendingVoters, [7n, 99n]);
+    });
+  }
+
   it("rejects adding a member while too few voters are connected, unless --strict-reconfig-check is off", async () => {
     const shaky = [up(1n), up(2n, { connectedForMs: 4_999 }), up(3n, { connectedForMs: undefined })];
     await assert.rejects(setUp(shaky).changes.add(["http://x:1"], false), /unhealthy cluster/);
