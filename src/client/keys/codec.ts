@@ -94,6 +94,14 @@ export function hasSchema(codec: object): boolean {
   return schemaMark in codec;
 }
 
+/** Marks the methods of a codec from `json()`. An application may copy such a codec and replace a method. */
+const jsonMark = Symbol.for("metastore-kv.jsonMethod");
+
+/** Returns true if the codec is from `json()`, so that it reads every number as a double. */
+export function isJsonCodec({ encode, decode }: Codec<unknown, never>): boolean {
+  return jsonMark in encode && jsonMark in decode;
+}
+
 /** Parses stored JSON without validating it. */
 export function parseBytes(bytes: Buffer): unknown {
   return parseJson(utf8.decode(bytes));
@@ -123,7 +131,7 @@ export function json<T = unknown, Input = T>(
   validator?: StandardSchema<T, Input> | ((value: unknown) => T | Promise<T>),
 ): Codec<T, Input> {
   const validate = validator === undefined ? (value: unknown) => value as T : toFunction(validator);
-  return {
+  const codec: Codec<T, Input> = {
     encode(value) {
       const encoded = JSON.stringify(value);
       if (encoded === undefined) throw new TypeError(`JSON cannot represent ${describeValue(value)}`);
@@ -132,6 +140,8 @@ export function json<T = unknown, Input = T>(
     decode: (bytes) => validate(parseBytes(bytes)),
     ...(validator !== undefined && { [schemaMark]: true }),
   };
+  for (const method of [codec.encode, codec.decode]) Object.assign(method, { [jsonMark]: true });
+  return codec;
 }
 
 function toFunction<T>(

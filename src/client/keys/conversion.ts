@@ -11,10 +11,11 @@ import { toBytes } from "../../lib/bytes.ts";
 import { type Bytes, toByteString } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import type { Scope } from "../scope.ts";
-import { type Codec, hasSchema, parseBytes } from "./codec.ts";
+import { type Codec, hasSchema, isJsonCodec, parseBytes } from "./codec.ts";
 import { InvalidValueError } from "./errors.ts";
 import { isOutput } from "./outputs.ts";
-import { copyOf, isRecord, isSame, leavesOf, lostLeaves, type Path, partAt, plain } from "./plain.ts";
+import { copyOf, isRecord, isSame, leavesOf, lostLeaves, nameOf, type Path, partAt, plain } from "./plain.ts";
+import { withStoredNumbers } from "./stored-numbers.ts";
 
 /** The key that a value is encoded for, and the method to name in errors. */
 export interface Destination<T, Input> {
@@ -65,6 +66,21 @@ export async function encodeInput<T, Input>(
  * @throws InvalidValueError if the codec rejects the value, or if a change cannot be stored safely.
  */
 export async function encodeOutput<T, Input>(
+  destination: Destination<T, Input>,
+  output: T,
+  stored: KeyValue | undefined,
+): Promise<Encoded<T>> {
+  const { bytes, value } = await encodeChanges(destination, output, stored);
+  if (stored === undefined || !isJsonCodec(destination.codec)) return { bytes, value };
+  try {
+    return { bytes: Buffer.from(withStoredNumbers(bytes.toString(), stored.value.toString())), value };
+  } catch (error) {
+    throw invalid(destination, error);
+  }
+}
+
+/** Does the work of `encodeOutput` on parsed values, in which every number is a double. */
+async function encodeChanges<T, Input>(
   destination: Destination<T, Input>,
   output: T,
   stored: KeyValue | undefined,
@@ -272,8 +288,4 @@ function withEdits(input: unknown, edits: readonly Edit[]): unknown {
     Object.defineProperty(parent, path.at(-1) ?? "input", { value, enumerable: true, configurable: true });
   }
   return root.input;
-}
-
-function nameOf(path: Path): string {
-  return path.length === 0 ? "the value" : `the field ${JSON.stringify(path.join("."))}`;
 }

@@ -80,3 +80,8 @@ export function lostLeaves(before: unknown, after: unknown): Leaf[] {
   const kept = new Set(leavesOf(plain(after)).map(leafId));
   return leavesOf(plain(before)).filter((leaf) => !kept.has(leafId(leaf)));
 }
+
+/** Describes a part of a value for an error message. */
+export function nameOf(path: Path): string {
+  return path.length === 0 ? "the value" : `the field ${JSON.stringify(path.join("."))}`;
+}

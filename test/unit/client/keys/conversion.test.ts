@@ -44,6 +44,76 @@ async function update<T, Input>(
 
 const increment = <T extends { n: number }>(value: T): T => ({ ...value, n: value.n + 1 });
 
+describe("The numbers that an update stores", () => {
+  // biome-ignore lint/suspicious/noExplicitAny: Each case has a value of another shape.
+  type Change = (value: any) => unknown;
+  const updateText = async (stored: string, change: Change, codec: Codec<unknown> = json()) => {
+    const kv = pairOf(stored);
+    const { bytes } = await encodeOutput(destinationOf(codec, "a"), change(await codec.decode(kv.value)), kv);
+    return bytes.toString();
+  };
+  const [id, nextId] = ["9007199254740993001", "9007199254740993002"];
+
+  for (const [title, codec] of [
+    ["no schema", json()],
+    ["a schema that does not list them", json(z.object({ n: z.number() }))],
+  ] as const) {
+    it(`keep their stored text if they are unchanged, with ${title}`, async () => {
+      const others = String.raw`"id":${id},"a\"[":{"":[{},"1.0,",[1,1.0,1e0],-0.0]},"pi":3.14159265358979323846,"e":1E21`;
+      assert.equal(await updateText(`{"n": 0, ${others}}`, increment, codec), `{"n":1,${others}}`);
+    });
+  }
+
+  const cases: [title: string, stored: string, change: Change, expected: string][] = [
+    ["keep their text if they are the whole value", id, (same) => same, id],
+    [
+      "keep their text in items that move",
+      `[{"id":${id}},{"id":2.0}]`,
+      (all) => all.reverse(),
+      `[{"id":2.0},{"id":${id}}]`,
+    ],
+    ["keep their text under a name with an escape", `{"\\u003c":${id}}`, (same) => same, `{"<":${id}}`],
+    [
+      "are replaced if the function changes them",
+      `{"id":${id},"n":1.0}`,
+      () => ({ id: 1, n: 2 }),
+      '{"id":1,"n":2}',
+    ],
+    [
+      "may be copied if they are not rounded",
+      '{"a":0.0150e5}',
+      ({ a }) => ({ a, b: a }),
+      '{"a":0.0150e5,"b":1500}',
+    ],
+  ];
+  for (const [title, stored, change, expected] of cases)
+    it(title, async () => assert.equal(await updateText(stored, change), expected));
+
+  const rejected: [title: string, stored: string, change: Change, message: RegExp][] = [
+    ["moves to another field", `{"a":${id}}`, ({ a }) => ({ b: a }), /"b" may be a rounded copy/],
+    [
+      "equals another one after rounding",
+      `[${id},${nextId}]`,
+      (all) => all.slice(1),
+      /"0" is one of several/,
+    ],
+    [
+      "is read as Infinity",
+      '{"n":1,"a":[0,1e999]}',
+      increment,
+      /"a.1" is stored as a number that is too large/,
+    ],
+  ];
+  for (const [title, stored, change, message] of rejected)
+    it(`are rejected if a rounded number ${title}`, () =>
+      assert.rejects(updateText(stored, change), { name: "InvalidValueError", message }));
+
+  it("are left to a codec that replaces the methods of json()", async () => {
+    const codec = { ...json(), encode: String, decode: (bytes: Buffer) => BigInt(bytes.toString()) };
+    assert.equal(await updateText(id, (old) => old + 1n, codec), nextId);
+  });
+});
+
 describe("The value that an update stores", () => {
   const fields: [title: string, schema: z.ZodType, stored: unknown][] = [
     ["scales a number", milliseconds, 30],
