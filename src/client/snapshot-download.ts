@@ -4,7 +4,7 @@ import { Metadata, type ServiceError } from "@grpc/grpc-js";
 import { decodeSnapshotResponse, type SnapshotResponse } from "../codec/index.ts";
 import { DecodeError, errorTable, grpcCode } from "../lib/errors.ts";
 import { publishRetry } from "./diagnostics.ts";
-import { isMemberUnavailable } from "./errors.ts";
+import { isMemberUnavailable, isTokenRejection } from "./errors.ts";
 import type { ResolvedOptions } from "./options.ts";
 import { abortedFailure, onAbort, unlessAborted } from "./transport/abort.ts";
 import type { Authenticator } from "./transport/authenticator.ts";
@@ -12,7 +12,7 @@ import { backoffMs } from "./transport/backoff.ts";
 import { CallFailure, toCallFailure } from "./transport/call-failure.ts";
 import type { Connection, ReadCall } from "./transport/connection.ts";
 import type { EndpointPool } from "./transport/endpoint-pool.ts";
-import { snapshotPath } from "./transport/methods.ts";
+import { methods, snapshotPath, withLeaderRequired } from "./transport/methods.ts";
 
 /** @internal */
 export interface DownloadOptions {
@@ -63,6 +63,14 @@ export class SnapshotDownload implements AsyncIterable<Buffer> {
   }
 
   /**
+   * Whether the backup has every write that was acknowledged before the download began. It is false before the first
+   * chunk, and if no endpoint could confirm that with a quorum, so that the backup may be stale.
+   */
+  get isCurrent(): boolean {
+    return this.#download.isCurrent;
+  }
+
+  /**
    * Starts the download. It fails over to another endpoint only before the first byte has arrived.
    *
    * @returns The chunks of the backup, in order.
@@ -82,6 +90,8 @@ export class SnapshotDownload implements AsyncIterable<Buffer> {
 export class Download<Message> implements AsyncIterable<Message> {
   /** The address of the member that the call was last sent to. */
   endpoint: string;
+  /** Whether the member that sends a backup had caught up with its cluster. */
+  isCurrent = false;
   readonly #path: string;
   readonly #request: Buffer;
   readonly #decode: (bytes: Buffer) => Message;
@@ -102,7 +112,7 @@ export class Download<Message> implements AsyncIterable<Message> {
     const deadlineMs = resolved.clock.nowMs() + resolved.timeoutMs;
     let triesLeft = chosen === undefined ? pool.size : 1;
     const roundLength = triesLeft;
-    /** A member that has rejected the login for lack of a leader. Its backup may be stale, so all others are tried first. */
+    /** A member that could not reach a quorum. Its backup may be stale, so all others are tried first. */
     let leaderless: Connection | undefined;
     for (let retries = 0; ; retries++) {
       const isLocalLogin = leaderless !== undefined && retries % (roundLength + 1) === roundLength;
@@ -151,6 +161,8 @@ export class Download<Message> implements AsyncIterable<Message> {
     this.#metadata = isLocalLogin
       ? await authenticator.localMetadata(connection, resolved.timeoutMs, signal)
       : await authenticator.metadata(connection, resolved.timeoutMs, signal);
+    const checksQuorum = this.#path === snapshotPath && !isLocalLogin;
+    if (checksQuorum) await this.#waitUntilCurrent(connection);
     if (signal?.aborted) throw abortedFailure(false);
     const call = connection.read(this.#path, this.#request, this.#metadata);
     // Cancelling the call emits an error, which would be uncaught without a listener.
@@ -162,6 +174,7 @@ export class Download<Message> implements AsyncIterable<Message> {
         const next = await this.#next(messages, call);
         if (next.done === true) return;
         this.#hasReceived = true;
+        this.isCurrent = checksQuorum;
         yield this.#decode(next.value);
       }
     } catch (error) {
@@ -174,6 +187,24 @@ export class Download<Message> implements AsyncIterable<Message> {
       call.cancel();
       // Unread data would keep the call open, and with it the connection.
       call.destroy();
+    }
+  }
+
+  /**
+   * Makes a linearizable read, because a member sends its own state as a backup, however far behind it is.
+   *
+   * @throws CallFailure "no leader" if the member is reachable but cannot serve that read, like a learner.
+   */
+  async #waitUntilCurrent(connection: Connection): Promise<void> {
+    const { resolved, idleTimeoutMs, signal } = this.#options;
+    const { path, encode } = methods.memberList;
+    const deadlineMs = resolved.clock.nowMs() + idleTimeoutMs;
+    const metadata = withLeaderRequired(this.#metadata);
+    try {
+      await connection.unary(path, encode({ linearizable: true }), metadata, deadlineMs, signal);
+    } catch (error) {
+      if (signal?.aborted || !connection.isReady || isTokenRejection((error as Error).message)) throw error;
+      throw new CallFailure(grpcCode.unavailable, errorTable.noLeader.text, false);
     }
   }
 

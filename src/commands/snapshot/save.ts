@@ -35,7 +35,7 @@ export default class SnapshotSave extends ConnectedCommand {
   static override description =
     `The member keeps serving reads and writes. The snapshot is its state at one revision: all keys with their history, leases and members. It can be taken even if the cluster has lost its quorum, also with a password. FILE appears only once the snapshot is complete, verified and synced to disk; an existing file is replaced then, and kept if anything fails. The file is an etcd database, so etcdutl snapshot restore can also restore it.
 
-The --endpoints are tried in random order, and the snapshot is taken from the first that responds. --timeout limits the wait for each chunk of data. If FILE is -, the snapshot goes to stdout; verify it at the other end of the pipe with metastore snapshot status -.
+The --endpoints are tried in random order, and the snapshot is taken from the first that is up to date. If none can confirm that with a quorum, it is taken from one that responds, with a warning. --timeout limits the wait for each chunk of data. If FILE is -, the snapshot goes to stdout; verify it at the other end of the pipe with metastore snapshot status -.
 
 With --dir instead of FILE, the snapshot is saved in that directory as metastore-SEQUENCE-TIME.snap. --keep then removes the files with such a name that have the lowest sequence numbers, but only after the new snapshot is verified and synced to disk. If the cluster id changes or the revision goes back from one snapshot to the next, all earlier snapshots are kept, with a warning. Only one process at a time can save to a directory. Use a separate directory for each cluster.
 
@@ -115,6 +115,7 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
         bytes: download,
         name: () => download.endpoint,
         progress: () => progressOf(download),
+        mayBeStale: () => !download.isCurrent,
         reportSaved: () => client.maintenance.reportBackupSaved({ timeoutMs, signal }),
       };
     } else {
@@ -137,6 +138,7 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
       const whole = await writing.finally(() => out.progress(undefined));
       const sha256 = whole.sha256.toString("hex");
       out.notice(`snapshot of ${source.name()}: size ${formatSize(whole.sizeBytes)}, sha256 ${sha256}`);
+      if (source.mayBeStale?.()) out.notice(staleWarning(source));
       return;
     }
     const rotation = { keep, now: new Date(), signal };
@@ -160,13 +162,16 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
     }
     this.#saving = saving.catch(() => undefined);
     const { file, report, removed, protectedFiles } = await saving.finally(() => out.progress(undefined));
-    await source.reportSaved?.().catch((error: MetaStoreError) => {
-      // etcd does not have this RPC.
-      if (error.code === "UNIMPLEMENTED") return;
-      out.notice(
-        `warning: the snapshot is saved, but reporting it to the cluster failed, so the alert MetaStoreBackupStale does not count it: ${error.message}`,
-      );
-    });
+    if (source.mayBeStale?.()) out.notice(staleWarning(source));
+    else {
+      await source.reportSaved?.().catch((error: MetaStoreError) => {
+        // etcd does not have this RPC.
+        if (error.code === "UNIMPLEMENTED") return;
+        out.notice(
+          `warning: the snapshot is saved, but reporting it to the cluster failed, so the alert MetaStoreBackupStale does not count it: ${error.message}`,
+        );
+      });
+    }
     if (protectedFiles.length > 0) {
       out.notice(
         `warning: --keep does not remove ${protectedFiles.at(-1)} or earlier snapshots (${protectedFiles.length} in total), because that file is unreadable, is from another cluster, or has a higher revision, Raft term or Raft index than the next snapshot. Check that the cluster has not lost data, then move or delete those files.`,
@@ -245,8 +250,14 @@ interface Source {
    */
   readonly name: () => string;
   readonly progress: () => string | undefined;
+  /** Undefined for a data directory, which the user has chosen. */
+  readonly mayBeStale?: () => boolean;
   /** Tells the cluster that the snapshot is stored. Undefined for a data directory. */
   readonly reportSaved?: () => Promise<void>;
+}
+
+function staleWarning({ name }: Source): string {
+  return `warning: the snapshot may lack acknowledged writes, because ${name()} could not confirm with a quorum that it is up to date. If the cluster has a quorum, save again from one of its voting members.`;
 }
 
 function progressOf({ receivedBytes, remainingBytes = 0 }: SnapshotDownload): string {

@@ -82,6 +82,7 @@ describe("The last member of a cluster with TLS and authentication", function ()
     for (const endpoints of orders) {
       const saved = await cli(`snapshot save ${file("last.snap")}`, endpoints);
       assert.equal(saved.exitCode, exitCode.ok, saved.stderr);
+      assert.match(saved.stderr, /warning: the snapshot may lack acknowledged writes/);
       assert.equal((await run(["snapshot", "ls", file("last.snap")])).stdout, "acknowledged\n");
     }
   });
@@ -157,6 +158,17 @@ describe("An isolated member of a cluster with authentication", function () {
       assert.equal(download.endpoint, others[0]!.endpoint);
       await clientOf(members, "new").cluster.memberList({ serializable: true });
     }
+  });
+
+  it("sends a backup that the client marks as possibly stale, although the client's token is valid", async () => {
+    const other = cluster.members.find((member) => member !== isolated)!;
+    const client = clientOf([other], root.password);
+    await client.put("after", "1");
+    client.setEndpoints([isolated.endpoint, other.endpoint]);
+    const stale = client.maintenance.snapshot({ endpointIndex: 0 });
+    const current = client.maintenance.snapshot();
+    for (const download of [stale, current]) for await (const _ of download);
+    assert.deepEqual([stale.isCurrent, current.isCurrent, current.endpoint], [false, true, other.endpoint]);
   });
 
   it("issues a token only on request, and accepts it only for the status, the member list and a backup", async () => {

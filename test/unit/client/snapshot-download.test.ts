@@ -37,7 +37,12 @@ describe("The client's snapshot download", () => {
     openAt({ endpoints, timeoutMs, connectTimeoutMs: 1_000 });
   afterEach(stopFakeNetworks);
   const start = async (script: ReadScript): Promise<string> =>
-    (await startFakeServer({ read: { "Maintenance/Snapshot": script } })).endpoint;
+    (
+      await startFakeServer({
+        unary: { "Cluster/MemberList": () => Buffer.alloc(0) },
+        read: { "Maintenance/Snapshot": script },
+      })
+    ).endpoint;
 
   async function read(download: AsyncIterable<Buffer>): Promise<string> {
     const pieces: Buffer[] = [];
@@ -89,6 +94,27 @@ describe("The client's snapshot download", () => {
     const endpoints = [endpoint, `127.0.0.1:${await freePort()}`];
     const client = openAt({ endpoints, user: { name: "root", password: "secret" }, timeoutMs: 15_000 });
     assert.equal(await read(client.maintenance.snapshot()), "here");
+  });
+
+  it("takes the backup from a member without a quorum only if no other endpoint has one", async () => {
+    const startMember = async (text: string, memberList: UnaryScript): Promise<string> => {
+      const read = { "Maintenance/Snapshot": sending(text) };
+      return (await startFakeServer({ unary: { "Cluster/MemberList": memberList }, read })).endpoint;
+    };
+    const isolated = await startMember("stale", () => {
+      throw new Rejection(grpcCode.unavailable, errorTable.noLeader.text);
+    });
+    const healthy = await startMember("current", () => Buffer.alloc(0));
+    const dead = `127.0.0.1:${await freePort()}`;
+    for (const [endpoints, expected] of [
+      [`${isolated},${healthy}`, ["current", true]],
+      [`${healthy},${isolated}`, ["current", true]],
+      [`${isolated},${dead}`, ["stale", false]],
+      [`${dead},${isolated}`, ["stale", false]],
+    ] as const) {
+      const download = open(endpoints).maintenance.snapshot();
+      assert.deepEqual([await read(download), download.isCurrent], expected, endpoints);
+    }
   });
 
   it("tries the next endpoint if one sends nothing within the timeout", async () => {
