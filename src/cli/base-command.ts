@@ -17,6 +17,7 @@ import {
   type OutputFlagValues,
   outputFlags,
   toConnectOptions,
+  withTlsRenewal,
 } from "./flags.ts";
 import { normalizeBooleanFlags, normalizePrefixFlag } from "./input/boolean-flags.ts";
 import { escapeNotice, parseKeyInput } from "./input/keys.ts";
@@ -234,7 +235,7 @@ export abstract class ConnectedCommand extends BaseCommand {
     this.#flags = flags;
     const options = { ...extra, ...(await toConnectOptions(flags, process.env, readInput)) };
     const library = await import("../client/index.ts");
-    const client = library.connect(options);
+    const client = library.connect(withTlsRenewal(options));
     this.#connected = { client, library, timeoutMs: options.timeoutMs, options };
     return this.#connected;
   }

@@ -3,6 +3,7 @@
  * client options.
  */
 
+import { statSync } from "node:fs";
 import { Flags } from "@oclif/core";
 import type { ConnectOptions, TlsOptions } from "../client/index.ts";
 import { TIMER_MS_MAX } from "../lib/clock.ts";
@@ -259,11 +260,31 @@ export async function toTlsOptions(
   if (ca === undefined && cert === undefined && !insecureSkipVerify && context.tls === undefined)
     return undefined;
   const namesOf = (given: string | undefined) => (given === undefined ? contextPemFields : clientPemFlags);
-  return {
+  const read = async (): Promise<TlsOptions> => ({
     insecureSkipVerify,
     ...(ca === undefined ? {} : { ca: await readCaFile(ca, namesOf(givenCa)) }),
     ...(cert === undefined || key === undefined ? {} : await readPair(cert, key, namesOf(givenCert))),
-  };
+  });
+  const tls = await read();
+  // A pipe can be read only once.
+  if ([ca, cert, key].every((path) => path === undefined || statSync(path).isFile()))
+    tlsReaders.set(tls, read);
+  return tls;
+}
+
+/** For the results of {@link toTlsOptions}, a function that reads the same files again. */
+const tlsReaders = new WeakMap<TlsOptions, () => Promise<TlsOptions>>();
+
+/**
+ * Returns options with which a client reads the TLS files again for each later connection, so that a command can run for
+ * longer than its certificates are valid. While the files are invalid, the client keeps the previous contents.
+ */
+export function withTlsRenewal({ tls, ...options }: CliConnectOptions): ConnectOptions {
+  if (tls === undefined) return options;
+  const read = tlsReaders.get(tls);
+  if (read === undefined) return { ...options, tls };
+  let calls = 0;
+  return { ...options, tls: () => (calls++ === 0 ? tls : read()) };
 }
 
 const contextPemFields = { ca: "tls.ca", cert: "tls.cert", key: "tls.key" };

@@ -36,7 +36,7 @@ export { isForbidden, isTooLarge, quorumHint } from "./errors/error-report.ts";
 export { CommandError, ExitWith, exitCode, exitCodeMeanings } from "./errors/exit-codes.ts";
 export { ExplainedError } from "./errors/explained-error.ts";
 export { tooLargeHint } from "./errors/request-errors.ts";
-export { noteFlag, toConnectOptions, toConnectOptionsFor } from "./flags.ts";
+export { noteFlag, toConnectOptions, toConnectOptionsFor, withTlsRenewal } from "./flags.ts";
 export { readFileOnce, restartWithHeap } from "./heap-limit.ts";
 export {
   localTimeFlag,

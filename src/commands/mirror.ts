@@ -17,6 +17,7 @@ import {
   readInput,
   toConnectOptionsFor,
   toJsonField,
+  withTlsRenewal,
 } from "../cli/index.ts";
 import {
   assertDistinct,
@@ -141,7 +142,7 @@ The TLS and user flags apply to clusters that are given as endpoints. A context 
   async #connect(cluster: string, flags: ConnectionFlagValues, range: library.KeyRange) {
     const options = await toConnectOptionsFor(cluster, flags, process.env, readInput);
     const { retryRoundsMax: _, ...withRetries } = options;
-    const [probe, client] = [library.connect(options), library.connect(withRetries)];
+    const [probe, client] = [library.connect(options), library.connect(withTlsRenewal(withRetries))];
     this.#clients.push(probe, client);
     const own = await flagsForCluster(cluster, flags, process.env);
     for (const endpoint of client.endpoints) this.#flagsByEndpoint.set(endpoint, own);

@@ -1,9 +1,13 @@
 import assert from "node:assert/strict";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { PassThrough } from "node:stream";
+import { makeCertificates, parseOwner } from "../../../src/cli/certs/certificate-directory.ts";
 import { formatErrorReport, toErrorJson, toErrorReport } from "../../../src/cli/errors/error-report.ts";
 import { CommandError, exitCode } from "../../../src/cli/errors/exit-codes.ts";
 import { suggest } from "../../../src/cli/errors/suggestion.ts";
-import { defaultFormat, formatOf, toConnectOptions } from "../../../src/cli/flags.ts";
+import { defaultFormat, formatOf, toConnectOptions, withTlsRenewal } from "../../../src/cli/flags.ts";
 import { normalizeBooleanFlags } from "../../../src/cli/input/boolean-flags.ts";
 import { parseWholeNumber, targetFlags, toTarget } from "../../../src/cli/input/key-range-flags.ts";
 import { parseLeaseId } from "../../../src/cli/input/lease-id.ts";
@@ -42,6 +46,28 @@ describe("The CLI's handling of its command line and environment", () => {
       assert.equal(await skips(none), undefined);
     const invalid = { METASTORE_INSECURE_SKIP_TLS_VERIFY: "yes" };
     await assert.rejects(skips(invalid), /invalid INSECURE_SKIP_TLS_VERIFY environment variable: "yes"/);
+  });
+
+  it("reads the certificate files again for a later connection, so that a running command gets renewed ones", async () => {
+    const folder = mkdtempSync(join(tmpdir(), "metastore-renewal-"));
+    try {
+      const renew = () => makeCertificates([parseOwner("a")], { folder, days: 1, isOverwriting: true });
+      const files = {
+        cacert: join(folder, "ca.pem"),
+        cert: join(folder, "a.pem"),
+        key: join(folder, "a.key"),
+      };
+      await renew();
+      const { tls } = withTlsRenewal(await toConnectOptions(files, {}, noInput));
+      assert.ok(typeof tls === "function");
+      const first = await tls();
+      await renew();
+      const second = await tls();
+      assert.notDeepEqual(second.cert, first.cert);
+      assert.deepEqual(second.cert, readFileSync(files.cert));
+    } finally {
+      rmSync(folder, { recursive: true });
+    }
   });
 
   it("reads the password from --user, a file or the environment, and fails without one", async () => {
