@@ -21,6 +21,7 @@ const portStep = 10;
 function freeClientUrl(
   peerUrls: readonly string[],
   others: readonly MemberUrls[],
+  isSecure: boolean,
   replaced?: MemberUrls,
 ): URL {
   const { hostname } = new URL(peerUrls[0]!);
@@ -33,8 +34,11 @@ function freeClientUrl(
   );
   let port = Number(tcpUrls(replaced?.clientUrls ?? [])[0]?.port ?? portMin);
   while (taken.has(port)) port += portStep;
-  const isSecure = others.some(({ clientUrls }) => clientUrls.some((url) => url.startsWith("https:")));
   return new URL(`${isSecure ? "https" : "http"}://${hostname}:${port}`);
+}
+
+function hasClientTls(members: readonly MemberUrls[]): boolean {
+  return members.some(({ clientUrls }) => clientUrls.some((url) => url.startsWith("https:")));
 }
 
 function canonicalHost({ hostname }: Pick<URL, "hostname">): string {
@@ -51,7 +55,10 @@ export function clientFlags(
   replaced?: MemberUrls,
 ): string[] {
   const kept = replaced === undefined ? [] : keptClientUrls(peerUrls, replaced);
-  const urls = kept.length > 0 ? kept : [freeClientUrl(peerUrls, others, replaced)];
+  return flagsFor(kept.length > 0 ? kept : [freeClientUrl(peerUrls, others, hasClientTls(others), replaced)]);
+}
+
+function flagsFor(urls: readonly URL[]): string[] {
   const origins = urls.map(({ origin }) => origin).join(",");
   const isAddress = ({ hostname }: URL) =>
     hostname === "localhost" || isIP(hostname.replace(/^\[|\]$/g, "")) !== 0;
@@ -76,12 +83,21 @@ function tcpUrls(texts: readonly string[]): URL[] {
 /**
  * Returns the `metastore serve` flags that set the client URL of one member (`index`) of a new cluster. Members on the
  * same host get different ports.
+ *
+ * @param former - The members that served the data before. The URL has TLS if theirs or a new peer URL has, so that a
+ *   forgotten certificate fails the start instead of exposing the data.
  */
-export function clientFlagsAmong(members: readonly Pick<MemberUrls, "peerUrls">[], index: number): string[] {
+export function clientFlagsAmong(
+  members: readonly Pick<MemberUrls, "peerUrls">[],
+  index: number,
+  former: readonly MemberUrls[],
+): string[] {
+  const isSecure =
+    hasClientTls(former) || members.some(({ peerUrls }) => peerUrls.some((url) => url.startsWith("https:")));
   const urls: MemberUrls[] = members.map(({ peerUrls }) => ({ peerUrls, clientUrls: [] }));
   for (const [at, member] of urls.entries()) {
     if (at === index) break;
-    urls[at] = { ...member, clientUrls: [freeClientUrl(member.peerUrls, urls).origin] };
+    urls[at] = { ...member, clientUrls: [freeClientUrl(member.peerUrls, urls, isSecure).origin] };
   }
-  return clientFlags(urls[index]!.peerUrls, urls);
+  return flagsFor([freeClientUrl(urls[index]!.peerUrls, urls, isSecure)]);
 }

@@ -76,6 +76,8 @@ export async function printRestored(
   const { self, members, memberId, clusterId, revision, compactRevision, backup, configFile } = restored;
   const command = startCommand(dataDir, restored);
   for (const warning of restored.warnings) out.notice(warning);
+  if (configFile === undefined && command.includes("https://"))
+    out.notice("the member uses TLS, so start it with the cluster's certificate flags");
   if (configFile !== undefined && resolve(configFile.dataDir) !== resolve(dataDir))
     out.notice(`before starting the member, set this in ${configFile.path}: data-dir: ${dataDir}`);
   for (const alarm of restored.clearedAlarms) out.notice(`cleared the snapshot's alarm ${alarmText(alarm)}`);
@@ -108,7 +110,10 @@ export async function printRestored(
  * Returns the `metastore serve` command line that starts a member restored from a backup. If the member has a
  * config file, the command only names that file.
  */
-function startCommand(dataDir: string, { self, members, engine, configFile }: RestoreSummary): string {
+function startCommand(
+  dataDir: string,
+  { self, members, engine, configFile, backup }: RestoreSummary,
+): string {
   if (configFile !== undefined) return `${programName()} serve --config-file ${shellWord(configFile.path)}`;
   const words = [`${programName()} serve`, `--data-dir ${shellWord(dataDir)}`];
   if (engine !== "memory") words.push(`--storage ${engine}`);
@@ -121,6 +126,7 @@ function startCommand(dataDir: string, { self, members, engine, configFile }: Re
       ...clientFlagsAmong(
         members,
         members.findIndex(({ name }) => name === self.name),
+        backup.members,
       ).map(shellFlag),
     );
   }

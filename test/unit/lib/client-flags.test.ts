@@ -27,8 +27,15 @@ describe("clientFlags (client URL flags suggested for a new member)", () => {
   it("gives different ports to members that start together on one host", () => {
     const members = [2380, 2390, 2400].map((port) => member(`http://127.0.0.1:${port}`));
     assert.deepEqual(
-      members.flatMap((_, index) => clientFlagsAmong(members, index)),
+      members.flatMap((_, index) => clientFlagsAmong(members, index, [])),
       [2379, 2389, 2399].map((port) => `--listen-client-urls http://127.0.0.1:${port}`),
     );
+  });
+
+  it("gives restored members TLS if the backup's members or the new peer URLs have it", () => {
+    const secure = ["--listen-client-urls https://10.0.0.1:2379"];
+    const former = [member("http://10.0.0.9:2380", "https://10.0.0.9:2379")];
+    assert.deepEqual(clientFlagsAmong([member("http://10.0.0.1:2380")], 0, former), secure);
+    assert.deepEqual(clientFlagsAmong([member("https://10.0.0.1:2380")], 0, []), secure);
   });
 });
