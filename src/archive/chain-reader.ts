@@ -111,27 +111,27 @@ export class ChainReader {
 }
 
 /**
- * Returns the highest revision in any chain, above which a restored cluster should start. Anyone who can write to the
+ * Returns the point with the highest revision in any chain, above which a restored cluster should start. Anyone who can write to the
  * store can choose a name, so a revision counts only if its object can be decrypted and was written under that name.
  *
  * @param onIgnored - Called for the highest revision that does not count, if it exceeds the result.
  */
-export async function highestRevision(
+export async function highestPoint(
   { chains }: Catalog,
   { store, identities, signal }: Pick<ChainReaderOptions, "store" | "identities" | "signal">,
   onIgnored: (revision: number, reason: string) => void,
-): Promise<number> {
+): Promise<Point | undefined> {
   const highestFirst = (objects: readonly ChainObject[]) =>
     objects
       .filter((object) => object.kind !== "part")
       .sort((left, right) => right.point.revision - left.point.revision);
   const candidates = chains.flatMap(({ objects }) => highestFirst(objects).slice(0, CONFIRMING_OBJECTS_MAX));
   let ignored: { revision: number; reason: string } | undefined;
-  let confirmed = 0;
+  let confirmed: Point | undefined;
   for (const { key, point } of highestFirst(candidates)) {
     try {
       await openObject({ url: store.url, key }, store.get(key, signal), identities);
-      confirmed = point.revision;
+      confirmed = point;
       break;
     } catch (error) {
       // A running archiver replaces its head, and removes expired chains.
@@ -140,6 +140,7 @@ export async function highestRevision(
       ignored ??= { revision: point.revision, reason: error.message };
     }
   }
-  if (ignored !== undefined && ignored.revision > confirmed) onIgnored(ignored.revision, ignored.reason);
+  if (ignored !== undefined && ignored.revision > (confirmed?.revision ?? 0))
+    onIgnored(ignored.revision, ignored.reason);
   return confirmed;
 }

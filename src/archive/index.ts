@@ -2,7 +2,7 @@
 
 export { Archiver } from "./archiver.ts";
 export { type Catalog, type Chain, type RestorableChain, readCatalog } from "./catalog.ts";
-export { ChainReader, type ChainReaderOptions, highestRevision, type LogEvent } from "./chain-reader.ts";
+export { ChainReader, type ChainReaderOptions, highestPoint, type LogEvent } from "./chain-reader.ts";
 export { chainSource } from "./chain-source.ts";
 export { type Choice, chooseChain, chooseNewest, pointText, type Target } from "./choose-chain.ts";
 export type { Point } from "./format.ts";

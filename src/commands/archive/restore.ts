@@ -7,7 +7,7 @@ import { Args, Flags } from "@oclif/core";
 import {
   chainSource,
   chooseChain,
-  highestRevision,
+  highestPoint,
   pointText,
   readCatalog,
   type Target,
@@ -40,6 +40,12 @@ import { UsageError } from "../../lib/errors.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
 import type { ReplayPoint } from "../../server/index.ts";
 
+/**
+ * The revision of a restored cluster grows by this much for each second since the archive's last write. No cluster writes
+ * faster, so a second restore of the same archive starts above every revision of the first, which that archive never sees.
+ */
+const REVISIONS_PER_SECOND = 100_000;
+
 interface SourceFlags {
   readonly identity: string[] | undefined;
   readonly at: Date | undefined;
@@ -61,7 +67,7 @@ export default class ArchiveRestore extends BaseCommand {
   static override description =
     `With --output, the result is an ordinary snapshot with keys, history, leases, users and quotas. Start a cluster from it with snapshot restore, or read keys from it with export --snapshot. Without --at or --rev, the latest point is restored.
 
-With --data-dir, the result is the data directory of a new cluster with one member, which others can join with serve --rejoin. The member flags and their environment variables are those of serve. The revision advances past every revision in the archive by at least ${defaultRevisionBump}, as described in snapshot restore. Temporary files are written to TMPDIR. If the restore is interrupted, no server will start from the incomplete directory; run the restore again.
+With --data-dir, the result is the data directory of a new cluster with one member, which others can join with serve --rejoin. The member flags and their environment variables are those of serve. The revision advances past every revision in the archive by at least ${defaultRevisionBump}, as described in snapshot restore, and also past those of an earlier restore from that archive. Temporary files are written to TMPDIR. If the restore is interrupted, run it again before you start the member.
 
 With --at, no write is included that reached the leader after that time. Writes from the last second before it can be missing. Leases and users change without a revision, so --rev gives them as they were directly after the write that created the revision, or at the start of the chain if that is later.
 
@@ -195,7 +201,7 @@ The file appears only once it is complete, verified and synced to disk; an exist
     const { chain, target, warnings } = chooseChain(catalog, targetOf(flags), flags.chain);
     for (const warning of warnings) out.notice(`warning: ${warning}`);
     let bumpWarning: string | undefined;
-    const revisionMax = await highestRevision(catalog, { store, identities, signal }, (revision, reason) => {
+    const highest = await highestPoint(catalog, { store, identities, signal }, (revision, reason) => {
       bumpWarning = `warning: the suggested --bump-revision ignores revision ${revision}, which only the name of an object states: ${reason}`;
     });
     const onProgress = byteProgress(out, "replaying");
@@ -209,8 +215,11 @@ The file appears only once it is complete, verified and synced to disk; an exist
     this.#restoring = replaying.catch(() => undefined);
     const { point, stored } = await replaying.finally(() => out.progress(undefined));
     if (bumpWarning !== undefined) out.notice(bumpWarning);
+    const last = highest !== undefined && highest.revision >= point.revision ? highest : point;
+    const elapsedSeconds = Math.max(0, Math.ceil((Date.now() - last.timeMs) / 1_000));
     // The default allows for the writes that the archive lacks.
-    const bumpRevision = Math.max(revisionMax, point.revision) + defaultRevisionBump;
+    const bumpRevision =
+      last.revision - point.revision + defaultRevisionBump + elapsedSeconds * REVISIONS_PER_SECOND;
     return { chain: chain.id, point, bumpRevision, stored };
   }
 

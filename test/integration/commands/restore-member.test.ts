@@ -55,7 +55,7 @@ describe("Restoring a data directory from an archive or a directory of backups",
       const { server, client } = await serve(first, engine);
       const config = await client.kv.range(prefix("config/"));
       assert.ok(config.count > 0);
-      assert.equal(config.header.revision, 2 * archivedRevision + 1e9);
+      assert.ok(config.header.revision >= archivedRevision + 1e9, String(config.header.revision));
 
       const login = ["--endpoints", server.endpoint, "--user", `root:${user.password}`, "--timeout", "1m"];
       await succeeds("snapshot", "save", "--dir", backups, ...login);

@@ -115,15 +115,27 @@ describe("archive restore", function () {
     assert.equal(readFileSync(output, "utf8"), "an earlier backup");
   }
 
+  const bumpIn = (stdout: string): number => Number(/--bump-revision (\d+)\n$/.exec(stdout)![1]);
+
+  it("prints a bump that exceeds the revisions of an earlier restore, also for an earlier point", async () => {
+    const [early, late] = [pointsOf("v1")[1]!, pointsOf("v1").at(-1)!].map(({ revision }) => revision) as [
+      number,
+      number,
+    ];
+    const first = late + bumpIn((await restore([])).stdout);
+    const { now } = Date;
+    Date.now = () => now() + 60_000;
+    const { stdout } = await restore(["--rev", `${early}`]).finally(() => (Date.now = now));
+    assert.ok(early + bumpIn(stdout) >= first + 60 * 100_000, stdout);
+  });
+
   it("replaces the file with a private backup, and prints a bump that exceeds every archived revision", async () => {
     const points = pointsOf("v1");
     const { revision } = points[1]!;
     const { exitCode: code, stdout, stderr } = await restore(["--rev", `${revision}`]);
     assert.equal(code, 0, stderr);
-    assert.match(
-      stdout,
-      new RegExp(`^Restored revision ${revision} .*--bump-revision ${1e9 + points.at(-1)!.revision}\n$`, "s"),
-    );
+    assert.match(stdout, new RegExp(`^Restored revision ${revision} `));
+    assert.equal((revision + bumpIn(stdout) - 1e9) % 100_000, points.at(-1)!.revision);
     assert.equal(statSync(output).mode & 0o777, 0o600);
     const exported = await run(["export", "--snapshot", output, "config/", "--prefix"]);
     assert.equal(exported.stdout.trim().split("\n").length, 14);
@@ -134,7 +146,7 @@ describe("archive restore", function () {
     const { identity: unknown, recipient } = await generateKeyPair();
     writeFileSync(join(directory, "key.txt"), unknown);
     const folder = newChainFolder("another cluster", 0);
-    const point = { index: 1, term: 1, revision: 5e9, timeMs: 0 };
+    const point = { index: 1, term: 1, revision: 5e9 + 77_777, timeMs: Date.now() };
     const { key, bytes } = await sealObject(
       { folder, name: { kind: "head", lastIndex: 1, point }, previous: "" },
       [],
@@ -142,13 +154,14 @@ describe("archive restore", function () {
     );
     mkdirSync(join(url, folder));
     writeFileSync(join(url, key), bytes);
-    writeFileSync(join(url, key.replace("r5000000000", "r9007199254740000")), bytes);
+    writeFileSync(join(url, key.replace("r5000077777", "r9007199254740000")), bytes);
     for (const [flags, revision] of [
       [[], pointsOf("v1").at(-1)!.revision],
-      [["--identity", join(directory, "key.txt")], 5e9],
+      [["--identity", join(directory, "key.txt")], 77_777],
     ] as const) {
       const { stdout, stderr } = await restore(["--chain", chain, ...flags]);
-      assert.match(stdout, new RegExp(`--bump-revision ${1e9 + revision}\n$`));
+      // The other terms of the bump are multiples of 100,000.
+      assert.equal((pointsOf("v1").at(-1)!.revision + bumpIn(stdout)) % 100_000, revision);
       assert.match(stderr, /warning: .* ignores revision 9007199254740000/);
     }
   });
