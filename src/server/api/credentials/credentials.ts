@@ -120,16 +120,21 @@ export class Credentials {
   /**
    * Authenticates the client, checks its permissions with `check`, and then returns the result of the
    * operation `next`. If authentication is disabled, only `next` runs.
+   *
+   * @param known - The user that an earlier request on the same stream has authenticated. A stream cannot renew its token,
+   *   so the token is not verified again. `check` still rejects a user whose password has changed.
    */
   authorize<T>(
     call: CallContext,
     check: (caller: Caller | undefined) => void,
     next: (caller: Caller | undefined) => MaybePromise<T>,
+    known?: Caller,
   ): MaybePromise<T> {
     // This member may not have applied a recently granted permission yet. If `check` throws a RequestError,
     // the member catches up with the leader and checks once more.
     if (!this.#options.node.authorizer.users.isEnabled) return next(undefined);
-    return andThen(this.identifyCaller(call), (caller) => {
+    if (known !== undefined && call.audit !== undefined) call.audit.user = known.user;
+    return andThen(known ?? this.identifyCaller(call), (caller) => {
       try {
         check(caller);
       } catch (error) {

@@ -51,7 +51,7 @@ export class WatchPermissions {
     if (nowMs < this.#nextLogMs) return;
     this.#nextLogMs = nowMs + LOG_INTERVAL_MS;
     this.#log.info(
-      "ended a watch stream whose token is missing, expired or revoked; the client must authenticate again",
+      "ended a watch stream whose token is missing, invalid or revoked; the client must authenticate again",
       { peer },
     );
   }

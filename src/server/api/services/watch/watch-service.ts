@@ -173,6 +173,7 @@ export class WatchCall implements WatchSink, PermittedCall {
             this.#caller = caller;
             this.#watchers?.create(request);
           },
+          this.#caller,
         ),
       )
       .catch((error: unknown) => this.#reject(error))

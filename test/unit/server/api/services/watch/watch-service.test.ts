@@ -5,14 +5,18 @@ import {
   type WatchRequest,
   type WatchResponse,
 } from "../../../../../../src/codec/index.ts";
-import { OPEN_END, toUtf8 } from "../../../../../../src/lib/bytes.ts";
+import { fromUtf8, OPEN_END, toUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { DecodeError, RequestError } from "../../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
+import { SimpleTokens } from "../../../../../../src/server/api/credentials/simple-tokens.ts";
+import { type AuthChange, authChange, memberItself } from "../../../../../../src/server/auth/index.ts";
 import { defaultConfig } from "../../../../../../src/server/config/index.ts";
+import { SimClock } from "../../../../../simulation/environment/clock.ts";
+import { createMemory } from "../../../../../support/client-memory.ts";
 import { until } from "../../../../../support/harness/polling.ts";
 import { cpuMsOf } from "../../../../../support/harness/test-clock.ts";
 import { startTestNode, stub, type TestNode } from "../../../../../support/test-node.ts";
-import { FakeApi, type FakeStream } from "../../fake-call.ts";
+import { FakeApi, type FakeStream, tableOptions } from "../../fake-call.ts";
 import { putRequest, watchCreate } from "../../requests.ts";
 
 const PATH = "/etcdserverpb.Watch/Watch";
@@ -55,6 +59,31 @@ describe("Watch service", () => {
     assert.equal(event?.events.length, 1);
     assert.deepEqual([progress?.watchId, progress?.header?.revision, progress?.events], [-1, 3, []]);
     assert.deepEqual([cancelled?.canceled, cancelled?.watchId, cancelled?.cancelReason], [true, 0, ""]);
+  });
+
+  it("accepts new watchers after the stream's token has expired, but not after the password has changed", async () => {
+    const clock = new SimClock();
+    api = new FakeApi(node, { clock });
+    const change = (each: AuthChange) => node.proposer.propose({ kind: "auth", change: each }, memberItself);
+    await change(authChange("userAdd", { name: "root", passwordHash: "$" }));
+    await change(authChange("userGrantRole", { name: "root", role: "root" }));
+    await change(authChange("enable", { tokenKey: fromUtf8("key") }));
+    const { users } = node.authorizer;
+    const { tokenTtlMs } = tableOptions.config;
+    const tokens = new SimpleTokens(users, createMemory(clock), tokenTtlMs, node);
+    const stream = api.open(PATH, { token: await tokens.issue({ user: "root", checkedAt: users.revision }) });
+    for (const [at, key] of ["a", "b"].entries()) {
+      stream.receive(create(key));
+      await until(() => stream.sent.length > at || stream.ended !== undefined);
+      clock.advance(3 * tokenTtlMs);
+    }
+    for (const key of ["a", "b"]) node.kv.put(putRequest(key, key));
+    assert.deepEqual(values(stream), ["a", "b"]);
+
+    await change(authChange("userChangePassword", { name: "root", passwordHash: "$2" }));
+    stream.receive(create("c"));
+    await until(() => stream.ended !== undefined);
+    assert.equal(responses(stream).filter(({ created }) => created).length, 2);
   });
 
   it("keeps sending events after the client half-closes", () => {
