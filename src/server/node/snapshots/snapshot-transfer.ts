@@ -12,6 +12,12 @@ import { IncomingSnapshot } from "./incoming-snapshot.ts";
 import { validateChunks } from "./validate-chunks.ts";
 
 /**
+ * The disk engine writes a received snapshot three times before it frees the old data: as a file, and in two key spaces.
+ * A full disk during the installation would stop the member at every start, so the space must be free beforehand.
+ */
+const DISK_ENGINE_COPIES = 3;
+
+/**
  * Sends, receives and installs snapshots for members that are too far behind to catch up from the log (Raft
  * paper, section 7).
  *
@@ -57,7 +63,8 @@ export class SnapshotTransfer {
       try {
         const checkSize = snapshotSizeCheck((sizeBytes) => this.#assertFits(sizeBytes));
         const needed = validateChunks(incoming.chunks(chunks), checkSize);
-        const sizeBytes = await snapshots.write(metadata, needed, contentBytes);
+        const copies = this.#node.durable === undefined ? 1 : DISK_ENGINE_COPIES;
+        const sizeBytes = await snapshots.write(metadata, needed, copies * contentBytes);
         log.info("received a snapshot", {
           from: message.from.toString(16),
           index: metadata.index,

@@ -32,6 +32,7 @@ function setUp() {
     committed: 5,
     term: 0,
     writeFails: false,
+    freeBytes: Number.POSITIVE_INFINITY,
     hold: undefined as Promise<void> | undefined,
     invalidReason: undefined as string | undefined,
     validateMessage: (): string | undefined => fixture.invalidReason,
@@ -46,7 +47,8 @@ function setUp() {
     },
     state,
     snapshots: {
-      write: async (_metadata, chunks) => {
+      write: async (_metadata, chunks, requiredBytes = 0) => {
+        if (requiredBytes > fixture.freeBytes) throw new Error("disk full");
         for await (const chunk of chunks) stored.push(chunk);
         await fixture.hold;
         if (fixture.writeFails) throw new Error("disk full");
@@ -102,6 +104,13 @@ describe("Transfer of Raft snapshots between members", () => {
     const { transfer, events } = setUp();
     await transfer.receive(message, stream(otherState()));
     assert.deepEqual(events, ["stored", "stepped 9"]);
+  });
+
+  it("rejects a snapshot that fits on the disk as a file but could not be installed in the database", async () => {
+    const { transfer, events, fixture } = setUp();
+    fixture.freeBytes = 2_000;
+    await assert.rejects(transfer.receive(message, stream(otherState()), 1_000), /disk full/);
+    assert.deepEqual(events, []);
   });
 
   it("does not store a received snapshot if the receiver has already committed the snapshot's index", async () => {
