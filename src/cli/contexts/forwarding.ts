@@ -15,7 +15,7 @@ import { withoutClusterVariables } from "./selection.ts";
  * It also matches quoted text, without capturing it, so that a command inside quotes is skipped.
  */
 const suggestedCommand =
-  / '[^']*'|(?<![.\w/-])(metastore (?:(?:alarm|auth|cluster|leader|lease|member|role|user) [a-z-]+|snapshot save|blame|compact|defrag|del|diff|doctor|du|edit|elect|export|get|history|import|lock|log|ls|put|resume|revert|rollback|txn|wait|watch))(?![\w,-]| --help)/g;
+  / '[^']*'|(?<![.\w/-])(metastore (?:(?:alarm|auth|cluster|leader|lease|member|quota|role|user) [a-z-]+|snapshot save|blame|compact|defrag|del|diff|doctor|du|edit|elect|export|get|history|import|lock|log|ls|put|resume|revert|rollback|txn|wait|watch))(?![\w,-]| --help)/g;
 
 /**
  * Returns the connection flags as command-line arguments, such as `["--endpoints", "a:2379"]`. A password is

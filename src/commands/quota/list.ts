@@ -7,7 +7,7 @@ import { quotaResources, usageText } from "../../lib/rest/quota.ts";
 export default class QuotaList extends ConnectedCommand {
   static override summary = "List the quotas per prefix and their usage.";
   static override description =
-    `Shows the quotas of the prefixes under which you may read every key. The usage is unknown while the member counts it, after "quota set" and after a restart.
+    `Shows the quotas of the prefixes under which you may read every key. In a context with a namespace, only those inside the namespace are shown. The usage is unknown while the member counts it, after "quota set" and after a restart.
 
 In a pipe, each line is KEYS, MAX KEYS, BYTES, MAX BYTES, HISTORY, MAX HISTORY and PREFIX, separated by tabs. A dash means no limit or an unknown usage.`;
   static override examples = [
@@ -19,7 +19,10 @@ In a pipe, each line is KEYS, MAX KEYS, BYTES, MAX BYTES, HISTORY, MAX HISTORY a
     const { flags } = await this.parse(QuotaList);
     const out = this.outputFor(flags);
     const { client } = await this.connect(flags);
-    const { quotas } = await client.quotas.list();
+    const namespace = Buffer.from(client.prefix);
+    const quotas = (await client.quotas.list()).quotas
+      .filter(({ prefix }) => prefix.subarray(0, namespace.length).equals(namespace))
+      .map((quota) => ({ ...quota, prefix: quota.prefix.subarray(namespace.length) }));
     switch (out.format) {
       case "json":
         await out.json({ quotas: quotas.map(toRecord) });

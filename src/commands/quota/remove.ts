@@ -16,7 +16,7 @@ export default class QuotaRemove extends ConnectedCommand {
     const { args, flags } = await this.parse(QuotaRemove);
     const out = this.outputFor(flags);
     const { client } = await this.connect(flags);
-    await client.quotas.remove(args.prefix);
+    await client.quotas.remove(Buffer.concat([Buffer.from(client.prefix), args.prefix]));
     if (out.isJson) await out.json({ ...toJsonField("prefix", args.prefix), removed: true });
     else await out.line(`removed the quota of ${keyText(args.prefix)}`);
   }

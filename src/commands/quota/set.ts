@@ -59,7 +59,8 @@ Each version of a key counts as the size of its key, value and note, plus 256 by
       if (limits[max] === 0)
         throw new UsageError(`${flag} must be greater than 0`, "omit the flag for no limit");
     const { client } = await this.connect(flags);
-    const previous = await client.quotas.set(args.prefix, limits);
+    const prefix = Buffer.concat([Buffer.from(client.prefix), args.prefix]);
+    const previous = await client.quotas.set(prefix, limits);
     const texts = limited.map(
       (resource) => `${resource.flag} ${amountText(resource, limits[resource.max]!)}`,
     );
@@ -70,7 +71,7 @@ Each version of a key counts as the size of its key, value and note, plus 256 by
         out.notice(`The earlier limit ${flag} ${previous[max]} no longer applies.`);
     // The quota is set, so a failure to read it back must not fail the command.
     const list = await client.quotas.list().catch(() => undefined);
-    const usage = list?.quotas.find(({ prefix }) => prefix.equals(args.prefix))?.usage;
+    const usage = list?.quotas.find((quota) => quota.prefix.equals(prefix))?.usage;
     for (const resource of limited)
       if (usage !== undefined && usage[resource.used] > limits[resource.max]!)
         out.notice(
@@ -79,7 +80,9 @@ Each version of a key counts as the size of its key, value and note, plus 256 by
     if (limits.historyBytesMax !== undefined && list?.isCompactionAutomatic === false)
       out.notice(
         withProgramName(
-          'Automatic compaction is off, so at --max-history all puts are rejected until you run "metastore compact now". Start the members with --auto-compaction-retention.',
+          this.hintFor(
+            'Automatic compaction is off, so at --max-history all puts are rejected until you run "metastore compact now". Start the members with --auto-compaction-retention.',
+          ),
         ),
       );
   }

@@ -110,6 +110,26 @@ describe("Quotas per prefix", function () {
     assert.match(stderr, /--max-bytes 2048 no longer applies.*Automatic compaction is off/s);
   });
 
+  it("apply to the keys in the namespace of a context", async () => {
+    const config = ["--config", join(temporaryFolder(), "contexts.yaml")];
+    await run([
+      "context",
+      "add",
+      "shop",
+      "--endpoints",
+      cluster.endpoints[0]!,
+      "--namespace",
+      "shop/",
+      ...config,
+    ]);
+    const inShop = (line: string) =>
+      run([...line.split(" "), "--context", "shop", "--timeout", "60s", ...config]);
+    assert.equal((await inShop("quota set jobs/ --max-keys 1")).stderr, "");
+    assert.match((await cli("quota list")).stdout, /\tshop\/jobs\/$/m);
+    assert.match((await inShop("quota list")).stdout, /^[^\n]*\tjobs\/\n$/);
+    assert.equal((await inShop("quota remove jobs/")).exitCode, exitCode.ok);
+  });
+
   it("let only root change them, and reveal nothing to a user without permission", async () => {
     for (const name of ["root", "team"]) {
       await root.auth.roleAdd(name);
