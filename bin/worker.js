@@ -3,10 +3,10 @@
  * gives a worker neither signals nor the real standard streams, so this module provides both.
  */
 
-const { writeSync } = require("node:fs");
+const { createReadStream, writeSync } = require("node:fs");
 const { constants } = require("node:os");
 const { join } = require("node:path");
-const { isatty, WriteStream } = require("node:tty");
+const { isatty, ReadStream, WriteStream } = require("node:tty");
 const { parentPort, workerData } = require("node:worker_threads");
 const { loadProgram } = require("./code-cache.js");
 
@@ -35,6 +35,16 @@ function writeDirectly(stream, fd) {
 
 writeDirectly(process.stdout, 1);
 writeDirectly(process.stderr, 2);
+
+// Standard input is opened only on use, because that affects other processes that share it.
+let stdin;
+Object.defineProperty(process, "stdin", {
+  configurable: true,
+  get() {
+    stdin ??= isatty(0) ? new ReadStream(0) : createReadStream("", { fd: 0, autoClose: false });
+    return stdin;
+  },
+});
 
 /** Notifies the main thread whether to forward a signal. A signal without a listener keeps its default action. */
 function subscribe(signal, isHandled) {
