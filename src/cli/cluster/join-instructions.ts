@@ -13,13 +13,13 @@ import { programName } from "../program-name.ts";
 export interface JoinInstructions {
   readonly environment: Readonly<Record<string, string>>;
   readonly command: string;
-  /**
-   * A reminder to add the peer certificate flags to the new member's start command. Undefined if none of its
-   * peer URLs uses https.
-   */
-  readonly note: string | undefined;
+  /** A reminder of the flags that the command lacks. */
+  readonly note: string;
 }
 
+/** A member with a lower quota than the data would raise NOSPACE for the whole cluster. */
+const settingsNote =
+  "also pass the settings that the other members have, such as --storage and --quota-backend-bytes";
 const certificatesNote =
   "the peer URLs use https: also pass the new member's certificates (--peer-cert-file and related flags), as on the other members";
 
@@ -55,6 +55,8 @@ export function joinInstructions(added: AddedMember, name: string, replaced?: Me
       "--initial-cluster-state existing",
       ...clientFlags(added.member.peerUrls, others, replaced).map(shellFlag),
     ].join(" "),
-    note: added.member.peerUrls.some((url) => url.startsWith("https:")) ? certificatesNote : undefined,
+    note: added.member.peerUrls.some((url) => url.startsWith("https:"))
+      ? `${settingsNote}\n${certificatesNote}`
+      : settingsNote,
   };
 }

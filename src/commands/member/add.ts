@@ -60,6 +60,6 @@ Add one member at a time, and only to a healthy cluster. By default, the servers
       await out.line("The member joins as a learner and is promoted automatically once it has caught up.");
     const variables = Object.entries(environment).map(([name, value]) => `${name}=${JSON.stringify(value)}`);
     await out.line(`\n${variables.join("\n")}\n\nStart it with:\n${command}`);
-    if (note !== undefined) out.notice(note);
+    out.notice(note);
   }
 }

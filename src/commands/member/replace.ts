@@ -84,7 +84,7 @@ Start the new member with an empty data directory while this command is waiting.
           ? `Member ${id} added as learner`
           : `Member ${id} added as learner in place of ${hexId(old.id)}`;
       await out.line(`${summary}\n\nStart it with:\n${command}\n`);
-      if (note !== undefined) out.notice(note);
+      out.notice(note);
     }
     if (old?.isLearner || flags["no-wait"]) return;
     out.notice(
@@ -94,10 +94,10 @@ Start the new member with an empty data directory while this command is waiting.
         ),
       ),
     );
-    const promoted = await retry(() => promote(cluster, added.member.id), isTransientPromoteError);
-    const now = promoted.members.find((member) => member.id === added.member.id) ?? added.member;
+    const promoted = await retry(() => promote(cluster, added.member), isTransientPromoteError);
+    const now = promoted.members.find((member) => haveSameUrls(member, peerUrls)) ?? added.member;
     if (out.isJson) await out.json({ promoted: toMemberRecord(now) });
-    else await out.line(`Member ${id} promoted in cluster ${hexId(promoted.header.clusterId)}`);
+    else await out.line(`Member ${hexId(now.id)} promoted in cluster ${hexId(promoted.header.clusterId)}`);
   }
 
   /**
@@ -147,15 +147,22 @@ async function findRunningMembers(
 }
 
 /**
- * Promotes a learner and returns the member list. Also succeeds if the member is already a voter, which happens if the
- * response to an earlier attempt was lost.
+ * Promotes the new member and returns the member list. Also succeeds if the member is already a voter, which happens if the
+ * response to an earlier attempt was lost, or if the leader has promoted it.
  */
-async function promote(cluster: MetaStoreClient["cluster"], id: bigint): Promise<MemberList> {
+async function promote(cluster: MetaStoreClient["cluster"], { id, peerUrls }: Member): Promise<MemberList> {
   try {
     return await cluster.memberPromote(id);
   } catch (error) {
-    if ((error as MetaStoreError).etcdCode !== "memberNotLearner") throw error;
-    return await cluster.memberList();
+    const { etcdCode } = error as MetaStoreError;
+    if (etcdCode === "memberNotLearner") return await cluster.memberList();
+    if (etcdCode !== "memberNotFound") throw error;
+    // With --rejoin, the leader removes the learner, and then adds the same peer URLs under a new id.
+    for (const endMs = performance.now() + addTimeoutMs; performance.now() < endMs; await sleep(retryMs)) {
+      const successor = (await cluster.memberList()).members.find((member) => haveSameUrls(member, peerUrls));
+      if (successor !== undefined && successor.id !== id) return await promote(cluster, successor);
+    }
+    throw error;
   }
 }
 

@@ -117,6 +117,19 @@ describe("The CLI commands for membership and leadership", function () {
     assert.match(replaced.out, /\nMember 4d promoted in cluster 123456789abcdef\n$/);
   });
 
+  it("replace a member even if the leader gives the new member another id, as with --rejoin", async () => {
+    await startWithMemberNine();
+    const { node, members } = fake;
+    const promote = node.members.promote.bind(node);
+    node.members.promote = async (id) => {
+      if (id !== 0x4dn) return await promote(id);
+      members.list = members.list.map((member) => (member.id === id ? { ...member, id: 0x4en } : member));
+      throw new RequestError("memberNotFound");
+    };
+    const replaced = await replaceNine();
+    assert.match(replaced.out, /\nMember 4e promoted in cluster 123456789abcdef\n$/, replaced.err);
+  });
+
   it("replace a member even if the advertised client URLs are unreachable, by using the --endpoints addresses", async () => {
     const { node, members, endpoint } = fake;
     const old = await startFakeMember(9n);
