@@ -296,11 +296,6 @@ const tokenTexts = new Set([
   "etcdserver: user name is empty",
 ]);
 
-/** Returns true if a learner rejected the request, so that another member may serve it. */
-export function isLearnerRejection(message: string): boolean {
-  return message === errorTable.learner.text;
-}
-
 /**
  * Returns true if the status suggests that the member is down or partitioned, so that the next call should
  * try another one.

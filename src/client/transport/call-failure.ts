@@ -107,6 +107,8 @@ export function toCallFailure(error: ServiceError): CallFailure {
   if (error.code === grpcCode.resourceExhausted && oversizedResponseText.test(message)) {
     return new CallFailure(error.code, errorTable.responseTooLarge.text, true);
   }
+  // A learner rejects a request before processing it. It may be promoted soon, or share its address with voters.
+  if (message === errorTable.learner.text) return new CallFailure(grpcCode.unavailable, message, false);
   const [outcome] = error.metadata?.get(outcomeTrailer.name) ?? [];
   const isUnapplied = outcome === outcomeTrailer.notApplied;
   const reason = lastErrorText.exec(message)?.[1] ?? message;

@@ -5,7 +5,7 @@ import type { Socket } from "node:net";
 import { type ChannelCredentials, credentials } from "@grpc/grpc-js";
 import { grpcCode } from "../../lib/errors.ts";
 import type { Timer } from "../clock.ts";
-import { isLearnerRejection, reasonOf } from "../errors.ts";
+import { reasonOf } from "../errors.ts";
 import type { ResolvedOptions } from "../options.ts";
 import { abortWith, pause, unlessAborted } from "./abort.ts";
 import { AddressList } from "./address-list.ts";
@@ -29,8 +29,6 @@ const parallelDialDelayMsMax = 500;
 const replacementIntervalMs = 250;
 /** The interval grows to this multiple while no replacement helps. */
 const replacementSlowdownMax = 4;
-/** Number of rejections by a learner after which the client concludes that its only endpoint is that learner. */
-const learnerTriesMax = 6;
 
 /**
  * The connections of a client. Calls and streams stay on one endpoint while it responds, and move to the next
@@ -130,15 +128,6 @@ export class EndpointPool {
     this.#failoverOrder = this.#failoverOrder.map(swap);
     this.#retired = [...this.#retired.filter(({ isInUse }) => isInUse), connection];
     connection.drain();
-  }
-
-  /**
-   * Returns true if a learner has rejected a request and failing over may reach a voting member.
-   *
-   * @param tries - How often the request has failed before.
-   */
-  mayAvoidLearner({ message }: CallFailure, tries: number): boolean {
-    return isLearnerRejection(message) && (this.size > 1 || tries < learnerTriesMax);
   }
 
   #rotate(): void {

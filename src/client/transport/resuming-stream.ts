@@ -225,8 +225,7 @@ export class ResumingStream {
     if (signal.aborted) return;
     this.#call = undefined;
     const error = failure.toError(this.endpoint, this.#handlers.isWriting);
-    const canTryAnother = this.#pool.mayAvoidLearner(failure, this.#failures);
-    if (this.#pool.isClosed || (isRejection(error) && !canTryAnother)) {
+    if (this.#pool.isClosed || isRejection(error)) {
       this.close();
       this.#handlers.onHalt(error);
       return;

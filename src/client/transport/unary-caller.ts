@@ -171,9 +171,7 @@ export class UnaryCaller {
         failure = error;
       }
       const { isAboutCredentials } = failure;
-      const mayRepeat = isMemberUnavailable(failure.grpc)
-        ? isRead || !failure.isSent
-        : !chosen && this.#pool.mayAvoidLearner(failure, tries);
+      const mayRepeat = isMemberUnavailable(failure.grpc) && (isRead || !failure.isSent);
       const isSafe = isAboutCredentials || (mayRepeat && options.isTriedOnce !== true);
       let delayMs = 0;
       if (isAboutCredentials) {
@@ -181,8 +179,7 @@ export class UnaryCaller {
         renewals += 1;
       } else {
         // Fail over even if this call is not retried, so that later calls do not wait for a partitioned member.
-        if (!chosen && (isSafe || isMemberUnavailable(failure.grpc)))
-          this.#pool.failOver(connection, failure);
+        if (!chosen && isMemberUnavailable(failure.grpc)) this.#pool.failOver(connection, failure);
         tries += 1;
         if (tries % endpoints === 0) delayMs = backoffMs(tries / endpoints);
       }

@@ -50,7 +50,6 @@ describe("A lease keep-alive with three slow members", () => {
       current: () => connection,
       waitForConnect: () => {},
       failOver: () => {},
-      mayAvoidLearner: () => false,
     } as unknown as EndpointPool;
     const tokens = { metadata: () => new Metadata() } as unknown as Authenticator;
     leases = new KeepAliveStream(

@@ -144,6 +144,18 @@ describe("The client's availability", () => {
     }
   }
 
+  it("keeps retrying a watch and a write until the learner at its only address is promoted", async () => {
+    const member = await startMember("learner");
+    const client = open({ endpoints: `127.0.0.1:${member.port}` });
+    const watcher = client.watch("a");
+    const errors: unknown[] = [];
+    watcher.on("disconnected", ({ code, etcdCode }) => {
+      if (errors.push([code, etcdCode]) === 10) member.state = "healthy";
+    });
+    await clock.advanceUntil(Promise.all([watcher.created, client.kv.put("a", "1")]));
+    assert.deepEqual([errors[0], member.puts], [["UNAVAILABLE", "learner"], 1]);
+  });
+
   for (const [kind, count, delayMs] of [
     ["one address", 1, 1_000],
     ["a list", 2, 500],
