@@ -9,7 +9,7 @@
 
 import { createDeferred, type Deferred } from "../../lib/async/deferred.ts";
 import { grpcCode } from "../../lib/errors.ts";
-import { CompactedError, closedText, inContext, MetaStoreError } from "../errors.ts";
+import { CompactedError, closedText, inContext, MetaStoreError, RevisionTooLargeError } from "../errors.ts";
 import { type Bytes, type KeyTarget, prefix } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import type { Compare } from "../kv/messages.ts";
@@ -359,9 +359,9 @@ export class QueueEntry {
 
 /**
  * Watches a key or a range, and resolves with `"changed"` at the first event. Resolves with `"unknown"` after a
- * compaction, a reconnection or a restore from a backup, because events may have been missed. The caller must then
- * read the keys again. Rejects if the watch fails in another way or is cancelled. `onRetry` receives each failure
- * of the connection.
+ * compaction, a reconnection, a restore from a backup or a revision that is too large to send, because events may
+ * have been missed. The caller must then read the keys again. Rejects if the watch fails in another way or is
+ * cancelled. `onRetry` receives each failure of the connection.
  */
 export async function untilChanged(
   scope: Scope,
@@ -382,7 +382,8 @@ export async function untilChanged(
     for await (const _ of watcher) return "changed";
   } catch (error) {
     const isReplaced = error instanceof MetaStoreError && error.code === "DATA_LOSS";
-    if (isReplaced || error instanceof CompactedError) return "unknown";
+    if (isReplaced || error instanceof CompactedError || error instanceof RevisionTooLargeError)
+      return "unknown";
     throw error;
   }
   if (hasReconnected) return "unknown";

@@ -9,7 +9,7 @@
  */
 
 import { grpcCode } from "../../lib/errors.ts";
-import { inContext, isRejection, MetaStoreError } from "../errors.ts";
+import { inContext, isRejection, MetaStoreError, RevisionTooLargeError } from "../errors.ts";
 import { type Page, Pager } from "../keys/pager.ts";
 import type { KeyTarget } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
@@ -151,7 +151,7 @@ export class Feed {
       yield* this.#watch(watcher, this.#revision);
     } catch (error) {
       if (!(error instanceof MetaStoreError)) throw error;
-      if (isHistoryLost(error)) this.#revision = undefined;
+      if (isHistoryLost(error) || error instanceof RevisionTooLargeError) this.#revision = undefined;
       // A watch retries temporary failures by itself, so any error that it reports is permanent.
       else if (!signal.aborted && (error === watchFailure || isRejection(error)))
         throw inContext(error, this.#operation, () => this.#scope.fullKey(this.#target));

@@ -16,7 +16,7 @@ import { errorTable, grpcCode } from "../../../../src/lib/errors.ts";
 import { until } from "../../../support/harness/polling.ts";
 import { TestClock } from "../../../support/harness/test-clock.ts";
 import { openClients, Rejection, startFakeServer } from "../fake-server.ts";
-import { respond, scripted } from "../fake-watch.ts";
+import { respond, scripted, type WatchCall } from "../fake-watch.ts";
 
 const timeoutMs = 60_000;
 
@@ -50,11 +50,16 @@ describe("Listings, mirrors and follow() against a scripted server", () => {
   ) {
     const value = fromUtf8("x".repeat(20_000));
     const all = Array.from({ length: count }, (_, index) => fromUtf8(`${1000 + index}`));
-    const state = { streams: 0, onCreate: (): unknown => undefined };
+    const state = {
+      streams: 0,
+      onCreate: (): unknown => undefined,
+      afterCreate: (_: WatchCall): unknown => undefined,
+    };
     const watch = scripted(async (request, call) => {
       if (request.case !== "create") return;
       await state.onCreate();
       respond(call, 1, { created: true });
+      state.afterCreate(call);
     });
     const { endpoint } = await startFakeServer({
       unary: {
@@ -99,6 +104,17 @@ describe("Listings, mirrors and follow() against a scripted server", () => {
     let count = 0;
     for await (const _ of client.list(allKeys)) count += 1;
     assert.deepEqual([count, sizes], [40, [32, 4, 5, 5, 5, 5, 5, 5, 5, 1]]);
+  });
+
+  it("follow() lists its range again if a revision is too large for its watch", async () => {
+    const { client, clock, state } = await start(0, () => undefined);
+    state.afterCreate = (call) => {
+      state.afterCreate = () => undefined;
+      respond(call, 1, { canceled: true, compactRevision: 3, cancelReason: "too many events" });
+    };
+    const changes = client.follow(allKeys)[Symbol.asyncIterator]();
+    const nextType = async () => (await clock.advanceUntil(changes.next())).value?.type;
+    assert.deepEqual([await nextType(), await nextType()], ["synced", "synced"]);
   });
 
   it("a mirror stops if its permission is revoked, although the server keeps its watch open", async () => {
