@@ -266,12 +266,21 @@ function withStoredItems(next: unknown[], old: unknown[], input: unknown[]): Omi
   const hasNewObject = next.some((item, index) => sources[index] === -1 && typeof item === "object");
   for (const index of [...unused.values()].flat()) {
     const isAmbiguous = [...(keptForms.get(oldIds[index]) ?? [])].some((form) => form !== inputIds[index]);
-    if (isAmbiguous || (hasNewObject && lostLeaves(input[index], old[index]).length > 0)) return undefined;
+    const isConverted =
+      lostLeaves(input[index], old[index]).length > 0 || dropsField(input[index], old[index]);
+    if (isAmbiguous || (hasNewObject && isConverted)) return undefined;
   }
   return {
     input: sources.map((from, index) => (from === -1 ? next[index] : input[from])),
     keptItems: next.filter((_, index) => sources[index] !== -1),
   };
+}
+
+/** Returns true if `output` lacks a field of `input`. Comparing the leaves would miss an empty array or object. */
+function dropsField(input: unknown, output: unknown): boolean {
+  if (typeof input !== "object" || input === null) return output === undefined;
+  if (!isRecord(output) && !Array.isArray(output)) return output === undefined;
+  return Object.entries(input).some(([name, field]) => dropsField(field, partAt(output, [name])));
 }
 
 /** Returns a text that is equal for items with the same state. */

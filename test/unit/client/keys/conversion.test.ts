@@ -286,6 +286,7 @@ describe("The value that an update stores", () => {
       update(json(sorted), ["B", "a"], (all) => all.slice(1)),
       /which stored item/,
     );
+    await assert.rejects(update(users, [bob, { name: "carol", deny: [] }], rename), /which stored item/);
     const edited = await update(users, [alice, bob], (all) => [all[0]!, ...rename(all)]);
     assert.deepEqual(edited, [alice, { name: "bobby" }]);
   });
