@@ -48,6 +48,8 @@ interface Registration {
   seenRevision: number;
   /** True from the event that reports the loss of this key until the session has the key again. */
   isLost: boolean;
+  /** Settles when the current attempts to restore the key have ended. */
+  restoring?: Promise<void> | undefined;
   /** Aborted when the key is unregistered or the session is closed. */
   readonly ended: AbortController;
 }
@@ -171,8 +173,8 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
    * Deletes a registered key and stops restoring it. The key is not deleted if it has another owner.
    *
    * @param key - The key. It is not an error if the key is not registered.
-   * @throws {@link MetaStoreError} if the call fails. If the failure is temporary, the session keeps trying to
-   *   delete the key.
+   * @throws {@link MetaStoreError} if the call fails. The session keeps trying to delete the key, unless the
+   *   server has rejected the deletion itself.
    * @throws TypeError if the key has the wrong type.
    */
   async unregister(key: Bytes): Promise<void> {
@@ -185,9 +187,15 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
       const [oldest] = this.#unregistered;
       if (this.#unregistered.size > unregisteredCountMax) this.#unregistered.delete(oldest!);
     });
+    let hasStarted = false;
+    const deleteKey = (): Promise<void> => {
+      hasStarted = true;
+      return this.#deleteUnregistered(name);
+    };
     await this.#scope.run("session.unregister", key, () =>
-      this.#call(() => this.#deleteUnregistered(name)).catch((error: MetaStoreError) => {
-        if (whileTemporary(error))
+      this.#call(deleteKey).catch((error: MetaStoreError) => {
+        // A session that has never had a lease has no key to delete.
+        if (this.#lease !== undefined && (!hasStarted || whileTemporary(error)))
           void this.#keepTrying(this.#closed.signal, () => this.#deleteUnregistered(name));
         throw error;
       }),
@@ -284,9 +292,10 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
     // Moving the keys before the former lease is revoked keeps them from disappearing in between.
     for (const [name, registration] of this.#registrations) {
       await this.#restoreKey(lease, name).catch((error: MetaStoreError) => {
-        if (error.code !== "PERMISSION_DENIED") throw error;
-        // The key's own watch keeps trying, so that it does not hold up the other keys.
+        if (error.code !== "PERMISSION_DENIED" && error.etcdCode !== "quotaExceeded") throw error;
+        // The key is retried separately, so that it does not hold up the other keys.
         registration.isLost = true;
+        void this.#keepRestoring(name, registration);
         this.#reportFailure(error.with({ operation: "session", key: this.#scope.fullKey(toBytes(name)) }));
       });
     }
@@ -410,8 +419,17 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
       await this.#tasks;
       // The session's own write needs no check. The next watch reports any later change.
       if (outcome === "changed" && registration.seenRevision !== seenRevision) continue;
-      await this.#keepTrying(signal, (lease) => this.#restoreKey(lease, name).catch(ignoreLeaseLoss));
+      await this.#keepRestoring(name, registration);
     }
+  }
+
+  /** Repeats `#restoreKey` until it succeeds or the key is unregistered. Concurrent calls share one loop. */
+  #keepRestoring(name: ByteString, registration: Registration): Promise<void> {
+    const restore = (lease: Lease) => this.#restoreKey(lease, name).catch(ignoreLeaseLoss);
+    registration.restoring ??= this.#keepTrying(registration.ended.signal, restore).finally(() => {
+      registration.restoring = undefined;
+    });
+    return registration.restoring;
   }
 
   /** Writes a registered key if it is missing, outdated or attached to a former lease, and reports its loss. */

@@ -3,8 +3,17 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
+import { mock } from "node:test";
 import { promisify } from "node:util";
-import { allKeys, LeaseLostError, type MetaStoreClient, type Session } from "../../../src/client/index.ts";
+import {
+  allKeys,
+  LeaseLostError,
+  type MetaStoreClient,
+  MetaStoreError,
+  type Session,
+} from "../../../src/client/index.ts";
+import { KvClient } from "../../../src/client/kv/kv.ts";
+import { type ErrorName, errorTable } from "../../../src/lib/errors.ts";
 import { repositoryRoot } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { delayNextTxn, HurriedClock, interceptNextTxn, untilAborted } from "./faults.ts";
@@ -22,12 +31,25 @@ function eventsOf(session: Session): string[] {
   return events;
 }
 
+/** Fails the transactions that compare `key` with a server's error, until `mock.restoreAll()` is called. */
+function rejectTxnsOf(key: string, name: ErrorName): void {
+  const { grpc, text } = errorTable[name];
+  const { rawTxn } = KvClient.prototype;
+  const rejecting: typeof rawTxn = function (this: KvClient, request, ...others) {
+    if (!request.compare[0]?.key.endsWith(key)) return rawTxn.call(this, request, ...others);
+    return Promise.reject(new MetaStoreError({ grpc, message: text, endpoint: "" }));
+  };
+  mock.method(KvClient.prototype, "rawTxn", rejecting);
+}
+
 /** Ends the time for which a session waits after a revocation, unless that time has already passed. */
 function skipTakeover(clock: HurriedClock): void {
   for (const [fire, delayMs] of [...clock.pending]) if (delayMs === 2_000) fire();
 }
 
 forEachServer("The client's lease objects and sessions", (server) => {
+  afterEach(() => mock.restoreAll());
+
   it("revoking a lease aborts its AbortSignal and deletes its keys", async () => {
     const client = server.connect();
     const lease = await client.lease({ ttl: 600 });
@@ -103,6 +125,33 @@ forEachServer("The client's lease objects and sessions", (server) => {
     skipTakeover(clock);
     await until(async () => (await root.get(permitted)) !== undefined);
     assert.ok(failedKeys.includes("denied"));
+  });
+
+  it("a session restores its other keys if a quota rejects one, and that key once the quota allows it", async () => {
+    const clock = new HurriedClock();
+    const client = server.connect({}, clock);
+    const session = client.session({ ttl: 600 });
+    for (const key of ["limited", "a"]) await session.register(key, "1");
+    await Promise.all([client.leases.revoke(session.leaseId!), once(session, "lost")]);
+    rejectTxnsOf("limited", "quotaExceeded");
+    await session.register("b", "1");
+    assert.deepEqual(await contentsOf(client), { a: "1", b: "1" });
+    mock.restoreAll();
+    skipTakeover(clock);
+    await until(async () => (await client.get("limited")) !== undefined, "the key is restored");
+  });
+
+  it("a session repeats an unregistration that was not sent because another key was rejected", async () => {
+    const clock = new HurriedClock();
+    const client = server.connect({}, clock);
+    const session = client.session({ ttl: 600 });
+    for (const key of ["moved", "rejected"]) await session.register(key, "1");
+    rejectTxnsOf("rejected", "noSpace");
+    clock.aheadMs = 600_000;
+    await assert.rejects(session.register("moved", "2"), { etcdCode: "noSpace" });
+    await assert.rejects(session.unregister("moved"), { etcdCode: "noSpace" });
+    mock.restoreAll();
+    await until(async () => (await client.get("moved")) === undefined, "the key is deleted");
   });
 
   it("a session moves its keys to a new lease and revokes the old one if it could not renew the lease in time", async () => {
