@@ -14,8 +14,11 @@ import { ConflictError, ExistsError } from "./errors.ts";
 /** Options of {@link Namespace.create}. */
 export interface CreateOptions extends WriteCallOptions {
   /**
-   * Deletes the key after about this many seconds, by attaching it to a new lease. A later `put` replaces or
-   * removes that lease, but {@link View.update} keeps it. The server enforces a minimum, which is 2 by default.
+   * Deletes the key after about this many seconds, by attaching it to a new lease. A later `put` detaches the
+   * key from that lease, but {@link View.update} does not. The server enforces a minimum, which is 2 by default.
+   *
+   * The lease occupies about 300 bytes of the store until it expires, even without the key. Use `lease` for a
+   * key that is written often.
    *
    * @defaultValue The key does not expire
    */
