@@ -24,8 +24,9 @@ const isSearchable = (path) =>
   // The page of a source file has two extensions.
   !/\.\w+\.md$/.test(path);
 
-/** Keeps the last column of a table readable on a phone, and keeps code from looking like a link. */
-const style = ".vp-doc td:last-child { min-width: 14em } html:root { --vp-code-color: var(--vp-c-text-1) }";
+/** Keeps the last column of a table readable on a phone, keeps a flag on one line, and keeps code from looking like a link. */
+const style =
+  ".vp-doc td:last-child { min-width: 14em } .vp-doc :not(pre) > code { display: inline-block; max-width: 100%; padding-block: 0 } html:root { --vp-code-color: var(--vp-c-text-1) }";
 
 export default {
   title: "MetaStore",

@@ -117,7 +117,8 @@ function startCommand(
   if (configFile !== undefined) return `${programName()} serve --config-file ${shellWord(configFile.path)}`;
   const words = [`${programName()} serve`, `--data-dir ${shellWord(dataDir)}`];
   if (engine !== "memory") words.push(`--storage ${engine}`);
-  if (members.length > 1) {
+  // With the defaults, a member that was given a name or an address would serve without them, and without TLS.
+  if (members.length > 1 || self.name !== "default" || self.peerUrls.join() !== "http://localhost:2380") {
     const all = members.flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`));
     words.push(
       `--name ${shellWord(self.name)}`,

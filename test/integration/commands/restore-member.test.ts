@@ -90,6 +90,16 @@ describe("Restoring a data directory from an archive or a directory of backups",
     assert.deepEqual(readdirSync(dataDir), ["member"]);
   });
 
+  it("prints a start command with the name, the address and TLS that a single member was restored with", async () => {
+    const restore = (...flags: string[]) =>
+      succeeds(...archive, "--data-dir", join(temporaryFolder(), "data"), ...flags);
+    assert.match(await restore(), / serve --data-dir \S+\n$/);
+    assert.match(
+      await restore("--name", "n1", "--initial-advertise-peer-urls", "https://10.0.0.1:2380"),
+      / --name n1 .* --listen-client-urls https:\/\/10\.0\.0\.1:2379\n$/,
+    );
+  });
+
   it("rejects an initial cluster of several members for an archive, whose end can differ between restores", async () => {
     const dataDir = join(temporaryFolder(), "data");
     const env = { ETCD_INITIAL_CLUSTER: "default=http://localhost:2380,other=http://localhost:2480" };
