@@ -5,6 +5,7 @@ import { decodeSnapshotResponse, type SnapshotResponse } from "../codec/index.ts
 import { DecodeError, errorTable, grpcCode } from "../lib/errors.ts";
 import { publishRetry } from "./diagnostics.ts";
 import { isMemberUnavailable, isTokenRejection } from "./errors.ts";
+import { toRangeRequest } from "./kv/requests.ts";
 import type { ResolvedOptions } from "./options.ts";
 import { abortedFailure, onAbort, unlessAborted } from "./transport/abort.ts";
 import type { Authenticator } from "./transport/authenticator.ts";
@@ -197,11 +198,13 @@ export class Download<Message> implements AsyncIterable<Message> {
    */
   async #waitUntilCurrent(connection: Connection): Promise<void> {
     const { resolved, idleTimeoutMs, signal } = this.#options;
-    const { path, encode } = methods.memberList;
+    const { path, encode } = methods.range;
+    // A proxy forwards a range, but may respond to a request for the member list itself.
+    const request = encode(toRangeRequest("\0", { countOnly: true }));
     const deadlineMs = resolved.clock.nowMs() + idleTimeoutMs;
     const metadata = withLeaderRequired(this.#metadata);
     try {
-      await connection.unary(path, encode({ linearizable: true }), metadata, deadlineMs, signal);
+      await connection.unary(path, request, metadata, deadlineMs, signal);
     } catch (error) {
       if (signal?.aborted || !connection.isReady || isTokenRejection((error as Error).message)) throw error;
       throw new CallFailure(grpcCode.unavailable, errorTable.noLeader.text, false);

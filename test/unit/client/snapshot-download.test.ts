@@ -39,7 +39,7 @@ describe("The client's snapshot download", () => {
   const start = async (script: ReadScript): Promise<string> =>
     (
       await startFakeServer({
-        unary: { "Cluster/MemberList": () => Buffer.alloc(0) },
+        unary: { "KV/Range": () => Buffer.alloc(0) },
         read: { "Maintenance/Snapshot": script },
       })
     ).endpoint;
@@ -97,9 +97,9 @@ describe("The client's snapshot download", () => {
   });
 
   it("takes the backup from a member without a quorum only if no other endpoint has one", async () => {
-    const startMember = async (text: string, memberList: UnaryScript): Promise<string> => {
+    const startMember = async (text: string, range: UnaryScript): Promise<string> => {
       const read = { "Maintenance/Snapshot": sending(text) };
-      return (await startFakeServer({ unary: { "Cluster/MemberList": memberList }, read })).endpoint;
+      return (await startFakeServer({ unary: { "KV/Range": range }, read })).endpoint;
     };
     const isolated = await startMember("stale", () => {
       throw new Rejection(grpcCode.unavailable, errorTable.noLeader.text);
