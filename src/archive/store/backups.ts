@@ -110,12 +110,19 @@ export async function filesIn(text: string, signal?: AbortSignal): Promise<strin
   const mayBeObject = path !== "" && !text.endsWith("/");
   const urls = [];
   try {
-    for await (const { key } of store.list("metastore-", signal)) urls.push(`${store.url}/${key}`);
+    for (const name of await namesIn(store, "metastore-", signal)) urls.push(`${store.url}/${name}`);
   } catch (error) {
     // Reading one object does not need the permission to list.
     if (!(mayBeObject && error instanceof ObjectStoreError && error.reason === "denied")) throw error;
   }
   return mayBeObject && urls.length === 0 ? undefined : urls;
+}
+
+/** Lists the objects directly in a store. A listing also contains those in subfolders, which may be another cluster's. */
+async function namesIn(store: ObjectStore, prefix: string, signal?: AbortSignal): Promise<string[]> {
+  const names = [];
+  for await (const { key } of store.list(prefix, signal)) if (!key.includes("/")) names.push(key);
+  return names;
 }
 
 /** Splits the location of an object into that of its store and its key. */
@@ -153,10 +160,8 @@ export class StoredBackups {
     return this.#store.put(name, isEncrypted ? encodeStream(blocks, this.#encryption) : blocks, signal);
   }
 
-  async names(prefix: string, signal?: AbortSignal): Promise<string[]> {
-    const names = [];
-    for await (const { key } of this.#store.list(prefix, signal)) names.push(key);
-    return names;
+  names(prefix: string, signal?: AbortSignal): Promise<string[]> {
+    return namesIn(this.#store, prefix, signal);
   }
 
   delete(name: string, signal?: AbortSignal): Promise<void> {

@@ -68,6 +68,19 @@ describe("Saving a backup and removing old ones (saveAndRotate)", () => {
     assert.deepEqual([...bucket.objects.values()], [bytes]);
   });
 
+  it("ignores the backups in a subfolder of a bucket, which may belong to another cluster", async () => {
+    const bucket = new MemoryStore();
+    for (const key of [nameOf(1), `metastore-staging/${nameOf(2)}`]) bucket.objects.set(key, bytes);
+    const out = new Output(
+      { format: "simple", isColored: false, isQuiet: true },
+      process.stdout,
+      process.stderr,
+    );
+    assert.deepEqual(await new StoredBackups(bucket, { kind: "plaintext" }, out).names("metastore-"), [
+      nameOf(1),
+    ]);
+  });
+
   it("removes the oldest backups, so that the given number remain", async () => {
     const fs = await withTwoBackups();
     assert.deepEqual((await save(fs, { keep: 4 })).removed, []);
