@@ -12,7 +12,7 @@ import {
 import type { ObjectStore } from "./store/index.ts";
 
 /** The largest difference between the clocks of two members that is not taken as evidence of a fork. */
-const SKEW_MS_MAX = 10_000;
+export const SKEW_MS_MAX = 10_000;
 
 /** A range of states, all of which can be restored. */
 export interface Period {

@@ -10,14 +10,21 @@ import {
   type History,
   isContinuedBy,
   isRestorable,
+  type Period,
   periodsOf,
   type RestorableChain,
+  SKEW_MS_MAX,
 } from "./catalog.ts";
 import { damaged, FORMAT_VERSION, type Point } from "./format.ts";
 
 export type Target =
   | { readonly kind: "latest" }
-  | { readonly kind: "time"; readonly timeMs: number }
+  | {
+      readonly kind: "time";
+      readonly timeMs: number;
+      /** Points that show an earlier time although they come later in the log. They exist only if the clock has jumped. */
+      readonly returns?: readonly Point[];
+    }
   | { readonly kind: "revision"; readonly revision: number };
 
 export interface Choice {
@@ -58,6 +65,8 @@ export function chooseChain(catalog: Catalog, target: Target, chainId?: string):
   const found = history && chooseIn(history, target);
   if (found === undefined) throw unreachable(catalog, covering[0], histories, target);
   const { end } = found.chain.restorable;
+  if (target.kind === "time" && found.target.kind === "time")
+    assertNotBehind(history!, found.chain, target.timeMs);
   if (target.kind === "revision") assertNotReused(catalog, histories, found.chain, target.revision);
   const warnings = catalog.chains
     .filter((chain) => target.kind === "latest" && chain.points.length === 0 && chain.startMs > end.timeMs)
@@ -104,7 +113,58 @@ export function startTimeText(timeMs: number): string {
 
 /** Returns whether the names in a chain span the target, even if the chain is damaged. */
 function namesTarget({ points }: Chain, target: Target): boolean {
+  if (target.kind === "time") return crossingOf(points, target.timeMs) !== undefined;
   return spans(points[0]!, points.at(-1)!, target);
+}
+
+/** Returns the first two successive points that enclose a time. The ends of a chain do not tell, because clocks can jump. */
+function crossingOf(points: readonly Point[], timeMs: number): Period | undefined {
+  for (const [at, start] of points.entries()) {
+    const end = points[at + 1] ?? start;
+    if (start.timeMs <= timeMs && timeMs <= end.timeMs) return { start, end };
+  }
+  return undefined;
+}
+
+function crossingIn({ restorable }: RestorableChain, timeMs: number): Period | undefined {
+  const { start, segments, end } = restorable;
+  return crossingOf([start, ...segments.map(({ point }) => point), end], timeMs);
+}
+
+/** Chooses the chain with the shortest replay to the first occurrence of a time in the log. */
+function chooseFirstCrossing(history: History, timeMs: number): Pick<Choice, "chain" | "target"> | undefined {
+  const chains = history.filter(isRestorable).filter((chain) => crossingIn(chain, timeMs) !== undefined);
+  if (chains.length === 0) return undefined;
+  const { start, end } = crossingIn(chains[0]!, timeMs)!;
+  const chain = chains.findLast(
+    ({ restorable: { start: base } }) =>
+      base.index <= start.index || (base.index <= end.index && base.timeMs >= start.timeMs),
+  )!;
+  const returns = history
+    .flatMap(({ points }) => points)
+    .filter((point) => point.index >= end.index && point.timeMs < timeMs);
+  return { chain, target: { kind: "time", timeMs, ...(returns.length > 0 && { returns }) } };
+}
+
+/**
+ * Throws if the clock had gone back before `chain` began, and reaches the time only by its correction. The chain may then
+ * contain writes that were really made after that time.
+ */
+function assertNotBehind(history: History, chain: RestorableChain, timeMs: number): void {
+  const { start } = crossingIn(chain, timeMs)!;
+  const earlier = history
+    .flatMap(({ points }) => points)
+    .findLast(
+      (point) =>
+        point.index < chain.restorable.start.index &&
+        point.timeMs > start.timeMs + SKEW_MS_MAX &&
+        point.timeMs <= timeMs,
+    );
+  if (earlier === undefined) return;
+  throw new UsageError(
+    `the time ${timeText(timeMs)} is ambiguous: after ${pointText(earlier)}, the cluster's clock went back to ${timeText(start.timeMs)}`,
+    "Select the state with --rev instead.",
+  );
 }
 
 function spans(start: Point, end: Point, target: Target): boolean {
@@ -121,9 +181,9 @@ function chooseIn(history: History, target: Target): Pick<Choice, "chain" | "tar
     .sort((left, right) => comparePoints(left.restorable.end, right.restorable.end))
     .at(-1);
   if (target.kind === "latest") return newest && { chain: newest, target };
-  const chain = chains.findLast(({ restorable }) => spans(restorable.start, restorable.end, target));
-  if (chain !== undefined) return { chain, target };
   if (target.kind === "revision") {
+    const chain = chains.findLast(({ restorable }) => spans(restorable.start, restorable.end, target));
+    if (chain !== undefined) return { chain, target };
     // Only a replay shows which revisions the entries after the last checkpoint create.
     const possible = chains.findLast(
       ({ restorable: { end, lastIndex } }) =>
@@ -131,6 +191,8 @@ function chooseIn(history: History, target: Target): Pick<Choice, "chain" | "tar
     );
     return possible && { chain: possible, target };
   }
+  const crossed = chooseFirstCrossing(history, target.timeMs);
+  if (crossed !== undefined) return crossed;
   const next = chains.find(({ restorable: { start } }) =>
     chains.some(({ restorable: { end } }) => isContinuedBy(end, start) && spans(end, start, target)),
   );

@@ -371,6 +371,45 @@ describe("An archive", () => {
       });
     });
 
+    it("finds a time before a short period in which the clock was behind, and rejects one that the period hides", async () => {
+      const first = await addChain([
+        [10, 10],
+        [11, 20],
+        [12, 30],
+        [4, 40],
+      ]);
+      await addChain([
+        [4, 40],
+        [4.01, 50],
+        [12.2, 60],
+      ]);
+      const last = await addChain([
+        [12.2, 60],
+        [13, 70],
+      ]);
+      assert.deepEqual([await chosenId(atHour(11.5)), await chosenId(atHour(12.5))], [first, last]);
+      await assert.rejects(choose(atHour(12.1)), /ambiguous: after revision 30 .* went back/);
+    });
+
+    it("tells the replay where the clock returns in later chains after it was ahead", async () => {
+      await addChain([
+        [10, 10],
+        [11, 20],
+        [19, 30],
+      ]);
+      await addChain([
+        [19, 30],
+        [11.1, 40],
+      ]);
+      const last = await addChain([
+        [11.1, 40],
+        [13, 50],
+      ]);
+      const { target } = await choose(atHour(12));
+      assert.equal(target.kind === "time" && target.returns?.[0]?.index, 40);
+      assert.deepEqual((await choose(atHour(12), last)).target, atHour(12));
+    });
+
     it("remains one history if the clock jumps back", async () => {
       await addChain([
         [100, 10],

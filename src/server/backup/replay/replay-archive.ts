@@ -15,7 +15,9 @@ import { commitTimeOf, TimeCut } from "./time-cut.ts";
 
 /** Maximum number of entries that are applied between two checks of the memory and of cancellation. */
 const BATCH_ENTRIES_MAX = 1_000;
-/** If an archive shows no time for this long before the target, the replay checks that the clock has not skipped it. */
+/** The time by which a restored point may precede the target without a check that the clock has not skipped it. */
+const PRECISION_MS = 1_000;
+/** If an archive shows no time for this long before the target, that check also reads the rest of the chain. */
 const SILENCE_MS_MAX = 10_000;
 
 /** What follows a base. The `entries` and `checkpoint` events of Archive.Follow have this form. */
@@ -36,7 +38,12 @@ export interface ArchiveSource {
 
 export type ReplayTarget =
   | { readonly kind: "latest" }
-  | { readonly kind: "time"; readonly timeMs: number }
+  | {
+      readonly kind: "time";
+      readonly timeMs: number;
+      /** Points of any chain at which the clock shows a time before the target again. */
+      readonly returns?: readonly Pick<ReplayPoint, "index" | "timeMs">[];
+    }
   | { readonly kind: "revision"; readonly revision: number };
 
 /** How far a replay has come. */
@@ -155,8 +162,8 @@ class Replay {
         if (record.kind === "entries") await this.#applyEntries(record.entries);
         else this.#verifyCheckpoint(record);
       }
-      if (target.kind === "time" && target.timeMs - this.#point.timeMs > SILENCE_MS_MAX)
-        await this.#assertNotSkipped(records, target.timeMs);
+      if (target.kind === "time" && target.timeMs - this.#point.timeMs > PRECISION_MS)
+        await this.#assertNotSkipped(records, target);
     } finally {
       await records.return?.();
     }
@@ -200,24 +207,31 @@ class Replay {
   }
 
   /**
-   * Throws if the clock returns to before the target later in the chain. The replay has then stopped where the clock
+   * Throws if the clock returns to before the target later in the log. The replay has then stopped where the clock
    * jumped ahead, which can be hours before the time that the user means.
    */
-  async #assertNotSkipped(records: AsyncIterator<ArchiveRecord>, targetMs: number): Promise<void> {
-    for (let next = await records.next(); next.done !== true; next = await records.next()) {
-      this.#scratch.assertIntact();
-      const record = next.value;
-      const timesMs = record.kind === "entries" ? record.entries.map(commitTimeOf) : [record.timeMs];
+  async #assertNotSkipped(
+    records: AsyncIterator<ArchiveRecord>,
+    { timeMs: targetMs, returns = [] }: Extract<ReplayTarget, { kind: "time" }>,
+  ): Promise<void> {
+    const assertNotEarlier = (timesMs: readonly (number | undefined)[]): void => {
       // Two clocks may differ slightly without having jumped.
       const earlierMs = timesMs.find(
         (timeMs) =>
           timeMs !== undefined && timeMs < Math.min(targetMs, this.#cut!.passedMs! - SILENCE_MS_MAX),
       );
-      if (earlierMs === undefined) continue;
+      if (earlierMs === undefined) return;
       throw new UsageError(
         `the time ${timeText(targetMs)} is ambiguous in ${this.#options.source.name}: after revision ${this.#revision}, the cluster's clock jumped from ${timeText(this.#point.timeMs)} to ${timeText(this.#cut!.passedMs!)}, and later back to ${timeText(earlierMs)}`,
-        "Select the state with --rev instead.",
+        "Select the state with --rev instead, or a chain from after the correction with --chain.",
       );
+    };
+    assertNotEarlier(returns.filter(({ index }) => index > this.#point.index).map(({ timeMs }) => timeMs));
+    if (targetMs - this.#point.timeMs <= SILENCE_MS_MAX) return;
+    for (let next = await records.next(); next.done !== true; next = await records.next()) {
+      this.#scratch.assertIntact();
+      const record = next.value;
+      assertNotEarlier(record.kind === "entries" ? record.entries.map(commitTimeOf) : [record.timeMs]);
     }
   }
 

@@ -159,6 +159,9 @@ describe("replayArchive", function () {
       restored([...idle, { commitMs: 2_000 }, [write, 2_001]], at(60_000)),
       /is ambiguous.*after revision 42/,
     );
+    const returning = (index: number) => ({ ...at(60_000), returns: [{ index, timeMs: 0 }] });
+    await assert.rejects(restored(idle, returning(Number.MAX_SAFE_INTEGER)), /is ambiguous/);
+    assert.equal(await restored(idle, returning(0)), "1");
   });
 
   it("rejects a target before the base or after the end", async () => {
