@@ -45,7 +45,13 @@ import {
   putCost,
   txnCost,
 } from "../mvcc/index.ts";
-import type { ApplyResults, MemberAdded, MemberNode } from "../node/index.ts";
+import {
+  type ApplyResults,
+  copiesValues,
+  type MemberAdded,
+  type MemberNode,
+  ValueCopies,
+} from "../node/index.ts";
 import { type Command, specOf } from "../state/index.ts";
 import { Credentials } from "./credentials/credentials.ts";
 import type { JwtSettings } from "./credentials/jwt-tokens.ts";
@@ -116,6 +122,7 @@ export class Operations {
   readonly watchPermissions: WatchPermissions;
   readonly #config: Config;
   readonly #clock: Clock;
+  readonly #copies: ValueCopies;
 
   /**
    * Creates the object that checks and executes one member's client requests. Throws UsageError if the keys
@@ -131,6 +138,7 @@ export class Operations {
     this.watchPermissions = new WatchPermissions(node.authorizer.users, options.clock, options.log);
     this.#config = options.config;
     this.#clock = options.clock;
+    this.#copies = new ValueCopies(node);
   }
 
   /**
@@ -170,8 +178,29 @@ export class Operations {
   }
 
   #put(command: Extract<Command, { kind: "put" }>, call: CallContext): ProposalResult<PutResponse> {
-    assertValidPut(command.request);
-    return this.propose<"put">(command, call);
+    const { request } = command;
+    assertValidPut(request);
+    return request.ignoreValue
+      ? this.#proposeCopies<"put">(command, putCost(request, noteOf(call).length), call)
+      : this.propose<"put">(command, call);
+  }
+
+  /** Proposes a valid write that has puts with `ignore_value`, if the copied values also fit in the quota. */
+  async #proposeCopies<K extends "put" | "txn">(
+    command: Extract<Command, { kind: K }>,
+    costBytes: number,
+    call: CallContext,
+    assertPossible?: () => void,
+  ): Promise<ApplyResults[K]> {
+    // A client without permission must not take a place in the queue.
+    await this.#assertPermitted(command, call);
+    const operations = specOf<Command["kind"]>(command).keyOperations(command);
+    return await this.#copies.admit(operations, costBytes, call, async (totalBytes) => {
+      const waiting = this.waitForQuota(command, totalBytes, call);
+      if (waiting !== undefined) await waiting;
+      const result = this.propose<K>(command, call, assertPossible);
+      return await (result instanceof Promise ? result : result.promise());
+    });
   }
 
   deleteRange(request: DeleteRangeRequest, call: CallContext): ProposalResult<DeleteRangeResponse> {
@@ -205,7 +234,11 @@ export class Operations {
     assertValidTxn(request, this.#config.txnOpsMax);
     if (!isReadOnlyTxn(request)) {
       const assertAffordable = () => this.node.kv.assertAffordable(request);
-      return mapResult(this.propose<"txn">(command, call, assertAffordable), convert);
+      const result =
+        copiesValues(request.success) || copiesValues(request.failure)
+          ? this.#proposeCopies<"txn">(command, txnCost(request, noteOf(call).length), call, assertAffordable)
+          : this.propose<"txn">(command, call, assertAffordable);
+      return mapResult(result, convert);
     }
     const { authorizer } = this.node;
     const authorizedRead = () =>
@@ -292,12 +325,14 @@ export class Operations {
    * the caller must await. See `RequestGuard.waitForQuota`.
    */
   waitForQuota(command: Command, costBytes: number, call: CallContext): Promise<void> | undefined {
-    return this.guard.waitForQuota(costBytes, call, () =>
-      this.credentials.authorize(
-        call,
-        (caller) => this.node.authorizer.assertCommand(command, caller),
-        () => undefined,
-      ),
+    return this.guard.waitForQuota(costBytes, call, () => this.#assertPermitted(command, call));
+  }
+
+  #assertPermitted(command: Command, call: CallContext): MaybePromise<void> {
+    return this.credentials.authorize(
+      call,
+      (caller) => this.node.authorizer.assertCommand(command, caller),
+      () => undefined,
     );
   }
 

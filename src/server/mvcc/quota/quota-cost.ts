@@ -9,7 +9,10 @@ import { limits } from "../../../lib/limits.ts";
 export const leaseCostBytes = 300;
 export const alarmCostBytes = 200;
 
-/** Returns the number of bytes that a put with a note of `noteBytes` bytes counts against the quota. */
+/**
+ * Returns the number of bytes that a put with a note of `noteBytes` bytes counts against the quota. With
+ * `ignore_value`, the caller must add the size of the stored value.
+ */
 export function putCost(request: PutRequest, noteBytes = 0): number {
   return limits.recordOverheadBytes + request.key.length + request.value.length + noteBytes;
 }
