@@ -64,6 +64,12 @@ export const limits = {
    */
   txnKeysMax: 1_000_000,
   /**
+   * Maximum size of the keys and values that the comparisons of a replicated transaction may visit, in bytes. It must
+   * be the same on all members. Once the transaction's range reads have visited as much, the remaining ones are
+   * skipped, and the client receives an error instead of the response.
+   */
+  txnVisitedBytesMax: 268_435_456,
+  /**
    * Maximum size of a response that `export`, `import` and `du` accept, in bytes. They request fewer keys at a
    * time if a response is larger, and fail only on a single value of this size.
    */

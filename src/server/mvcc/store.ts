@@ -57,7 +57,7 @@ import {
 } from "./store-snapshot.ts";
 import { ascending } from "./txn/ascending.ts";
 import { assertNoPutUnder, assertRunnable, chooseTxn, runReadTxn, runTxn, TxnTimeSlice } from "./txn/txn.ts";
-import { isAffordable } from "./txn/txn-budget.ts";
+import { isAffordable, VisitedBytes } from "./txn/txn-budget.ts";
 import { TxnPrefetcher } from "./txn/txn-prefetch.ts";
 import { assertPuttable, type WriteSteps, WriteTransaction } from "./txn/write-transaction.ts";
 import type { CommitListener, ContentHash, KvReader, KvWriter, LastChange, LeaseDirectory } from "./types.ts";
@@ -519,22 +519,20 @@ export class Store implements KvReader, KvWriter {
     // Begin the write before the first yield.
     const writes = this.#begin(loader === undefined || !isLoaded ? keysPerPageMax : 0);
     const responseBytesMax = isAwaited && loader !== undefined ? loader.responseBytesMax : 0;
+    const engine = this.#engine;
+    const visited = new VisitedBytes();
     const prefetcher = isLoaded
       ? undefined
-      : new TxnPrefetcher({
-          engine: this.#engine,
-          writes,
-          keysPerPageMax,
-          responseBytesMax,
-        });
-    const timeSlice = new TxnTimeSlice(this.#engine.keysPerSlice);
-    const chosen = yield* chooseTxn(request, this.#engine, this.#currentRevision, timeSlice, prefetcher);
+      : new TxnPrefetcher({ engine, writes, visited, keysPerPageMax, responseBytesMax });
+    const timeSlice = new TxnTimeSlice(engine.keysPerSlice);
+    const chosen = yield* chooseTxn(request, engine, this.#currentRevision, timeSlice, visited, prefetcher);
     if (full !== undefined) assertNoPutUnder(full, chosen);
-    yield* assertRunnable(chosen, this.#engine, this.#leases, this, prefetcher);
-    const response = yield* runTxn(chosen, writes, timeSlice, isAwaited, prefetcher);
+    yield* assertRunnable(chosen, engine, this.#leases, this, prefetcher);
+    const response = yield* runTxn(chosen, writes, timeSlice, visited, isAwaited, prefetcher);
     this.operations.txn(chosen);
     this.#commit(writes);
-    if (isAwaited && prefetcher?.isResponseTruncated === true) throw new RequestError("responseLost");
+    const isIncomplete = visited.hasSkippedRange || prefetcher?.isResponseTruncated === true;
+    if (isAwaited && isIncomplete) throw new RequestError("responseLost");
     return response;
   }
 

@@ -230,6 +230,8 @@ export interface EngineLoader {
    *   single keys is loaded in part (at least `keysLoadedMin` keys), and any other list returns 0.
    */
   load(readSet: readonly PrefetchRequest[]): Promise<number>;
+  /** Returns the size of the keys and ranges that the latest load for a command has read, including what it discarded. */
+  scannedBytes?(): number;
   /**
    * Starts a large write that is applied over several event-loop iterations. Call this after the write has
    * appended its first records, and before it yields to the event loop.

@@ -15,7 +15,7 @@ import type {
 } from "../../storage/index.ts";
 import { blankRecord } from "../record.ts";
 import { headerAt } from "../revision.ts";
-import { isReordered, orderOf, sortRecords } from "./sort.ts";
+import { isReordered, type OnCompared, orderOf, sortRecords } from "./sort.ts";
 
 /**
  * Executes a Range request with the result of etcd's steps: fetch, filter, sort, apply the limit, and drop values for
@@ -34,6 +34,7 @@ export function* readRange(
   currentRevision: number,
   isCounted = true,
   onSelected?: (coveredCount: number) => void,
+  onCompared?: OnCompared,
 ): Steps<RangeResponse> {
   const interval: KeyInterval = { start: request.key, end: request.rangeEnd };
   const revision = request.revision <= 0 ? currentRevision : request.revision;
@@ -41,14 +42,14 @@ export function* readRange(
   if (request.countOnly) {
     return { header, kvs: [], more: false, count: yield* count(engine, interval, revision) };
   }
-  const selection = selectionOf(request);
+  const selection = selectionOf(request, onCompared);
   const selected = selection && (yield* engine.select(interval, revision, selection, isCounted));
   if (selected !== undefined) onSelected?.(selected.coveredCount);
   const fetched = selected ?? (yield* fetch(engine, interval, revision, fetchLimit(request), isCounted));
   let records = fetched.records;
   if (interval.end === EMPTY && records[0] !== undefined && !passesFilters(records[0], request)) records = [];
   const more = selected?.hasMore ?? (request.limit > 0 && records.length > request.limit);
-  if (isReordered(request)) records = yield* sortRecords(records, request, engine.keysPerSlice);
+  if (isReordered(request)) records = yield* sortRecords(records, request, engine.keysPerSlice, onCompared);
   if (request.limit > 0 && records.length > request.limit) records = records.slice(0, request.limit);
   if (request.keysOnly) records = yield* withoutValues(records, engine.keysPerSlice);
   return { header, kvs: records, more, count: fetched.count };
@@ -100,7 +101,7 @@ function hasFilter(request: RangeRequest): boolean {
  * Returns the selection that a storage engine applies while it scans the range of a request. Returns undefined if the
  * request needs a single key, all keys or the first keys.
  */
-export function selectionOf(request: RangeRequest): RangeSelection | undefined {
+export function selectionOf(request: RangeRequest, onCompared?: OnCompared): RangeSelection | undefined {
   if (request.rangeEnd === EMPTY || fetchLimit(request) > 0) return undefined;
   const limit = Math.max(0, request.limit);
   if (limit === 0 && !hasFilter(request)) return undefined;
@@ -109,7 +110,7 @@ export function selectionOf(request: RangeRequest): RangeSelection | undefined {
   return {
     name: `${bounds} ${request.sortTarget} ${request.sortOrder} ${limit} ${keysOnly}`,
     accepts: (record) => passesFilters(record, request),
-    order: isReordered(request) ? orderOf(request) : undefined,
+    order: isReordered(request) ? orderOf(request, onCompared) : undefined,
     limit,
   };
 }

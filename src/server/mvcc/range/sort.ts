@@ -19,16 +19,24 @@ const orders = new Map<number, RecordOrder>([
   [sortTarget.value, (left, right) => compare(left.value, right.value)],
 ]);
 
+/** Receives the most bytes that one step of a sort by value may have to compare. */
+export type OnCompared = (sizeBytes: number) => void;
+
 /** Returns whether the request asks for an order other than ascending by key. */
 export function isReordered(request: RangeRequest): boolean {
   return request.sortTarget !== sortTarget.key || request.sortOrder === sortOrder.descend;
 }
 
 /** Returns the order that a request specifies. Records with equal sort fields are in ascending key order. */
-export function orderOf(request: RangeRequest): RecordOrder {
+export function orderOf(request: RangeRequest, onCompared?: OnCompared): RecordOrder {
   const ascending = orders.get(request.sortTarget) as RecordOrder;
   const sign = request.sortOrder === sortOrder.descend ? -1 : 1;
-  return (left, right) => sign * ascending(left, right) || compare(left.key, right.key);
+  const order: RecordOrder = (left, right) => sign * ascending(left, right) || compare(left.key, right.key);
+  if (onCompared === undefined || request.sortTarget !== sortTarget.value) return order;
+  return (left, right) => {
+    onCompared(Math.min(left.value.length, right.value.length));
+    return order(left, right);
+  };
 }
 
 /**
@@ -40,9 +48,10 @@ export function* sortRecords(
   records: VersionedRecord[],
   request: RangeRequest,
   copiedMax: number,
+  onCompared?: OnCompared,
 ): Steps<VersionedRecord[]> {
   const perSliceMax = Math.ceil(copiedMax / COPIES_PER_SORT);
-  const order = orderOf(request);
+  const order = orderOf(request, onCompared);
   if (records.length <= perSliceMax) return records.sort(order);
   let parts: VersionedRecord[][] = [];
   for (let from = 0; from < records.length; from += perSliceMax) {

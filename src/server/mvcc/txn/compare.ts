@@ -2,7 +2,15 @@
 
 import { type Compare, compareResult, compareTarget } from "../../../codec/index.ts";
 import { compare, EMPTY } from "../../../lib/bytes.ts";
+import { limits } from "../../../lib/limits.ts";
 import type { VersionedRecord } from "../../storage/index.ts";
+import type { VisitedBytes } from "./txn-budget.ts";
+
+/**
+ * Size of the records that still count as visited after a condition has turned out false, in bytes. The disk engine
+ * loads a page of about this size at a time.
+ */
+const READ_AHEAD_BYTES = 1_048_576;
 
 /**
  * The field values that a transaction's comparison uses for a key that does not exist. The exception is a
@@ -21,6 +29,32 @@ export function holds(condition: Compare, records: readonly VersionedRecord[]): 
     return condition.target !== compareTarget.value && holdsFor(condition, missing);
   }
   return records.every((record) => holdsFor(condition, record));
+}
+
+/** Evaluates a condition page by page. Neither the result nor the bytes counted depend on where the pages end. */
+export class CompareScan {
+  isTrue = true;
+  readonly #condition: Compare;
+  readonly #visited: VisitedBytes;
+  #readAheadBytes = 0;
+
+  constructor(condition: Compare, visited: VisitedBytes) {
+    this.#condition = condition;
+    this.#visited = visited;
+  }
+
+  /** Takes the next records of the range, or none if the range is empty. Returns whether it needs further records. */
+  add(records: readonly VersionedRecord[]): boolean {
+    if (records.length === 0) this.isTrue &&= holds(this.#condition, records);
+    for (const record of records) {
+      const sizeBytes = record.key.length + record.value.length;
+      this.#visited.addCompared(sizeBytes);
+      if (this.isTrue) this.isTrue = holdsFor(this.#condition, record);
+      else this.#readAheadBytes += sizeBytes + limits.recordOverheadBytes;
+      if (this.#readAheadBytes >= READ_AHEAD_BYTES) return false;
+    }
+    return true;
+  }
 }
 
 function holdsFor(condition: Compare, record: Comparable): boolean {

@@ -1,10 +1,12 @@
 /**
- * Limits the number of keys that one transaction may examine, so that a small request cannot cause an
- * unbounded amount of work.
+ * Limits the keys and the bytes that one transaction may examine, so that a small request cannot cause an
+ * unbounded amount of work. The keys are counted in advance, and the bytes while the transaction runs.
  */
 
 import type { RangeRequest, RequestOp, TxnRequest } from "../../../codec/index.ts";
 import { type ByteString, EMPTY } from "../../../lib/bytes.ts";
+import { RequestError } from "../../../lib/errors.ts";
+import { limits } from "../../../lib/limits.ts";
 import type { KeyInterval } from "../../storage/index.ts";
 import { fetchLimit } from "../range/range-read.ts";
 
@@ -36,6 +38,41 @@ export function keysVisited(request: RangeRequest, count: number): number {
   if (request.revision > 0) return count;
   const limit = request.countOnly ? 1 : fetchLimit(request);
   return limit > 0 && limit < count ? limit : count;
+}
+
+/** Counts the bytes that a replicated transaction visits. All other writes wait while it runs. */
+export class VisitedBytes {
+  #comparedBytes = 0;
+  #readBytes = 0;
+  #hasSkippedRange = false;
+
+  /** True if the response is incomplete, because `admitsRange` has returned false. */
+  get hasSkippedRange(): boolean {
+    return this.#hasSkippedRange;
+  }
+
+  /**
+   * Counts a record that a comparison visits. Every member must count the same records.
+   *
+   * @throws RequestError `txnKeysTooMany` at the limit. Comparisons precede the transaction's first change.
+   */
+  addCompared(sizeBytes: number): void {
+    this.#comparedBytes += sizeBytes;
+    if (this.#comparedBytes <= limits.txnVisitedBytesMax) return;
+    const detail = `its comparisons read more than ${limits.txnVisitedBytesMax} bytes of keys and values`;
+    throw new RequestError("txnKeysTooMany", detail);
+  }
+
+  /** Counts work for a range read. It affects only the response, so the count may depend on the engine. */
+  addRead(sizeBytes: number): void {
+    this.#readBytes += sizeBytes;
+  }
+
+  /** Returns whether the next range read may run. The first one always may. */
+  admitsRange(): boolean {
+    this.#hasSkippedRange = this.#readBytes > limits.txnVisitedBytesMax;
+    return !this.#hasSkippedRange;
+  }
 }
 
 class TxnBudget {

@@ -17,7 +17,8 @@ import { RequestError } from "../../../lib/errors.ts";
 import { type Engine, type KeyInterval, keysLoadedMin, type VersionedRecord } from "../../storage/index.ts";
 import { readSetOfDeleteRange, readSetOfKeys, readSetOfPage, readSetOfRange } from "../prefetch.ts";
 import { headerAt } from "../revision.ts";
-import { holds } from "./compare.ts";
+import { CompareScan } from "./compare.ts";
+import type { VisitedBytes } from "./txn-budget.ts";
 import type { WriteSteps, WriteTransaction } from "./write-transaction.ts";
 
 /** The fields of a transaction's operation that are needed to prefetch its data. */
@@ -28,6 +29,7 @@ type Operation =
 export interface TxnPrefetcherOptions {
   readonly engine: Engine;
   readonly writes: WriteTransaction;
+  readonly visited: VisitedBytes;
   readonly keysPerPageMax: number;
   /**
    * Maximum total size of the keys and values in the transaction's response, in bytes. It is 0 if no client
@@ -60,13 +62,13 @@ export class TxnPrefetcher {
   }
 
   *holds(condition: Compare): WriteSteps<boolean> {
-    const { engine, writes, keysPerPageMax } = this.#options;
+    const { engine, writes, visited, keysPerPageMax } = this.#options;
+    const scan = new CompareScan(condition, visited);
     let interval: KeyInterval = { start: condition.key, end: condition.rangeEnd };
     for (;;) {
       yield* writes.prefetch(readSetOfPage(interval, keysPerPageMax));
       const { records, isLast } = engine.page(interval, keysPerPageMax);
-      if (!holds(condition, records)) return false;
-      if (isLast) return true;
+      if (!scan.add(records) || isLast) return scan.isTrue;
       interval = { start: keyAfter((records.at(-1) as VersionedRecord).key), end: interval.end };
     }
   }
@@ -103,10 +105,11 @@ export class TxnPrefetcher {
   }
 
   *range(request: RangeRequest): WriteSteps<RangeResponse> {
-    const { writes } = this.#options;
+    const { engine, writes, visited } = this.#options;
     yield* writes.prefetch(readSetOfRange(request));
+    visited.addRead(engine.loader?.scannedBytes?.() ?? 0);
     try {
-      const response = yield* writes.range(request);
+      const response = yield* writes.range(request, visited);
       return { ...response, kvs: response.kvs.filter((record) => this.#keeps(record)) };
     } catch (error) {
       if (!(error instanceof RequestError) || error.code !== "responseTooLarge") throw error;

@@ -13,8 +13,8 @@ import type { EngineView } from "../../storage/index.ts";
 import { fetch, readRange } from "../range/range-read.ts";
 import { assertReadable, headerAt, type RevisionWindow } from "../revision.ts";
 import type { LeaseDirectory } from "../types.ts";
-import { holds } from "./compare.ts";
-import { keysVisited } from "./txn-budget.ts";
+import { CompareScan, holds } from "./compare.ts";
+import { keysVisited, type VisitedBytes } from "./txn-budget.ts";
 import type { TxnPrefetcher } from "./txn-prefetch.ts";
 import { assertPuttable, type WriteSteps, type WriteTransaction } from "./write-transaction.ts";
 
@@ -83,6 +83,7 @@ type ChosenOperation = Exclude<RequestOp, { case: "txn" | undefined }> | { case:
  * Evaluates a transaction's compares and chooses the success or failure branch, including in nested
  * transactions. Request validation limits the nesting depth, so the recursion is safe.
  *
+ * @param visited - Limits the bytes that the compares visit. Omit it for a read, which does not delay writes.
  * @param prefetcher - Loads keys as the transaction needs them. Omit it if they were all loaded in advance.
  */
 export function chooseTxn(
@@ -90,9 +91,10 @@ export function chooseTxn(
   engine: EngineView,
   revision: number,
   timeSlice: TxnTimeSlice,
+  visited?: VisitedBytes,
   prefetcher?: TxnPrefetcher,
 ): WriteSteps<ChosenTxn> {
-  return choose(request, engine, revision, timeSlice, prefetcher, 1);
+  return choose(request, engine, revision, timeSlice, visited, prefetcher, 1);
 }
 
 function* choose(
@@ -100,6 +102,7 @@ function* choose(
   engine: EngineView,
   revision: number,
   timeSlice: TxnTimeSlice,
+  visited: VisitedBytes | undefined,
   prefetcher: TxnPrefetcher | undefined,
   depth: number,
 ): WriteSteps<ChosenTxn> {
@@ -116,7 +119,9 @@ function* choose(
       const interval = { start: condition.key, end: condition.rangeEnd };
       const { records } = yield* fetch(engine, interval, revision, 0);
       timeSlice.visited(records.length);
-      succeeded = holds(condition, records);
+      const scan = visited && new CompareScan(condition, visited);
+      scan?.add(records);
+      succeeded = scan?.isTrue ?? holds(condition, records);
     } else succeeded = yield* prefetcher.holds(condition);
     if (!succeeded) break;
   }
@@ -127,7 +132,15 @@ function* choose(
       "a transaction with an empty operation should have been rejected by request validation",
     );
     if (operation.case === "txn") {
-      const chosen = yield* choose(operation.request, engine, revision, timeSlice, prefetcher, depth + 1);
+      const chosen = yield* choose(
+        operation.request,
+        engine,
+        revision,
+        timeSlice,
+        visited,
+        prefetcher,
+        depth + 1,
+      );
       operations.push({ case: "txn", chosen });
     } else {
       operations.push(operation);
@@ -189,10 +202,11 @@ export function* runTxn(
   chosen: ChosenTxn,
   writes: WriteTransaction,
   timeSlice: TxnTimeSlice,
+  visited: VisitedBytes,
   isAwaited: boolean,
   prefetcher?: TxnPrefetcher,
 ): WriteSteps<TxnResponse> {
-  const responses = yield* runAll(chosen, writes, timeSlice, isAwaited, prefetcher);
+  const responses = yield* runAll(chosen, writes, timeSlice, visited, isAwaited, prefetcher);
   return { header: headerAt(writes.revision), succeeded: chosen.succeeded, responses };
 }
 
@@ -200,6 +214,7 @@ function* runAll(
   chosen: ChosenTxn,
   writes: WriteTransaction,
   timeSlice: TxnTimeSlice,
+  visited: VisitedBytes,
   isAwaited: boolean,
   prefetcher: TxnPrefetcher | undefined,
 ): WriteSteps<ResponseOp[]> {
@@ -208,9 +223,9 @@ function* runAll(
   for (const [at, operation] of chosen.operations.entries()) {
     switch (operation.case) {
       case "range": {
-        if (!isAwaited) break;
+        if (!isAwaited || prefetcher?.isResponseTruncated || !visited.admitsRange()) break;
         if (timeSlice.isUsedUp()) yield;
-        const response = yield* from.range(operation.request);
+        const response = yield* from.range(operation.request, visited);
         timeSlice.visited(keysVisited(operation.request, response.count));
         responses.push({ case: "range", response });
         break;
@@ -232,7 +247,7 @@ function* runAll(
         break;
       }
       case "txn": {
-        const inner = yield* runAll(operation.chosen, writes, timeSlice, isAwaited, prefetcher);
+        const inner = yield* runAll(operation.chosen, writes, timeSlice, visited, isAwaited, prefetcher);
         const { succeeded } = operation.chosen;
         // The response of a nested transaction has an empty header.
         responses.push({ case: "txn", response: { header: headerAt(0), succeeded, responses: inner } });

@@ -30,6 +30,7 @@ import { readRange } from "../range/range-read.ts";
 import { putRecord, tombstoneRecord } from "../record.ts";
 import { headerAt } from "../revision.ts";
 import type { LeaseDirectory } from "../types.ts";
+import type { VisitedBytes } from "./txn-budget.ts";
 
 /**
  * Throws the RequestError leaseNotFound or keyNotFound if the put cannot be applied to the current state. As
@@ -110,8 +111,9 @@ export class WriteTransaction {
     return this.#count === 0 ? this.#beginRevision : this.#beginRevision + 1;
   }
 
-  range(request: RangeRequest): Steps<RangeResponse> {
-    return readRange(this.#engine, request, this.revision);
+  range(request: RangeRequest, visited: VisitedBytes): Steps<RangeResponse> {
+    const onCompared = (sizeBytes: number): void => visited.addRead(sizeBytes);
+    return readRange(this.#engine, request, this.revision, true, undefined, onCompared);
   }
 
   /**

@@ -183,6 +183,7 @@ export class DiskEngine implements Engine {
     this.#store = this.#createStore(root?.generation ?? FIRST_GENERATION, root ?? emptyTotals);
     this.loader = {
       load: (readSet) => this.#store.load(readSet),
+      scannedBytes: () => this.#store.loadedReads().scannedBytes,
       view: (readSet, isForResponse, bytesMax) => this.#store.view(readSet, isForResponse, bytesMax),
       viewKeys: (readSet) => this.#store.viewKeys(readSet),
       cachedPrevious: (page) => this.#store.cache.previousOf(page),

@@ -39,6 +39,8 @@ export class LoadedReads implements EngineView {
   readonly keysPerSlice = keysPerSliceMax;
   /** The store's newest revision at the time when these keys were prefetched from disk. */
   readonly revision: number;
+  /** Size of the records that were read for the keys and ranges, including those that were discarded. */
+  scannedBytes = 0;
   /**
    * Maps each key that was prefetched from disk to its newest version. That version can be a tombstone
    * (deletion marker).
@@ -71,6 +73,7 @@ export class LoadedReads implements EngineView {
    * or undefined for the latest.
    */
   addKey(key: ByteString, revision: number | undefined, record: VersionedRecord | undefined): void {
+    if (record !== undefined) this.scannedBytes += record.key.length + record.value.length;
     if (revision === undefined || revision >= this.revision) this.#newest.set(key, record);
     else this.#historical.set(keyName(key, revision), record);
   }
@@ -293,6 +296,27 @@ export class LoadedReads implements EngineView {
       const newest = history.findLast(({ modRevision }) => modRevision <= revision);
       if (newest !== undefined) visit(cursor.key, newest, wasAlive);
     }
+  }
+}
+
+/** Tracks how many more bytes a read may load into memory. */
+export class ReadBudget {
+  #sizeBytesLeft: number;
+  readonly #countsDiscarded: boolean;
+
+  /** @param countsDiscarded - True if records count towards the limit even after the read has discarded them. */
+  constructor(sizeBytes: number, countsDiscarded = false) {
+    this.#sizeBytesLeft = sizeBytes;
+    this.#countsDiscarded = countsDiscarded;
+  }
+
+  get isSpent(): boolean {
+    return this.#sizeBytesLeft < 0;
+  }
+
+  /** Counts a loaded record, and one that was discarded for it. A spent budget stays spent. */
+  spend(sizeBytes: number, discardedBytes = 0): void {
+    if (!this.isSpent) this.#sizeBytesLeft -= this.#countsDiscarded ? sizeBytes : sizeBytes - discardedBytes;
   }
 }
 

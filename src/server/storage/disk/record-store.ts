@@ -34,11 +34,11 @@ import { HistoryCursor } from "./history-cursor.ts";
 import { KeyCounts } from "./key-counts.ts";
 import { DiskLayer } from "./layer.ts";
 import type { DiskLayout, RecordPosition, StoreTotals } from "./layout.ts";
-import { alive, LoadedReads } from "./loaded-reads.ts";
+import { alive, LoadedReads, ReadBudget } from "./loaded-reads.ts";
 import { RecordCache } from "./record-cache.ts";
 import { rootFormat } from "./root.ts";
 import { isBefore, type ReadPoint } from "./scan.ts";
-import { ReadBudget, ViewReader } from "./view-reader.ts";
+import { ViewReader } from "./view-reader.ts";
 
 /**
  * Size limit of the disk engine's in-memory write buffer, in bytes. Above it, the next command waits until
@@ -58,11 +58,10 @@ const LAYER_SHARE = 1 / 16;
  * available.
  */
 const LOADED_PARTS_MAX = 4;
-/**
- * A command that changes a lot of data is stored in several database writes. This is the default size of each
- * write, in bytes.
- */
+/** Default size of each database write of a command that is too large for one write, in bytes. */
 export const PART_BYTES_MAX = 4 * 1_048_576;
+/** An incremental write also writes a part once its scans may have read this many bytes of deleted records. */
+const RESCANNED_BYTES_MAX = 64 * 1_048_576;
 /** Number of single keys that an incremental write loads before it yields. It yields before every page. */
 const KEYS_PER_YIELD = 1_000;
 /** Number of keys above which a command loads a range in pages, so that it yields to the event loop. */
@@ -231,13 +230,14 @@ export class RecordStore {
 
   #loadBudget(): ReadBudget {
     const { partBytesMax, readBytesMax } = this.#options;
-    return new ReadBudget(Math.min(LOADED_PARTS_MAX * partBytesMax, readBytesMax / 2));
+    return new ReadBudget(Math.min(LOADED_PARTS_MAX * partBytesMax, readBytesMax / 2), true);
   }
 
   beginIncrementalWrite(): IncrementalWrite {
     this.#incrementalWrites++;
     this.#incrementalWritesEnded ??= createDeferred<void>();
     let keysSinceYield = 0;
+    let rescannedBytes = 0;
     return {
       load: async (readSet) => {
         // A load from the cache does not wait for anything.
@@ -246,8 +246,12 @@ export class RecordStore {
           keysSinceYield = 0;
           await this.yieldControl();
         }
-        while (this.#active.sizeBytes > this.#options.partBytesMax)
+        // Until the layer is written, each scan may read the records that the layer has deleted again.
+        if (readSet[0]?.kind !== "key") rescannedBytes += this.#active.sizeBytes;
+        while (this.#active.sizeBytes > this.#options.partBytesMax || rescannedBytes > RESCANNED_BYTES_MAX) {
           await this.#runExclusive(() => this.#writePart());
+          rescannedBytes = 0;
+        }
         const { loaded } = await this.#read(readSet, new ReadBudget(this.#options.readBytesMax), true);
         this.#loaded = loaded;
       },

@@ -370,6 +370,7 @@ async function mergeHistorical(
 ): Promise<void> {
   const { layout } = point;
   let waiting: Waiting[] = [];
+  let waitingBytes = 0;
   let foundCount = 0;
   let nextLayer = 0;
   let newestPair = await newest.peek();
@@ -409,9 +410,11 @@ async function mergeHistorical(
     waiting.push({ key, candidate: best });
     // One key beyond the limit shows that more keys follow.
     if (++foundCount > limit && limit > 0) break;
-    if (waiting.length < PAGE_KEYS) continue;
+    waitingBytes += key.length + (best.record?.value.length ?? 0);
+    if (waiting.length < PAGE_KEYS && waitingBytes < PAGE_BYTES) continue;
     if (!(await visitWaiting(point, waiting, isCountOnly, visit))) return;
     waiting = [];
+    waitingBytes = 0;
   }
   await visitWaiting(point, waiting, isCountOnly, visit);
 }

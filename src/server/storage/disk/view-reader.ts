@@ -29,7 +29,7 @@ import {
   type RecordPosition,
   type StoreTotals,
 } from "./layout.ts";
-import type { LoadedReads } from "./loaded-reads.ts";
+import type { LoadedReads, ReadBudget } from "./loaded-reads.ts";
 import { readDeletions } from "./packed/deletion-block.ts";
 import { readReferenced } from "./packed/large-values.ts";
 import { cachedCount, type RecordCache, visitCached } from "./record-cache.ts";
@@ -49,6 +49,8 @@ import {
  * values is not known in advance.
  */
 const LOOKUP_KEYS_MAX = 128;
+/** Maximum number of ranges that one read scans concurrently. Each holds a page that the memory limit does not cover. */
+const CONCURRENT_SCANS_MAX = 4;
 /**
  * Approximate maximum size, in bytes, of one page of keys. A large write, such as a range delete, loads its
  * key range page by page.
@@ -131,44 +133,45 @@ export class ViewReader {
     isForCommands: boolean,
     areKeysBounded: boolean,
   ): Promise<{ readonly loaded: LoadedReads; readonly count: number }> {
-    // Start the reads together, so that all see the same state. For commands, unlimited ranges come first
-    // (see #readUnlimitedRanges).
     const keys = readSet.filter((prefetch) => prefetch.kind === "key");
-    const counted = readSet.filter((prefetch) => prefetch.kind === "count");
-    const ranges = readSet.filter((prefetch) => prefetch.kind === "range");
-    const pages = readSet.filter((prefetch) => prefetch.kind === "page");
-    const extra = isForCommands
-      ? await this.#readUnlimitedRanges(point, ranges, keys.length, loaded, budget)
-      : 0;
-    const [count] = await Promise.all([
-      this.#readKeys(point, keys, loaded, areKeysBounded ? budget : undefined),
-      ...counted.map((prefetch) => this.#readCount(point, prefetch, loaded)),
-      ...pages.map((prefetch) => this.#readPage(point, prefetch, loaded)),
-      ...(isForCommands ? ranges.filter(({ limit }) => limit > 0) : ranges).map((prefetch) =>
-        this.#readRange(point, prefetch, extra, loaded, budget),
-      ),
-    ]);
-    if (keys.length === readSet.length) return { loaded, count };
+    const readKeys = () => this.#readKeys(point, keys, loaded, areKeysBounded ? budget : undefined);
+    if (keys.length === readSet.length) return { loaded, count: await readKeys() };
+    const intervals = readSet.filter((prefetch) => prefetch.kind !== "key");
+    // A command can delete the keys of its unlimited ranges before it reads a range with a limit. The unlimited ranges
+    // are therefore loaded first, and the others with as many extra keys.
+    const isFirst = (prefetch: PrefetchRequest): boolean =>
+      isForCommands && prefetch.kind === "range" && prefetch.limit === 0;
+    const first = intervals.filter(isFirst);
+    const rest = intervals.filter((prefetch) => !isFirst(prefetch));
+    const firstCount = first.length === 0 ? 0 : await this.#readIntervals(first, 0, loaded, budget);
+    const extra = isForCommands ? keys.length + firstCount : 0;
+    const [count] = await Promise.all([readKeys(), this.#readIntervals(rest, extra, loaded, budget)]);
     return { loaded, count: budget.isSpent || count < keys.length ? 0 : readSet.length };
   }
 
-  /**
-   * Prefetches the key ranges that a Raft command reads or deletes without a limit. Returns an upper bound on
-   * the number of keys that the command can delete. Range reads with a limit prefetch that many extra keys, in
-   * case the command deletes keys before it reads.
-   */
-  async #readUnlimitedRanges(
-    point: ReadPoint,
-    ranges: readonly (PrefetchRequest & { kind: "range" })[],
-    keyCount: number,
+  /** Loads ranges, pages and counts, a few at a time. Returns the number of records that the ranges hold. */
+  async #readIntervals(
+    readSet: readonly Exclude<PrefetchRequest, KeyPrefetchRequest>[],
+    extra: number,
     loaded: LoadedReads,
     budget: ReadBudget,
   ): Promise<number> {
-    const unlimited = ranges.filter(({ limit }) => limit === 0);
-    const counts = await Promise.all(
-      unlimited.map((prefetch) => this.#readRange(point, prefetch, 0, loaded, budget)),
-    );
-    return counts.reduce((sum, count) => sum + count, keyCount);
+    const remaining = readSet.values();
+    let recordCount = 0;
+    const readRemaining = async (): Promise<void> => {
+      for (const prefetch of remaining) {
+        // A scan needs the engine's current state. It still reads at the revision of `loaded`.
+        const point = this.#history.readPoint();
+        if (prefetch.kind === "count") await this.#readCount(point, prefetch, loaded);
+        else if (prefetch.kind === "page") await this.#readPage(point, prefetch, loaded);
+        else {
+          const count = await this.#readRange(point, prefetch, extra, loaded, budget);
+          recordCount += count;
+        }
+      }
+    };
+    await Promise.all(readSet.slice(0, CONCURRENT_SCANS_MAX).map(readRemaining));
+    return recordCount;
   }
 
   /**
@@ -293,7 +296,7 @@ export class ViewReader {
     const { interval, revision, limit, selection, isKeysOnly = false, isCounted = true } = prefetch;
     const selector = new RecordSelector(selection ?? { accepts: () => true, order: undefined, limit }, extra);
     const { records } = selector;
-    const at = revision ?? point.revision;
+    const at = Math.min(revision ?? loaded.revision, loaded.revision);
     const expectedKeys = limit === 0 || selection?.order !== undefined ? 0 : limit + extra;
     const options = {
       interval,
@@ -304,13 +307,15 @@ export class ViewReader {
     let counting = expectedKeys > 0 && isCounted ? this.#beginCount(point, interval, at) : undefined;
     let count: number | undefined;
     try {
-      await this.#scan(point, options, (_key, found) => {
+      const visit: VisitRecord = (_key, found) => {
+        loaded.scannedBytes += costOf(found);
         const record = isKeysOnly ? { ...found, value: EMPTY } : found;
         const discarded = selector.add(record);
         if (selector.isComplete) return false;
         budget.spend(costOf(record), discarded === undefined ? 0 : costOf(discarded));
         return !budget.isSpent;
-      });
+      };
+      if (!budget.isSpent) await this.#scan(point, options, visit);
       if (budget.isSpent) {
         if (selection === undefined) loaded.markRangeTooLarge(interval, revision);
         else loaded.addSelection(interval, revision, selection, undefined);
@@ -428,7 +433,8 @@ export class ViewReader {
     { interval, revision }: PrefetchRequest & { kind: "count" },
     loaded: LoadedReads,
   ): Promise<void> {
-    const count = await this.#beginCount(point, interval, revision ?? point.revision).end([]);
+    const at = Math.min(revision ?? loaded.revision, loaded.revision);
+    const count = await this.#beginCount(point, interval, at).end([]);
     loaded.addCount(interval, revision, count);
   }
 
@@ -507,27 +513,6 @@ export class ViewReader {
     } finally {
       cursor.close();
     }
-  }
-}
-
-/** Tracks how many more bytes a read may load into memory. */
-export class ReadBudget {
-  #sizeBytesLeft: number;
-  readonly #countsDiscarded: boolean;
-
-  /** @param countsDiscarded - True if records count towards the limit even after the read has discarded them. */
-  constructor(sizeBytes: number, countsDiscarded = false) {
-    this.#sizeBytesLeft = sizeBytes;
-    this.#countsDiscarded = countsDiscarded;
-  }
-
-  get isSpent(): boolean {
-    return this.#sizeBytesLeft < 0;
-  }
-
-  /** Counts a loaded record, and one that was discarded for it. A spent budget stays spent. */
-  spend(sizeBytes: number, discardedBytes = 0): void {
-    if (!this.isSpent) this.#sizeBytesLeft -= this.#countsDiscarded ? sizeBytes : sizeBytes - discardedBytes;
   }
 }
 
