@@ -4,7 +4,7 @@
  */
 
 import { assert } from "../../../lib/assert.ts";
-import { type ByteString, EMPTY, OPEN_END } from "../../../lib/bytes.ts";
+import { type ByteString, compare, EMPTY, OPEN_END } from "../../../lib/bytes.ts";
 
 /**
  * To count keys quickly, the store keeps one count per range of adjacent keys. A range with more keys than
@@ -246,4 +246,47 @@ export class KeyCounts {
     }
     return low;
   }
+}
+
+/**
+ * Counts the keys in many ranges, and scans each bucket at most once. The keys must not change meanwhile.
+ *
+ * @param known - Returns the number of keys in a part of a bucket, or undefined if that requires a scan.
+ * @param scan - Passes the keys in a part of a bucket to `take`, in ascending order.
+ */
+export async function countTogether(
+  counts: KeyCounts,
+  intervals: readonly Uncounted[],
+  known: (part: Uncounted) => number | undefined,
+  scan: (part: Uncounted, take: (key: ByteString) => void) => Promise<void>,
+): Promise<number[]> {
+  const buckets = new Map<ByteString, { end: ByteString; parts: (Uncounted & { index: number })[] }>();
+  const totals = intervals.map(({ start, end }, index) => {
+    let { count, rest } = counts.count(start, end);
+    for (const part of rest) {
+      const knownCount = known(part);
+      count += knownCount ?? 0;
+      if (knownCount !== undefined) continue;
+      const bucket = counts.bucketOf(part.start);
+      if (!buckets.has(bucket.start)) buckets.set(bucket.start, { end: bucket.end, parts: [] });
+      buckets.get(bucket.start)!.parts.push({ ...part, index });
+    }
+    return count;
+  });
+  for (const [start, { end, parts }] of buckets) {
+    // An empty end has no bound. It is left out here, and all keys of the bucket are below it.
+    const bounds = parts.flatMap((part) => (part.end === EMPTY ? [part.start] : [part.start, part.end]));
+    bounds.sort(compare);
+    const keysBelow = new Map<ByteString, number>();
+    let [at, seen] = [0, 0];
+    await scan({ start, end }, (key) => {
+      while (at < bounds.length && bounds[at]! <= key) keysBelow.set(bounds[at++]!, seen);
+      seen++;
+    });
+    for (const part of parts) {
+      const belowEnd = part.end === EMPTY ? seen : (keysBelow.get(part.end) ?? seen);
+      totals[part.index]! += belowEnd - (keysBelow.get(part.start) ?? seen);
+    }
+  }
+  return totals;
 }

@@ -17,7 +17,7 @@ import {
 } from "../engine.ts";
 import { costOf, RECORD_OVERHEAD_BYTES } from "../record-cost.ts";
 import { RecordSelector } from "../record-selector.ts";
-import { BUCKET_KEYS_MAX, type KeyCounts } from "./key-counts.ts";
+import { BUCKET_KEYS_MAX, countTogether, type KeyCounts } from "./key-counts.ts";
 import {
   decodeGarbage,
   decodeNewest,
@@ -136,7 +136,18 @@ export class ViewReader {
     const keys = readSet.filter((prefetch) => prefetch.kind === "key");
     const readKeys = () => this.#readKeys(point, keys, loaded, areKeysBounded ? budget : undefined);
     if (keys.length === readSet.length) return { loaded, count: await readKeys() };
-    const intervals = readSet.filter((prefetch) => prefetch.kind !== "key");
+    let intervals = readSet.filter((prefetch) => prefetch.kind !== "key");
+    if (isForCommands && intervals.length > CONCURRENT_SCANS_MAX) {
+      const counted = new Set(
+        intervals.filter((each) => each.kind === "count" && each.revision === undefined),
+      );
+      if (!budget.isSpent)
+        await this.#readCurrentCounts(
+          Array.from(counted, (each) => each.interval),
+          loaded,
+        );
+      intervals = intervals.filter((prefetch) => !counted.has(prefetch));
+    }
     // A command can delete the keys of its unlimited ranges before it reads a range with a limit. The unlimited ranges
     // are therefore loaded first, and the others with as many extra keys.
     const isFirst = (prefetch: PrefetchRequest): boolean =>
@@ -147,6 +158,18 @@ export class ViewReader {
     const extra = isForCommands ? keys.length + firstCount : 0;
     const [count] = await Promise.all([readKeys(), this.#readIntervals(rest, extra, loaded, budget)]);
     return { loaded, count: budget.isSpent || count < keys.length ? 0 : readSet.length };
+  }
+
+  /** Counts the ranges of a transaction. A scan for each of thousands of ranges would delay other writes for seconds. */
+  async #readCurrentCounts(intervals: readonly KeyInterval[], loaded: LoadedReads): Promise<void> {
+    const totals = await countTogether(
+      this.#counts,
+      intervals,
+      (part) => cachedCount(this.#cache, this.#counts, part),
+      ({ start, end }, take) =>
+        scanKeys(this.#history.readPoint(), { start, end: end || OPEN_END }, loaded.revision).visit(take),
+    );
+    for (const [i, interval] of intervals.entries()) loaded.addCount(interval, undefined, totals[i]!);
   }
 
   /** Loads ranges, pages and counts, a few at a time. Returns the number of records that the ranges hold. */
@@ -160,6 +183,7 @@ export class ViewReader {
     let recordCount = 0;
     const readRemaining = async (): Promise<void> => {
       for (const prefetch of remaining) {
+        if (budget.isSpent && prefetch.kind === "count") continue;
         // A scan needs the engine's current state. It still reads at the revision of `loaded`.
         const point = this.#history.readPoint();
         if (prefetch.kind === "count") await this.#readCount(point, prefetch, loaded);

@@ -32,6 +32,35 @@ async function openFilled(keyCount: number, cacheSizeBytes = 8 << 20, seed = 1) 
 const reopen = (database: MeteredDatabase, cacheSizeBytes: number): Promise<DiskEngine> =>
   open(database, undefined, cacheSizeBytes);
 
+describe("Counting the ranges of a command", function () {
+  this.timeout(60_000);
+
+  it("gives exact counts and scans each bucket once, however many ranges end in it", async () => {
+    const keyCount = 1_500;
+    const { database } = await openFilled(keyCount);
+    const engine = await reopen(database, 1);
+    const prng = createPrng(1);
+    const ranges = Array.from({ length: 300 }, (_, i) => {
+      const [from, to] = [prng.below(keyCount), prng.below(keyCount + 100)];
+      const interval = {
+        start: bytes(i % 7 === 0 ? "\0" : keyOf(from)),
+        end: bytes(i % 5 === 0 ? "\0" : keyOf(to)),
+      };
+      const end = i % 5 === 0 ? keyCount : Math.min(keyCount, to);
+      return { interval, count: Math.max(0, end - (i % 7 === 0 ? 0 : from)) };
+    });
+    const { iterators } = database;
+    await engine.loader.load(
+      ranges.map(({ interval }) => ({ kind: "count", interval, revision: undefined })),
+    );
+    assert.deepEqual(
+      ranges.map(({ interval }) => engine.count(interval, 2)),
+      ranges.map(({ count }) => count),
+    );
+    assert.ok(database.iterators - iterators < 20, `${database.iterators - iterators} scans`);
+  });
+});
+
 describe("Range reads from the disk engine's cache", function () {
   this.timeout(60_000);
 
