@@ -395,6 +395,16 @@ export class AuthStore {
   }
 }
 
+/**
+ * Returns an encoded auth state whose revision is higher by `amount`. A JWT contains the auth revision of its login,
+ * and only a password change at a higher revision revokes it.
+ */
+export function advanceAuthRevision(encoded: ByteString, amount: number): ByteString {
+  if (encoded === EMPTY || amount === 0) return encoded;
+  const records = decodeAuthRecords(toBytes(encoded));
+  return fromBytes(encodeAuthRecords({ ...records, revision: records.revision + amount }));
+}
+
 /** Returns whether the permission has a non-empty start key and covers at least one key. */
 function isGrantable({ key, rangeEnd }: Permission): boolean {
   return key !== EMPTY && (rangeEnd === EMPTY || rangeEnd === OPEN_END || key < rangeEnd);

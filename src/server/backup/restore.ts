@@ -10,6 +10,7 @@ import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { errorCode, type Fs } from "../../lib/fs/fs.ts";
 import { limits } from "../../lib/limits.ts";
 import { silentLogger } from "../../lib/logger.ts";
+import { advanceAuthRevision } from "../auth/index.ts";
 import { dataFormatOf, type MemberAddress, newClusterOf } from "../bootstrap/index.ts";
 import {
   availableMemory,
@@ -240,6 +241,8 @@ export function initialStateOf(
       ...meta,
       currentRevision,
       compactRevision: bumpRevision > 0 ? currentRevision : meta.compactRevision,
+      // Clients may hold tokens that were issued after the backup was taken.
+      auth: advanceAuthRevision(meta.auth, bumpRevision),
       alarms: [],
       members: members.map(memberOf),
       removed: [],

@@ -245,6 +245,21 @@ describe("Restoring a backup into a data directory", function () {
     assert.deepEqual([again.revision, again.backup.keys], [revision, source.store.stats().liveKeys]);
   });
 
+  it("lets a password change revoke a token that was issued after the backup, by advancing the auth revision too", async () => {
+    const original = createState();
+    const change = (state: StateMachine, ...args: Parameters<typeof authChange>) =>
+      state.apply({ kind: "auth", change: authChange(...args) });
+    change(original, "userAdd", { name: "alice", passwordHash: "$" });
+    const bytes = await backupOf(original);
+    for (const role of ["a", "b", "c"]) change(original, "roleAdd", { role });
+    const fs = new SimFs({ seed: 1 });
+    await restore(fs, bytes, { bumpRevision: 1_000 });
+    const { state, storage } = await opened(fs);
+    change(state, "userChangePassword", { name: "alice", passwordHash: "$$" });
+    assert.ok(state.authorizer.users.user("alice")!.since > original.authorizer.users.revision);
+    await storage.close();
+  });
+
   it("derives different cluster ids for different values of --bump-revision", async () => {
     const [bumped, unbumped] = await Promise.all(
       [1_000, 0].map((bumpRevision) => restore(new SimFs({ seed: 1 }), backup, { bumpRevision })),
