@@ -20,6 +20,6 @@ export function peerConfig({
   return defaultConfig({
     peers: { ...peers, listeners, self: { ...peers.self, peerUrls: ownUrls } },
     hostWhitelist,
-    keyApiHosts: hostWhitelist,
+    keyApiHosts: hostWhitelist.filter((host) => host !== "*"),
   });
 }

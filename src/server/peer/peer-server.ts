@@ -274,7 +274,9 @@ export class PeerServer {
    */
   #validateHost({ socket, headers }: IncomingMessage): string | undefined {
     const { hostWhitelist, keyApiHosts } = this.#options.config;
-    if (hostWhitelist.includes("*") || socket instanceof TLSSocket) return undefined;
+    if (socket instanceof TLSSocket) return undefined;
+    // By default, peers may use any name for this member. A browser sends Origin with every POST, and a peer never does.
+    if (hostWhitelist.includes("*") && headers.origin === undefined) return undefined;
     return validateHostHeader(headers.host, keyApiHosts, true);
   }
 

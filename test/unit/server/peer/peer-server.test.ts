@@ -59,6 +59,16 @@ describe("The HTTP server on the peer port", () => {
     (await rawStream(member, 2n)).socket.destroy();
   });
 
+  it("rejects a web page's POST for an unknown host name by default, but lets a peer use that name", async () => {
+    const { url } = await fixture.member(1n);
+    const statusFor = async (line: string, headers: string): Promise<number> =>
+      statusOf(await rawRequest(url, `${line} HTTP/1.1\r\n${headers}\r\nConnection: close\r\n\r\n`));
+    const host = "Host: rebound.example";
+    for (const line of ["POST /raft/snapshot", "POST /rejoin"])
+      assert.equal(await statusFor(line, `${host}\r\nOrigin: http://rebound.example`), 421, line);
+    assert.equal(await statusFor("GET /members", host), 200);
+  });
+
   it("applies --host-whitelist to requests with an Upgrade header", async () => {
     const { url } = await fixture.member(1n, { hostWhitelist: ["listed.example"] });
     const statusFor = async (path: string, host: string, protocol: string): Promise<number> => {
