@@ -75,11 +75,15 @@ const scenarios: Readonly<Record<string, (scene: Scenario) => Promise<void>>> = 
       call = open({ create_request: spanOf(name) });
     }
     assert.match((await next(call))["cancel_reason"], REJECTED);
+    if (lost !== "password") {
+      assert.match((await failureOf(next(call))) ?? "", /^14 etcdserver: permission denied/);
+      call = open({ create_request: spanOf(name) });
+      assert.match((await next(call))["cancel_reason"], REJECTED);
+    }
     await put(name, "secret");
     // If the event had been sent, it would arrive before the response to this request.
     call.send({ create_request: spanOf(name) });
-    if (lost === "account") assert.match((await failureOf(next(call))) ?? "", REOPEN);
-    else assert.match((await next(call))["cancel_reason"], REJECTED);
+    assert.match((await next(call))["cancel_reason"], REJECTED);
   },
   "Lease/LeaseKeepAlive": async ({ open, revoke, name }) => {
     await put(name, "", 1);

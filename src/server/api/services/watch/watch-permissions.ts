@@ -17,8 +17,8 @@ const LOG_INTERVAL_MS = 10_000;
 /** An open Watch call whose read permissions must be rechecked when users or roles change. */
 export interface PermittedCall {
   /**
-   * Cancels each watcher of this Watch call whose keys the user may no longer read. The returned promise
-   * never rejects.
+   * Cancels each watcher of this Watch call whose keys the user may no longer read, and ends the call if there
+   * is one. The returned promise never rejects.
    */
   review(): Promise<void>;
 }

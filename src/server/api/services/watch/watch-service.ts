@@ -218,7 +218,11 @@ export class WatchCall implements WatchSink, PermittedCall {
     } catch {
       // The user stays unknown, so the check below finds that the stream needs new credentials.
     }
+    // etcd's Go client, which sends this header, closes the channel of a cancelled watcher without an error. It does
+    // report the rejection that it gets when it resumes the watcher on a new stream.
+    const isGoClient = this.#stream.context.metadata.has("client-api-version");
     let isStale = false;
+    let isDenied = false;
     const isKept = (key: ByteString, rangeEnd: ByteString): boolean => {
       try {
         node.authorizer.assertRead({ key, rangeEnd }, this.#caller);
@@ -226,11 +230,17 @@ export class WatchCall implements WatchSink, PermittedCall {
       } catch (error) {
         if (!(error instanceof RequestError)) throw error;
         isStale = staleCredentialErrors.includes(error.code);
-        return isStale;
+        isDenied = !isStale;
+        return isStale || isGoClient;
       }
     };
     this.#watchers?.retain(isKept, () => reasonOf(new RequestError("permissionDenied")));
     if (isStale) this.#endForNewCredentials();
+    // The Python clients ignore a cancellation, and would wait for events forever if the stream stayed open.
+    else if (isDenied)
+      this.#endForReconnect(
+        "etcdserver: permission denied for a watcher of this stream; open a new stream for the others",
+      );
   }
 
   /**
@@ -239,10 +249,15 @@ export class WatchCall implements WatchSink, PermittedCall {
    */
   #endForNewCredentials(): void {
     this.#permissions.logEnded(this.#stream.context.peer);
+    this.#endForReconnect(
+      "etcdserver: the credentials of this watch stream are missing or no longer valid; authenticate and open a new stream",
+    );
+  }
+
+  /** Ends the stream with UNAVAILABLE, after telling the client from which revision it can resume its watchers. */
+  #endForReconnect(text: string): void {
     this.#watchers?.reportProgress();
     this.close();
-    const text =
-      "etcdserver: the credentials of this watch stream are missing or no longer valid; authenticate and open a new stream";
     this.#stream.end(new StatusError(grpcCode.unavailable, text));
   }
 

@@ -8,6 +8,7 @@ import (
 	"context"
 	"os"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -171,10 +172,19 @@ func TestWatchEndsIfTheClientHasNoCredentials(t *testing.T) {
 	f.expectEnd(channel)
 }
 
-func TestWatchEndsIfTheUserLosesTheRole(t *testing.T) {
+func TestOnlyTheWatchThatLosesItsPermissionEndsWithPermissionDenied(t *testing.T) {
 	f := start(t)
+	f.ok(f.root.RoleGrantPermission(f.ctx, t.Name(), "lost", "", clientv3.PermissionType(clientv3.PermRead)))
 	f.ok(f.root.AuthEnable(f.ctx))
-	channel := f.watch(f.user)
-	f.ok(f.root.UserRevokeRole(f.ctx, t.Name(), t.Name()))
-	f.expectEnd(channel)
+	lost := f.user.Watch(f.ctx, "lost")
+	kept := f.watch(f.user)
+	f.ok(f.root.RoleRevokePermission(f.ctx, t.Name(), "lost", ""))
+	var err error
+	for response := range lost {
+		err = response.Err()
+	}
+	if err == nil || !strings.Contains(err.Error(), "permission denied") {
+		t.Fatalf("the watch ended with %v, want permission denied", err)
+	}
+	f.expectEveryPut(0, kept)
 }

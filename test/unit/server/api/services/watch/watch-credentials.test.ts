@@ -46,6 +46,28 @@ describe("A watch stream whose credentials become outdated", () => {
     }
   });
 
+  it("fails only the Node client's watcher that has lost its permission, and resumes the other", async () => {
+    await fixture.addUser("two", [
+      ["READ", "kept"],
+      ["READ", "lost"],
+    ]);
+    const client = connect({ endpoints: fixture.address, user: { name: "two", password: "two" } });
+    try {
+      const startRevision = Number(await put("kept"));
+      await put("lost");
+      const kept = client.watch("kept", { startRevision })[Symbol.asyncIterator]();
+      const lost = client.watch("lost", { startRevision })[Symbol.asyncIterator]();
+      await Promise.all([kept.next(), lost.next()]);
+      const denial = assert.rejects(lost.next(), /permission denied/);
+      await fixture.root("Auth/UserRevokeRole", { name: "two", role: "two1" });
+      await denial;
+      await put("kept", "after");
+      assert.equal(String((await kept.next()).value?.kv.value), "after");
+    } finally {
+      client.destroy();
+    }
+  });
+
   it("is resumed without a gap by the Node client after authentication is enabled or the password is set", async () => {
     await disable();
     const client = connect({ endpoints: fixture.address, user: { name: "app", password: "app" } });
