@@ -22,6 +22,8 @@ export const limits = {
    * enabled, it also applies to a Watch or LeaseKeepAlive stream that was opened without valid credentials.
    */
   anonymousRequestBytesMax: 16_384,
+  /** Time for which the server discards the rest of a request that it has rejected during the upload, in milliseconds. */
+  rejectedUploadMsMax: 5_000,
   /**
    * Maximum number of protobuf fields in a request, which bounds the time to decode it. A transaction may have the
    * fields of its operations in addition.

@@ -5,10 +5,14 @@
 
 import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { Pending, type PendingListener } from "../../../lib/async/pending.ts";
+import type { Timer } from "../../../lib/clock.ts";
+import { limits } from "../../../lib/limits.ts";
 import type { MethodHandler, TransportOptions, UnaryHandler } from "../transport/transport.ts";
 import { GrpcCall } from "./grpc-call.ts";
 import { unexpectedEnd } from "./grpc-status.ts";
+import { http2Error } from "./http2/frames.ts";
 import type { RequestHead } from "./http2/request-head.ts";
+import { MESSAGE_PREFIX_BYTES } from "./http2/sender.ts";
 import type { StreamHost } from "./http2/stream.ts";
 
 /**
@@ -25,6 +29,7 @@ export class UnaryCall extends GrpcCall implements PendingListener<MaybePromise<
   /** True while the RPC handler is working on this call's request. */
   #isRunning = false;
   #isAbandoned = false;
+  #uploadTimer: Timer | undefined;
 
   constructor(
     host: StreamHost,
@@ -39,7 +44,15 @@ export class UnaryCall extends GrpcCall implements PendingListener<MaybePromise<
 
   override onMessageSent(): void {}
 
+  override onData(source: Buffer, start: number, end: number, frameBytes: number): void {
+    if (this.isDiscardingUpload && this.receivedBytes > MESSAGE_PREFIX_BYTES + this.options.messageBytesMax)
+      this.host.abort(this, http2Error.noError);
+    super.onData(source, start, end, frameBytes);
+  }
+
   override onClose(): void {
+    this.isDiscardingUpload = false;
+    this.#uploadTimer?.cancel();
     super.onClose();
     if (!this.#isRunning) return;
     this.#isAbandoned = true;
@@ -66,7 +79,20 @@ export class UnaryCall extends GrpcCall implements PendingListener<MaybePromise<
    */
   override fail(error: unknown): void {
     this.#markHandlerDone();
+    if (!this.#hasRequest && !this.isFinished && !this.isRemoteClosed) this.#discardUpload();
     super.fail(error);
+  }
+
+  /**
+   * Lets the client finish the request of a call that was not admitted. If the stream were reset immediately, HAProxy
+   * would drop the status, and a client with an expired token would not know that it must authenticate again.
+   */
+  #discardUpload(): void {
+    this.stopReading();
+    this.isDiscardingUpload = true;
+    this.#uploadTimer = this.options.clock.after(limits.rejectedUploadMsMax, () =>
+      this.host.abort(this, http2Error.noError),
+    );
   }
 
   #respondWhenResolved(message: Promise<Buffer>): void {

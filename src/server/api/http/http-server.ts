@@ -28,6 +28,7 @@ import type { WaitForPendingWrites } from "../transport/transport.ts";
 import { declaredLength } from "./io/body.ts";
 import { hasResponse, hasSentBytes, InFlightResponses } from "./io/in-flight-responses.ts";
 import { scheduleInput, sliceBufferedInput } from "./io/input-slicing.ts";
+import { lingerBeforeClose } from "./io/lingering-close.ts";
 import { handshakeResponse, SelectiveUpgradeRequest } from "./io/upgrade.ts";
 import { RequestLimit } from "./request-limit.ts";
 
@@ -41,7 +42,8 @@ export interface HttpServerOptions {
   readonly tls: TlsSource | undefined;
   /**
    * Largest declared request body, in bytes, for which the server answers `Expect: 100-continue` with "100
-   * Continue". A larger request is thus rejected before its body is uploaded.
+   * Continue". A larger request is thus rejected before its body is uploaded. It also limits how much of a
+   * rejected request is discarded before its connection closes.
    */
   readonly bodyBytesMax: number;
   /** Whether the port serves the JSON gateway's WebSockets. Otherwise it ignores the Upgrade header. */
@@ -91,6 +93,8 @@ export class HttpServer {
     const requestLimit = new RequestLimit(memory);
     const inOrder = requestLimit.wrap(inRequestOrder(listener));
     const ordered: RequestListener = (req, res) => {
+      // A request that follows the connection's last response must not run (RFC 9112 section 9.6).
+      if (req.socket.writableEnded) return void req.socket.destroy();
       this.#responses.add(req, res);
       inOrder(req, res);
     };
@@ -110,7 +114,9 @@ export class HttpServer {
       this.#responses.addConnection(socket);
       requestLimit.addConnection(socket);
       // An in-memory stream carries a request of an HTTP/2 connection, whose input is already scheduled.
-      if (socket instanceof Socket) scheduleInput(socket, scheduler, memory.accountOf(socket));
+      if (!(socket instanceof Socket)) return;
+      scheduleInput(socket, scheduler, memory.accountOf(socket));
+      lingerBeforeClose(socket, () => this.#responses.currentRequest(socket), bodyBytesMax, clock);
     });
     if (tls !== undefined)
       this.#server.on("connection", (socket: Duplex) => memory.accountOf(socket).addFixed(costBytes.tls));
@@ -246,8 +252,8 @@ function inRequestOrder(listener: RequestListener): RequestListener {
       return;
     }
     before.once("close", () => {
-      // Skip a queued request if the client has disconnected.
-      if (!socket.destroyed) listener(req, res);
+      // Skip a queued request if the client has disconnected, or if the previous response was the last.
+      if (socket.writable) listener(req, res);
     });
   };
 }

@@ -324,7 +324,8 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
     const credit = this.#window.consume(bytes);
     if (credit > 0) this.sender.windowUpdate(0, credit);
     const { receiveWindow } = stream;
-    if (receiveWindow === undefined || stream.isRemoteClosed || stream.isSendClosed) return;
+    if (receiveWindow === undefined || stream.isRemoteClosed) return;
+    if (stream.isSendClosed && !stream.isDiscardingUpload) return;
     const streamCredit = receiveWindow.consume(bytes);
     if (streamCredit > 0) this.sender.windowUpdate(stream.id, streamCredit);
   }
@@ -338,7 +339,7 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
   sendEnded(stream: Http2Stream): void {
     this.#hasResponse = true;
     if (stream.isRemoteClosed) this.#streams.close(stream, "ended");
-    else this.#respondedEarly.push(stream);
+    else if (!stream.isDiscardingUpload) this.#respondedEarly.push(stream);
   }
 
   onFrame(type: number, flags: number, streamId: number, source: Buffer, start: number, end: number): void {

@@ -54,6 +54,8 @@ export abstract class Http2Stream extends SendState {
   readonly host: StreamHost;
   /** True once the client's END_STREAM has arrived. */
   isRemoteClosed = false;
+  /** True while the client may finish its request although the response has ended. The stream must limit that itself. */
+  isDiscardingUpload = false;
   /** The value of `content-length`, or -1 if it is absent. */
   readonly declaredBytes: number;
   receivedBytes = 0;

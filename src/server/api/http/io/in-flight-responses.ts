@@ -87,6 +87,12 @@ export class InFlightResponses {
     });
   }
 
+  /** Returns the oldest request on this connection whose response has not closed. */
+  currentRequest(socket: Duplex): IncomingMessage | undefined {
+    const [res] = this.#connections.get(socket) ?? [];
+    return res?.req;
+  }
+
   /** Returns whether a response on this connection has started and not yet ended. */
   isResponding(socket: Duplex): boolean {
     for (const res of this.#connections.get(socket) ?? [])

@@ -5,6 +5,7 @@
 
 import { Duplex } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
+import { RequestError } from "../../../../../src/lib/errors.ts";
 import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { GrpcServer } from "../../../../../src/server/api/grpc/grpc-server.ts";
 import { HpackDecoder } from "../../../../../src/server/api/grpc/hpack/hpack-decoder.ts";
@@ -111,6 +112,16 @@ export class FramePeer {
         {
           kind: "unary",
           admit: () => new Promise((resolve) => this.admissions.push(() => resolve(undefined))),
+          handle: (request) => request,
+        },
+      ],
+      [
+        "/t.T/Denied",
+        {
+          kind: "unary",
+          admit: () => {
+            throw new RequestError("authTokenInvalid");
+          },
           handle: (request) => request,
         },
       ],
