@@ -254,7 +254,7 @@ export class WatchCall implements WatchSink, PermittedCall {
     );
   }
 
-  /** Ends the stream with UNAVAILABLE, after telling the client from which revision it can resume its watchers. */
+  /** Sends progress notifications, so that the client can resume idle watchers, and ends the stream with UNAVAILABLE. */
   #endForReconnect(text: string): void {
     this.#watchers?.reportProgress();
     this.close();
