@@ -37,7 +37,7 @@ describe("An HTTP connection whose last response ends before the request", () =>
     const [[response]] = await Promise.all([once(client, "data"), once(client, "end")]);
     assert.match(String(response), /^HTTP\/1\.1 401 /);
     assert.equal(served[0]?.destroyed, false);
-    return served[0];
+    return served[0] as Socket;
   }
 
   const closed = (socket: Socket) => until(() => socket.destroyed, "the server closes the socket", 5_000);
