@@ -215,7 +215,7 @@ function assertNotReused(
     .find(({ cluster, points }) => cluster === chain.cluster && points.at(-1)!.revision >= revision);
   if (fork === undefined) return;
   throw new UsageError(
-    `${catalog.url} contains revision ${revision} only in an earlier history: the cluster was started with --force-new-cluster or from a copy of its data before ${timeText(fork.startMs)}, and may have used that revision for another write`,
+    `${catalog.url} contains revision ${revision} only in an earlier history: the cluster was started with --force-new-cluster or from a copy of its data before ${timeText(fork.startMs)}, and may have lost that write or used its revision for another one`,
     `To restore it from the earlier history, add --chain ${chain.id}.`,
   );
 }

@@ -1265,6 +1265,11 @@ export type Command =
       readonly request: TxnRequest;
       /** The transaction is rejected if the branches that it takes put a key under one of these prefixes. */
       readonly fullPrefixes: readonly ByteString[];
+    }
+  | {
+      readonly kind: "revisionBump";
+      /** The number that is added to the revision. */
+      readonly amount: number;
     };
 
 /**
@@ -1315,6 +1320,7 @@ export function writeProposedCommand(writer: Writer, message: ProposedCommand): 
   else if (message.command.kind === "quotaRemove")
     writer.message(162, message.command.request, writeQuotaRemoveRequest);
   else if (message.command.kind === "restrictedTxn") writer.message(170, message.command, writeRestrictedTxn);
+  else if (message.command.kind === "revisionBump") writer.message(178, message.command, writeRevisionBump);
   writer.int64(24, message.id.sequence);
   writer.int64(16, message.id.incarnationId);
   writer.bigUint64(8, message.id.proposer);
@@ -1348,6 +1354,7 @@ export function readProposedCommand(reader: Reader): ProposedCommand {
     else if (tag === 154) command = { kind: "quotaSet", request: reader.message(readQuotaRule) };
     else if (tag === 162) command = { kind: "quotaRemove", request: reader.message(readQuotaRemoveRequest) };
     else if (tag === 170) command = { kind: "restrictedTxn", ...reader.message(readRestrictedTxn) };
+    else if (tag === 178) command = { kind: "revisionBump", ...reader.message(readRevisionBump) };
     else if (tag === 130) caller = reader.message(readCaller);
     else if (tag === 146) origin = reader.message(readOrigin);
     else throw new UnknownFieldError("a command", tag >>> 3);
@@ -1386,6 +1393,7 @@ export const proposedCommandTags = {
   quotaSet: 154,
   quotaRemove: 162,
   restrictedTxn: 170,
+  revisionBump: 178,
   caller: 130,
   origin: 146,
 } as const;
@@ -1697,6 +1705,32 @@ export function readCommitTime(reader: Reader): CommitTime {
 
 export const encodeCommitTime = /* @__PURE__ */ encoder(writeCommitTime);
 export const decodeCommitTime = /* @__PURE__ */ decoder(readCommitTime);
+
+/**
+ * Advances the revision without changing a key, and compacts all earlier revisions. Only a forced recovery writes it
+ * to the log, without a command id.
+ */
+export interface RevisionBump {
+  /** The number that is added to the revision. */
+  readonly amount: number;
+}
+
+export function writeRevisionBump(writer: Writer, message: RevisionBump): void {
+  writer.int64(8, message.amount);
+}
+
+export function readRevisionBump(reader: Reader): RevisionBump {
+  let amount = 0;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 8) amount = reader.uint64();
+    else throw new UnknownFieldError("a revision bump", tag >>> 3);
+  }
+  return { amount };
+}
+
+export const encodeRevisionBump = /* @__PURE__ */ encoder(writeRevisionBump);
+export const decodeRevisionBump = /* @__PURE__ */ decoder(readRevisionBump);
 
 /** A transaction of which only some branches fit in the quotas, as counted by the proposing member. */
 export interface RestrictedTxn {

@@ -2,15 +2,13 @@
 
 import type { Member } from "../../client/index.ts";
 import { alarmType } from "../../codec/index.ts";
+import { limits } from "../../lib/limits.ts";
 import { formatSize, hexId } from "../../lib/text/format.ts";
 import type { JsonRecord } from "../output/json-records.ts";
 import { toMemberRecord } from "./members.ts";
 
-/**
- * Default for --bump-revision, the amount added to the revision when a backup is restored. It should exceed
- * the number of writes made since the backup, so that clients do not see the revision go backwards.
- */
-export const defaultRevisionBump = 1_000_000_000;
+/** Default for --bump-revision, the amount added to the revision when a backup is restored. */
+export const defaultRevisionBump = limits.revisionBumpDefault;
 
 /** Summary of a snapshot file, as returned by the server's snapshot reader. */
 export interface SnapshotSummary {

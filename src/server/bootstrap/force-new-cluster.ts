@@ -7,10 +7,17 @@ import type { Member } from "../../codec/index.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { eraOf, termsPerEra } from "../../lib/identity/era.ts";
+import { limits } from "../../lib/limits.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { replayLog } from "../node/index.ts";
 import { type ConfChange, confChangeType, type Entry, encodeConfChange, entryType } from "../raft/index.ts";
-import { encodeProposedChange, type Membership, membershipInLog } from "../state/index.ts";
+import {
+  encodeCommand,
+  encodeProposedChange,
+  type Membership,
+  membershipInLog,
+  noCommandId,
+} from "../state/index.ts";
 import type { MemberIdentity, OpenedWal } from "../storage/index.ts";
 import type { FetchMembers } from "./cluster-bootstrap.ts";
 import type { InspectedMember, MemberStorage } from "./open-storage.ts";
@@ -36,7 +43,10 @@ export async function assertForceable(
  * member starts with. Entries that are not known to be committed are kept, because clients may have been told
  * that they succeeded.
  *
- * The removal is a single write to the WAL, so a crash leaves either the old cluster or the new one. As in
+ * Other voters may have committed revisions that this member lacks. If there are any such voters, the revision is
+ * bumped as in a restore, so that no revision that a client has seen is used for another write.
+ *
+ * The bump and the removal are a single write to the WAL, so a crash leaves either the old cluster or the new one. As in
  * etcd, the removal happens on every start with the flag. Removed members are rejected if they come back.
  * The caller must have checked that no other member is running.
  */
@@ -54,7 +64,10 @@ export async function forceNewCluster(options: {
   const { opened, state, durable } = storage;
   const members = membershipInLog(state, opened.entries);
   const changes = changesToSingleMember(members, storage.identity.memberId);
-  const recovered = await Promise.race([writeChanges(storage, changes), options.failure]);
+  const hasOtherVoter = members
+    .list()
+    .some(({ id, isLearner }) => id !== storage.identity.memberId && !isLearner);
+  const recovered = await Promise.race([writeChanges(storage, changes, hasOtherVoter), options.failure]);
   if (recovered instanceof Error) throw recovered;
   await replayLog({ state, entries: recovered.entries, clock, log });
   await durable?.sync();
@@ -113,24 +126,24 @@ function changesToSingleMember(members: Membership, memberId: bigint): ConfChang
 /**
  * Writes the membership changes of --force-new-cluster directly to the WAL, in a new era. Marks these
  * changes and all earlier entries as committed.
+ *
+ * @param bumpsRevision - Whether a `revisionBump` command precedes the changes.
  */
 async function writeChanges(
   { opened, identity }: Pick<MemberStorage, "opened" | "identity">,
   changes: readonly ConfChange[],
+  bumpsRevision: boolean,
 ): Promise<RecoveredLog> {
   const { wal, hardState, entries, snapshotRecord } = opened;
   const last = entries.at(-1)?.index ?? snapshotRecord?.index ?? 0;
   // The lost members may have just reached the next era. Another survivor that is forced later has another rank.
   const rank = changes.filter(({ nodeId }) => nodeId < identity.memberId).length;
   const term = (eraOf(hardState.term) + 2 + rank) * termsPerEra;
-  const added = changes.map(
-    (change, i): Entry => ({
-      term,
-      index: last + 1 + i,
-      type: entryType.confChange,
-      data: encodeConfChange(change),
-    }),
-  );
+  const bump = encodeCommand(noCommandId, { kind: "revisionBump", amount: limits.revisionBumpDefault });
+  const added = [
+    ...(bumpsRevision ? [{ type: entryType.normal, data: bump }] : []),
+    ...changes.map((change) => ({ type: entryType.confChange, data: encodeConfChange(change) })),
+  ].map((content, i): Entry => ({ term, index: last + 1 + i, ...content }));
   const next = { term, vote: identity.memberId, commit: last + added.length };
   await new Promise<void>((resolve) => {
     wal.append({ hardState: next, entries: added, isCommitAwaited: true }, resolve);

@@ -204,10 +204,7 @@ export class Store implements KvReader, KvWriter {
     return this.#isWriting;
   }
 
-  /**
-   * Registers a listener that is called after each write that creates a revision. Listeners run in the order
-   * of registration.
-   */
+  /** Registers a listener for each write that creates a revision. Listeners run in the order of registration. */
   onCommit(listener: CommitListener): void {
     this.#commitListeners.push(listener);
   }
@@ -310,10 +307,13 @@ export class Store implements KvReader, KvWriter {
     this.#compactor.schedule(revision);
   }
 
-  /**
-   * Keeps compactions that are requested from now on from removing records, until the returned function is
-   * called.
-   */
+  /** Advances the revision without a write, and compacts all earlier revisions. No commit listener is called. */
+  bumpRevision(amount: number): void {
+    this.#currentRevision += amount;
+    this.compact(this.#currentRevision);
+  }
+
+  /** Keeps compactions that are requested from now on from removing records, until the result is called. */
   pin(): () => void {
     return this.#compactor.pin(this.#compactRevision);
   }

@@ -13,6 +13,9 @@ export type { Command, ProposedCommand };
  */
 export type CommandId = ProposedCommand["id"];
 
+/** The id in a log entry that no member has proposed. */
+export const noCommandId: CommandId = { proposer: 0n, incarnationId: 0, sequence: 0 };
+
 export type CommandKind = Command["kind"];
 
 export type CommandOf<K extends CommandKind> = Extract<Command, { kind: K }>;

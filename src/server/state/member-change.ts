@@ -6,11 +6,9 @@
 import { decodeMemberChange, encodeMemberChange, type MemberChange } from "../../codec/index.ts";
 import { DecodeError } from "../../lib/errors.ts";
 import { type ConfChange, confChangeType, LOCAL_APPEND, LOCAL_APPLY, NONE } from "../raft/index.ts";
-import type { CommandId } from "./command.ts";
+import { noCommandId } from "./command.ts";
 
 export { decodeMemberChange, encodeMemberChange, type MemberChange };
-
-const noCommandId: CommandId = { proposer: 0n, incarnationId: 0, sequence: 0 };
 
 /**
  * Decodes and validates a membership change that another member has forwarded. A few arbitrary bytes can

@@ -9,6 +9,7 @@ import { confChangeType, type Entry, entryType } from "../raft/index.ts";
 import { clusterFingerprintOf } from "./cluster-fingerprint.ts";
 import type { CommandId } from "./command.ts";
 import { hasCommandKind } from "./command-codec.ts";
+import { specOf } from "./commands/command-table.ts";
 import { decodeCommandEntry, decodeConfChangeEntry } from "./decode-entry.ts";
 import { decodeMemberChange } from "./member-change.ts";
 import { Membership } from "./membership.ts";
@@ -82,7 +83,10 @@ export function membershipInLog(
 /** Returns the command id of a log entry, or undefined if the entry has none or is malformed. */
 function commandIdOf({ type, data }: Entry): CommandId | undefined {
   if (data.length === 0) return undefined;
-  if (type === entryType.normal) return decodeCommandEntry(data)?.id;
+  if (type === entryType.normal) {
+    const proposed = decodeCommandEntry(data);
+    return proposed !== undefined && specOf(proposed.command).hasId ? proposed.id : undefined;
+  }
   const change = type === entryType.confChange ? decodeConfChangeEntry(data) : undefined;
   if (change === undefined) return undefined;
   const { id } = decodeMemberChange(change.context);

@@ -176,6 +176,11 @@ export class WatchHub {
     this.#catchUp.resume();
   }
 
+  /** Cancels the watchers that precede a bump of the store's revision, because it has compacted their next revision. */
+  revisionBumped(): void {
+    this.#restartWatchers();
+  }
+
   #restartWatchers(): void {
     // If the snapshot ends before that revision, the watcher waits for it.
     this.#catchUp.restart();

@@ -2,13 +2,14 @@
 
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
+import { limits } from "../../../src/lib/limits.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
 import { type Case, pick, randomFor } from "./case.ts";
 import type { Disk, PowerFailure } from "./fault-fs.ts";
 import { Command, type Member } from "./program.ts";
 import type { Recording, Recordings } from "./recordings.ts";
 import { backingUp, backupPathOn, installing, restart, restore, type Scenario } from "./scenarios.ts";
-import { type Setup, startRestore, startSingle } from "./setup.ts";
+import { type Setup, startRestore, startSingle, storageFlags } from "./setup.ts";
 import { Workload } from "./workload.ts";
 
 /** Starts a member, checks its data, checks that it accepts writes, and kills it. */
@@ -70,7 +71,8 @@ async function checkPowerFailure(
   recording: Recording,
   failure: PowerFailure,
 ): Promise<string> {
-  const disk = await recordings.fs.createDisk({}, recording.disk, failure);
+  const createFailedDisk = () => recordings.fs.createDisk({}, recording.disk, failure);
+  const disk = await createFailedDisk();
   try {
     if (scenario === backingUp) {
       await assertBackup(disk, failure.position >= recording.window.end);
@@ -81,13 +83,44 @@ async function checkPowerFailure(
       const hasWritten = recording.trace.slice(0, failure.position).some((site) => site.startsWith("write "));
       return await checkUnfinishedRestore(recordings, setup, disk, hasWritten);
     }
-    // A follower runs alone, because its peers would replace what it has lost.
-    const member =
-      scenario === installing ? startSingle(setup, disk, ["--force-new-cluster"]) : startSingle(setup, disk);
-    await assertRecovers(member, new Workload(acknowledged?.progress, recording.progress));
+    const workload = new Workload(acknowledged?.progress, recording.progress);
+    if (scenario === installing)
+      await assertFollowerRecovers(recordings, setup, [disk, await createFailedDisk()], workload);
+    else await assertRecovers(startSingle(setup, disk), workload);
     return "recovered";
   } finally {
     await disk.remove();
+  }
+}
+
+/**
+ * Runs a follower alone, because its peers would replace what it has lost. --force-new-cluster compacts the history, so
+ * that is checked in a backup of a copy of the disk. The copy is removed afterwards.
+ */
+async function assertFollowerRecovers(
+  recordings: Recordings,
+  setup: Setup,
+  [disk, copy]: readonly [Disk, Disk],
+  workload: Workload,
+): Promise<void> {
+  const restored = await recordings.fs.createDisk({});
+  const members: Member[] = [];
+  const start = (...args: Parameters<typeof startSingle>): Promise<Member> => {
+    members.push(startSingle(...args));
+    return members.at(-1)!.ready();
+  };
+  try {
+    const backup = backupPathOn(copy);
+    const directories = storageFlags(setup, copy.path).filter((flag) => /^--(data|wal)-dir=/.test(flag));
+    await new Command(["snapshot", "save", backup, ...directories]).succeed();
+    await startRestore(setup, restored, backup).succeed();
+    await workload.verify((await start(setup, restored)).client);
+    const { client } = await start(setup, disk, ["--force-new-cluster"]);
+    await workload.verifyBumped(client, limits.revisionBumpDefault);
+    await workload.write(client, 1);
+  } finally {
+    for (const member of members) await member.kill();
+    for (const each of [copy, restored]) await each.remove();
   }
 }
 

@@ -101,6 +101,15 @@ export class Workload {
     this.#acknowledge({ compactRevision });
   }
 
+  /** Checks the current keys and the lease after a recovery that has added `bump` to the revision and ended the history. */
+  verifyBumped(client: MetaStoreClient, bump: number): Promise<void> {
+    return outlastStalls(async () => {
+      const found = await readProgress(client, 0, bump);
+      assert.deepEqual(found, { ...this.acknowledged, compactRevision: 0 });
+      if (found.leased > 0) assert.ok(await client.leases.timeToLive(LEASE_ID), "lost the lease");
+    });
+  }
+
   /**
    * Checks the current keys, some past revisions, the compaction and the lease. No write may be in flight.
    *
@@ -141,7 +150,7 @@ export class Workload {
 }
 
 /** Reads all keys at a revision (0 for the current one), and checks them against the counters among them. */
-async function readProgress(client: MetaStoreClient, revision: number): Promise<Progress> {
+async function readProgress(client: MetaStoreClient, revision: number, bump = 0): Promise<Progress> {
   const { header, kvs } = await client.kv.range(between("a", "z"), { revision });
   const actual = new Map(kvs.map((kv) => [kv.key.toString(), kv]));
   const at = `at revision ${revision || header.revision}`;
@@ -161,7 +170,7 @@ async function readProgress(client: MetaStoreClient, revision: number): Promise<
     }
   }
   assert.equal(
-    revisionOf(progress),
+    revisionOf(progress) + bump,
     revision || header.revision,
     `wrong counters ${at}: ${JSON.stringify(progress)}`,
   );

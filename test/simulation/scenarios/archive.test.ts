@@ -334,15 +334,16 @@ describe("An archive of a simulated cluster", function () {
     const [lagging, other] = cluster.followers as [ScriptedMember, ScriptedMember];
     const forkIndex = lagging.node.appliedIndex;
     cluster.kill(lagging.id, "clean");
-    await cluster.settle(
-      leader.node.proposer.propose({ kind: "auth", change: authChange("roleAdd", { role: "lost" }) }),
-    );
+    for (const role of ["lost", "also lost"])
+      await cluster.settle(
+        leader.node.proposer.propose({ kind: "auth", change: authChange("roleAdd", { role }) }),
+      );
     await cluster.settle(leader.node.leaderTransfer.transferTo(other.id));
     await cluster.pass(100);
     await cluster.settle(other.node.leaderTransfer.transferTo(leader.id));
     const recording = await catchUp(cluster, new Recording(), leader);
     // Without a step in the term, the new log would reach the same term at this index.
-    assert.equal(recording.position!.index, forkIndex + 3);
+    assert.equal(recording.position!.index, forkIndex + 4);
     for (const { id } of [leader, other]) cluster.kill(id, "clean");
     const { clock } = cluster;
     const options = {
@@ -366,7 +367,7 @@ describe("An archive of a simulated cluster", function () {
     };
     await cluster.settle(force());
     await restart(cluster, lagging);
-    const { type, data } = lagging.node.archiveFeed.entryAt(forkIndex + 3)!;
+    const { type, data } = lagging.node.archiveFeed.entryAt(forkIndex + 4)!;
     assert.deepEqual([type, data.length], [entryType.normal, 0]);
     await assert.rejects(catchUp(cluster, recording, lagging), outOfRange(/different entry/));
   });

@@ -1,6 +1,7 @@
 /** The rows of the command table that concern the cluster as a whole. */
 
 import { type AlarmMember, alarmAction, encodeAlarmRequest, toJson } from "../../../codec/index.ts";
+import { limits } from "../../../lib/limits.ts";
 import { clusterVersionKnown } from "../../storage/cluster-version.ts";
 import type { CommandSpec } from "./command-spec.ts";
 
@@ -84,4 +85,28 @@ export const commitTime: CommandSpec<"commitTime", undefined> = {
   needsSpace: () => false,
   apply: ({ timeMs }, { commitTimes }) => void commitTimes.record(timeMs),
   describe: ({ timeMs }) => ({ timeMs }),
+};
+
+/** Skips the revisions that lost members may have given to clients. See bootstrap/force-new-cluster.ts. */
+export const revisionBump: CommandSpec<"revisionBump", undefined> = {
+  isWellFormed: ({ amount }) => amount > 0 && amount <= limits.restoredRevisionMax,
+  validateForwarded: () => "only a forced recovery may advance the revision without a write",
+  authorize: "membersOnly",
+  hasId: false,
+  // The new revision has no records to stamp. It has the keys and the commit time that precede it.
+  needsCommitTime: false,
+  mayCreateRevision: false,
+  keyOperations: () => [],
+  isCachedByProposer: false,
+  forNextLeader: () => undefined,
+  readSet: () => [],
+  isAppliedAlone: () => true,
+  isWithinKeyLimit: () => true,
+  isRejectedIfCorrupt: false,
+  needsSpace: () => false,
+  apply: ({ amount }, { store, commitTimes }) => {
+    store.bumpRevision(amount);
+    return void commitTimes.compact();
+  },
+  describe: ({ amount }) => ({ amount }),
 };

@@ -42,7 +42,7 @@ export interface CommandSpec<K extends CommandKind, Result> {
   readonly hasId: boolean;
   /** Whether the leader must record a commit time before the command, because a restore to a time depends on it. */
   readonly needsCommitTime: boolean;
-  /** Whether the command can create a revision, and therefore needs a stamp. */
+  /** Whether the command can create a revision by changing keys, and therefore needs a stamp. */
   readonly mayCreateRevision: boolean;
   /** Returns the command as operations of a transaction. The quotas per prefix apply to the puts among them. */
   readonly keyOperations: (command: CommandOf<K>) => readonly RequestOp[];

@@ -142,6 +142,10 @@ async function loseMajority({ hosts, writers }: IncidentContext): Promise<void> 
   );
   await hosts.runBlock(blockOf(section, 1));
   await writers.waitForProgress();
+  assert.ok(
+    [...writers.acknowledged.values()].some((revision) => revision > rescued + 1e9),
+    "the recovery must skip the revisions that the lost members may have used",
+  );
   await assertStartFails(hosts, third, /the member has been permanently removed from the cluster/);
   await hosts.loseDisk("n3");
 

@@ -28,6 +28,8 @@ async function force(
 }
 
 const membersOf = ({ state }: MemberStorage): bigint[] => state.membership.list().map(({ id }) => id);
+const revisionsOf = ({ state: { store } }: MemberStorage) => [store.currentRevision, store.compactRevision];
+const bumpedFrom = (revision: number) => [revision + 1e9, revision + 1e9];
 
 describe("Starting a member with --force-new-cluster", () => {
   for (const isOnDisk of [false, true]) {
@@ -38,12 +40,12 @@ describe("Starting a member with --force-new-cluster", () => {
       assert.deepEqual(membersOf(storage), [self]);
       assert.deepEqual(storage.state.position.confState.voters, [self]);
       assert.equal(
-        storage.state.store.currentRevision,
-        3,
+        storage.state.store.stats().liveKeys,
+        2,
         "the write that was not known to be committed is kept",
       );
-      assert.deepEqual(hardState, { term: 20_000, vote: self, commit: 7 });
-      assert.equal(entries.length, 7);
+      assert.deepEqual(hardState, { term: 20_000, vote: self, commit: 8 });
+      assert.equal(entries.length, 8);
       for (const id of others) assert.ok(storage.state.membership.isRemoved(id));
       await storage.close();
       const again = await fixture.open();
@@ -59,7 +61,7 @@ describe("Starting a member with --force-new-cluster", () => {
     await assert.rejects(force(fixture, storage), /EIO/);
   });
 
-  it("leaves either the old or the new membership on disk if the process crashes partway through", async () => {
+  it("leaves either the old or the new membership and revision on disk if the process crashes partway through", async () => {
     const clean = await new StoppedMemberFixture().ofThree().put("tail").write(1);
     const found = new Set<string>();
     for (let crashAt = 1; crashAt <= 40; crashAt++) {
@@ -72,10 +74,11 @@ describe("Starting a member with --force-new-cluster", () => {
       const { entries, hardState } = storage.opened;
       found.add(`${entries.length} ${hardState.commit}`);
       await replayLog({ state: storage.state, entries, clock: fixture.clock, log: silentLogger });
-      assert.deepEqual(membersOf(storage), entries.length === 7 ? [self] : [self, ...others]);
+      assert.deepEqual(membersOf(storage), entries.length === 8 ? [self] : [self, ...others]);
+      assert.deepEqual(revisionsOf(storage), entries.length === 8 ? bumpedFrom(3) : [3, -1]);
       await storage.close();
     }
-    assert.deepEqual([...found].sort(), ["5 4", "7 7"]);
+    assert.deepEqual([...found].sort(), ["5 4", "8 8"]);
   });
 
   it("removes a member that was added since the previous start, if that start also used the flag", async () => {
@@ -100,21 +103,34 @@ describe("Starting a member with --force-new-cluster", () => {
     await second.close();
   });
 
-  it("keeps the data if --force-new-cluster is used a second time on the only remaining member", async () => {
+  it("keeps the data and the revision if --force-new-cluster is used a second time on the only remaining member", async () => {
     const fixture = await new StoppedMemberFixture().ofThree().write(0);
     for (let start = 1; start <= 2; start++) {
       const storage = await fixture.open();
       await force(fixture, storage);
-      assert.deepEqual([membersOf(storage), storage.state.store.currentRevision], [[self], 2]);
+      assert.deepEqual([membersOf(storage), revisionsOf(storage)], [[self], bumpedFrom(2)]);
       await storage.close();
     }
   });
 
-  it("promotes the member if it is a learner", async () => {
+  it("keeps the revision and the history if the other members are learners, which cannot have committed more", async () => {
+    const fixture = await new StoppedMemberFixture()
+      .change({ type: confChangeType.addNode, nodeId: self }, "http://h:1")
+      .change({ type: confChangeType.addLearnerNode, nodeId: 0x52n }, "http://h:2")
+      .put("k")
+      .write(0);
+    const storage = await fixture.open();
+    await force(fixture, storage);
+    assert.deepEqual([membersOf(storage), revisionsOf(storage)], [[self], [2, -1]]);
+    await storage.close();
+  });
+
+  it("promotes the member and bumps the revision if it is a learner", async () => {
     const fixture = await new StoppedMemberFixture().ofThree(confChangeType.addLearnerNode).write(0);
     const storage = await fixture.open();
     await force(fixture, storage);
     assert.deepEqual(storage.state.position.confState.voters, [self]);
+    assert.deepEqual(revisionsOf(storage), bumpedFrom(2));
     await storage.close();
   });
 

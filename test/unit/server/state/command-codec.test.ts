@@ -73,6 +73,10 @@ const ownCommands: fc.Arbitrary<Sample>[] = [
     command: { kind: "commitTime", timeMs },
     wire: { commit_time: { time_ms: String(timeMs) } },
   })),
+  fc.maxSafeNat().map((amount) => ({
+    command: { kind: "revisionBump", amount },
+    wire: { revision_bump: { amount: String(amount) } },
+  })),
   fc.nat().map((version) => ({
     command: { kind: "clusterVersion", version },
     wire: { cluster_version: { version: String(version) } },

@@ -26,4 +26,5 @@ export const commandSamples: { readonly [K in CommandKind]: CommandOf<K> } = {
   quotaSet: { kind: "quotaSet", request: { prefix: key, keysMax: 1, liveBytesMax: 2, historyBytesMax: 3 } },
   quotaRemove: { kind: "quotaRemove", request: { prefix: key } },
   restrictedTxn: { kind: "restrictedTxn", request: txn, fullPrefixes: [fromUtf8("p")] },
+  revisionBump: { kind: "revisionBump", amount: 5 },
 };

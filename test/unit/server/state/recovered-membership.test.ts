@@ -10,6 +10,7 @@ import {
   type Command,
   encodeCommand,
   encodePeerUrls,
+  noCommandId,
   recoverMembership,
 } from "../../../../src/server/state/index.ts";
 import { createState } from "../../../simulation/members/state-member.ts";
@@ -51,6 +52,12 @@ describe("Recovering the cluster membership from stored state and the Raft log",
         ["m2", "http://m2:2380"],
       ],
     );
+    assert.equal(clusterFingerprint, clusterFingerprintOf(id));
+  });
+
+  it("takes no fingerprint from the revision bump of a recovery that precedes the first command", () => {
+    const bump = normal(3, encodeCommand(noCommandId, { kind: "revisionBump", amount: 1 }));
+    const { clusterFingerprint } = recoverMembership(createState(), entries.with(2, bump), 4);
     assert.equal(clusterFingerprint, clusterFingerprintOf(id));
   });
 
