@@ -22,7 +22,7 @@ export type Target =
   | {
       readonly kind: "time";
       readonly timeMs: number;
-      /** Points that show an earlier time although they come later in the log. They exist only if the clock has jumped. */
+      /** Points that come later in the log than the end of the replay can, but show an earlier time. */
       readonly returns?: readonly Point[];
     }
   | { readonly kind: "revision"; readonly revision: number };
@@ -142,7 +142,7 @@ function chooseFirstCrossing(history: History, timeMs: number): Pick<Choice, "ch
   )!;
   const returns = history
     .flatMap(({ points }) => points)
-    .filter((point) => point.index >= end.index && point.timeMs < timeMs);
+    .filter((point) => point.index >= end.index && point.timeMs < end.timeMs - SKEW_MS_MAX);
   return { chain, target: { kind: "time", timeMs, ...(returns.length > 0 && { returns }) } };
 }
 

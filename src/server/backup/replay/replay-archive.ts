@@ -41,7 +41,7 @@ export type ReplayTarget =
   | {
       readonly kind: "time";
       readonly timeMs: number;
-      /** Points of any chain at which the clock shows a time before the target again. */
+      /** Points of any chain that may show that the clock had jumped over the target. */
       readonly returns?: readonly Pick<ReplayPoint, "index" | "timeMs">[];
     }
   | { readonly kind: "revision"; readonly revision: number };
@@ -218,25 +218,27 @@ class Replay {
     records: AsyncIterator<ArchiveRecord>,
     { timeMs: targetMs, returns = [] }: Extract<ReplayTarget, { kind: "time" }>,
   ): Promise<void> {
-    const assertNotEarlier = (timesMs: readonly (number | undefined)[]): void => {
-      // Two clocks may differ slightly without having jumped.
-      const earlierMs = timesMs.find(
-        (timeMs) =>
-          timeMs !== undefined && timeMs < Math.min(targetMs, this.#cut!.passedMs! - SILENCE_MS_MAX),
-      );
-      if (earlierMs === undefined) return;
-      throw new UsageError(
-        `the time ${timeText(targetMs)} is ambiguous in ${this.#options.source.name}: after revision ${this.#revision}, the cluster's clock jumped from ${timeText(this.#point.timeMs)} to ${timeText(this.#cut!.passedMs!)}, and later back to ${timeText(earlierMs)}`,
-        "Select the state with --rev instead, or a chain from after the correction with --chain.",
-      );
-    };
-    assertNotEarlier(returns.filter(({ index }) => index > this.#point.index).map(({ timeMs }) => timeMs));
-    if (targetMs - this.#point.timeMs <= SILENCE_MS_MAX) return;
-    for (let next = await records.next(); next.done !== true; next = await records.next()) {
+    const reached = this.#point;
+    const passedMs = this.#cut!.passedMs!;
+    // Two clocks may differ slightly without having jumped.
+    const isReturn = (timeMs: number | undefined) =>
+      timeMs !== undefined && timeMs < passedMs - SILENCE_MS_MAX;
+    // A later time before the one reached means that the clock went back, which does not affect the target.
+    let earlierMs = returns.find(
+      ({ index, timeMs }) => index > reached.index && timeMs >= reached.timeMs && isReturn(timeMs),
+    )?.timeMs;
+    while (earlierMs === undefined && targetMs - reached.timeMs > SILENCE_MS_MAX) {
+      const { done, value: record } = await records.next();
+      if (done === true) break;
       this.#scratch.assertIntact();
-      const record = next.value;
-      assertNotEarlier(record.kind === "entries" ? record.entries.map(commitTimeOf) : [record.timeMs]);
+      const timesMs = record.kind === "entries" ? record.entries.map(commitTimeOf) : [record.timeMs];
+      earlierMs = timesMs.find((timeMs) => isReturn(timeMs) && timeMs! < targetMs);
     }
+    if (earlierMs === undefined) return;
+    throw new UsageError(
+      `the time ${timeText(targetMs)} is ambiguous in ${this.#options.source.name}: after revision ${reached.revision}, the cluster's clock jumped from ${timeText(reached.timeMs)} to ${timeText(passedMs)}, and later back to ${timeText(earlierMs)}`,
+      "Select the state with --rev instead, or a chain from after the correction with --chain.",
+    );
   }
 
   #outOfRange(edge: "starts" | "ends"): UsageError {

@@ -159,7 +159,7 @@ describe("replayArchive", function () {
       restored([...idle, { commitMs: 2_000 }, [write, 2_001]], at(60_000)),
       /is ambiguous.*after revision 42/,
     );
-    const returning = (index: number) => ({ ...at(60_000), returns: [{ index, timeMs: 0 }] });
+    const returning = (index: number) => ({ ...at(60_000), returns: [{ index, timeMs: zeroMs + 70_000 }] });
     await assert.rejects(restored(idle, returning(Number.MAX_SAFE_INTEGER)), /is ambiguous/);
     assert.equal(await restored(idle, returning(0)), "1");
   });
