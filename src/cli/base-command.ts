@@ -6,6 +6,7 @@
 import { setImmediate as nextLoopIteration } from "node:timers/promises";
 import { Command, type Interfaces } from "@oclif/core";
 import type { MetaStoreClient, MetaStoreError } from "../client/index.ts";
+import { type ClientLibrary, securedLibrary } from "./cluster/further-clients.ts";
 import { withConnectionFlags } from "./contexts/forwarding.ts";
 import { type ExitCode, ExitWith, exitSignals, outputError } from "./errors/exit-codes.ts";
 import { ExplainedError } from "./errors/explained-error.ts";
@@ -17,15 +18,12 @@ import {
   type OutputFlagValues,
   outputFlags,
   toConnectOptions,
-  withTlsRenewal,
 } from "./flags.ts";
 import { normalizeBooleanFlags, normalizePrefixFlag } from "./input/boolean-flags.ts";
 import { escapeNotice, parseKeyInput } from "./input/keys.ts";
 import { readInput } from "./input/stdin.ts";
 import { watchForReaderGone } from "./output/broken-pipe.ts";
 import { Output, wantsColor } from "./output/output.ts";
-
-type ClientLibrary = typeof import("../client/index.ts");
 
 /**
  * A client that is connected to the cluster, together with the module of the client library. CLI commands
@@ -234,8 +232,8 @@ export abstract class ConnectedCommand extends BaseCommand {
     flags = withBatchFlags(flags);
     this.#flags = flags;
     const options = { ...extra, ...(await toConnectOptions(flags, process.env, readInput)) };
-    const library = await import("../client/index.ts");
-    const client = library.connect(withTlsRenewal(options));
+    const library = securedLibrary(await import("../client/index.ts"), options);
+    const client = library.connect(options);
     this.#connected = { client, library, timeoutMs: options.timeoutMs, options };
     return this.#connected;
   }

@@ -268,23 +268,33 @@ export async function toTlsOptions(
   const tls = await read();
   // A pipe can be read only once.
   if ([ca, cert, key].every((path) => path === undefined || statSync(path).isFile()))
-    tlsReaders.set(tls, read);
+    tlsReaders.set(tls, rereader(tls, read));
   return tls;
+}
+
+/** Returns a function that gives `first` at its first call, and then the latest valid result of `read`. */
+function rereader(first: TlsOptions, read: () => Promise<TlsOptions>): () => Promise<TlsOptions> {
+  let latest: TlsOptions | undefined;
+  return async () => {
+    const previous = latest;
+    latest = previous === undefined ? first : await read().catch(() => previous);
+    return latest;
+  };
 }
 
 /** For the results of {@link toTlsOptions}, a function that reads the same files again. */
 const tlsReaders = new WeakMap<TlsOptions, () => Promise<TlsOptions>>();
 
 /**
- * Returns options with which a client reads the TLS files again for each later connection, so that a command can run for
+ * Returns options with which a client reads the TLS files again for each connection, so that a command can run for
  * longer than its certificates are valid. While the files are invalid, the client keeps the previous contents.
  */
-export function withTlsRenewal({ tls, ...options }: CliConnectOptions): ConnectOptions {
-  if (tls === undefined) return options;
+export function withTlsRenewal(options: ConnectOptions): ConnectOptions {
+  const { tls } = options;
+  if (typeof tls !== "object") return options;
   const read = tlsReaders.get(tls);
-  if (read === undefined) return { ...options, tls };
-  let calls = 0;
-  return { ...options, tls: () => (calls++ === 0 ? tls : read()) };
+  if (read === undefined) return options;
+  return { ...options, tls: read };
 }
 
 const contextPemFields = { ca: "tls.ca", cert: "tls.cert", key: "tls.key" };

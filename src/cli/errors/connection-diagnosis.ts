@@ -63,7 +63,11 @@ export async function diagnoseConnection(
   const protocol = await probeProtocol(address);
   if (protocol === "unreachable") return undefined;
   if (protocol !== "other") {
-    if (isSecure) return plainServer(endpoint);
+    if (isSecure) {
+      // A port can serve both schemes while TLS is rolled out.
+      const handshake = await probeTls(address, options.tls);
+      return handshake === undefined ? plainServer(endpoint) : diagnoseHandshake(handshake, options.tls);
+    }
     return protocol === "http2" ? undefined : wrongPort(await fetchClientUrls(address), "plain HTTP");
   }
   const handshake = await probeTls(address, options.tls);
