@@ -16,7 +16,8 @@ kind: Deployment
 metadata: {{- include "metastore.metadata" (list . "-archiver") | nindent 2 }}
 spec:
   replicas: 1
-  strategy: { type: Recreate }
+  # Recreate would wait indefinitely for an old pod on a dead node. A surge could wait indefinitely for the archive's claim.
+  strategy: { type: RollingUpdate, rollingUpdate: { maxSurge: 0, maxUnavailable: 1 } }
   selector: { matchLabels: {{ toJson $selector }} }
   template:
     metadata:

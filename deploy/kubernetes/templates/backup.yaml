@@ -7,7 +7,8 @@ metadata:
   labels: {{- include "metastore.labels" . | nindent 4 }}
 spec:
   schedule: {{ quote .Values.backup.schedule }}
-  concurrencyPolicy: Forbid
+  # Forbid would wait indefinitely for a Job whose pod is on a dead node. The command locks the directory itself.
+  concurrencyPolicy: Allow
   jobTemplate:
     spec:
       backoffLimit: 3

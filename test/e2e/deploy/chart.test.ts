@@ -131,6 +131,12 @@ describe("The Helm chart", function () {
     assert.deepEqual(await template(5), await template(3));
   });
 
+  it("lets no pod on a dead node block a later archiver or backup", async () => {
+    const manifests = await render(allFeatures);
+    assert.equal(objectOf(manifests, "Deployment", "-archiver").spec.strategy.type, "RollingUpdate");
+    assert.equal(objectOf(manifests, "CronJob", "-backup").spec.concurrencyPolicy, "Allow");
+  });
+
   it("lets the pods create a cluster only in an installation", async () => {
     const state = async (...flags: string[]) =>
       objectOf(await render([], ...flags), "ConfigMap").data["ETCD_INITIAL_CLUSTER_STATE"];

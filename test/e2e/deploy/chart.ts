@@ -15,8 +15,8 @@ interface PodTemplate {
 
 interface Kinds {
   ConfigMap: { data: Record<string, string> };
-  CronJob: { spec: { jobTemplate: { spec: { template: PodTemplate } } } };
-  Deployment: { spec: { template: PodTemplate } };
+  CronJob: { spec: { concurrencyPolicy: string; jobTemplate: { spec: { template: PodTemplate } } } };
+  Deployment: { spec: { strategy: { type: string }; template: PodTemplate } };
   Job: { spec: { template: PodTemplate } };
   NetworkPolicy: {
     spec: {
