@@ -7,7 +7,8 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "metastore.labels" . | nindent 4 }}
 spec:
-  maxUnavailable: 1
+  # maxUnavailable would follow `kubectl scale`, which deletes pods without removing their members.
+  minAvailable: {{ sub .Values.replicas 1 }}
   selector:
     matchLabels: {{- include "metastore.selector" . | nindent 6 }}
 {{- end }}

@@ -137,6 +137,10 @@ describe("The Helm chart", function () {
     assert.equal(objectOf(manifests, "CronJob", "-backup").spec.concurrencyPolicy, "Allow");
   });
 
+  it("has a disruption budget that does not follow kubectl scale", async () => {
+    assert.equal(objectOf(await render(["replicas=5"]), "PodDisruptionBudget").spec.minAvailable, 4);
+  });
+
   it("lets the pods create a cluster only in an installation", async () => {
     const state = async (...flags: string[]) =>
       objectOf(await render([], ...flags), "ConfigMap").data["ETCD_INITIAL_CLUSTER_STATE"];

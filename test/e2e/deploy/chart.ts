@@ -23,6 +23,7 @@ interface Kinds {
       ingress: { ports: [{ port: number }]; from?: { podSelector?: { matchLabels?: object } }[] }[];
     };
   };
+  PodDisruptionBudget: { spec: { minAvailable?: number } };
   PrometheusRule: { spec: object };
   Secret: { data: Record<string, string> };
   ServiceMonitor: { spec: { endpoints: { relabelings: { replacement?: string }[] }[] } };
