@@ -31,12 +31,6 @@ labels: {{- include "metastore.labels" (first .) | nindent 2 }}
 {{ if eq (toJson .Values.force) (toString .Release.Revision) }}true{{ end }}
 {{- end }}
 
-{{/* The size of the installed release, or 0 if `lookup` finds none. The ConfigMap has it even while the StatefulSet is deleted. */}}
-{{- define "metastore.installedReplicas" -}}
-{{- $config := lookup "v1" "ConfigMap" .Release.Namespace (include "metastore.name" .) -}}
-{{ dig "data" "ETCD_INITIAL_CLUSTER" "" $config | splitList "," | compact | len }}
-{{- end }}
-
 {{/* Whether clients use TLS: "off", "optional" or "required". */}}
 {{- define "metastore.clientTls" -}}
 {{ .Values.tls.enabled | ternary (.Values.tls.allowPlaintext | ternary "optional" "required") "off" }}

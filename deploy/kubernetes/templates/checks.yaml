@@ -46,7 +46,7 @@ Rejects values that conflict with each other or with the installed release. This
 {{- end }}
 
 {{- /* A recovery may leave out the pods of a failed scale-up, because the survivor waits for every member in its data. */}}
-{{- $installedReplicas := include "metastore.installedReplicas" . | int }}
+{{- $installedReplicas := lookup "v1" "ConfigMap" .Release.Namespace $name | dig "data" "INSTALLED_REPLICAS" 0 | int }}
 {{- if and (not $live) (not .Values.recoverFrom) (lt (int .Values.replicas) $installedReplicas) }}
 {{- fail (printf "replicas cannot drop from %d to %d while the StatefulSet is deleted. Add --set replicas=%d, and shrink the cluster afterwards." $installedReplicas (int .Values.replicas) $installedReplicas) }}
 {{- end }}

@@ -14,6 +14,9 @@ data:
   ETCD_METRICS: extensive
   ETCD_CORRUPT_CHECK_TIME: 6h
   ETCD_FEATURE_GATES: CompactHashCheck=true,InitialCorruptCheck=true
+  # The checks of the next change read these two. See hooks.yaml.
+  INSTALLED_REPLICAS: {{ int .Values.replicas | quote }}
+  INSTALLED_STORAGE_SIZE: {{ quote .Values.storage.size }}
 ---
 # This hook runs once the cluster exists. From then on, pods that have all lost their volumes wait for a restore.
 apiVersion: v1

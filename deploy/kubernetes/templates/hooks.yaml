@@ -10,13 +10,19 @@
 {{- /* checks.yaml rejects an unfinished update if it can see the StatefulSet. */}}
 {{- $upgradeCheck := empty $live | ternary $steadyResize $resize }}
 {{- $isRecovering := and .Values.recoverFrom (not $live) }}
-{{- if or (include "metastore.isForced" .) $isRecovering }}
+{{- $upgradeScript := "" }}
+{{- if $isRecovering }}
+{{- $upgradeCheck = concat $resize (list "--force" "--if-reachable") }}
+{{- else if include "metastore.isForced" . }}
 {{- $upgradeCheck = append $resize "--force" }}
-{{- /* Pods may be deleted only after their members have been removed. */}}
-{{- if or $isRecovering (ge (int .Values.replicas) (include "metastore.installedReplicas" . | int)) }}
-{{- $upgradeCheck = append $upgradeCheck "--if-reachable" }}
+{{- /* Pods may be deleted only after their members have been removed, so a shrink needs the member list. */}}
+{{- $upgradeScript = printf `[ "${INSTALLED_REPLICAS:-0}" -gt %s ] || set -- "$@" --if-reachable` $replicas }}
 {{- end }}
-{{- end }}
+
+{{- /* Kubernetes would reject another volume size only after the check has removed members. */}}
+{{- $size := .Values.storage.size }}
+{{- $sizeMessage := printf "cannot roll back: that revision has storage.size %s, but the volumes now have $INSTALLED_STORAGE_SIZE. Choose a later revision, or set the values that you need with helm upgrade." $size }}
+{{- $rollbackScript := printf `[ "${INSTALLED_STORAGE_SIZE:-%s}" = %s ] || { echo "%s" >&2; exit 1; }` $size $size $sizeMessage }}
 
 {{- /* cert-manager issues the secrets only after the upgrade that enables TLS has passed its check. */}}
 {{- $beforeUpgrade := . }}
@@ -32,9 +38,9 @@ member is down, because an upgrade with bad values stops there.
 {{- $timeout := int .Values.hooks.checkTimeoutSeconds }}
 {{- $jobs := list
   (dict "root" $beforeUpgrade "name" "upgrade-check" "events" "pre-upgrade" "weight" 0 "deadlineSeconds" $timeout
-    "command" $upgradeCheck)
+    "script" $upgradeScript "command" $upgradeCheck)
   (dict "root" . "name" "rollback-check" "events" "pre-rollback" "weight" 0 "deadlineSeconds" $timeout
-    "command" (append $steadyResize "--except-last"))
+    "script" $rollbackScript "command" (append $steadyResize "--except-last"))
   (dict "root" . "name" "wait" "events" "post-install,post-upgrade,post-rollback" "weight" 0 "retries" 1
     "command" (list "metastore" "cluster" "health" "--members" $replicas "--wait" (printf "%ds" (int .Values.startupTimeoutSeconds))))
 }}
@@ -54,10 +60,23 @@ member is down, because an upgrade with bad values stops there.
       containers:
         - name: {{ .name }}
           {{- include "metastore.containerSettings" .root | nindent 10 }}
+          {{- if .script }}
+          command: {{ list "sh" "-c" (print .script `; exec "$@"`) "sh" | toJson }}
+          args: {{ toJson .command }}
+          {{- else }}
           command: {{ toJson .command }}
+          {{- end }}
           resources: {{ toJson $.Values.hooks.resources }}
           terminationMessagePolicy: FallbackToLogsOnError
           env: {{- include "metastore.cliEnv" .root | nindent 12 }}
+            {{- if .script }}
+            # The script reads the installed values when it runs, because `lookup` works neither in a rollback nor in Argo CD.
+            {{- range list "INSTALLED_REPLICAS" "INSTALLED_STORAGE_SIZE" }}
+            - name: {{ . }}
+              valueFrom:
+                configMapKeyRef: { name: {{ $name }}, key: {{ . }}, optional: true }
+            {{- end }}
+            {{- end }}
           volumeMounts: {{- include "metastore.cliMounts" .root | nindent 12 }}
             {{- range keys $secrets | sortAlpha }}
             - { name: {{ . }}-tls, mountPath: /etc/metastore/{{ . }}, readOnly: true }

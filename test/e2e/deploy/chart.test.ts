@@ -141,6 +141,19 @@ describe("The Helm chart", function () {
     assert.equal(objectOf(await render(["replicas=5"]), "PodDisruptionBudget").spec.minAvailable, 4);
   });
 
+  it("requires the member list for a forced shrink under helm template, but not for the first sync", async () => {
+    const [forced, larger] = await Promise.all([render(["force=1"]), render(["replicas=5"])]);
+    assert.equal(commandOf(forced, "upgrade-check", larger), "metastore cluster resize 3 --force");
+    for (const installed of [forced, undefined])
+      assert.match(commandOf(forced, "upgrade-check", installed), /resize 3 --force --if-reachable$/);
+  });
+
+  it("rejects a rollback to another volume size before it removes a member", async () => {
+    const [first, grown] = await Promise.all([render(["replicas=1"]), render(["storage.size=16Gi"])]);
+    assert.throws(() => commandOf(first, "rollback-check", grown), /8Gi, but the volumes now have 16Gi/);
+    assert.match(commandOf(first, "rollback-check", first), /^metastore cluster resize 1 /);
+  });
+
   it("lets the pods create a cluster only in an installation", async () => {
     const state = async (...flags: string[]) =>
       objectOf(await render([], ...flags), "ConfigMap").data["ETCD_INITIAL_CLUSTER_STATE"];
@@ -358,8 +371,12 @@ describe("The Helm chart", function () {
 
       it("lowers replicas only through a check that removes the members, even if the upgrade is forced", async () => {
         await install("replicas=5");
+        const installed = await helm("get", "manifest", "metastore");
         await upgrade("force=2", "replicas=3");
-        assert.equal(commandOf(await hooks(), "upgrade-check"), "metastore cluster resize 3 --force");
+        assert.equal(
+          commandOf(await hooks(), "upgrade-check", installed),
+          "metastore cluster resize 3 --force",
+        );
         await kubectl("delete", "statefulset", "metastore");
         await assert.rejects(upgrade("force=3", "replicas=1"), /Add --set replicas=3/);
       });
@@ -381,10 +398,11 @@ describe("The Helm chart", function () {
 
       it("skips the check of a recovery only while the StatefulSet is deleted, also after a failed scale-up", async () => {
         await install("replicas=5");
+        const installed = await helm("get", "manifest", "metastore");
         await kubectl("delete", "statefulset", "metastore");
         await upgrade("recoverFrom=metastore-1", "replicas=3");
         assert.equal(
-          commandOf(await hooks(), "upgrade-check"),
+          commandOf(await hooks(), "upgrade-check", installed),
           "metastore cluster resize 3 --force --if-reachable",
         );
         await upgrade();

@@ -1,15 +1,22 @@
 /** Renders the Helm chart, and describes the parts of Kubernetes' objects that the tests read. */
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { parseAllDocuments } from "yaml";
 import { run } from "./tools.ts";
 
 export const CHART = "deploy/kubernetes";
 export const NAMESPACE = "test";
 
+interface Container {
+  readonly command: readonly [string, ...string[]];
+  readonly args?: readonly string[];
+  readonly env: readonly { name: string; valueFrom?: { configMapKeyRef?: { name: string; key: string } } }[];
+}
+
 interface PodTemplate {
   readonly metadata: { readonly labels: Record<string, string> };
   readonly spec: {
-    readonly containers: readonly [{ readonly command: readonly string[] }];
+    readonly containers: readonly [Container];
   };
 }
 
@@ -49,6 +56,22 @@ export function objectOf<Kind extends keyof Kinds>(manifests: string, kind: Kind
   return document?.toJS() ?? assert.fail(`the chart rendered no ${kind} named ${name}`);
 }
 
-/** Returns the command line of a hook's Job. */
-export const commandOf = (manifests: string, hook: string): string =>
-  objectOf(manifests, "Job", `-${hook}`).spec.template.spec.containers[0].command.join(" ");
+/**
+ * Returns the `metastore` command that a hook's Job runs. If a script precedes the command, this runs the script, and
+ * throws if it fails.
+ *
+ * @param installed - The manifests of the release at the time of the hook. By default, no release exists.
+ */
+export function commandOf(manifests: string, hook: string, installed?: string): string {
+  const [{ command, args, env }] = objectOf(manifests, "Job", `-${hook}`).spec.template.spec.containers;
+  if (args === undefined) return command.join(" ");
+  const variables: Record<string, string | undefined> = { PATH: process.env["PATH"] };
+  for (const { name, valueFrom } of env) {
+    const source = valueFrom?.configMapKeyRef;
+    if (source === undefined || installed === undefined) continue;
+    variables[name] = objectOf(installed, "ConfigMap", source.name.replace("metastore", "")).data[source.key];
+  }
+  const [program, ...script] = command;
+  const options = { env: variables, encoding: "utf8", stdio: "pipe" } as const;
+  return execFileSync(program, [...script, "echo", ...args], options).trim();
+}

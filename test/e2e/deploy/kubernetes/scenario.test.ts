@@ -311,9 +311,12 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
     }),
   );
 
-  step("accepts larger volumes without a restart", () =>
-    withoutRestarts(() => follow("grow-volumes", { SIZE: "16Gi" })),
-  );
+  step("accepts larger volumes without a restart, and rejects a rollback to the old size", async () => {
+    const revision = await latestRevision();
+    await withoutRestarts(() => follow("grow-volumes", { SIZE: "16Gi" }));
+    await assertRejected(() => follow("rollback", { REVISION: revision }), /the volumes now have 16Gi/);
+    await follow("clear-pending");
+  });
 
   step("drains the leader's node, and blocks a second drain", async () => {
     const leader = await leaderName();
