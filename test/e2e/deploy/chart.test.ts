@@ -10,6 +10,7 @@ import { Store } from "../../compatibility/clients/kubernetes/store.ts";
 import { findProgram, repositoryRoot } from "../../support/harness/index.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { CHART, commandOf, helmArguments, NAMESPACE, objectOf, render } from "./chart.ts";
+import { blockOf } from "./kubernetes/guide.ts";
 import { missingPrograms, run } from "./tools.ts";
 
 const allFeatures = [
@@ -305,7 +306,7 @@ describe("The Helm chart", function () {
         await helm("uninstall", "metastore", "--no-hooks", "--ignore-not-found");
         await kubectl(
           "delete",
-          "statefulset,service,configmap,secret,pdb,networkpolicy,serviceaccount",
+          "statefulset,job,service,configmap,secret,pdb,networkpolicy,serviceaccount",
           "--all",
         );
         // No controller removes the finalizer of a claim.
@@ -460,6 +461,21 @@ describe("The Helm chart", function () {
         await kubectl("apply", ...options, "-f", write("hooks.yaml", manifests));
         const state = "-o=jsonpath={.data.ETCD_INITIAL_CLUSTER_STATE}";
         assert.equal(await kubectl("get", "configmap", "metastore", state), "existing");
+      });
+
+      it("has the guide save the values of the last successful change, and keep the file if there is none", async () => {
+        const variables = [`KUBECONFIG=${join(folder, "kubeconfig")}`, `HELM_NAMESPACE=${NAMESPACE}`];
+        const save = () => run("env", `--chdir=${folder}`, ...variables, "sh", "-c", blockOf("save-values"));
+        const saved = () => parse(readFileSync(join(folder, "metastore-values.yaml"), "utf8"));
+        await install();
+        await upgrade("replicas=5", "force=2");
+        await assert.rejects(helm("rollback", "metastore", "1", "--timeout=1ms"));
+        assert.match(await helm("get", "values", "metastore"), /null/);
+        await save();
+        assert.deepEqual(saved(), { replicas: 5 });
+        await helm("uninstall", "metastore", "--no-hooks");
+        await assert.rejects(save(), /not found/);
+        assert.deepEqual(saved(), { replicas: 5 });
       });
 
       it("rejects an installation with another engine than that of the remaining claims", async () => {

@@ -19,8 +19,16 @@ export function resetWorkFolder(): void {
   symlinkSync(join(repositoryRoot, "bin/run.js"), join(workFolder, "bin/metastore"));
 }
 
+/** Returns the block of the guide that follows the comment `<!-- test: NAME -->`. */
+export function blockOf(name: string): string {
+  const pattern = new RegExp(`^<!-- test: ${name} -->\n\`\`\`sh\n(.*?)^\`\`\`$`, "ms");
+  const block = pattern.exec(readFileSync(join(repositoryRoot, GUIDE), "utf8"))?.[1];
+  assert.ok(block, `${GUIDE} has no block named ${name}`);
+  return block;
+}
+
 /**
- * Runs the block of the guide that follows the comment `<!-- test: NAME -->`, and rejects if one of its commands fails.
+ * Runs a block of the guide, and rejects if one of its commands fails.
  *
  * @param variables - The shell variables that the guide asks the reader to set.
  * @param settings - Further values for the block's Helm command, such as "hooks.checkTimeoutSeconds=20".
@@ -30,12 +38,9 @@ export function follow(
   variables: Readonly<Record<string, string | number>> = {},
   settings: readonly string[] = [],
 ): Promise<string> {
-  const pattern = new RegExp(`^<!-- test: ${name} -->\n\`\`\`sh\n(.*?)^\`\`\`$`, "ms");
-  const block = pattern.exec(readFileSync(join(repositoryRoot, GUIDE), "utf8"))?.[1];
-  assert.ok(block, `${GUIDE} has no block named ${name}`);
   const flags = settings.map((setting) => ` --set '${setting}'`).join("");
   // The settings follow the block's own, because the last value of a key takes effect.
-  const commands = block.replaceAll(/^helm (install|upgrade)(.*\\\n)*.*/gm, `$&${flags}`);
+  const commands = blockOf(name).replaceAll(/^helm (install|upgrade)(.*\\\n)*.*/gm, `$&${flags}`);
   const script = `PATH="$PWD/bin:$PATH"\n${commands}`;
   const assignments = Object.entries(variables).map((pair) => pair.join("="));
   return run("env", `--chdir=${workFolder}`, ...assignments, "bash", "-euo", "pipefail", "-c", script);

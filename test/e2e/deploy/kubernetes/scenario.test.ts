@@ -408,6 +408,7 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
       for (const node of repairedNodes) await cluster.powerOn(node);
       await prometheus.untilFiring("MetaStoreRejoinWaiting");
       await kubectl("wait", `node/${deadNode}`, "--for=condition=Ready=Unknown", "--timeout=5m");
+      await follow("save-values");
       await follow("remove-release");
       await follow("restore-archive");
       await cluster.powerOn(deadNode!);
@@ -460,6 +461,7 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
     async () => {
       await untilNoAlerts();
       await untilWritesSucceed();
+      await follow("save-values");
       await follow("remove-release");
       const removalMs = performance.now();
       const failure = await follow("restore-archive").then(
@@ -495,6 +497,7 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
       const job = `last-backup-${Date.now()}`;
       await kubectl("create", "job", job, "--from=cronjob/metastore-backup");
       await kubectl("wait", `job/${job}`, "--for=condition=Complete", "--timeout=5m");
+      await follow("save-values");
       await follow("remove-release");
       const removalMs = performance.now();
       await follow("restore-backup");
