@@ -16,7 +16,7 @@ replicas: 3
 # have other numbers, so they are checked even if they reuse this value.
 force: 0
 
-# The name of the pod whose volume has survived the loss of all others. The cluster is rebuilt from its data.
+# The name of the pod whose volume has the newest data after the loss of a majority. The cluster is rebuilt from it.
 recoverFrom: ""
 
 # The DNS domain of the Kubernetes cluster. It is part of the members' URLs and cannot be changed later.

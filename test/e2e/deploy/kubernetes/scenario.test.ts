@@ -434,17 +434,13 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
       await prometheus.untilFiring("MetaStoreNoLeader", "MetaStoreRejoinWaiting");
       const kept = await storedKeys(client, true).finally(() => client.destroy());
       note(`the survivor lacked ${acceptLoss(kept, performance.now()).length} acknowledged writes`);
-      for (const block of ["save-survivor", "save-restarted-survivor"]) {
-        await follow(block, { SURVIVOR: survivor });
-        const saved = await run(
-          process.execPath,
-          "bin/run.js",
-          "snapshot",
-          "ls",
-          join(workFolder, "survivor.snap"),
-        );
-        assert.ok(saved.includes(KEY_PREFIX), saved);
-      }
+      assert.match(
+        await follow("save-survivor", { POD: survivor }),
+        /revision \d+.*log index \d+, log term \d+/,
+      );
+      const file = join(workFolder, `${survivor}.snap`);
+      const saved = await run(process.execPath, "bin/run.js", "snapshot", "ls", file);
+      assert.ok(saved.includes(KEY_PREFIX), saved);
       for (const pod of others) await follow("replace-volume", { POD: pod });
       await follow("recover-from-survivor", { SURVIVOR: survivor });
       const recovered = await keysOf("metastore-0");
