@@ -45,8 +45,6 @@ export class Guard {
   /** The mirror's transactions that failed with an unknown outcome. The destination may still apply them. */
   #uncertain: (readonly Write[])[] = [];
   #inFlight: Promise<unknown> = Promise.resolve();
-  /** The destination's revision after the mirror's latest write, or before its first one. */
-  #knownRevision: number;
   /** The revision up to which the watch has shown that no other client has written. */
   #checkedRevision: number;
 
@@ -54,7 +52,6 @@ export class Guard {
   constructor(destination: MetaStoreClient, continuity: Continuity, revision: number) {
     this.#destination = destination;
     this.#continuity = continuity;
-    this.#knownRevision = revision;
     this.#checkedRevision = revision;
   }
 
@@ -76,7 +73,6 @@ export class Guard {
           if (response.kind === "delete" && response.deleted === 0) continue;
           this.#ownChanges.set(writes[index]!.key, { revision, isDeletion: response.kind === "delete" });
           this.#ownRevisions.add(revision);
-          this.#knownRevision = revision;
         }
       },
       (error: MetaStoreError) => {
@@ -88,10 +84,11 @@ export class Guard {
   /**
    * Checks that a key read from the mirror's destination was not just written by another client. The watch
    * that normally detects such writes may not have reported it yet.
-   * @throws CommandError if another client has written the key since the mirror's last write.
+   * @throws CommandError if another client has written the key.
    */
   assertOwn(kv: KeyValue): void {
-    if (kv.modRevision > this.#knownRevision && !this.#uncertain.some((writes) => includes(writes, kv)))
+    const isKnown = kv.modRevision <= this.#checkedRevision || this.#ownRevisions.has(kv.modRevision);
+    if (!isKnown && !this.#uncertain.some((writes) => includes(writes, kv)))
       throw foreignWriteError(`key ${quotedKey(kv.key)}`, kv.modRevision);
   }
 
@@ -129,7 +126,7 @@ export class Guard {
       return;
     }
     this.#uncertain.splice(index, 1);
-    this.#knownRevision = Math.max(this.#knownRevision, revision);
+    this.#checkedRevision = revision;
     onStale("a write that had timed out or lost its connection was applied late at the destination");
   }
 
