@@ -341,9 +341,20 @@ export class AuthStore {
 
   #assertBelowRecordLimit(): void {
     let count = this.#users.size + this.#roles.size;
-    for (const { roles } of this.#users.values()) count += roles.length;
-    for (const { permissions } of this.#roles.values()) count += permissions.length;
-    if (count >= limits.authRecordsMax) throw new RequestError("authRecordsTooMany");
+    let bytes = 0;
+    for (const { name, passwordHash, roles } of this.#users.values()) {
+      count += roles.length;
+      bytes += roles.reduce((sum, role) => sum + role.length, name.length + passwordHash.length);
+    }
+    for (const { name, permissions } of this.#roles.values()) {
+      count += permissions.length;
+      bytes += permissions.reduce(
+        (sum, { key, rangeEnd }) => sum + key.length + rangeEnd.length,
+        name.length,
+      );
+    }
+    if (count >= limits.authRecordsMax || bytes >= limits.authRecordBytesMax)
+      throw new RequestError("authRecordsTooMany");
   }
 
   // ---- Snapshots and persistence.

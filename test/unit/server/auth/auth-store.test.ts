@@ -186,6 +186,14 @@ describe("AuthStore", () => {
     );
   });
 
+  it("rejects a new role once the names have reached their total size (authRecordBytesMax)", () => {
+    const store = new AuthStore();
+    const add = (at: number) =>
+      store.apply(authChange("roleAdd", { role: `${at}`.padEnd(limits.authRecordBytesMax / 16, ".") }));
+    for (let at = 0; at < 16; at++) add(at);
+    assert.throws(() => add(16), { code: "authRecordsTooMany" });
+  });
+
   it("rejects a new role once the number of users, roles and permissions has reached the limit (authRecordsMax)", () => {
     const grant = (at: number) => permission(at.toString(36).padStart(6, "0"));
     const many = new AuthStore();
