@@ -32,6 +32,8 @@ export interface DownloadOptions {
   readonly movesOnFailure?: boolean;
 }
 
+/** Attempts to find a member with a quorum before a backup may be stale. One address can lead to several members. */
+const quorumTriesMin = 4;
 const noBytes = Buffer.alloc(0);
 
 /**
@@ -112,7 +114,7 @@ export class Download<Message> implements AsyncIterable<Message> {
     const { pool, authenticator, resolved, connection: chosen, signal } = this.#options;
     const deadlineMs = resolved.clock.nowMs() + resolved.timeoutMs;
     let triesLeft = chosen === undefined ? pool.size : 1;
-    const roundLength = triesLeft;
+    const roundLength = chosen === undefined ? Math.max(pool.size, quorumTriesMin) : 1;
     /** A member that could not reach a quorum. Its backup may be stale, so all others are tried first. */
     let leaderless: Connection | undefined;
     for (let retries = 0; ; retries++) {

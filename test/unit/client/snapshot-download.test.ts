@@ -117,6 +117,17 @@ describe("The client's snapshot download", () => {
     }
   });
 
+  it("tries a single address again before it accepts a stale backup, because it may be a load balancer", async () => {
+    let reads = 0;
+    const range: UnaryScript = () => {
+      if (++reads < 3) throw new Rejection(grpcCode.unavailable, errorTable.noLeader.text);
+      return Buffer.alloc(0);
+    };
+    const scripts = { unary: { "KV/Range": range }, read: { "Maintenance/Snapshot": sending("here") } };
+    const download = open((await startFakeServer(scripts)).endpoint).maintenance.snapshot();
+    assert.deepEqual([await read(download), download.isCurrent], ["here", true]);
+  });
+
   it("tries the next endpoint if one sends nothing within the timeout", async () => {
     const endpoints = [await start(() => undefined), await start(sending("here"))];
     const download = open(endpoints.join(","), 300).maintenance.snapshot();
