@@ -65,8 +65,8 @@ interface KeyState {
 export interface SessionEvents {
   /**
    * With a {@link LeaseLostError}, the lease was lost, so all registered keys are gone or may disappear. With a
-   * {@link ConflictError}, another client has deleted or taken the key `error.key`. The session writes each key
-   * again as soon as no other client owns it.
+   * {@link ConflictError}, another client has deleted or taken the key `error.key`, or the server has rejected
+   * moving it to a new lease. The session writes each key again as soon as it can and no other client owns it.
    */
   lost: [error: LeaseLostError | ConflictError];
   /** The session has all of its registered keys again. */
@@ -293,8 +293,11 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
     for (const [name, registration] of this.#registrations) {
       await this.#restoreKey(lease, name).catch((error: MetaStoreError) => {
         if (error.code !== "PERMISSION_DENIED" && error.etcdCode !== "quotaExceeded") throw error;
+        // The key ends with the former lease. If that lease was lost, its event has covered the key.
+        if (this.#isLeaseLost) registration.isLost = true;
+        else
+          this.#markLost(name, `cannot move the key to a new lease: ${error.message}`, registration.revision);
         // The key is retried separately, so that it does not hold up the other keys.
-        registration.isLost = true;
         void this.#keepRestoring(name, registration);
         this.#reportFailure(error.with({ operation: "session", key: this.#scope.fullKey(toBytes(name)) }));
       });
@@ -435,11 +438,7 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
   /** Writes a registered key if it is missing, outdated or attached to a former lease, and reports its loss. */
   async #restoreKey(lease: Lease, name: ByteString): Promise<void> {
     const registration = this.#registrations.get(name)!;
-    const markLost = (message: string, revision: number): void => {
-      if (registration.isLost) return;
-      registration.isLost = true;
-      this.#reportLoss(new ConflictError("session", this.#scope.fullKey(toBytes(name)), message, revision));
-    };
+    const markLost = (message: string, revision: number): void => this.#markLost(name, message, revision);
     for (;;) {
       const { kv, revision } = await this.#read(name);
       registration.seenRevision = revision;
@@ -516,6 +515,14 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
     const isUnchanged = compare.modRevision(toBytes(name)).equals(seen?.modRevision ?? 0);
     const { succeeded, header } = await this.#scope.kv.txn().if(isUnchanged).do(change).commit();
     return succeeded ? header.revision : undefined;
+  }
+
+  /** Reports the loss of a registered key, unless it has already been reported. */
+  #markLost(name: ByteString, message: string, revision: number): void {
+    const registration = this.#registrations.get(name)!;
+    if (registration.isLost) return;
+    registration.isLost = true;
+    this.#reportLoss(new ConflictError("session", this.#scope.fullKey(toBytes(name)), message, revision));
   }
 
   #reportLoss(error: LeaseLostError | ConflictError): void {

@@ -141,6 +141,22 @@ forEachServer("The client's lease objects and sessions", (server) => {
     await until(async () => (await client.get("limited")) !== undefined, "the key is restored");
   });
 
+  it("a session reports the loss of a key that a quota keeps from moving to a new lease", async () => {
+    const client = server.connect();
+    const session = client.session({ ttl: 600 });
+    const lostKeys: unknown[] = [];
+    session.on("lost", ({ key }) => lostKeys.push(key));
+    await session.register("limited", "1");
+    delayNextTxn();
+    await assert.rejects(session.register("a", "1"), { outcome: "unknown" });
+    rejectTxnsOf("limited", "quotaExceeded");
+    await session.register("b", "1");
+    assert.deepEqual([await contentsOf(client), lostKeys], [{ b: "1" }, [`${server.namespace}limited`]]);
+    mock.restoreAll();
+    await once(session, "restored");
+    assert.deepEqual(await contentsOf(client), { limited: "1", b: "1" });
+  });
+
   it("a session repeats an unregistration that was not sent because another key was rejected", async () => {
     const clock = new HurriedClock();
     const client = server.connect({}, clock);
