@@ -72,6 +72,11 @@ export async function runAtomic<T>(
     }
   } catch (error) {
     const isUnknown = error instanceof MetaStoreError && error.outcome === "unknown";
+    // The timer ends a commit by aborting it, but the caller has not cancelled anything.
+    if (isUnknown && error.code === "CANCELLED" && signal.reason === null) {
+      const message = `the commit was not confirmed within ${timeoutMs} ms and may have been applied; read the keys before repeating the transaction`;
+      throw error.with({ grpc: grpcCode.deadlineExceeded, message });
+    }
     if (isUnknown || !signal.aborted) throw error;
     if (error instanceof MetaStoreError) lastFailure = error.code === "CANCELLED" ? error.cause : error;
   } finally {

@@ -1,6 +1,7 @@
 /** Checks `atomic`: snapshots, retries, unknown outcomes and limits. METASTORE_FULL=1 runs 1,000 transfers. */
 
 import assert from "node:assert/strict";
+import { mock } from "node:test";
 import { z } from "zod";
 import {
   allKeys,
@@ -13,7 +14,9 @@ import {
   prefix,
   type Transaction,
 } from "../../../src/client/index.ts";
+import { Connection } from "../../../src/client/transport/connection.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
+import { HurriedClock } from "./faults.ts";
 import { compactAll, Gate, readAll } from "./follow-fixture.ts";
 import { forEachServer } from "./servers.ts";
 
@@ -268,6 +271,23 @@ forEachServer("The client's atomic() transactions", (server) => {
       outcome: "not-applied",
     });
     assert.equal(await store.get("a"), undefined);
+  });
+
+  it("a transaction that times out during its commit fails with DEADLINE_EXCEEDED and an unknown outcome", async () => {
+    const clock = new HurriedClock();
+    const store = server.connect({}, clock);
+    const { unary } = Connection.prototype;
+    const timingOut: typeof unary = function (this: Connection, ...parameters) {
+      const response = unary.apply(this, parameters);
+      if (parameters[0].endsWith("/Txn"))
+        for (const [fire, delayMs] of [...clock.pending]) if (delayMs === 54_321) fire();
+      return response;
+    };
+    const mocked = mock.method(Connection.prototype, "unary", timingOut);
+    await assert.rejects(
+      store.atomic((tx) => tx.put("a", "1"), { timeoutMs: 54_321 }).finally(() => mocked.mock.restore()),
+      { name: "OutcomeUnknownError", code: "DEADLINE_EXCEEDED", message: /within 54321 ms/ },
+    );
   });
 
   it(`${transferCount} concurrent transactions that transfer amounts between 10 accounts each take effect once (seed ${seed})`, async () => {
