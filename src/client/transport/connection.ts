@@ -449,6 +449,9 @@ export class Connection {
   }
 }
 
+/** A connection that has received this many bytes during a wait is considered to be delivering a large response. */
+export const transferBytesMin = 16 * 1024;
+
 /** Interval between checks for received bytes while a call is in flight, in milliseconds. */
 const checkIntervalMs = 500;
 /**

@@ -101,6 +101,11 @@ export class ResumingStream {
     return this.#connection.endpoint.name;
   }
 
+  /** Number of bytes received on the stream's current connection, including those of other calls. */
+  get bytesRead(): number {
+    return this.#connection.bytesRead;
+  }
+
   /** True if every endpoint presents an untrusted certificate and none has ever presented a trusted one. */
   get isNoneTrusted(): boolean {
     return this.#pool.isNoneTrusted;

@@ -11,7 +11,7 @@ import { abortedFailure, unlessAborted } from "./abort.ts";
 import type { Authenticator } from "./authenticator.ts";
 import { backoffMs } from "./backoff.ts";
 import { CallFailure, noResponseInTimeText } from "./call-failure.ts";
-import type { Connection } from "./connection.ts";
+import { type Connection, transferBytesMin } from "./connection.ts";
 import type { EndpointPool } from "./endpoint-pool.ts";
 import type { InFlightCalls } from "./in-flight.ts";
 import { acceptsLocalLogin, needsLeader, type UnaryMethod, withLeaderRequired } from "./methods.ts";
@@ -40,8 +40,6 @@ const tooLateText = "the timeout expired before the request was sent";
  * Such a retry would probably turn a certain failure into an unknown outcome.
  */
 const writeMarginMsMax = 250;
-/** A connection that has received this many bytes during an attempt is considered to be delivering the response. */
-const transferBytesMin = 16 * 1024;
 
 /** The parameters that all attempts of a unary call share. */
 interface Call {

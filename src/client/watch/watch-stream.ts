@@ -17,6 +17,7 @@ import type { KeyPrefix } from "../kv/key-prefix.ts";
 import { onAbort } from "../transport/abort.ts";
 import { backoffMs } from "../transport/backoff.ts";
 import { CallFailure } from "../transport/call-failure.ts";
+import { transferBytesMin } from "../transport/connection.ts";
 import type { ResumingStream, StreamHandlers } from "../transport/resuming-stream.ts";
 import { checkOptions, kinds, type OptionKinds, oneOf } from "../validate.ts";
 import { Subscription } from "./subscription.ts";
@@ -67,7 +68,8 @@ export class WatchStream {
     readRevision: (key: ByteString, signal: AbortSignal) => Promise<number>,
   ) {
     this.#clock = clock;
-    this.#creating = new CreationQueue(clock, () => {
+    const bytesRead = (): number => this.#stream?.bytesRead ?? 0;
+    this.#creating = new CreationQueue(clock, bytesRead, () => {
       const text = "the server did not respond to a watch creation in time";
       this.#stream?.reopen(new CallFailure(grpcCode.unavailable, text, true));
     });
@@ -375,6 +377,11 @@ const responseTimeoutMs = 4_000;
  * assumes that its own event loop was blocked, and gives the server more time.
  */
 const latenessMsMax = 500;
+/**
+ * Maximum time to wait for that confirmation while the connection is receiving data, in milliseconds. It is enough
+ * for 3 MiB at 100 kbit/s. A limit is needed because the data may belong to other calls.
+ */
+const transferTimeoutMs = 300_000;
 
 /**
  * A queue of the watches that the client has requested and the server has not confirmed yet. The server
@@ -382,6 +389,7 @@ const latenessMsMax = 500;
  */
 class CreationQueue {
   readonly #clock: ClientClock;
+  readonly #bytesRead: () => number;
   readonly #onStuck: () => void;
   #pending: Subscription[] = [];
   #timer: Timer | undefined;
@@ -389,11 +397,13 @@ class CreationQueue {
   /**
    * Creates an empty queue of pending watch creations.
    *
+   * @param bytesRead - Returns the number of bytes that the stream's connection has received.
    * @param onStuck - Called if the server does not respond to a creation in time, even though its connection
    *   may be alive.
    */
-  constructor(clock: ClientClock, onStuck: () => void) {
+  constructor(clock: ClientClock, bytesRead: () => number, onStuck: () => void) {
     this.#clock = clock;
+    this.#bytesRead = bytesRead;
     this.#onStuck = onStuck;
   }
 
@@ -422,14 +432,18 @@ class CreationQueue {
     this.#restartTimer();
   }
 
-  #restartTimer(): void {
+  #restartTimer(waitingSinceMs = this.#clock.nowMs()): void {
     this.#timer?.cancel();
     if (this.isEmpty) return;
     const startedMs = this.#clock.nowMs();
+    const bytesBefore = this.#bytesRead();
     this.#timer = this.#clock.after(responseTimeoutMs, () => {
       // If the event loop was blocked, the response may be unread or the request unsent, so wait again.
       const wasBlocked = this.#clock.nowMs() - startedMs > responseTimeoutMs + latenessMsMax;
-      if (wasBlocked) this.#restartTimer();
+      // The confirmation may be queued behind large events, whose transfer a new call would have to repeat.
+      const isReceiving = this.#bytesRead() - bytesBefore >= transferBytesMin;
+      const isOverdue = this.#clock.nowMs() - waitingSinceMs >= transferTimeoutMs;
+      if (wasBlocked || (isReceiving && !isOverdue)) this.#restartTimer(waitingSinceMs);
       else this.#onStuck();
     });
   }

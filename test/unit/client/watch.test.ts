@@ -146,6 +146,30 @@ describe("MetaStoreClient.watch", () => {
     assert.equal(calls, 1);
   });
 
+  it("waits up to 5 minutes for a watch creation while the connection is receiving data", async () => {
+    const calls: Parameters<typeof respond>[0][] = [];
+    const server = await startFakeServer({
+      duplex: {
+        "Watch/Watch": scripted((_, call) => {
+          if (calls.push(call) === 1) respond(call, 1, { created: true });
+        }),
+      },
+    });
+    const clock = new TestClock();
+    const client = open(server.endpoint, clock);
+    const busy = client.watch("a");
+    await busy.created;
+    let isDisconnected = false;
+    client.watch("b").on("disconnected", () => (isDisconnected = true));
+    for (let revision = 2; clock.nowMs() < 300_000; revision++) {
+      assert.equal(isDisconnected, false, `after ${clock.nowMs()} ms`);
+      respond(calls[0]!, revision, { events: [put("a".repeat(20_000), revision)] });
+      await once(busy, "event");
+      clock.advance(4_000);
+    }
+    await until(() => isDisconnected, "the stream is reopened");
+  });
+
   it("fails with CompactedError if the start revision has been compacted", async () => {
     const server = await startFakeServer({
       duplex: {
