@@ -67,7 +67,7 @@ const HOLD_PERIOD_MS = 1_000_000;
 export const TIMER_MS_MAX = 2 ** 31 - 1;
 
 function startTimeout(fn: () => void, delayMs: number): NodeJS.Timeout {
-  return setTimeout(fn, Math.min(Math.ceil(delayMs), TIMER_MS_MAX)).unref();
+  return setTimeout(fn, Math.min(Math.max(0, Math.ceil(delayMs)), TIMER_MS_MAX)).unref();
 }
 
 export class SystemClock implements Clock {
