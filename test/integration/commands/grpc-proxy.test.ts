@@ -15,11 +15,11 @@ import { setTimeout as delay } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { connect, type MetaStoreClient } from "../../../src/client/index.ts";
 import { freePort, listenOnLoopback } from "../../support/harness/ports.ts";
+import { metastoreCommand, Program } from "../../support/harness/program.ts";
 import { buildCli } from "../support/cli-build.ts";
 import {
   cleanUp,
   metastore,
-  shell,
   startCli,
   startTestServer,
   type TestServer,
@@ -258,12 +258,22 @@ describe("metastore grpc-proxy", function () {
     assert.equal((await put()).stderr, "");
   });
 
+  /** Returns what a proxy prints up to half a second after its start. A slow host cannot add to that. */
+  async function outputOfProxy(flags: string): Promise<string> {
+    const proxy = new Program(metastoreCommand(["grpc-proxy", ...flags.split(" ")], await buildCli()));
+    try {
+      await proxy.prints("started gRPC proxy");
+      await delay(500);
+      return proxy.output;
+    } finally {
+      await proxy.kill();
+    }
+  }
+
   it("handles an auto-sync interval that exceeds Node's maximum timer delay", async () => {
     const at = `127.0.0.1:${await freePort()}`;
-    const program = join(await buildCli(), "bin", "run.js");
     const flags = `--listen-addr ${at} --endpoints ${server.endpoint} --endpoints-auto-sync-interval 30d`;
-    const { stdout } = await shell(`timeout 5 "${process.execPath}" "${program}" grpc-proxy ${flags} 2>&1`);
-    assert.equal(String(stdout), `started gRPC proxy on ${at}\n`);
+    assert.equal(await outputOfProxy(flags), `started gRPC proxy on ${at}\n`);
   });
 
   it('refuses to start if an endpoint is its own listen address, and so does "metastore gateway" (CVE-2020-15114)', async () => {
@@ -283,10 +293,8 @@ describe("metastore grpc-proxy", function () {
     });
     const { members } = await through(behind.endpoint).cluster.memberList();
     assert.deepEqual(members[0]?.clientUrls, [`http://${at}`]);
-    const program = join(await buildCli(), "bin", "run.js");
     const flags = `--listen-addr ${at} --endpoints ${behind.endpoint} --endpoints-auto-sync-interval 100ms`;
-    const { stdout } = await shell(`timeout 5 "${process.execPath}" "${program}" grpc-proxy ${flags} 2>&1`);
-    assert.equal(String(stdout), `started gRPC proxy on ${at}\n`);
+    assert.equal(await outputOfProxy(flags), `started gRPC proxy on ${at}\n`);
   });
 
   it("accepts etcd proxy flags that have no effect, and rejects unsupported ones", async () => {

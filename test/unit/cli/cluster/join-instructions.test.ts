@@ -61,12 +61,12 @@ describe("The instructions for starting a newly added member", () => {
     assert.match(commandOn("10.0.0.3"), / --listen-client-urls http:\/\/10.0.0.3:4001$/);
   });
 
-  it("include a note about certificates if the peer URLs use https", () => {
-    assert.equal(guide.note, undefined);
+  it("include a note about the storage settings, and about certificates if the peer URLs use https", () => {
+    assert.match(guide.note, /--storage and --quota-backend-bytes$/);
     const secured = member(3n, "", "https://10.0.0.3:2380");
     const header = { clusterId: 1n, memberId: 1n, revision: 0, raftTerm: 2 };
     assert.match(
-      joinInstructions({ header, member: secured, members: [secured] }, "n3").note!,
+      joinInstructions({ header, member: secured, members: [secured] }, "n3").note,
       /--peer-cert-file/,
     );
   });
