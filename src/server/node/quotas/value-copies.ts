@@ -37,7 +37,7 @@ export class ValueCopies {
    *
    * @param costBytes - What the write adds to the store apart from the copies.
    * @param propose - Receives the cost including the copies, and must check it against the quota.
-   * @throws RequestError `timeout` if the call is cancelled while it waits.
+   * @throws RequestError `timeout` if the call is cancelled while it waits, or `requestTooLarge`.
    */
   async admit<T>(
     operations: readonly RequestOp[],
@@ -49,6 +49,8 @@ export class ValueCopies {
     const worstBytes = copiedBytesOf(operations, () => node.settings.requestSizeBytesMax);
     if (!(await this.#inFlight.acquire(worstBytes, call))) throw new RequestError("timeout");
     try {
+      if (worstBytes > node.settings.memory.proposalBytes)
+        await this.#assertFitsOnEachMember(operations, worstBytes);
       const worstCost = costBytes + worstBytes;
       const isFarFromQuota =
         node.chargedBytes + worstCost < node.quotaBytes && !node.writeThrottle.mustWait(worstCost);
@@ -56,6 +58,20 @@ export class ValueCopies {
     } finally {
       this.#inFlight.release(worstBytes);
     }
+  }
+
+  /**
+   * Rejects a write that copies more than the budget, unless the quota also has space for one like it on every other member.
+   * Each member grants the same free space. A write that does not even fit once is left to the quota, which raises the alarm.
+   */
+  async #assertFitsOnEachMember(operations: readonly RequestOp[], worstBytes: number): Promise<void> {
+    const node = this.#node;
+    const fits = (bytes: number): boolean => node.chargedBytes + bytes < node.quotaBytes;
+    const members = node.state.membership.size;
+    if (fits(members * worstBytes)) return;
+    const bytes = await this.#storedBytesOf(operations);
+    if (bytes > node.settings.memory.proposalBytes && fits(bytes) && !fits(members * bytes))
+      throw new RequestError("requestTooLarge");
   }
 
   /** Returns what the operations would copy if they were applied now. The disk engine loads one value at a time. */

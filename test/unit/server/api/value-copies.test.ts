@@ -41,6 +41,22 @@ describe("Puts with ignore_value", () => {
     assert.equal(node.kv.stats().records, 5);
   });
 
+  it("are rejected as too large if one such transaction on each member would exceed the quota", async () => {
+    const keys = ["a", "b", "c"];
+    for (const key of keys) await putLarge(key);
+    const members = [1n, 2n, 3n].map((id) => ({
+      id,
+      name: "",
+      peerUrls: [`http://m${id}:1`],
+      clientUrls: [],
+      isLearner: false,
+    }));
+    node.state.membership.restore({ members, removed: [], pendingVoters: [] });
+    await assert.rejects(copyAll(keys), { code: "requestTooLarge" });
+    await copyAll(["a"]);
+    assert.equal(node.kv.stats().records, 4);
+  });
+
   it("stay within the quota if many are sent concurrently", async () => {
     await putLarge("a");
     const copies = Array.from({ length: 30 }, (_, i) => (i % 2 === 0 ? put(copyOf("a")) : copyAll(["a"])));
