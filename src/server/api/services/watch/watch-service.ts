@@ -19,6 +19,11 @@ import { WatchResponseEncoder } from "./watch-response.ts";
 /** The rejections that a client with a valid password avoids by getting a new token. */
 const staleCredentialErrors: readonly ErrorName[] = ["userEmpty", "authTokenInvalid", "authRevisionOld"];
 
+const staleStreamText =
+  "etcdserver: the credentials of this watch stream are missing or no longer valid; authenticate and open a new stream";
+const deniedStreamText =
+  "etcdserver: permission denied for a watcher of this stream; open a new stream for the others";
+
 /** Creates the handler of the Watch service. */
 export function createWatchService(context: ServiceContext): Handlers<"etcdserverpb.Watch"> {
   const encoder = new WatchResponseEncoder(context.node, context.config.messageBytesMax);
@@ -66,11 +71,15 @@ export class WatchCall implements WatchSink, PermittedCall {
   #caller: Caller | undefined;
   /** True if the stream was opened while authentication was disabled, or has created a watcher without it. */
   #wasOpenToAnyone = false;
+  /** The auth revision at which the user was last known to have the permissions for all watchers. */
+  #reviewedRevision = 0;
   /**
    * True while the permissions for creating a watcher are being checked. Later requests on the Watch stream
    * wait for the outcome.
    */
   #isAuthorizing = false;
+  /** True after a delivery has failed. Any later one would leave a gap. */
+  #hasDropped = false;
   #stopRequiringLeader: (() => void) | undefined;
   #isOutputFull = false;
   #isInputPaused = false;
@@ -91,6 +100,7 @@ export class WatchCall implements WatchSink, PermittedCall {
     this.#stopRequiringLeader = this.#operations.guard.monitorLeader(stream, () => this.close());
     this.#watchers = this.#operations.node.watchHub.openStream(this);
     this.#wasOpenToAnyone = !this.#operations.node.authorizer.users.isEnabled;
+    this.#reviewedRevision = this.#operations.node.authorizer.users.revision;
     this.#permissions.add(this);
     stream.context.onCancel(() => {
       this.close();
@@ -100,11 +110,34 @@ export class WatchCall implements WatchSink, PermittedCall {
 
   /** Runs on the stack of the applier, so an exception must not escape. It ends this call instead. */
   send(delivery: WatchDelivery): boolean {
+    if (this.#hasDropped) return false;
     try {
+      if (this.#reviewedRevision !== this.#operations.node.authorizer.users.revision)
+        this.#assertReadable(delivery);
       return this.#auditAndDeliver(delivery);
     } catch (error) {
+      this.#hasDropped = true;
       this.#stream.end(error as Error);
       return false;
+    }
+  }
+
+  /**
+   * Checks the events between an auth change and its review, which comes a moment later. A member that catches up
+   * could deliver any number of later writes in that moment. No progress is reported, because the events are dropped.
+   */
+  #assertReadable({ events }: WatchDelivery): void {
+    const { authorizer } = this.#operations.node;
+    if (!authorizer.users.isEnabled) return;
+    try {
+      for (const { event } of events)
+        authorizer.assertRead({ key: event.kv.key, rangeEnd: EMPTY }, this.#caller);
+    } catch (error) {
+      if (!(error instanceof RequestError)) throw error;
+      throw new StatusError(
+        grpcCode.unavailable,
+        staleCredentialErrors.includes(error.code) ? staleStreamText : deniedStreamText,
+      );
     }
   }
 
@@ -237,10 +270,8 @@ export class WatchCall implements WatchSink, PermittedCall {
     this.#watchers?.retain(isKept, () => reasonOf(new RequestError("permissionDenied")));
     if (isStale) this.#endForNewCredentials();
     // The Python clients ignore a cancellation, and would wait for events forever if the stream stayed open.
-    else if (isDenied)
-      this.#endForReconnect(
-        "etcdserver: permission denied for a watcher of this stream; open a new stream for the others",
-      );
+    else if (isDenied) this.#endForReconnect(deniedStreamText);
+    else this.#reviewedRevision = node.authorizer.users.revision;
   }
 
   /**
@@ -249,9 +280,7 @@ export class WatchCall implements WatchSink, PermittedCall {
    */
   #endForNewCredentials(): void {
     this.#permissions.logEnded(this.#stream.context.peer);
-    this.#endForReconnect(
-      "etcdserver: the credentials of this watch stream are missing or no longer valid; authenticate and open a new stream",
-    );
+    this.#endForReconnect(staleStreamText);
   }
 
   /** Sends progress notifications, so that the client can resume idle watchers, and ends the stream with UNAVAILABLE. */

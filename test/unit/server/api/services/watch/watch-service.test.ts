@@ -39,6 +39,19 @@ describe("Watch service", () => {
   const values = (stream: FakeStream): string[] =>
     responses(stream).flatMap((response) => response.events.map((event) => toUtf8(event.kv.value)));
 
+  const change = (each: AuthChange) => node.proposer.propose({ kind: "auth", change: each }, memberItself);
+
+  /** Enables authentication, and opens a stream with a token. */
+  async function openAsRoot(clock: SimClock): Promise<FakeStream> {
+    await change(authChange("userAdd", { name: "root", passwordHash: "$" }));
+    await change(authChange("userGrantRole", { name: "root", role: "root" }));
+    await change(authChange("enable", { tokenKey: fromUtf8("key") }));
+    const { users } = node.authorizer;
+    const { tokenTtlMs } = tableOptions.config;
+    const tokens = new SimpleTokens(users, createMemory(clock), tokenTtlMs, node);
+    return api.open(PATH, { token: await tokens.issue({ user: "root", checkedAt: users.revision }) });
+  }
+
   it("sends create, event, progress and cancel responses in order, with complete headers", () => {
     const stream = api.open(PATH);
     stream.receive(create("a"));
@@ -64,18 +77,11 @@ describe("Watch service", () => {
   it("accepts new watchers after the stream's token has expired, but not after the password has changed", async () => {
     const clock = new SimClock();
     api = new FakeApi(node, { clock });
-    const change = (each: AuthChange) => node.proposer.propose({ kind: "auth", change: each }, memberItself);
-    await change(authChange("userAdd", { name: "root", passwordHash: "$" }));
-    await change(authChange("userGrantRole", { name: "root", role: "root" }));
-    await change(authChange("enable", { tokenKey: fromUtf8("key") }));
-    const { users } = node.authorizer;
-    const { tokenTtlMs } = tableOptions.config;
-    const tokens = new SimpleTokens(users, createMemory(clock), tokenTtlMs, node);
-    const stream = api.open(PATH, { token: await tokens.issue({ user: "root", checkedAt: users.revision }) });
+    const stream = await openAsRoot(clock);
     for (const [at, key] of ["a", "b"].entries()) {
       stream.receive(create(key));
       await until(() => stream.sent.length > at || stream.ended !== undefined);
-      clock.advance(3 * tokenTtlMs);
+      clock.advance(3 * tableOptions.config.tokenTtlMs);
     }
     for (const key of ["a", "b"]) node.kv.put(putRequest(key, key));
     assert.deepEqual(values(stream), ["a", "b"]);
@@ -84,6 +90,20 @@ describe("Watch service", () => {
     stream.receive(create("c"));
     await until(() => stream.ended !== undefined);
     assert.equal(responses(stream).filter(({ created }) => created).length, 2);
+  });
+
+  it("sends nothing that is written after the user's password has changed, even before the stream is reviewed", async () => {
+    const clock = new SimClock();
+    api = new FakeApi(node, { clock });
+    const stream = await openAsRoot(clock);
+    stream.receive(create("a"));
+    await until(() => stream.sent.length > 0);
+    await change(authChange("roleAdd", { role: "unrelated" }));
+    node.kv.put(putRequest("a", "before"));
+    await change(authChange("userChangePassword", { name: "root", passwordHash: "$2" }));
+    node.kv.put(putRequest("a", "secret"));
+    assert.deepEqual(values(stream), ["before"]);
+    assert.match(String(stream.ended), /no longer valid/);
   });
 
   it("keeps sending events after the client half-closes", () => {
