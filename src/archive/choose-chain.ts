@@ -117,7 +117,7 @@ function namesTarget({ points }: Chain, target: Target): boolean {
   return spans(points[0]!, points.at(-1)!, target);
 }
 
-/** Returns the first two successive points that enclose a time. The ends of a chain do not tell, because clocks can jump. */
+/** Returns the first two successive points that enclose a time. The ends of a chain are not enough, because clocks can jump. */
 function crossingOf(points: readonly Point[], timeMs: number): Period | undefined {
   for (const [at, start] of points.entries()) {
     const end = points[at + 1] ?? start;

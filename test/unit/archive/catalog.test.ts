@@ -391,7 +391,7 @@ describe("An archive", () => {
       await assert.rejects(choose(atHour(12.1)), /ambiguous: after revision 30 .* went back/);
     });
 
-    it("tells the replay where the clock returns in later chains after it was ahead", async () => {
+    it("passes the points of later chains to the replay if the clock was ahead and then corrected", async () => {
       await addChain([
         [10, 10],
         [11, 20],

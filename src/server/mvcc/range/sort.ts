@@ -10,6 +10,8 @@ import type { RecordOrder, VersionedRecord } from "../../storage/index.ts";
 
 /** The estimated cost of sorting one record, as a multiple of the cost of copying one record. */
 const COPIES_PER_SORT = 2;
+/** Keys are compared in every order, to break ties. Up to this size, the limit on their number bounds that work. */
+const SHORT_KEY_BYTES = 256;
 
 const orders = new Map<number, RecordOrder>([
   [sortTarget.key, (left, right) => compare(left.key, right.key)],
@@ -19,7 +21,7 @@ const orders = new Map<number, RecordOrder>([
   [sortTarget.value, (left, right) => compare(left.value, right.value)],
 ]);
 
-/** Receives the most bytes that one step of a sort by value may have to compare. */
+/** Receives the most bytes that one step of a sort may have to compare. */
 export type OnCompared = (sizeBytes: number) => void;
 
 /** Returns whether the request asks for an order other than ascending by key. */
@@ -32,9 +34,11 @@ export function orderOf(request: RangeRequest, onCompared?: OnCompared): RecordO
   const ascending = orders.get(request.sortTarget) as RecordOrder;
   const sign = request.sortOrder === sortOrder.descend ? -1 : 1;
   const order: RecordOrder = (left, right) => sign * ascending(left, right) || compare(left.key, right.key);
-  if (onCompared === undefined || request.sortTarget !== sortTarget.value) return order;
+  if (onCompared === undefined) return order;
+  const isByValue = request.sortTarget === sortTarget.value;
   return (left, right) => {
-    onCompared(Math.min(left.value.length, right.value.length));
+    const keyBytes = Math.max(0, Math.min(left.key.length, right.key.length) - SHORT_KEY_BYTES);
+    onCompared(keyBytes + (isByValue ? Math.min(left.value.length, right.value.length) : 0));
     return order(left, right);
   };
 }

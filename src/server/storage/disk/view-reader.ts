@@ -4,7 +4,7 @@
  */
 
 import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
-import { EMPTY, OPEN_END } from "../../../lib/bytes.ts";
+import { type ByteString, EMPTY, OPEN_END } from "../../../lib/bytes.ts";
 import type { CountHistory } from "../count-history.ts";
 import {
   isBeforeEnd,
@@ -328,7 +328,7 @@ export class ViewReader {
       limit: selection === undefined ? expectedKeys : 0,
       expectedKeys,
     };
-    let counting = expectedKeys > 0 && isCounted ? this.#beginCount(point, interval, at) : undefined;
+    let counting = expectedKeys > 0 && isCounted ? this.#beginCount(point, interval, at, loaded) : undefined;
     let count: number | undefined;
     try {
       const visit: VisitRecord = (_key, found) => {
@@ -458,7 +458,7 @@ export class ViewReader {
     loaded: LoadedReads,
   ): Promise<void> {
     const at = Math.min(revision ?? loaded.revision, loaded.revision);
-    const count = await this.#beginCount(point, interval, at).end([]);
+    const count = await this.#beginCount(point, interval, at, loaded).end([]);
     loaded.addCount(interval, revision, count);
   }
 
@@ -469,7 +469,7 @@ export class ViewReader {
    *
    * @param point - The storage engine's current state, captured immediately before this call.
    */
-  #beginCount(point: ReadPoint, interval: KeyInterval, revision: number) {
+  #beginCount(point: ReadPoint, interval: KeyInterval, revision: number, loaded: LoadedReads) {
     const isNewest = revision >= point.revision;
     const current = this.#counts.count(interval.start, interval.end);
     const changesMax = CHANGES_PER_KEY * (current.count + BUCKET_KEYS_MAX);
@@ -484,12 +484,17 @@ export class ViewReader {
       const part = { start: rest.start, end: rest.end === EMPTY ? OPEN_END : rest.end };
       return cached === undefined ? [{ ...part, keys: scanKeys(point, part, point.revision) }] : [];
     });
+    const countOf = (key: ByteString): number => {
+      loaded.scannedBytes += key.length;
+      return 1;
+    };
     return {
       end: async (first: readonly VersionedRecord[]): Promise<number> => {
         // Records from a past revision say nothing about the current number of keys in a bucket.
         const lastKey = (isNewest ? first.at(-1)?.key : undefined) ?? EMPTY;
         const counting = parts.map(({ start, end, keys }) => {
-          if (start !== interval.start || end === OPEN_END || end > lastKey) return keys.visit(() => total++);
+          if (start !== interval.start || end === OPEN_END || end > lastKey)
+            return keys.visit((key) => (total += countOf(key)));
           total += first.findIndex(({ key }) => key >= end);
           return keys.drop();
         });
@@ -499,7 +504,7 @@ export class ViewReader {
           : (growth ?? (await this.#growthIn(interval, revision, last, current.count)));
         if (grown !== undefined) return total - grown;
         let scanned = 0;
-        await scanKeys(point, interval, revision).visit(() => scanned++);
+        await scanKeys(point, interval, revision).visit((key) => (scanned += countOf(key)));
         return scanned;
       },
       drop: (): void => {

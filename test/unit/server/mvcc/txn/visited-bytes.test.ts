@@ -88,6 +88,16 @@ for (const [name, open] of Object.entries(drivers)) {
       }
     });
 
+    it("loses its response once its sorts of long keys exceed txnVisitedBytesMax", async () => {
+      const driver = await open();
+      for (let i = 0; i < KEYS; i++) await driver.put(putOf(`k${value}${i}`));
+      const sorted = { rangeEnd: "l", sortTarget: sortTarget.version, sortOrder: sortOrder.ascend, limit: 1 };
+      const ranges = times(5 * PASSES_MAX, () => op.range("k", { ...sorted, minModRevision: 1 }));
+      await assert.rejects(driver.txn(txnOf({ success: [...ranges, op.put("x")] })), {
+        code: "responseLost",
+      });
+    });
+
     it("performs its writes but loses its response once its sorts by value exceed txnVisitedBytesMax", async () => {
       const driver = await fill(await open());
       for (const limit of [0, 1]) {
