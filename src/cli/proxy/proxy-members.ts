@@ -13,12 +13,15 @@ export class ProxyMembers {
   readonly #options: ConnectOptions;
   #client: MetaStoreClient;
   #known: readonly string[];
+  /** True if the user gave only TLS endpoints. The clients' passwords must then not reach a member in plain text. */
+  readonly #requiresTls: boolean;
 
   constructor(library: ClientLibrary, options: ConnectOptions, endpoints: readonly Endpoint[]) {
     this.#library = library;
     this.#options = options;
     this.#client = library.connect(options);
     this.#known = endpoints.map(({ name }) => name);
+    this.#requiresTls = endpoints.every(({ secure }) => secure ?? options.tls !== undefined);
   }
 
   /** Replaces the proxy's own client connection to the cluster with one that uses the new TLS options. */
@@ -55,8 +58,10 @@ export class ProxyMembers {
     const { members } = await this.#client.cluster.memberList();
     const serving = members.filter(({ name, isLearner }) => name !== "" && !isLearner);
     const urls: string[] = [];
-    for (const url of serving.flatMap(({ clientUrls }) => clientUrls).sort())
+    for (const url of serving.flatMap(({ clientUrls }) => clientUrls).sort()) {
+      if (this.#requiresTls && url.startsWith("http:")) continue;
       if (!(await isProxy(this.#library.parseEndpoints([url])[0]!))) urls.push(url);
+    }
     if (urls.length === 0 || urls.join() === this.#known.join()) return undefined;
     this.#known = urls;
     this.#client.setEndpoints(urls);
