@@ -71,8 +71,11 @@ export class WatchCall implements WatchSink, PermittedCall {
   #caller: Caller | undefined;
   /** True if the stream was opened while authentication was disabled, or has created a watcher without it. */
   #wasOpenToAnyone = false;
-  /** The auth revision at which the user was last known to have the permissions for all watchers. */
-  #reviewedRevision = 0;
+  /**
+   * The auth revision at which the user was last known to have the permissions for all watchers. It is undefined after a
+   * watcher was created without authentication, because enabling that does not change the revision.
+   */
+  #reviewedRevision: number | undefined;
   /**
    * True while the permissions for creating a watcher are being checked. Later requests on the Watch stream
    * wait for the outcome.
@@ -118,6 +121,8 @@ export class WatchCall implements WatchSink, PermittedCall {
     } catch (error) {
       this.#hasDropped = true;
       this.#stream.end(error as Error);
+      // The hub is still iterating over the watchers.
+      queueMicrotask(() => this.close());
       return false;
     }
   }
@@ -190,6 +195,7 @@ export class WatchCall implements WatchSink, PermittedCall {
     this.#stream.context.audit?.setRequest(request);
     if (!node.authorizer.users.isEnabled) {
       this.#wasOpenToAnyone = true;
+      this.#reviewedRevision = undefined;
       watchers.create(request);
       return;
     }

@@ -104,6 +104,18 @@ describe("Watch service", () => {
     node.kv.put(putRequest("a", "secret"));
     assert.deepEqual(values(stream), ["before"]);
     assert.match(String(stream.ended), /no longer valid/);
+    await until(() => node.watchHub.streamCount === 0);
+  });
+
+  it("sends nothing to an anonymous watcher that is written after authentication was enabled", async () => {
+    api = new FakeApi(node, { clock: new SimClock() });
+    await change(authChange("userAdd", { name: "root", passwordHash: "$" }));
+    await change(authChange("userGrantRole", { name: "root", role: "root" }));
+    const stream = api.open(PATH);
+    stream.receive(create("a"));
+    await change(authChange("enable", { tokenKey: fromUtf8("key") }));
+    node.kv.put(putRequest("a", "secret"));
+    assert.deepEqual(values(stream), []);
   });
 
   it("keeps sending events after the client half-closes", () => {
