@@ -244,6 +244,13 @@ export class AuthStore {
     this.#changed();
   }
 
+  /** Does to this store what {@link advanceAuthRevision} does to an encoded one. */
+  advanceRevision(amount: number): void {
+    if (this.#revision === FIRST_REVISION) return;
+    this.#revision += amount;
+    this.#changed();
+  }
+
   #changed(): void {
     this.#clearGrants();
     this.#encoded = undefined;

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { EMPTY, fromUtf8 } from "../../../src/lib/bytes.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
+import { authChange, memberItself } from "../../../src/server/auth/index.ts";
 import { inspectBackup } from "../../../src/server/backup/index.ts";
 import { forceNewCluster } from "../../../src/server/bootstrap/force-new-cluster.ts";
 import { openMemberStorage } from "../../../src/server/bootstrap/open-storage.ts";
@@ -69,6 +70,8 @@ for (const hasDatabase of [false, true]) {
       const [first, other] = cluster.followers as [ScriptedMember, ScriptedMember];
       survivor = first;
       await archive();
+      const change = authChange("roleAdd", { role: "r" });
+      await cluster.settle(leader.node.proposer.propose({ kind: "auth", change }, memberItself));
       await write(leader, SURVIVED - 1);
       await cluster.until(() => survivor.node.kv.currentRevision === SURVIVED);
       await archive();
@@ -88,6 +91,10 @@ for (const hasDatabase of [false, true]) {
       await restartSurvivor();
       const { currentRevision, compactRevision } = survivor.node.kv;
       assert.deepEqual([currentRevision, compactRevision], [BUMPED + 3, BUMPED]);
+    });
+
+    it("advances the auth revision too, so that a password change revokes the tokens of the lost members", () => {
+      assert.equal(survivor.node.authorizer.users.revision, 2 + 1e9);
     });
 
     it("cancels a watch that resumes after a lost revision", async () => {

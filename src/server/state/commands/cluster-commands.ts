@@ -104,8 +104,9 @@ export const revisionBump: CommandSpec<"revisionBump", undefined> = {
   isWithinKeyLimit: () => true,
   isRejectedIfCorrupt: false,
   needsSpace: () => false,
-  apply: ({ amount }, { store, commitTimes }) => {
+  apply: ({ amount }, { store, commitTimes, authorizer }) => {
     store.bumpRevision(amount);
+    authorizer.users.advanceRevision(amount);
     return void commitTimes.compact();
   },
   describe: ({ amount }) => ({ amount }),
