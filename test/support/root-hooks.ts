@@ -12,6 +12,13 @@ fc.configureGlobal({ seed: Number(process.env["METASTORE_SEED"] ?? 1) });
 // Hints then show commands as `metastore ...`, whether or not the tests were started through npm.
 delete process.env["npm_command"];
 
+// A parallel worker sends its results as JSON. A bigint in one failure's values would replace them all with a TypeError.
+if (process.env["MOCHA_WORKER_ID"] !== undefined && process.send !== undefined) {
+  const send = process.send.bind(process);
+  const bigintAsText = (_: string, value: unknown) => (typeof value === "bigint" ? `${value}n` : value);
+  process.send = (message: unknown) => send(JSON.parse(JSON.stringify(message, bigintAsText)));
+}
+
 const reasons: unknown[] = [];
 const recordRejection = (reason: unknown): number => reasons.push(reason);
 
