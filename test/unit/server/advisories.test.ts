@@ -9,9 +9,8 @@ import { readdirSync } from "node:fs";
 import { request as httpRequest, type IncomingMessage } from "node:http";
 import { connect } from "node:net";
 import { join } from "node:path";
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
+import { collectGarbage } from "../../support/harness/garbage.ts";
 import { freePorts } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import {
@@ -70,8 +69,7 @@ function oddObject(prng: Prng, names: readonly string[], depth = 0): string {
 }
 
 function heapBytes(): number {
-  setFlagsFromString("--expose-gc");
-  runInNewContext("gc")();
+  collectGarbage();
   return process.memoryUsage().heapUsed;
 }
 

@@ -1,11 +1,10 @@
 import assert from "node:assert/strict";
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import { alarmAction, alarmType } from "../../../../src/codec/index.ts";
 import { limits } from "../../../../src/lib/limits.ts";
 import { alarmCostBytes, leaseCostBytes } from "../../../../src/server/mvcc/index.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
 import { digestOf, simIdentity } from "../../../simulation/members/state-member.ts";
+import { collectGarbage } from "../../../support/harness/garbage.ts";
 import { NodeFixture } from "./node-fixture.ts";
 
 const stopped = { name: "RequestError", message: "etcdserver: server stopped" };
@@ -238,12 +237,10 @@ describe("MemberNode as a single-member cluster", () => {
 
 describe("The log that MemberNode recovers at a restart", () => {
   it("is released from memory once its entries have been applied", async () => {
-    setFlagsFromString("--expose-gc");
-    const collect = runInNewContext("gc") as () => void;
     const buffersBytes = async (): Promise<number> => {
       await new Promise((resolve) => setImmediate(resolve));
-      collect();
-      collect();
+      collectGarbage();
+      collectGarbage();
       return process.memoryUsage().arrayBuffers;
     };
     const fixture = new NodeFixture();

@@ -1,8 +1,7 @@
 import assert from "node:assert/strict";
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import { KeyHistory } from "../../../../src/server/storage/key-history.ts";
 import { put, tombstone } from "../../../contract/engine-fixture.ts";
+import { collectGarbage } from "../../../support/harness/garbage.ts";
 
 /** Returns a history with puts at revisions 2, 4 and 6, a tombstone at 8 and a put at 10. */
 function createHistory(): KeyHistory {
@@ -62,8 +61,6 @@ describe("The version history of one key", () => {
   });
 
   it("allocates no spare array capacity if the key has only a few old versions", () => {
-    setFlagsFromString("--expose-gc");
-    const collectGarbage = runInNewContext("gc") as () => void;
     const record = put("a", 2, 0);
     const histories = Array.from({ length: 100_000 }, () => new KeyHistory(record));
     collectGarbage();

@@ -1,7 +1,5 @@
 import assert from "node:assert/strict";
 import { setImmediate as nextIteration } from "node:timers/promises";
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import { EMPTY, fromUtf8 } from "../../../../../src/lib/bytes.ts";
 import { createPrng } from "../../../../../src/lib/prng.ts";
 import { SnapshotTransfer } from "../../../../../src/server/node/snapshots/snapshot-transfer.ts";
@@ -11,6 +9,7 @@ import { WatchHub, watchCatchUpLimits } from "../../../../../src/server/watch/in
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 import { applyTo, createState } from "../../../../simulation/members/state-member.ts";
 import { rangeRequest } from "../../../../simulation/workload/requests.ts";
+import { collectGarbage, untilCollected } from "../../../../support/harness/garbage.ts";
 import { partialNode } from "../../../../support/partial-node.ts";
 import { putRequest } from "../node-fixture.ts";
 
@@ -30,8 +29,7 @@ function stateAfter(puts: number): StateMachine {
 
 /** Collects all garbage, and returns the size of the heap. */
 function heapBytes(): number {
-  setFlagsFromString("--expose-gc");
-  (runInNewContext("gc") as () => void)();
+  collectGarbage();
   return process.memoryUsage().heapUsed;
 }
 
@@ -116,9 +114,7 @@ describe("A member with the memory engine that installs a snapshot", () => {
     watchFrom(1);
     await install(async () => {
       await hashing;
-      await nextIteration();
-      heapBytes();
-      assert.equal(record.deref(), undefined);
+      await untilCollected(record);
     });
     await assert.rejects(async () => {
       for await (const _ of backup.pages);

@@ -1,11 +1,10 @@
 import assert from "node:assert/strict";
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { createPrng } from "../../../../../src/lib/prng.ts";
 import { DiskEngine } from "../../../../../src/server/storage/disk/engine.ts";
 import { CACHED_KEYS_MAX } from "../../../../../src/server/storage/disk/record-cache.ts";
 import { type Engine, MemoryEngine } from "../../../../../src/server/storage/index.ts";
+import { collectGarbage } from "../../../../support/harness/garbage.ts";
 import { keyOf, MeteredDatabase, putsOf } from "../../mvcc/history-fixture.ts";
 import { bytes, op, StoreDriver, txnOf, yieldControl } from "../../mvcc/store-fixture.ts";
 import { open } from "./disk-engine-fixture.ts";
@@ -129,8 +128,6 @@ describe("Range reads from the disk engine's cache", function () {
   });
 
   it("are prepared without keeping the values that a keys-only read has passed in memory", async () => {
-    setFlagsFromString("--expose-gc");
-    const collectGarbage = runInNewContext("gc") as () => void;
     const { database, engine, driver } = await openFilled(400);
     // The 40 MB of old values do not fit in the cache, but the current values do.
     for (const value of ["v".repeat(100_000), "v"]) await driver.txn(putsOf(0, 400, value));

@@ -1,12 +1,11 @@
 import assert from "node:assert/strict";
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import { HpackDecoder } from "../../../../../../src/server/api/grpc/hpack/hpack-decoder.ts";
 import { frameFlag, frameType, setting } from "../../../../../../src/server/api/grpc/http2/frames.ts";
 import { grpcOkFields, Sender, SendState } from "../../../../../../src/server/api/grpc/http2/sender.ts";
 import { WriteBuffer } from "../../../../../../src/server/api/grpc/http2/write-buffer.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { createMemory } from "../../../../../support/client-memory.ts";
+import { untilCollected } from "../../../../../support/harness/garbage.ts";
 import { contentOf, PeerSocket } from "../frame-peer.ts";
 
 class State extends SendState {
@@ -108,8 +107,6 @@ describe("HTTP/2 Sender", () => {
   });
 
   it("keeps no reference to a stream that is reset while the connection window is empty", async () => {
-    setFlagsFromString("--expose-gc");
-    const collect = runInNewContext("gc") as () => void;
     const { sender, written } = createSender();
     const waiting = new State(1, 100_000);
     sender.sendMessage(waiting, contentOf(65_536));
@@ -120,10 +117,7 @@ describe("HTTP/2 Sender", () => {
       sender.reset(state, 3, 8);
       return new WeakRef(state);
     };
-    const gone = reset();
-    await new Promise((resolve) => setImmediate(resolve));
-    collect();
-    assert.equal(gone.deref(), undefined);
+    await untilCollected(reset());
     sender.addConnectionWindow(100_000);
     written();
     assert.deepEqual(waiting.taken, [65_536]);

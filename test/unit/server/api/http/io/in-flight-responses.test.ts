@@ -2,14 +2,13 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import type { RequestListener } from "node:http";
 import { connect, type Socket } from "node:net";
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import { createDeferred } from "../../../../../../src/lib/async/deferred.ts";
 import { type Clock, SystemClock } from "../../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../../../src/lib/logger.ts";
 import { HttpServer } from "../../../../../../src/server/api/http/index.ts";
 import { createMemory } from "../../../../../support/client-memory.ts";
+import { untilCollected } from "../../../../../support/harness/garbage.ts";
 import { settleIo, until } from "../../../../../support/harness/polling.ts";
 import { TestClock } from "../../../../../support/harness/test-clock.ts";
 
@@ -57,10 +56,7 @@ describe("An HTTP server with responses in flight", () => {
     await once(client, "readable");
     client.resetAndDestroy();
     await closed.promise;
-    await settleIo();
-    setFlagsFromString("--expose-gc");
-    (runInNewContext("gc") as () => void)();
-    assert.equal(first?.deref() === undefined, true);
+    await untilCollected(first!);
   });
 
   it("leaves no response open if the client disconnects while pipelined requests wait behind a large response", async () => {

@@ -1,6 +1,4 @@
 import assert from "node:assert/strict";
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import fc from "fast-check";
 import {
   encodeDeleteRangeResponse,
@@ -16,6 +14,7 @@ import { SystemClock } from "../../../../../../src/lib/clock.ts";
 import { protobufTxn, RangeEncoder } from "../../../../../../src/server/api/services/kv/range-encoder.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { createMemory, fillResponses } from "../../../../../support/client-memory.ts";
+import { untilCollected } from "../../../../../support/harness/garbage.ts";
 
 const header = { clusterId: 7n, memberId: 8n, revision: 9, raftTerm: 3 };
 const activeCall = { isCancelled: false };
@@ -197,8 +196,6 @@ describe("RangeEncoder (encodes large responses in batches)", () => {
   });
 
   it("does not retain a response after returning it", async () => {
-    setFlagsFromString("--expose-gc");
-    const collect = runInNewContext("gc") as () => void;
     const clock = new SimClock();
     const encoder = new RangeEncoder(createMemory(clock));
     const give = async (): Promise<WeakRef<Buffer>> => {
@@ -206,10 +203,7 @@ describe("RangeEncoder (encodes large responses in batches)", () => {
       await iterationsUntil(clock, encoded);
       return new WeakRef(await encoded);
     };
-    const given = await give();
-    await new Promise((resolve) => setImmediate(resolve));
-    collect();
-    assert.equal(given.deref(), undefined);
+    await untilCollected(await give());
     assert.ok(encoder.tryEncode(responseOf(1, 1), activeCall) instanceof Buffer);
   });
 
