@@ -194,6 +194,11 @@ export class Authorizer {
   }
 
   #newCacheEntry(id: bigint): LeaseCacheEntry {
+    // At least half of the entries then belong to leases that have ended, which pays for the sweep.
+    if (this.#leaseCache.size > 2 * this.#lessor.size) {
+      for (const cachedId of this.#leaseCache.keys())
+        if (!this.#lessor.has(cachedId)) this.#leaseCache.delete(cachedId);
+    }
     if (this.#leaseCache.size >= CACHED_LEASES_MAX) this.#leaseCache.clear();
     const attachment = this.#lessor.lastAttachmentTo(id);
     const cached = { authRevision: this.users.revision, attachment, unwritable: new Map() };

@@ -42,7 +42,14 @@ export class CountHistory {
     this.#revisions.push(revision);
     this.#changes.push(change);
     this.#sizeBytes += key.length + CHANGE_OVERHEAD_BYTES;
-    if (this.#sizeBytes > this.#sizeBytesMax) this.#dropOldest();
+    // Freeing a quarter of the limit spreads the cost of shifting the arrays over many writes.
+    if (this.#sizeBytes > this.#sizeBytesMax)
+      this.#dropWhile(() => this.#sizeBytes > 0.75 * this.#sizeBytesMax);
+  }
+
+  /** Forgets the changes up to `revision`, which no new read needs after a compaction at that revision. */
+  compact(revision: number): void {
+    this.#dropWhile((at) => (this.#revisions[at] as number) <= revision);
   }
 
   /**
@@ -87,14 +94,12 @@ export class CountHistory {
     return changesMax > last || (this.#revisions[last - changesMax] as number) <= revision;
   }
 
-  /**
-   * Forgets the oldest key creations and deletions until a quarter of the memory limit is free, so that the
-   * cost of shifting the arrays is spread over many writes.
-   */
-  #dropOldest(): void {
+  /** Forgets the oldest key creations and deletions, up to the first for whose index `isDropped` returns false. */
+  #dropWhile(isDropped: (at: number) => boolean): void {
     let count = 0;
-    while (this.#sizeBytes > 0.75 * this.#sizeBytesMax)
+    while (count < this.#keys.length && isDropped(count))
       this.#sizeBytes -= (this.#keys[count++] as ByteString).length + CHANGE_OVERHEAD_BYTES;
+    if (count === 0) return;
     this.#baseRevision = this.#revisions[count - 1] as number;
     for (const list of [this.#keys, this.#revisions, this.#changes]) list.splice(0, count);
   }

@@ -227,6 +227,7 @@ export class MemoryEngine implements Engine {
   compactStep(revision: number, recordsMax: number): boolean {
     if (revision > this.#compactTarget) {
       this.#compactTarget = revision;
+      this.#countHistory.compact(revision);
       this.#compactedUpTo = undefined;
       this.#isCompacted = false;
     }

@@ -517,6 +517,7 @@ export class RecordStore {
       this.#flushedCompactRevision = revision;
     }
     this.cache.compact(revision);
+    this.#countHistory.compact(revision);
     for (;;) {
       // Wait for older reads before taking exclusive access, so that writes are not blocked by them too.
       while (this.#isReadBelow(revision))

@@ -7,6 +7,7 @@ import { createPrng, type Prng } from "../../../../src/lib/prng.ts";
 import { type AuthChange, authChange, type Caller, memberItself } from "../../../../src/server/auth/index.ts";
 import type { Command, StateMachine } from "../../../../src/server/state/index.ts";
 import { createState } from "../../../simulation/members/state-member.ts";
+import { untilCollected } from "../../../support/harness/garbage.ts";
 import { inRange } from "../../../support/in-range.ts";
 
 /** Number of random pairs of request and permissions. Set ACCESS_PAIRS=1000000 for a long run. */
@@ -350,6 +351,24 @@ describe("Authorizer", () => {
     for (let i = 0; i < 10; i++) assert.equal(apply(put("b", 7n), bob), "permissionDenied");
     assert.equal(apply(put("aa", 7n), alice), undefined);
     assert.equal(scans, 2);
+  });
+
+  it("forgets the permission checks of leases that have ended", async () => {
+    const state = stateWith([{ permType: permissionType.write, key: "a" as ByteString, rangeEnd: OPEN_END }]);
+    const apply = (command: Command) => state.apply(command, true, true, root);
+    const useLease = (id: bigint): void => {
+      apply({ kind: "leaseGrant", id, ttl: 100, leaseTimeMs: 0 });
+      state.authorizer.assertLease(id, alice);
+      apply({ kind: "leaseRevoke", request: { id } });
+    };
+    useLease(1n);
+    // After the next change of a user, only the cached check refers to these permissions.
+    const permissions = new WeakRef(state.authorizer.users.writable(alice)!);
+    apply({ kind: "auth", change: authChange("userGrantRole", { name: "alice", role: "root" }) });
+    apply({ kind: "auth", change: authChange("userRevokeRole", { name: "alice", role: "root" }) });
+    for (let id = 2n; id < 10n; id++) useLease(id);
+    await untilCollected(permissions);
+    assert.equal(state.lessor.size, 0);
   });
 
   it("yields periodically while checking a user's permission to read many leases, even if the leases have no keys", () => {

@@ -39,6 +39,18 @@ describe("CountHistory (a list of recent key creations and deletions)", () => {
     );
   });
 
+  it("forgets the changes up to a compaction, and still counts at the compact revision", () => {
+    const history = new CountHistory(0);
+    for (const revision of [1, 2, 2, 3, 4]) history.add("k" as ByteString, revision, 1);
+    history.compact(0);
+    assert.equal(history.growthSince(everything, 0, 1_000), 5);
+    history.compact(2);
+    assert.equal(history.growthSince(everything, 1, 1_000), undefined);
+    assert.equal(history.growthSince(everything, 2, 1_000), 2);
+    history.compact(9);
+    assert.equal(history.growthSince(everything, 9, 1_000), 0);
+  });
+
   it("returns undefined if the requested revision is older than its entries, or if too many entries would have to be scanned", () => {
     const history = new CountHistory(10, 1_000);
     assert.equal(history.growthSince(everything, 9, 1_000), undefined);
