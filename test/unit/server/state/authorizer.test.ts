@@ -356,17 +356,17 @@ describe("Authorizer", () => {
   it("forgets the permission checks of leases that have ended", async () => {
     const state = stateWith([{ permType: permissionType.write, key: "a" as ByteString, rangeEnd: OPEN_END }]);
     const apply = (command: Command) => state.apply(command, true, true, root);
-    const useLease = (id: bigint): void => {
+    const checkShortLease = (id: bigint): void => {
       apply({ kind: "leaseGrant", id, ttl: 100, leaseTimeMs: 0 });
       state.authorizer.assertLease(id, alice);
       apply({ kind: "leaseRevoke", request: { id } });
     };
-    useLease(1n);
+    checkShortLease(1n);
     // After the next change of a user, only the cached check refers to these permissions.
     const permissions = new WeakRef(state.authorizer.users.writable(alice)!);
     apply({ kind: "auth", change: authChange("userGrantRole", { name: "alice", role: "root" }) });
     apply({ kind: "auth", change: authChange("userRevokeRole", { name: "alice", role: "root" }) });
-    for (let id = 2n; id < 10n; id++) useLease(id);
+    for (let id = 2n; id < 10n; id++) checkShortLease(id);
     await untilCollected(permissions);
     assert.equal(state.lessor.size, 0);
   });
