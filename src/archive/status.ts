@@ -41,8 +41,11 @@ export async function printStatus(
   } else if (catalog.chains.length > 0) {
     await printTimelines(out, catalog, nowMs);
     await out.table(["CHAIN", "STATE", "FROM", "REVISIONS", "SIZE"], catalog.chains.map(chainRow));
-    if (newest !== undefined && newest.timeMs <= nowMs + ageMsMax)
-      await out.line(`\nThe newest point is ${pointText(newest)}, ${spanText(nowMs - newest.timeMs)} ago.`);
+    if (newest !== undefined) {
+      await out.line(`\nThe archive ends at log index ${newest.index}, log term ${newest.term}.`);
+      if (newest.timeMs <= nowMs + ageMsMax)
+        await out.line(`The newest point is ${pointText(newest)}, ${spanText(nowMs - newest.timeMs)} ago.`);
+    }
   }
   if (problem !== undefined) throw problem;
 }
@@ -134,8 +137,8 @@ function periodRecord({ start, end }: Period) {
   return { from: pointRecord(start), to: pointRecord(end) };
 }
 
-function pointRecord({ revision, timeMs }: Point) {
-  return { revision, time: new Date(timeMs).toISOString() };
+function pointRecord({ revision, timeMs, index, term }: Point) {
+  return { revision, time: new Date(timeMs).toISOString(), index, term };
 }
 
 /** Formats a duration with at most two units, such as "45s" or "3h20m". */

@@ -34,6 +34,8 @@ spec:
             - { name: metrics, containerPort: 2381 }
           readinessProbe:
             httpGet: { path: /metrics, port: metrics }
+            # The archiver serves metrics before it has tried its credentials, and exits if they are rejected.
+            initialDelaySeconds: 10
             periodSeconds: 5
             timeoutSeconds: 5
           {{- with $archive.envSecret }}

@@ -541,6 +541,16 @@ describe("An archive", () => {
       assert.equal(exitCode, 0);
     });
 
+    it("shows the log position of its end even if it is stale, for comparing it with a surviving member", async () => {
+      await addChain([
+        [0, 10, 2],
+        [1, 20, 3],
+      ]);
+      assert.match((await status(9)).text, /ends at log index 20, log term 3\./);
+      const { index, term } = JSON.parse((await status(9, "json")).text).newest;
+      assert.deepEqual([index, term], [20, 3]);
+    });
+
     it("rounds a start up to a time that can be restored, as does the error for an earlier time", async () => {
       await addChain([
         [260 / HOUR_MS, 10],

@@ -393,6 +393,7 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
     writeFileSync(join(workFolder, "s3.env"), storage.envFile);
     await withoutRestarts(() => follow("archive", { ARCHIVE_URL: storage.url }));
     assert.equal((await podsOf("archiver")).length, 1);
+    await eventually(() => follow("archive-status", { ARCHIVE_URL: storage.url }));
   });
 
   step(
