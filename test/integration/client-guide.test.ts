@@ -126,11 +126,16 @@ describe("The client's documentation", function () {
     }
   });
 
-  it("has an API reference that matches the doc comments", async () => {
-    const out = join(folder, "reference");
-    await run(process.execPath, [join(tools, "typedoc/bin/typedoc"), "--out", out], { cwd: repositoryRoot });
-    const isCurrent =
-      readFileSync(join(out, "README.md"), "utf8") === read("docs/reference/client-api/README.md");
-    assert.ok(isCurrent, "docs/reference/client-api is out of date; run `npm run docs -- api`");
-  });
+  for (const [reference, options] of [
+    ["docs/reference/client-api", "typedoc.json"],
+    ["docs/reference/testing-api", "typedoc.testing.json"],
+  ] as const) {
+    it(`has complete doc comments, which match ${reference}`, async () => {
+      const out = join(folder, reference);
+      const args = [join(tools, "typedoc/bin/typedoc"), "--options", options, "--out", out];
+      await run(process.execPath, args, { cwd: repositoryRoot });
+      const isCurrent = readFileSync(join(out, "README.md"), "utf8") === read(`${reference}/README.md`);
+      assert.ok(isCurrent, `${reference} is out of date; run \`npm run docs -- api\``);
+    });
+  }
 });
