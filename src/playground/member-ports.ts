@@ -1,6 +1,7 @@
 /** Chooses free loopback ports for the local test cluster that `metastore playground` starts. */
 
 import { createServer } from "node:net";
+import { bind } from "../lib/net/bind.ts";
 
 /** Ports of one member on the loopback interface. */
 export interface MemberPorts {
@@ -32,7 +33,9 @@ export async function choosePorts(count: number, first: number): Promise<MemberP
 function isFree(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const server = createServer();
-    server.once("error", () => resolve(false));
-    server.listen(port, "127.0.0.1", () => server.close(() => resolve(true)));
+    bind(server, { host: "127.0.0.1", port }).then(
+      () => server.close(() => resolve(true)),
+      () => resolve(false),
+    );
   });
 }

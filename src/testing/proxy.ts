@@ -3,8 +3,8 @@
  * its restarts, and they are where network faults are injected.
  */
 
-import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import { bind } from "../lib/net/bind.ts";
 
 const HOST = "127.0.0.1";
 
@@ -43,9 +43,7 @@ export class TcpProxy {
 
   /** Starts the proxy on a free local port and returns its address as HOST:PORT. */
   async listen(): Promise<string> {
-    await once(this.#server.listen(0, HOST), "listening");
-    // A failure to accept a connection concerns only that connection's client.
-    this.#server.on("error", () => {});
+    await bind(this.#server, { host: HOST, port: 0 });
     return `${HOST}:${(this.#server.address() as AddressInfo).port}`;
   }
 

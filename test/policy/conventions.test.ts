@@ -178,6 +178,25 @@ describe("The source code", () => {
     }
   });
 
+  it("listens on sockets only through lib/net/bind.ts, so that workers of node:cluster do not share them", () => {
+    // Node's `listen` needs an address. The other calls with arguments go to this project's own methods.
+    const calls = sources.flatMap((file) =>
+      (code(file).match(/[\w#]*\.listen\((?!\))/g) ?? []).map((call) => `${file}: ${call}`),
+    );
+    assert.deepEqual(calls.sort(), [
+      "src/cli/proxy/grpc-proxy.ts: #listener.listen(",
+      "src/commands/gateway.ts: gateway.listen(",
+      "src/commands/grpc-proxy.ts: proxy.listen(",
+      "src/lib/async/pending.ts: this.listen(",
+      "src/lib/net/bind.ts: server.listen(",
+      "src/server/api/grpc/unary-call.ts: result.listen(",
+      "src/server/failpoints/open.ts: FailpointServer.listen(",
+      "src/server/node/quotas/prefix-quotas.ts: proposal.listen(",
+      "src/server/peer/network.ts: #server.listen(",
+      "src/server/peer/peer-server.ts: server.listen(",
+    ]);
+  });
+
   it("skips tests only through the helper that prints the reason", () => {
     const bareSkip = /\b(this|test|context|it|describe)\.skip\b/;
     const offenders = tests.filter((file) => bareSkip.test(readFileSync(join(root, file), "utf8")));

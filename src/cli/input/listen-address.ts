@@ -2,6 +2,7 @@
 
 import type { Server } from "node:net";
 import { UsageError } from "../../lib/errors.ts";
+import { bind } from "../../lib/net/bind.ts";
 
 /**
  * Parses HOST:PORT, with an IPv6 address in brackets.
@@ -19,12 +20,8 @@ export function parseListenAddress(text: string): { readonly host: string; reado
  * Starts listening and returns the bound port, which the system chooses if `port` is 0. Rejects with the
  * system error, such as EADDRINUSE.
  */
-export function listenOn(server: Server, host: string, port: number): Promise<number> {
-  return new Promise((resolve, reject) => {
-    server.once("error", reject);
-    server.listen({ host, port }, () => {
-      const address = server.address();
-      resolve(typeof address === "object" && address !== null ? address.port : port);
-    });
-  });
+export async function listenOn(server: Server, host: string, port: number): Promise<number> {
+  await bind(server, { host, port });
+  const address = server.address();
+  return typeof address === "object" && address !== null ? address.port : port;
 }

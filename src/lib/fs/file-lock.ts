@@ -9,11 +9,12 @@
  */
 
 import { mkdtemp, open, readdir, readFile, rm, stat, symlink, writeFile } from "node:fs/promises";
-import { connect, createServer, type Server } from "node:net";
+import { connect, createServer } from "node:net";
 import { basename, dirname, join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { errorCode } from "../errors.ts";
 import { crc32 } from "../hash/crc32.ts";
+import { bind } from "../net/bind.ts";
 import { secretUint32 } from "../secure-random.ts";
 
 const POLL_INTERVAL_MS = 10;
@@ -117,12 +118,12 @@ async function createEntry(path: string, platform: string): Promise<HeldLock> {
     await rm(path, { force: true }).catch(() => undefined);
   };
   ownEntries.add(basename(path));
+  // Every user with access to the directory must be able to probe the socket.
+  const listen = (address: string): Promise<void> => bind(server, { path: address, writableAll: true });
   try {
     // Fall back to an empty file if the socket cannot be created. If the cause is not a lack of socket
     // support, creating the file fails too and reports the error.
-    await withSocketAddress(path, platform, (address) => listen(server, address)).catch(() =>
-      writeFile(path, "", { mode: 0o600 }),
-    );
+    await withSocketAddress(path, platform, listen).catch(() => writeFile(path, "", { mode: 0o600 }));
   } catch (error) {
     ownEntries.delete(basename(path));
     throw error;
@@ -186,16 +187,6 @@ async function withSocketAddress(
   } finally {
     await rm(scratch, { recursive: true });
   }
-}
-
-function listen(server: Server, path: string): Promise<void> {
-  return new Promise((resolve, reject) => {
-    // The error handler stays registered, so that a failed accept(2) is ignored. The probing process has
-    // already connected by then.
-    server.on("error", reject);
-    // Every user with access to the directory must be able to probe the socket.
-    server.listen({ path, writableAll: true }, resolve);
-  });
 }
 
 function probeSocket(address: string): Promise<void> {

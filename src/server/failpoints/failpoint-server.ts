@@ -4,6 +4,7 @@
  */
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
+import { bind } from "../../lib/net/bind.ts";
 import type { Failpoints } from "./failpoints.ts";
 
 const EXPRESSION_BYTES_MAX = 4_096;
@@ -26,10 +27,7 @@ export class FailpointServer {
         respond(response, 400, `${error.message}\n`),
       );
     });
-    await new Promise<void>((resolve, reject) => {
-      server.once("error", reject);
-      server.listen(port, host, resolve);
-    });
+    await bind(server, { host, port });
     return new FailpointServer(server);
   }
 

@@ -11,6 +11,7 @@ import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
 import { freeSocketPath } from "../../lib/fs/socket-path.ts";
 import { validateHostHeader } from "../../lib/host-whitelist.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { bind } from "../../lib/net/bind.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../tls/index.ts";
 import type { Config, ListenAddress } from "../config/index.ts";
@@ -158,15 +159,10 @@ export class PeerServer {
     if (path !== undefined) await freeSocketPath(path);
     const host = path === undefined ? await new DnsCache().bindAddress(address.host) : "";
     const server = this.#create(address);
-    return await new Promise((resolve, reject) => {
-      server.once("error", reject);
-      server.listen(path === undefined ? { port, host } : { path }, () => {
-        server.off("error", reject);
-        server.on("error", (error) => this.#options.log.error("a peer listener failed", { error }));
-        this.#servers.push(server);
-        resolve(path === undefined ? (server.address() as AddressInfo).port : 0);
-      });
-    });
+    const onError = (error: Error): void => this.#options.log.error("a peer listener failed", { error });
+    await bind(server, path === undefined ? { port, host } : { path }, onError);
+    this.#servers.push(server);
+    return path === undefined ? (server.address() as AddressInfo).port : 0;
   }
 
   #create(address: ListenAddress): Server {

@@ -6,7 +6,8 @@
 import { createServer, type ListenOptions, type Server } from "node:net";
 import { dirname, join, resolve, sep } from "node:path";
 import { freeSocketPath } from "../../lib/fs/socket-path.ts";
-import { addressOf, assertJwtKeys, bind } from "../api/index.ts";
+import { bind } from "../../lib/net/bind.ts";
+import { addressOf, assertJwtKeys } from "../api/index.ts";
 import type { StartContext } from "../bootstrap/index.ts";
 import { AuditLog } from "../logging/index.ts";
 import { readJwtKeys } from "../secrets/index.ts";
@@ -59,7 +60,7 @@ async function assertBindable(context: StartContext, earlyPorts: EarlyPorts): Pr
     }
     const server = createServer((socket) => socket.destroy());
     const address: ListenOptions = path === undefined ? { host, port } : { path };
-    await bind(server, address, () => {});
+    await bind(server, address);
     servers.push(server);
   };
   try {

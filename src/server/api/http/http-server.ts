@@ -19,6 +19,7 @@ import { guardServer } from "../../../lib/exceptions/guard-server.ts";
 import { freeSocketPath } from "../../../lib/fs/socket-path.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Logger } from "../../../lib/logger.ts";
+import { bind } from "../../../lib/net/bind.ts";
 import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../../tls/index.ts";
 import { FairScheduler } from "../grpc/index.ts";
 import { costBytes } from "../memory/client-account.ts";
@@ -150,15 +151,9 @@ export class HttpServer {
     const address = this.#address;
     if (address === undefined) return 0;
     if ("path" in address) await freeSocketPath(address.path);
-    return await new Promise((resolve, reject) => {
-      this.#server.once("error", reject);
-      this.#server.listen(address, () => {
-        this.#server.off("error", reject);
-        this.#server.on("error", (error) => this.#log.error("an HTTP listener failed", { error }));
-        const bound = this.#server.address();
-        resolve(isAddressInfo(bound) ? bound.port : 0);
-      });
-    });
+    await bind(this.#server, address, (error) => this.#log.error("an HTTP listener failed", { error }));
+    const bound = this.#server.address();
+    return isAddressInfo(bound) ? bound.port : 0;
   }
 
   /** Serves a connection that another listener accepted. This is how HTTP/1.1 is served on the gRPC port. */

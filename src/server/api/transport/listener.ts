@@ -12,9 +12,10 @@ import { guardConnection } from "../../../lib/exceptions/connection-boundary.ts"
 import { guardServer } from "../../../lib/exceptions/guard-server.ts";
 import { freeSocketPath } from "../../../lib/fs/socket-path.ts";
 import { limits } from "../../../lib/limits.ts";
+import { bind } from "../../../lib/net/bind.ts";
 import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../../tls/index.ts";
 import { costBytes } from "../memory/client-account.ts";
-import { addressOf, bind } from "./bind.ts";
+import { addressOf } from "./bind-address.ts";
 import type { ListenAddress, TransportOptions } from "./transport.ts";
 
 const HTTP2_PREFACE = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "latin1");

@@ -1,0 +1,26 @@
+/**
+ * Binds listening sockets. Every server in this package listens through `bind`, so that its socket belongs to this
+ * process. In a worker of `node:cluster`, Node would otherwise ask the primary process to create the socket, and would
+ * share it with every worker that uses the same address.
+ */
+
+import { type ListenOptions, Server } from "node:net";
+
+/**
+ * Makes `server` listen on an address, or take over the socket of another server. Rejects with the system
+ * error if that fails. Later errors, such as a failure to accept a connection, go to `onError`, and are ignored
+ * by default.
+ */
+export function bind(
+  server: Server,
+  at: ListenOptions | Server,
+  onError: (error: Error) => void = () => {},
+): Promise<void> {
+  return new Promise((resolve, reject) => {
+    server.once("error", reject);
+    server.listen(at instanceof Server ? at : { ...at, exclusive: true }, () => {
+      server.off("error", reject).on("error", onError);
+      resolve();
+    });
+  });
+}
