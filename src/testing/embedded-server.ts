@@ -1,10 +1,13 @@
 /** Implements `startServer`, which runs one durable member inside an application. */
 
+import { resolve } from "node:path";
 import { NodeFs } from "../server/index.ts";
 import { Clients } from "./clients.ts";
 import { Incarnation } from "./incarnation.ts";
 import { checkArgument, checkOptions, checkReservedFlags, integerRule, type Rule } from "./options.ts";
 import type { EmbeddedServer, ServerOptions } from "./types.ts";
+
+type Flags = NonNullable<ServerOptions["flags"]>;
 
 const rules = {
   dataDir: ["a path", (value) => typeof value === "string" && value !== ""],
@@ -72,7 +75,7 @@ export async function startServer(options: ServerOptions): Promise<EmbeddedServe
   return { endpoints, connect: (given) => clients.connect(given), close, [Symbol.asyncDispose]: close };
 }
 
-function flagsOf({ dataDir, port, flags = {} }: ServerOptions): NonNullable<ServerOptions["flags"]> {
+function flagsOf({ dataDir, port, flags = {} }: ServerOptions): Flags {
   const clientFlags = ["listen-client-urls", "grpc-addr"];
   const reserved = ["data-dir", "config-file", "log-outputs", ...(port === undefined ? [] : clientFlags)];
   checkReservedFlags("startServer", flags, reserved);
@@ -80,7 +83,18 @@ function flagsOf({ dataDir, port, flags = {} }: ServerOptions): NonNullable<Serv
   return {
     ...(hasAny(clientFlags) ? {} : { "listen-client-urls": `http://127.0.0.1:${port ?? 0}` }),
     ...(hasAny(peerFlags) ? {} : { "listen-peer-urls": "http://127.0.0.1:0" }),
-    ...flags,
-    "data-dir": dataDir,
+    ...withAbsolutePaths({ ...flags, "data-dir": dataDir }),
   };
+}
+
+/**
+ * Resolves the paths that a member keeps using after its start, because the application may change its working
+ * directory. They are its directories and its TLS files.
+ */
+function withAbsolutePaths(flags: Flags): Flags {
+  const entries = Object.entries(flags).map(([name, value]) => {
+    const isPath = /-(dir|file)$/.test(name) && typeof value === "string" && value !== "";
+    return [name, isPath ? resolve(value) : value] as const;
+  });
+  return Object.fromEntries(entries);
 }

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { UsageError } from "../../../src/index.ts";
@@ -22,6 +22,20 @@ describe("startServer for embedding", function () {
     const second = await startServer({ dataDir });
     assert.equal((await second.connect().kv.get("a"))?.string(), "kept");
     await second.close();
+  });
+
+  it("keeps using its relative directories after the application changes its working directory", async () => {
+    const original = process.cwd();
+    process.chdir(dataDir);
+    const starting = startServer({ dataDir: "data", flags: { "wal-dir": "wal" } });
+    mkdirSync("other");
+    process.chdir("other");
+    try {
+      await (await starting).close();
+    } finally {
+      process.chdir(original);
+    }
+    assert.deepEqual(readdirSync(dataDir).sort(), ["data", "other", "wal"]);
   });
 
   it("rejects a locked data directory and a port that is in use with UsageError", async () => {
