@@ -2,7 +2,7 @@
 
 import { Metadata, type ServiceError } from "@grpc/grpc-js";
 import { decodeSnapshotResponse, type SnapshotResponse } from "../codec/index.ts";
-import { DecodeError, errorTable, grpcCode } from "../lib/errors.ts";
+import { corruptSourceText, DecodeError, errorTable, grpcCode } from "../lib/errors.ts";
 import { publishRetry } from "./diagnostics.ts";
 import { isMemberUnavailable, isTokenRejection } from "./errors.ts";
 import { toRangeRequest } from "./kv/requests.ts";
@@ -32,7 +32,7 @@ export interface DownloadOptions {
   readonly movesOnFailure?: boolean;
 }
 
-/** Attempts to find a member with a quorum before a backup may be stale. One address can lead to several members. */
+/** Attempts to find a member that can send a current backup. One address can lead to several members. */
 const quorumTriesMin = 4;
 const noBytes = Buffer.alloc(0);
 
@@ -146,7 +146,8 @@ export class Download<Message> implements AsyncIterable<Message> {
       if (!isLogin) triesLeft--;
       if (isLeaderLost && !isLocalLogin && this.#path === snapshotPath) leaderless = connection;
       const isExhausted = isLogin ? resolved.clock.nowMs() + delayMs >= deadlineMs : triesLeft <= 0;
-      const isLast = isExhausted && leaderless === undefined;
+      const mayReachOther = failure.message === corruptSourceText && retries + 1 < roundLength;
+      const isLast = isExhausted && leaderless === undefined && !mayReachOther;
       const error = failure.toError(this.endpoint, false, signal?.reason);
       if (this.#hasReceived || isLast || !isUnavailable) throw error;
       publishRetry(this.#path, delayMs, () => error);
@@ -165,9 +166,11 @@ export class Download<Message> implements AsyncIterable<Message> {
       ? await authenticator.localMetadata(connection, resolved.timeoutMs, signal)
       : await authenticator.metadata(connection, resolved.timeoutMs, signal);
     const checksQuorum = this.#path === snapshotPath && !isLocalLogin;
-    if (checksQuorum) await this.#waitUntilCurrent(connection);
+    const revisionMin = checksQuorum ? await this.#readRevision(connection) : 0;
     if (signal?.aborted) throw abortedFailure(false);
-    const call = connection.read(this.#path, this.#request, this.#metadata);
+    // With this header, MetaStore catches up with its cluster before it sends a backup.
+    const metadata = checksQuorum ? withLeaderRequired(this.#metadata) : this.#metadata;
+    const call = connection.read(this.#path, this.#request, metadata);
     // Cancelling the call emits an error, which would be uncaught without a listener.
     call.on("error", () => {});
     const stopListening = onAbort(signal, () => call.cancel());
@@ -176,9 +179,12 @@ export class Download<Message> implements AsyncIterable<Message> {
       for (;;) {
         const next = await this.#next(messages, call);
         if (next.done === true) return;
+        const message = this.#decode(next.value);
+        const header = checksQuorum ? (message as SnapshotResponse).header : undefined;
+        if (header !== undefined && header.revision < revisionMin) throw noLeaderFailure();
         this.#hasReceived = true;
         this.isCurrent = checksQuorum;
-        yield this.#decode(next.value);
+        yield message;
       }
     } catch (error) {
       if (error instanceof DecodeError) {
@@ -194,22 +200,26 @@ export class Download<Message> implements AsyncIterable<Message> {
   }
 
   /**
-   * Makes a linearizable read, because a member sends its own state as a backup, however far behind it is.
+   * Returns the revision of a linearizable read, which a current backup must have reached. The read is needed if the
+   * member does not catch up by itself: etcd never does, and etcd's gRPC proxy drops the `hasleader` header.
    *
    * @throws CallFailure "no leader" if the member is reachable but cannot serve that read, like a learner.
    */
-  async #waitUntilCurrent(connection: Connection): Promise<void> {
+  async #readRevision(connection: Connection): Promise<number> {
     const { resolved, idleTimeoutMs, signal } = this.#options;
-    const { path, encode } = methods.range;
+    const { path, encode, decode } = methods.range;
     // A proxy forwards a range, but may respond to a request for the member list itself.
     const request = encode(toRangeRequest("\0", { countOnly: true }));
     const deadlineMs = resolved.clock.nowMs() + idleTimeoutMs;
     const metadata = withLeaderRequired(this.#metadata);
     try {
-      await connection.unary(path, request, metadata, deadlineMs, signal);
+      return (
+        decode(await connection.unary(path, request, metadata, deadlineMs, signal)).header?.revision ?? 0
+      );
     } catch (error) {
-      if (signal?.aborted || !connection.isReady || isTokenRejection((error as Error).message)) throw error;
-      throw new CallFailure(grpcCode.unavailable, errorTable.noLeader.text, false);
+      const { message } = error as Error;
+      const isDenied = isTokenRejection(message) || message === errorTable.permissionDenied.text;
+      throw signal?.aborted || !connection.isReady || isDenied ? error : noLeaderFailure();
     }
   }
 
@@ -229,4 +239,8 @@ export class Download<Message> implements AsyncIterable<Message> {
       timer.cancel();
     }
   }
+}
+
+function noLeaderFailure(): CallFailure {
+  return new CallFailure(grpcCode.unavailable, errorTable.noLeader.text, false);
 }

@@ -31,6 +31,10 @@ export type GrpcCode = (typeof grpcCode)[keyof typeof grpcCode];
  */
 export const outcomeTrailer = { name: "metastore-outcome", notApplied: "not-applied" } as const;
 
+/** The text of the status UNAVAILABLE with which a member declines to send a backup of data that may be corrupt. */
+export const corruptSourceText =
+  "etcdserver: this member sends no backup, because it has the CORRUPT alarm; use another member, or stop this one and run snapshot save --data-dir";
+
 /** Returns the name of a status code as gRPC for Go prints it, such as "PermissionDenied". */
 export function codeNameOf(code: GrpcCode): string {
   const [name = ""] = Object.entries(grpcCode).find(([, each]) => each === code) ?? [];

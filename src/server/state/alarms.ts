@@ -43,6 +43,11 @@ export class Alarms {
     return (this.#counts.get(type) ?? 0) > 0;
   }
 
+  /** Returns true if a CORRUPT alarm names this member, or names none because no majority has the same data. */
+  isSuspect(memberId: bigint): boolean {
+    return [memberId, 0n].some((id) => this.#active.has(nameOf({ memberId: id, alarm: alarmType.corrupt })));
+  }
+
   list(): AlarmMember[] {
     return [...this.#active.values()];
   }

@@ -1,7 +1,11 @@
 import assert from "node:assert/strict";
 import { type MetaStoreClient, MetaStoreError } from "../../../src/client/index.ts";
-import { encodeAuthenticateResponse, encodeSnapshotResponse } from "../../../src/codec/index.ts";
-import { errorTable, grpcCode } from "../../../src/lib/errors.ts";
+import {
+  encodeAuthenticateResponse,
+  encodeHeaderOnlyResponse,
+  encodeSnapshotResponse,
+} from "../../../src/codec/index.ts";
+import { corruptSourceText, errorTable, grpcCode } from "../../../src/lib/errors.ts";
 import { localLoginHeader } from "../../../src/lib/rest/local-login.ts";
 import { startFakeNetwork, stopFakeNetworks } from "../../support/harness/fake-network.ts";
 import { isBlocked, settleIo, until } from "../../support/harness/polling.ts";
@@ -126,6 +130,51 @@ describe("The client's snapshot download", () => {
     const scripts = { unary: { "KV/Range": range }, read: { "Maintenance/Snapshot": sending("here") } };
     const download = open((await startFakeServer(scripts)).endpoint).maintenance.snapshot();
     assert.deepEqual([await read(download), download.isCurrent], ["here", true]);
+  });
+
+  it("marks a backup as possibly stale if the read reaches a member with a leader, but the download does not", async () => {
+    const endpoint = await start((call) => {
+      const isLeaderRequired = call.metadata.get("hasleader").length > 0;
+      (isLeaderRequired ? rejecting(grpcCode.unavailable, errorTable.noLeader.text) : sending("stale"))(call);
+    });
+    const download = open(endpoint).maintenance.snapshot();
+    assert.deepEqual([await read(download), download.isCurrent], ["stale", false]);
+  });
+
+  it("discards a backup whose revision is lower than that of the preceding read", async () => {
+    const headerAt = (revision: number) => ({ clusterId: 1n, memberId: 1n, revision, raftTerm: 1 });
+    let revision = 5;
+    const snapshot: ReadScript = (call) => {
+      const blob = Buffer.from(`at ${++revision}`);
+      call.write(
+        encodeSnapshotResponse({ header: headerAt(revision), remainingBytes: 0, blob, version: "" }),
+      );
+      call.end();
+    };
+    const { endpoint } = await startFakeServer({
+      unary: { "KV/Range": () => encodeHeaderOnlyResponse({ header: headerAt(7) }) },
+      read: { "Maintenance/Snapshot": snapshot },
+    });
+    const download = open(endpoint).maintenance.snapshot();
+    assert.deepEqual([await read(download), download.isCurrent], ["at 7", true]);
+  });
+
+  it("tries a single address again if a corrupt member responds, and fails if no other member does", async () => {
+    const corrupt = rejecting(grpcCode.unavailable, corruptSourceText);
+    let calls = 0;
+    const balancer = await start((call) => (++calls < 3 ? corrupt : sending("good"))(call));
+    assert.equal(await read(open(balancer).maintenance.snapshot()), "good");
+    const error = await failure(read(open(await start(corrupt)).maintenance.snapshot()));
+    assert.equal(error.message, corruptSourceText);
+  });
+
+  it("does not take a denied read for a missing leader", async () => {
+    const range: UnaryScript = () => {
+      throw new Rejection(grpcCode.permissionDenied, errorTable.permissionDenied.text);
+    };
+    const scripts = { unary: { "KV/Range": range }, read: { "Maintenance/Snapshot": sending("stale") } };
+    const error = await failure(read(open((await startFakeServer(scripts)).endpoint).maintenance.snapshot()));
+    assert.equal(error.code, "PERMISSION_DENIED");
   });
 
   it("tries the next endpoint if one sends nothing within the timeout", async () => {

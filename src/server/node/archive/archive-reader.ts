@@ -1,12 +1,11 @@
 /** Produces the events of one Archive.Follow stream. See ../DESIGN.md. */
 
-import {
-  alarmType,
-  type BaseStart,
-  type Checkpoint,
-  type FollowPosition,
-  type FollowRequest,
-  type FollowResponse,
+import type {
+  BaseStart,
+  Checkpoint,
+  FollowPosition,
+  FollowRequest,
+  FollowResponse,
 } from "../../../codec/index.ts";
 import { createDeferred } from "../../../lib/async/deferred.ts";
 import { asBuffer } from "../../../lib/bytes.ts";
@@ -107,12 +106,7 @@ export class ArchiveReader {
     if (isEnded) throw new RequestError("stopped");
     if (state.isReleased) throw new RequestError("leaderChanged");
     if (state.membership.isRemoved(memberId)) throw unavailable("it was removed from the cluster");
-    const isCorrupt = state.alarms
-      .list()
-      .some(
-        (each) => each.alarm === alarmType.corrupt && (each.memberId === memberId || each.memberId === 0n),
-      );
-    if (isCorrupt) throw unavailable("it has the CORRUPT alarm");
+    if (state.alarms.isSuspect(memberId)) throw unavailable("it has the CORRUPT alarm");
   }
 
   onEntriesApplied(): void {

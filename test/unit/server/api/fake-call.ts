@@ -201,10 +201,10 @@ export class FakeApi {
   }
 
   /** Starts a server-streaming call. If `isReading` is false, the client reads nothing until `take`. */
-  stream(path: string, request: Buffer, isReading = true): FakeStream {
+  stream(path: string, request: Buffer, isReading = true, metadata: Record<string, string> = {}): FakeStream {
     const method = this.methods.get(path);
     assert.ok(method?.kind === "serverStream", path);
-    const stream = new FakeStream();
+    const stream = new FakeStream(metadata);
     stream.isReading = isReading;
     method.handle(request, stream);
     return stream;

@@ -1,18 +1,22 @@
 /**
  * Implements the Snapshot RPC, which streams a backup of this member's data in the format of an etcd database
- * file. It needs no leader, so it works even after the cluster has lost quorum.
+ * file. Without the `hasleader` header it needs no leader, so it works even after the cluster has lost quorum.
+ *
+ * The member itself decides whether its data is current and trustworthy. A client cannot find that out with another
+ * call, because a load balancer may send each call to a different member.
  */
 
 import { encodeSnapshotResponse } from "../../../../codec/index.ts";
 import { asBuffer } from "../../../../lib/bytes.ts";
 import { yieldToEventLoop } from "../../../../lib/clock.ts";
-import { grpcCode, StatusError } from "../../../../lib/errors.ts";
+import { corruptSourceText, grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";
 import { digestBytes } from "../../../../lib/hash/sha256.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { Caller } from "../../../auth/index.ts";
 import { encodeBackup } from "../../../backup-format/index.ts";
 import { type BackupMetadata, clusterVersionText } from "../../../state/index.ts";
 import type { Handlers } from "../../dispatch/rpc-table.ts";
+import { headerAt } from "../../response-header.ts";
 import type { ServerStream } from "../../transport/transport.ts";
 import { PRODUCT_VERSION } from "../../version.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
@@ -26,6 +30,13 @@ export function createSnapshotStream(
   let running = 0;
 
   const serve = async (stream: ServerStream): Promise<void> => {
+    if (stream.context.metadata.get("hasleader") === "true") {
+      await context.node.reads.waitForReadIndex().catch(() => {
+        throw new RequestError("noLeader");
+      });
+      if (stream.context.isCancelled) return;
+    }
+    assertNotCorrupt(context);
     if (running >= limits.backupsMax) {
       throw new StatusError(
         grpcCode.resourceExhausted,
@@ -48,11 +59,17 @@ export function createSnapshotStream(
   };
 }
 
+function assertNotCorrupt({ node }: ServiceContext): void {
+  if (node.state.alarms.isSuspect(node.memberId))
+    throw new StatusError(grpcCode.unavailable, corruptSourceText);
+}
+
 async function sendSnapshot(stream: ServerStream, context: ServiceContext): Promise<void> {
   const { node, clock, log, spillFiles } = context;
   const assertStillRoot = rootCheck(stream, context);
   const startMs = clock.nowMs();
   const metadata = node.state.position;
+  const firstHeader = headerAt(node.kv.currentRevision, node);
   const state = node.state.openView();
   const version = clusterVersionText(node.clusterVersion);
   const note: BackupMetadata = {
@@ -77,8 +94,10 @@ async function sendSnapshot(stream: ServerStream, context: ServiceContext): Prom
     for await (const { blob, isLast } of blobs(buffer.read())) {
       await assertStillRoot();
       if (stream.context.isCancelled) return;
+      assertNotCorrupt(context);
+      const responseHeader = sentBytes === 0 ? firstHeader : undefined;
       sentBytes += blob.length;
-      const message = { header: undefined, remainingBytes: sizeBytes - sentBytes, blob, version };
+      const message = { header: responseHeader, remainingBytes: sizeBytes - sentBytes, blob, version };
       if (stream.send(encodeSnapshotResponse(message)) || isLast) continue;
       await withStallTimeout(writable.untilWritable(), clock);
     }

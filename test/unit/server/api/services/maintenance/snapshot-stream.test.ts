@@ -3,8 +3,18 @@ import { createHash } from "node:crypto";
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { decodeSnapshotResponse, type SnapshotResponse } from "../../../../../../src/codec/index.ts";
-import { StatusError } from "../../../../../../src/lib/errors.ts";
+import {
+  alarmAction,
+  alarmType,
+  decodeSnapshotResponse,
+  type SnapshotResponse,
+} from "../../../../../../src/codec/index.ts";
+import {
+  corruptSourceText,
+  errorTable,
+  RequestError,
+  StatusError,
+} from "../../../../../../src/lib/errors.ts";
 import { NodeFs } from "../../../../../../src/lib/fs/fs.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../../../src/lib/logger.ts";
@@ -13,7 +23,7 @@ import { inspectBackup } from "../../../../../../src/server/backup/reader.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { settleIo, until } from "../../../../../support/harness/polling.ts";
 import { TestClock } from "../../../../../support/harness/test-clock.ts";
-import { startTestNode, stub, type TestNode } from "../../../../../support/test-node.ts";
+import { failReads, startTestNode, stub, type TestNode } from "../../../../../support/test-node.ts";
 import { fileOf } from "../../../backup/backup-fixture.ts";
 import { FakeApi, type FakeStream } from "../../fake-call.ts";
 import { putRequest } from "../../requests.ts";
@@ -78,13 +88,56 @@ describe("The Maintenance.Snapshot RPC, which streams a backup", () => {
     fill(40, 20_000);
     const messages = await read();
     assert.ok(messages.length > 20);
-    for (const { blob, header, version } of messages) {
+    for (const { blob, version } of messages) {
       assert.ok(blob.length <= limits.backupMessageBytes);
-      assert.equal(header, undefined);
       assert.equal(version, "3.7.0");
     }
     assert.ok(messages.slice(0, -2).every(({ blob }) => blob.length === limits.backupMessageBytes));
     assert.equal(messages.at(-1)?.blob.length, 32);
+  });
+
+  it("catches up before it reads its data if the client requires a leader, and reports the revision first", async () => {
+    stub(node.reads, { waitForReadIndex: () => settleIo().then(() => fill(3, 1)) });
+    const stream = api.stream(PATH, empty, true, { hasleader: "true" });
+    await until(() => stream.ended !== undefined);
+    const [first, ...rest] = messagesOf(stream);
+    const { revision, keys } = await inspectBackup(fileOf(contentOf(messagesOf(stream))));
+    assert.deepEqual([keys, first?.header?.revision], [3, revision]);
+    assert.ok(rest.every(({ header }) => header === undefined));
+  });
+
+  it("sends a backup without a quorum only if the client does not require a leader", async () => {
+    failReads(node, new RequestError("leaderChanged"));
+    const stream = api.stream(PATH, empty, true, { hasleader: "true" });
+    await until(() => stream.ended !== undefined);
+    assert.deepEqual([(stream.ended as Error).message, stream.sent], [errorTable.noLeader.text, []]);
+    await read();
+  });
+
+  function raiseCorrupt(memberId: bigint): void {
+    node.state.alarms.apply({ action: alarmAction.activate, memberId, alarm: alarmType.corrupt });
+  }
+
+  it("sends no backup if the CORRUPT alarm names this member or no member", async () => {
+    for (const memberId of [node.memberId, 0n]) {
+      node.state.alarms.restore([]);
+      raiseCorrupt(node.memberId + 1n);
+      await read();
+      raiseCorrupt(memberId);
+      const stream = api.stream(PATH, empty);
+      await until(() => stream.ended !== undefined);
+      assert.deepEqual([(stream.ended as Error).message, stream.sent], [corruptSourceText, []]);
+    }
+  });
+
+  it("aborts a backup if the CORRUPT alarm names this member during the download", async () => {
+    fill(100, 20_000);
+    const stream = api.stream(PATH, empty, false);
+    await until(() => stream.queuedMessages >= 2);
+    raiseCorrupt(node.memberId);
+    stream.take();
+    await until(() => stream.ended !== undefined);
+    assert.deepEqual([(stream.ended as Error).message, openViews], [corruptSourceText, 0]);
   });
 
   it("reports the exact number of remaining bytes in every message", async () => {
