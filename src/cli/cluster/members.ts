@@ -43,6 +43,13 @@ export function memberLabel({ id, name }: Member): string {
   return name === "" ? hexId(id) : `${name} (${hexId(id)})`;
 }
 
+/** @throws UsageError if one of `members` has the name. A new member with that name could not start. */
+export function assertUnusedName(members: readonly Member[], name: string): void {
+  const owner = members.find((member) => member.name === name);
+  if (owner === undefined) return;
+  throw new UsageError(`${memberLabel(owner)} already has this name`, "give the new member another name");
+}
+
 /** Returns whether the member has ever started. A member publishes its name the first time it serves. */
 export function hasStarted({ name }: Member): boolean {
   return name !== "";

@@ -1,6 +1,7 @@
 /** Implements `metastore member add`, which adds a member to the cluster and prints how to start it. */
 
 import { Args, Flags } from "@oclif/core";
+import { assertUnusedName } from "../../cli/cluster/members.ts";
 import { ConnectedCommand, hexId, joinInstructions, parsePeerUrls, toMemberRecord } from "../../cli/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 
@@ -37,6 +38,10 @@ Add one member at a time, and only to a healthy cluster. By default, the servers
       throw new UsageError("the member name is empty", "specify a name for the new member");
     const peerUrls = parsePeerUrls(flags["peer-urls"]);
     const { client } = await this.connect(flags);
+    const { members } = await client.cluster.memberList({ serializable: true });
+    // A member that lags may still list one that was just removed.
+    if (members.some(({ name }) => name === args.name))
+      assertUnusedName((await client.cluster.memberList()).members, args.name);
     const added = await client.cluster.memberAdd(peerUrls, { learner: flags.learner });
     const { environment, command, note } = joinInstructions(added, args.name);
     // Prefer the entry in the member list, which shows whether the member is currently a learner.

@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { Flags } from "@oclif/core";
-import { memberLabel } from "../../cli/cluster/members.ts";
+import { assertUnusedName, memberLabel } from "../../cli/cluster/members.ts";
 import { CommandError, exitCode } from "../../cli/errors/exit-codes.ts";
 import {
   type Connected,
@@ -230,8 +230,8 @@ interface Successor {
  * remaining members must form a quorum.
  * @param isRunning - Returns whether a member responds to requests.
  * @throws CommandError if the cluster has no quorum or would lose it.
- * @throws UsageError if another member is a learner or uses one of the new peer URLs, or if the replacement
- *   appears to have been done already.
+ * @throws UsageError if another member is a learner or uses the new name or one of the new peer URLs, or if the
+ *   replacement appears to have been done already.
  */
 export function assertReplaceable(
   members: readonly Member[],
@@ -247,6 +247,7 @@ export function assertReplaceable(
       "give the new member an unused address, or the address of the member that it replaces",
     );
   }
+  assertUnusedName(others, name);
   const learner = others.find(({ isLearner }) => isLearner);
   if (learner !== undefined) {
     throw new UsageError(

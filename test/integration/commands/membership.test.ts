@@ -49,6 +49,12 @@ describe("The CLI commands for membership and leadership", function () {
     );
   });
 
+  it("do not add a member with the name of another", async () => {
+    const { exitCode, err } = await run(fake.endpoint, "member", "add", "m2", "--peer-urls", "http://h:4");
+    assert.deepEqual([exitCode, fake.members.changes], [2, []]);
+    assert.match(err, /m2 \(2\) already has this name/);
+  });
+
   it("add a member and print how to start it", async () => {
     const added = await run(fake.endpoint, "member", "add", "n4", "--peer-urls", "http://h:4", "--learner");
     assert.equal(added.exitCode, 0, added.err);

@@ -44,6 +44,12 @@ describe('The safety check of "metastore member replace"', () => {
     replace(members(3), [1n, 3n], "http://h:2", "m2");
   });
 
+  it("rejects the name of another member", () => {
+    assert.throws(() => replace(members(3), [1n, 3n], "http://h:9", "m1"), {
+      message: /^m1 \(1\) already has this name$/,
+    });
+  });
+
   it("rejects the replacement if the new member could not be added, for example because its peer URL is in use", () => {
     assert.throws(() => replace(members(3), [1n, 2n, 3n], "http://h:3"), {
       message: /^m3 \(3\) already uses one of these/,
