@@ -1,33 +1,24 @@
 /**
- * Detects that the source or destination cluster of a running mirror was replaced or restored from a backup.
- * The cluster ID and the revision can look normal afterwards, so it also checks that the source's history
- * still has the changes that the mirror saw last.
+ * Detects that the source or destination cluster of a running mirror was replaced, recovered or restored from a backup.
+ * The response headers can look normal afterwards, so it also checks that the source's history still has the changes
+ * that the mirror saw last.
  */
 
 import type { KeyValue, MetaStoreError } from "../../client/index.ts";
+import { findDiscontinuity, type HistoryPoint, recoveryText } from "../../lib/identity/discontinuity.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { quotedKey } from "../output/escape.ts";
 import { type Clusters, readHeader } from "./clusters.ts";
 
-/**
- * Number of recent puts that `mirror` remembers and later looks for in the source's history, to detect a
- * restore from a backup.
- */
-const PUTS_MAX = 8;
-
 type Side = "source" | "destination";
 
-/**
- * Detects that a mirror's source or destination cluster was replaced or restored from a backup. It remembers
- * the cluster IDs, the highest revisions and the source's latest changes, and checks the clusters against
- * them.
- */
+/** Remembers the latest point of each cluster and the source's latest changes, and checks the clusters against them. */
 export class Continuity {
   readonly #clusters: Clusters;
-  readonly #clusterIds: Partial<Record<Side, bigint>> = {};
+  readonly #points: Partial<Record<Side, HistoryPoint>> = {};
   readonly #revisions = { source: 0, destination: 0 };
-  /** The most recent puts that the mirror has read from its source cluster, newest first. */
-  #puts: KeyValue[] = [];
+  /** The newest put that the mirror has read from its source. An older one can survive the loss of later writes. */
+  #put: KeyValue | undefined;
   #deletion: KeyValue | undefined;
 
   constructor(clusters: Clusters) {
@@ -47,40 +38,41 @@ export class Continuity {
     const { modRevision } = kv;
     this.noteRevision("source", modRevision);
     if (kv.version === 0) this.#deletion = kv;
-    else if (modRevision > (this.#puts[PUTS_MAX - 1]?.modRevision ?? 0)) {
-      this.#puts = [kv, ...this.#puts].sort((a, b) => b.modRevision - a.modRevision).slice(0, PUTS_MAX);
-    }
+    else if (modRevision > (this.#put?.modRevision ?? 0)) this.#put = kv;
   }
 
   /**
    * Returns the current revision of a cluster.
-   * @throws CommandError if the cluster's ID has changed or its revision has gone back.
+   * @throws CommandError if the cluster's ID or era has changed, or if its revision has gone back.
    */
   async readRevision(side: Side): Promise<number> {
     const known = this.#revisions[side];
-    const { clusterId, revision } = await readHeader(this.#clusters[side], this.#clusters.range);
-    const knownId = this.#clusterIds[side] ?? clusterId;
-    if (clusterId !== knownId) {
-      const ids = `from ${knownId.toString(16)} to ${clusterId.toString(16)}`;
-      throw discontinuityError(`the cluster ID of the ${side} changed ${ids}`);
+    const { clusterId, raftTerm, revision } = await readHeader(this.#clusters[side], this.#clusters.range);
+    const now = { clusterId, term: raftTerm, revision };
+    const earlier = { ...(this.#points[side] ?? now), revision: known };
+    const discontinuity = findDiscontinuity(earlier, now);
+    if (discontinuity !== undefined) {
+      const reasons = {
+        clusterId: `the cluster ID of the ${side} changed from ${earlier.clusterId.toString(16)} to ${clusterId.toString(16)}`,
+        era: `the ${side} cluster ${recoveryText(earlier, now)}`,
+        revision: `the revision of the ${side} cluster decreased from ${known} to ${revision}`,
+      };
+      throw discontinuityError(reasons[discontinuity]);
     }
-    if (revision < known)
-      throw discontinuityError(`the revision of the ${side} cluster decreased from ${known} to ${revision}`);
-    this.#clusterIds[side] = clusterId;
+    this.#points[side] = now;
     this.noteRevision(side, revision);
     return revision;
   }
 
   /**
    * Checks that neither cluster of the mirror was replaced or restored. Returns false if this is uncertain,
-   * because a compaction prevents finding the source's most recently seen puts in its history.
+   * because a compaction prevents finding the source's newest put in its history.
    * @throws CommandError if the check shows that a cluster was replaced or restored.
    */
   async check(): Promise<boolean> {
     await Promise.all([this.readRevision("source"), this.readRevision("destination")]);
     if (this.#deletion) await this.#findInHistory(this.#deletion);
-    const found = await Promise.all(this.#puts.map((put) => this.#findInHistory(put)));
-    return found.length === 0 || found.includes(true);
+    return this.#put === undefined || (await this.#findInHistory(this.#put));
   }
 
   /**
@@ -88,7 +80,7 @@ export class Continuity {
    * is there, and false if a compaction makes that impossible to check. Throws if the history contradicts it.
    */
   async #findInHistory(change: KeyValue): Promise<boolean> {
-    const { key, modRevision, createRevision, version } = change;
+    const { key, modRevision, version } = change;
     const read = async (revision: number) => (await this.#clusters.source.kv.range(key, { revision })).kvs[0];
     let kv: KeyValue | undefined;
     try {
@@ -96,7 +88,8 @@ export class Continuity {
     } catch (error) {
       if ((error as MetaStoreError).etcdCode !== "compacted") throw error;
       kv = await read(0);
-      if (kv === undefined || kv.modRevision > modRevision) return kv?.createRevision === createRevision;
+      // A later version proves only the put that created the key, because it may have been written after a restore.
+      if (kv === undefined || kv.modRevision > modRevision) return kv?.createRevision === modRevision;
     }
     const isSame = kv ? kv.modRevision === modRevision && kv.value.equals(change.value) : version === 0;
     if (isSame) return true;
@@ -112,6 +105,6 @@ export function discontinuityError(reason: string): CommandError {
     "CONDITION_FAILED",
     exitCode.conditionFailed,
     `the mirror stopped, because ${reason}`,
-    "check whether the cluster was replaced or restored; if the destination should still follow the source, start the mirror again without --yes and review its plan",
+    "check whether the cluster was replaced, recovered or restored; if the destination should still follow the source, start the mirror again without --yes and review its plan",
   );
 }

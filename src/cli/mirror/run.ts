@@ -57,6 +57,8 @@ export interface MirrorOptions extends CopyOptions {
 interface Running extends Mirror {
   /** True once the first plan has been accepted. */
   isConfirmed: boolean;
+  /** True from a check that could not rule out a restore of the source, until a plan has been accepted. */
+  isUncertain: boolean;
   /** The journal of the latest copy, if that has not been completed. */
   unfinished: Journal | undefined;
 }
@@ -81,6 +83,7 @@ export async function runMirror(clusters: Clusters, options: MirrorOptions): Pro
     guard,
     note: options.note,
     isConfirmed: false,
+    isUncertain: false,
     unfinished: undefined,
   };
   let attempt = new AbortController();
@@ -106,9 +109,14 @@ export async function runMirror(clusters: Clusters, options: MirrorOptions): Pro
       }
     }
     if (options.signal.aborted) return;
+    const { reason } = stopped.signal;
+    if (!(reason instanceof MetaStoreError)) throw reason;
     // The watch also fails if the destination was replaced, but its error does not say which cluster that is.
-    if (stopped.signal.reason instanceof MetaStoreError) await continuity.readRevision("destination");
-    throw stopped.signal.reason;
+    await continuity.readRevision("destination");
+    if (reason.etcdCode !== "compacted") throw reason;
+    throw discontinuityError(
+      "the history of the destination has been compacted, so a restore or another client's writes cannot be ruled out",
+    );
   } catch (error) {
     if (mirror.unfinished === undefined) throw error;
     const signalled = error instanceof ExitWith ? error : undefined;
@@ -149,9 +157,10 @@ async function mirrorUntilInterrupted(
   );
   try {
     await watcher.created;
-    const isContinuous = await continuity.check();
+    // An attempt that fails midway has noted the source's new puts, so the check of the next one would pass.
+    if (!(await continuity.check())) mirror.isUncertain = true;
     const listedAtMs = performance.now();
-    const revision = await copy(mirror, signal, isContinuous, options);
+    const revision = await copy(mirror, signal, options);
     if (options.once) return;
     await applyChanges({ ...mirror, watcher, attempt, listedAtMs, onEvent: options.onEvent }, revision);
   } catch (error) {
@@ -161,27 +170,20 @@ async function mirrorUntilInterrupted(
   }
 }
 
-/**
- * Makes the destination equal to the source at one revision, and returns that revision.
- * @param isContinuous - False if the source may have been replaced or restored since the previous copy.
- */
-async function copy(
-  mirror: Running,
-  signal: AbortSignal,
-  isContinuous: boolean,
-  options: MirrorOptions,
-): Promise<number> {
+/** Makes the destination equal to the source at one revision, and returns that revision. */
+async function copy(mirror: Running, signal: AbortSignal, options: MirrorOptions): Promise<number> {
   const spool = new Spool();
   try {
     const { plan, comparison } = await planCopy(mirror, spool, options);
     const replaced = plan.counts.overwrite + plan.counts.delete;
     if (replaced > 0 && !mirror.isConfirmed) await options.confirm?.(plan);
-    else if (replaced > 0 && !isContinuous) {
+    else if (replaced > 0 && mirror.isUncertain) {
       throw discontinuityError(
         `continuing would overwrite or delete ${countText(replaced, "key")} at the destination. The source may have been replaced or restored; this cannot be checked, because its history has been compacted`,
       );
     }
     mirror.isConfirmed = true;
+    mirror.isUncertain = false;
     const journal = new Journal(plan);
     mirror.unfinished = journal;
     const signalled = await writeCopy(mirror, journal, signal, options);

@@ -1,7 +1,7 @@
 /** Records what has happened to each step of a plan. Reports are made from it, and a resumed plan replays it. */
 
 import type { KeyAction } from "../../lib/rest/key-action.ts";
-import { isWrite, type NumberedStep, type Plan } from "./plan.ts";
+import { isWrite, type NumberedStep, type Plan, type PlanBase } from "./plan.ts";
 
 /**
  * What happened to a key: an action, or one of the following.
@@ -56,6 +56,12 @@ export class Journal {
   constructor(plan: Plan) {
     this.plan = plan;
     this.#codes = new Uint8Array(plan.length);
+  }
+
+  /** The latest point that the plan's cluster is known to have reached. */
+  get reached(): PlanBase {
+    const { base } = this.plan;
+    return { ...base, revision: Math.max(base.revision, this.revision ?? 0, this.sent?.since ?? 0) };
   }
 
   record(entry: JournalEntry): void {

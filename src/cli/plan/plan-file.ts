@@ -94,7 +94,11 @@ export class PlanFile {
   static async load(path: string, spool: Spool) {
     const lines = linesOf(path);
     const header = await headerOf(path, lines);
-    const plan = new Plan(spool, { clusterId: header.clusterId, revision: header.revision });
+    const plan = new Plan(spool, {
+      clusterId: header.clusterId,
+      term: header.term,
+      revision: header.revision,
+    });
     plan.counts.unchanged = header.unchanged;
     plan.witness = header.witness;
     while (plan.length < header.length) {

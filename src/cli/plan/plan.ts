@@ -5,6 +5,7 @@
 
 import type { KeyValue } from "../../client/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
+import type { HistoryPoint } from "../../lib/identity/discontinuity.ts";
 import { limits } from "../../lib/limits.ts";
 import {
   decideKeyAction,
@@ -59,11 +60,8 @@ export interface Witness {
   readonly modRevision: number;
 }
 
-/** The cluster for which a plan is made, and its revision when the planning began. */
-export interface PlanBase {
-  readonly clusterId: string;
-  readonly revision: number;
-}
+/** The cluster for which a plan is made, and its term and revision when the planning began. */
+export type PlanBase = HistoryPoint<string>;
 
 export class Plan implements Iterable<NumberedStep> {
   readonly spool: Spool;

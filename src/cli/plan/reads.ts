@@ -3,6 +3,7 @@
 import {
   between,
   type CallOptions,
+  type Header,
   type KeyTarget,
   type KeyValue,
   type Namespace,
@@ -18,14 +19,17 @@ interface Keyed {
   readonly key: ByteString;
 }
 
-/** Returns the cluster's ID and its current revision. Read permission for `target` is sufficient. */
+/** Returns the cluster's ID and its current term and revision. Read permission for `target` is sufficient. */
 export async function readBase(
   store: Namespace,
   target: KeyTarget,
   options?: CallOptions,
 ): Promise<PlanBase> {
-  const { header } = await store.kv.range(target, { ...options, countOnly: true });
-  return { clusterId: hexId(header.clusterId), revision: header.revision };
+  return baseOf((await store.kv.range(target, { ...options, countOnly: true })).header);
+}
+
+export function baseOf({ clusterId, raftTerm, revision }: Header): PlanBase {
+  return { clusterId: hexId(clusterId), term: raftTerm, revision };
 }
 
 /** Returns the state of each key, now or at `revision`. The result is undefined for a key that does not exist. */

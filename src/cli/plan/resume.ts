@@ -5,6 +5,7 @@
 
 import type { MetaStoreError, Namespace } from "../../client/index.ts";
 import { toBytes } from "../../lib/bytes.ts";
+import { findDiscontinuity, recoveryText } from "../../lib/identity/discontinuity.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { quotedKey } from "../output/escape.ts";
 import { inBatches } from "./batches.ts";
@@ -15,14 +16,18 @@ import { filter } from "./spool.ts";
 
 /** @throws CommandError (exit code 6) if the cluster is not the one of the plan, or has another history. */
 export async function assertSameCluster(store: Namespace, journal: Journal): Promise<void> {
-  const { plan, lastPut } = journal;
+  const { plan, lastPut, reached } = journal;
   const [first] = plan;
-  const { clusterId, revision } = await readBase(store, toBytes(first!.key));
-  if (clusterId !== plan.base.clusterId)
-    throw otherClusterError(`it is for cluster ${plan.base.clusterId}, but this is cluster ${clusterId}`);
-  const reached = Math.max(plan.base.revision, journal.revision ?? 0, journal.sent?.since ?? 0);
-  if (revision < reached)
-    throw otherClusterError(`its cluster had reached revision ${reached}, but this one is at ${revision}`);
+  const now = await readBase(store, toBytes(first!.key));
+  const discontinuity = findDiscontinuity(reached, now);
+  if (discontinuity !== undefined) {
+    const reasons = {
+      clusterId: `it is for cluster ${reached.clusterId}, but this is cluster ${now.clusterId}`,
+      era: `the cluster ${recoveryText(reached, now)}, and may lack the keys that were written`,
+      revision: `its cluster had reached revision ${reached.revision}, but this one is at ${now.revision}`,
+    };
+    throw otherClusterError(reasons[discontinuity]);
+  }
   if (plan.witness) await assertInHistory(store, plan.witness);
   const [put] = lastPut ? filter(plan, ({ index }) => index === lastPut.index) : [];
   if (put) await assertInHistory(store, { key: put.key, value: put.after!, modRevision: lastPut!.revision });
@@ -60,6 +65,6 @@ export function otherClusterError(reason: string): CommandError {
     "CONDITION_FAILED",
     exitCode.conditionFailed,
     `cannot resume the plan: ${reason}`,
-    "select the original cluster with --context or --endpoints; if it was restored from a backup, run the original command again",
+    "select the original cluster with --context or --endpoints; if it was recovered, or restored from a backup, run the original command again",
   );
 }

@@ -7,6 +7,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { compare, type MetaStoreClient, MetaStoreError, op, type TxnResult } from "../../client/index.ts";
 import { toBytes } from "../../lib/bytes.ts";
+import { findDiscontinuity } from "../../lib/identity/discontinuity.ts";
 import { isTooLarge } from "../errors/error-report.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { ExplainedError } from "../errors/explained-error.ts";
@@ -16,8 +17,8 @@ import { inputError } from "../transfer/formats/entry.ts";
 import { inBatches } from "./batches.ts";
 import type { Journal, Outcome } from "./journal.ts";
 import { findTransaction } from "./lost-response.ts";
-import { actionFor, type NumberedStep, type Step, sizeBytesOf } from "./plan.ts";
-import { findDeletions, readBase, readKeys } from "./reads.ts";
+import { actionFor, type NumberedStep, type PlanBase, type Step, sizeBytesOf } from "./plan.ts";
+import { baseOf, findDeletions, readBase, readKeys } from "./reads.ts";
 import { filter } from "./spool.ts";
 
 /** The writer tests whether the server accepts the largest put, unless no put exceeds this many bytes. */
@@ -64,7 +65,7 @@ class Writer {
     this.#journal = journal;
     this.#options = options;
     this.#callOptions = { signal: options.cancel };
-    this.#revision = Math.max(journal.plan.base.revision, journal.revision ?? 0, journal.sent?.since ?? 0);
+    this.#revision = journal.reached.revision;
   }
 
   async run(): Promise<void> {
@@ -106,6 +107,7 @@ class Writer {
       if (steps.length === 0 || (isRepeated && (await this.#settle(steps)))) return;
       this.#options.stop.throwIfAborted();
       const result = await this.#send(steps);
+      if (result) this.#advanceTo(baseOf(result.header));
       if (result?.succeeded) return this.#confirm(steps, result.header.revision);
       // The earlier attempt may have been applied just before this one, and may have made its conditions fail.
       if (isRepeated && (await this.#settle(steps))) return;
@@ -124,9 +126,7 @@ class Writer {
         journal.record({ sent: { indexes: steps.map(({ index }) => index), since: this.#revision } });
       const committed = this.#commit(steps);
       this.#options.onSend?.(steps, committed);
-      const result = await committed;
-      this.#revision = Math.max(this.#revision, result.header.revision);
-      return result;
+      return await committed;
     } catch (caught) {
       const error = caught as MetaStoreError;
       if (error.etcdCode === "leaseNotFound") return undefined;
@@ -171,13 +171,18 @@ class Writer {
   }
 
   async #readRevision({ key }: Step): Promise<number> {
-    const { clusterId, revision } = await readBase(this.#store, toBytes(key), this.#callOptions);
-    if (clusterId !== this.#journal.plan.base.clusterId || revision < this.#revision) {
-      const message = "the cluster was replaced or restored from a backup after the plan was made";
+    this.#advanceTo(await readBase(this.#store, toBytes(key), this.#callOptions));
+    return this.#revision;
+  }
+
+  /** @throws CommandError (exit code 6) if the cluster may have lost what the writer has read or written. */
+  #advanceTo(now: PlanBase): void {
+    if (findDiscontinuity({ ...this.#journal.plan.base, revision: this.#revision }, now)) {
+      const message =
+        "the cluster was replaced, recovered or restored after the plan was made, and may lack the keys that were written";
       throw new CommandError("CONDITION_FAILED", exitCode.conditionFailed, message, "make a new plan");
     }
-    this.#revision = revision;
-    return revision;
+    this.#revision = now.revision;
   }
 
   /** Records why each of some keys, which another client has changed, is not written. */

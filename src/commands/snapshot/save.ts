@@ -174,7 +174,7 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
     }
     if (protectedFiles.length > 0) {
       out.notice(
-        `warning: --keep does not remove ${protectedFiles.at(-1)} or earlier snapshots (${protectedFiles.length} in total), because that file is unreadable, is from another cluster, or has a higher revision, Raft term or Raft index than the next snapshot. Check that the cluster has not lost data, then move or delete those files.`,
+        `warning: --keep does not remove ${protectedFiles.at(-1)} or earlier snapshots (${protectedFiles.length} in total), because that file is unreadable, is from another cluster or from before a forced recovery, or has a higher revision, Raft term or Raft index than the next snapshot. Check that the cluster has not lost data, then move or delete those files.`,
       );
     }
     const from = source.name();

@@ -1,6 +1,6 @@
 /**
- * Divides the Raft terms into eras. `--force-new-cluster` starts a new era, so that an archive can distinguish the new log from
- * that of the lost members.
+ * Divides the Raft terms into eras. `--force-new-cluster` starts a new era, so that an archive or a client can distinguish the
+ * new log from that of the lost members.
  */
 
 /** Number of consecutive terms in an era. Elections alone rarely reach the next era. */

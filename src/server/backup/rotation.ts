@@ -8,6 +8,7 @@ import { basename, dirname, join } from "node:path";
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { createDirectoryDurably } from "../../lib/fs/file-operations.ts";
 import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs/fs.ts";
+import { findDiscontinuity } from "../../lib/identity/discontinuity.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { BackupFile } from "./backup-file.ts";
 import { BackupReader, type BackupReport } from "./reader.ts";
@@ -131,9 +132,10 @@ export async function uploadAndRotate(
 
 /**
  * Returns the backup that was saved last among `paths`, the files of `directory`. An earlier backup with a higher revision
- * shows that the cluster lost data or that a member lagged, so the choice is then left to the operator.
+ * shows that the cluster lost data or that a member lagged, so the choice is then left to the operator. A forced recovery
+ * raises the revision, so the Raft indexes are compared across it.
  *
- * @throws UsageError if there is no backup with a generated name, or if an earlier one has a higher revision.
+ * @throws UsageError if there is no backup with a generated name, or if an earlier one is ahead of the newest.
  */
 export async function newestBackup(fs: Fs, directory: string, paths: readonly string[]): Promise<string> {
   const backups = backupsAmong(paths);
@@ -145,13 +147,19 @@ export async function newestBackup(fs: Fs, directory: string, paths: readonly st
     );
   }
   // The restore reports it if the newest backup is unreadable.
-  const revisionOf = async (path: string) => (await positionOf(fs, path).catch(() => undefined))?.revision;
-  const revision = (await revisionOf(newest)) ?? Number.POSITIVE_INFINITY;
+  const read = (path: string) => positionOf(fs, path).catch(() => undefined);
+  const last = await read(newest);
+  if (last === undefined) return newest;
   for (const path of backups.reverse()) {
-    const earlier = (await revisionOf(path)) ?? 0;
-    if (earlier <= revision) continue;
+    const earlier = await read(path);
+    if (earlier === undefined) continue;
+    const isRecovered = findDiscontinuity(earlier, last) === "era" && earlier.revision <= last.revision;
+    const [field, name] = isRecovered
+      ? (["index", "Raft index"] as const)
+      : (["revision", "revision"] as const);
+    if (earlier[field] <= last[field]) continue;
     throw new UsageError(
-      `the newest snapshot, ${newest}, has revision ${revision}, but the earlier ${path} has revision ${earlier}`,
+      `the newest snapshot, ${newest}, has ${name} ${last[field]}, but the earlier ${path} has ${name} ${earlier[field]}`,
       'The newest one may be from a cluster that had lost its data. Compare them with "metastore snapshot ls", and pass the file to restore.',
     );
   }
@@ -206,8 +214,8 @@ async function rotate(
 
 /**
  * Returns how many of the oldest backups in `paths` may belong to another cluster or precede a restore.
- * Walking back from the newest backup, it finds the first one that is unreadable, has another cluster id, or
- * has a higher revision, term or index than its successor. That backup and all older ones are counted.
+ * Walking back from the newest backup, it finds the first one that is unreadable, has another cluster id or era,
+ * or has a higher revision, term or index than its successor. That backup and all older ones are counted.
  */
 async function countBeforeBreak(
   older: OlderBackups,
@@ -217,9 +225,9 @@ async function countBeforeBreak(
   let next = newest;
   for (const [i, path] of [...paths.entries()].reverse()) {
     const at = await older.positionOf(path).catch(() => undefined);
-    if (at === undefined || at.clusterId !== next.clusterId) return i + 1;
-    // The id alone is not enough, because a cluster that is created again with the same flags has the same id.
-    if (at.revision > next.revision || at.term > next.term || at.index > next.index) return i + 1;
+    if (at === undefined || findDiscontinuity(at, next)) return i + 1;
+    // A cluster that is created again with the same flags has the same id, and its revision may have caught up.
+    if (at.term > next.term || at.index > next.index) return i + 1;
     next = at;
   }
   return 0;

@@ -7,6 +7,7 @@ import { Journal } from "../../../src/cli/plan/journal.ts";
 import { Plan } from "../../../src/cli/plan/plan.ts";
 import { Spool } from "../../../src/cli/transfer/index.ts";
 import { allKeys, type MetaStoreClient, op } from "../../../src/client/index.ts";
+import { termsPerEra } from "../../../src/lib/identity/era.ts";
 import { readAll } from "../../contract/client/follow-fixture.ts";
 import { forEachServer } from "../../contract/client/servers.ts";
 import { loseNextResponse, outcomesOf, write } from "./fixture.ts";
@@ -189,10 +190,18 @@ forEachServer("The plans of rollback and revert", (server) => {
     }
   });
 
-  it("does not resume in a cluster with another ID, a lower revision or another history", async () => {
+  it("stops if the response to a write is from another era than the plan", async () => {
+    const { plan } = await restoring("a");
+    const other = new Plan(spool, { ...plan.base, term: termsPerEra });
+    for (const step of plan) other.addStep(step);
+    await assert.rejects(write(store, other), { exitCode: 6, message: /may lack the keys/ });
+  });
+
+  it("does not resume in a cluster with another ID, another era, a lower revision or another history", async () => {
     const { plan } = await restoring("a");
     for (const [base, witness, message] of [
       [{ clusterId: "1" }, {}, /it is for cluster 1,/],
+      [{ term: termsPerEra }, {}, /was probably recovered with --force-new-cluster/],
       [{ revision: 1e9 }, {}, /had reached revision/],
       [{}, { modRevision: plan.base.revision }, /history lacks the value that key "a" had/],
     ] as const) {

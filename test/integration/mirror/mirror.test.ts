@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { ExitWith } from "../../../src/cli/errors/exit-codes.ts";
+import { Continuity } from "../../../src/cli/mirror/continuity.ts";
 import {
   assertDistinct,
   type Clusters,
@@ -250,6 +251,9 @@ describe("metastore mirror (copies keys to another cluster)", function () {
     ["source", "has another ID", 3, /cluster ID of the source changed/],
     ["source", "is restored and reuses its revisions", 3, /is now missing from the source's history/],
     ["source", "is restored and compacted", 3, /would overwrite or delete 2 keys/],
+    ["source", "is forced to be a new cluster", 3, /source cluster was probably recovered/],
+    ["destination", "is forced to be a new cluster", 3, /destination cluster was probably recovered/],
+    ["destination", "is restored and compacted", 4, /destination has been compacted/],
     ["destination", "comes back empty", 0, /destination cluster decreased from 2 to 1/],
     ["destination", "has another ID", 0, /cluster ID of the destination changed/],
   ] as const;
@@ -260,9 +264,13 @@ describe("metastore mirror (copies keys to another cluster)", function () {
       await (await startServer({ dataDir, port })).close();
       const flags = change === "has another ID" ? { "initial-cluster-token": "other" } : {};
       if (change !== "has another ID") cpSync(dataDir, backup, { recursive: true });
-      const other = await startServer({ dataDir: backup, flags });
+      const other = await startServer({
+        dataDir: backup,
+        flags: { ...flags, "force-new-cluster": change.includes("forced") },
+      });
       for (let n = 0; n < puts; n++) await other.connect().put(`restored${n}`, "1");
-      if (change.endsWith("compacted")) await other.connect().kv.compact(4);
+      if (side === "destination" && puts > 0) await other.connect().delete(prefix(""));
+      if (/compacted|forced/.test(change)) await other.connect().kv.compact(puts + 1);
       await other.close();
       const original = await startServer({ dataDir, port });
       const client = connect({ endpoints: original.endpoints, timeoutMs: 60_000 });
@@ -274,7 +282,7 @@ describe("metastore mirror (copies keys to another cluster)", function () {
       await original.close();
       const replacement = await startServer({ dataDir: backup, port, flags });
       try {
-        if (side === "destination") await source.put("c", "1");
+        if (side === "destination" && puts === 0) await source.put("c", "1");
         assert.match(String(await ended), message);
         assert.deepEqual(await contents(destination, ""), side === "source" ? ["a=1", "b=1"] : []);
       } finally {
@@ -283,12 +291,29 @@ describe("metastore mirror (copies keys to another cluster)", function () {
     });
   }
 
-  it("continues when the source restarts with its data after a compaction", async () => {
+  for (const [evidence, key] of [
+    ["an older put", "b"],
+    ["a later version of the key of the newest put", "a"],
+  ] as const) {
+    it(`does not take ${evidence} as proof that a compacted source still has the newest put`, async () => {
+      const continuity = new Continuity(clusters());
+      await source.put("a", "1");
+      continuity.noteChange((await source.get("a"))!);
+      await source.put(key, "2");
+      continuity.noteChange((await source.get(key))!);
+      const { revision } = await (key === "a" ? source.put(key, "3") : source.delete(key));
+      assert.equal(await continuity.check(), true);
+      await source.kv.compact(revision);
+      assert.equal(await continuity.check(), false);
+    });
+  }
+
+  it("continues when the source restarts after a compaction, and has the key that the newest put created", async () => {
     const options = { dataDir: join(temporaryFolder(), "data"), port: await freePort() };
     let server = await startServer(options);
     const client = connect({ endpoints: server.endpoints, timeoutMs: 60_000 });
     try {
-      for (const key of "ab") await client.put(key, "1");
+      for (const key of "ba") await client.put(key, "1");
       await start({ source: client });
       await server.close();
       server = await startServer({ dataDir: options.dataDir });

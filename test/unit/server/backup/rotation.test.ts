@@ -7,6 +7,7 @@ import { Output } from "../../../../src/cli/output/output.ts";
 import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { StorageFailure } from "../../../../src/lib/errors.ts";
 import { type Fs, NodeFs } from "../../../../src/lib/fs/fs.ts";
+import { termsPerEra } from "../../../../src/lib/identity/era.ts";
 import {
   newestBackup,
   type RotationOptions,
@@ -124,6 +125,13 @@ describe("Saving a backup and removing old ones (saveAndRotate)", () => {
       const blocks = blocksOf(await backupOf(busyState(1, 100), other));
       assert.deepEqual((await save(await withTwoBackups(), {}, blocks)).removed, []);
     }
+  });
+
+  it("keeps the backups from before a forced recovery, although the revision, term and index have grown", async () => {
+    const recovered = { ...header, metadata: { ...header.metadata, term: 2 * termsPerEra, index: 1_000 } };
+    const blocks = blocksOf(await backupOf(busyState(1, 100), recovered));
+    const { removed, protectedFiles } = await save(await withTwoBackups(), {}, blocks);
+    assert.deepEqual([removed, protectedFiles], [[], [pathOf(1), pathOf(2)]]);
   });
 
   it("saves the backup but removes none if the previous one is unreadable", async () => {
@@ -249,8 +257,8 @@ describe("Saving a backup and removing old ones (saveAndRotate)", () => {
 
 describe("Choosing the backup to restore from a directory (newestBackup)", () => {
   const fs = new SimFs({ seed: 1 });
-  const urlOf = (sequence: number, revision: number): string =>
-    `s3://bucket/${nameOf(sequence).replace(".snap", `-c1-r${revision}-t1-i1.snap.gz.age`)}`;
+  const urlOf = (sequence: number, revision: number, term = 1, index = 1): string =>
+    `s3://bucket/${nameOf(sequence).replace(".snap", `-c1-r${revision}-t${term}-i${index}.snap.gz.age`)}`;
 
   it("chooses the highest sequence number, and ignores incomplete and unrelated files", async () => {
     const others = [`${pathOf(1_000_001)}.0123abcd.part`, join(directory, "other.snap")];
@@ -264,6 +272,13 @@ describe("Choosing the backup to restore from a directory (newestBackup)", () =>
       newestBackup(fs, directory, [urlOf(1, 900), urlOf(2, 1), urlOf(3, 5)]),
       /000003\S+ has revision 5, but the earlier \S+000001\S+ has revision 900/,
     );
+  });
+
+  it("rejects the choice after a forced recovery, until the log has caught up with the earlier backups", async () => {
+    const recovered = (index: number) => urlOf(2, 1e9, 2 * termsPerEra, index);
+    const choose = (index: number) => newestBackup(fs, directory, [urlOf(1, 900, 1, 950), recovered(index)]);
+    await assert.rejects(choose(20), /has Raft index 20, but the earlier \S+000001\S+ has Raft index 950/);
+    assert.equal(await choose(950), recovered(950));
   });
 
   it("does not fall back to an earlier backup if the newest is unreadable", async () => {
