@@ -1293,9 +1293,15 @@ export interface ProposedCommand {
    * the caller, it has no effect on authorization.
    */
   readonly origin?: Origin | undefined;
+  /**
+   * Set for a command that has a put with ignore_value. The command is rejected if the values that it copies would
+   * take StateMeta.written_bytes above this number.
+   */
+  readonly writtenBytesMax?: bigint;
 }
 
 export function writeProposedCommand(writer: Writer, message: ProposedCommand): void {
+  writer.bigUint64(184, message.writtenBytesMax ?? 0n);
   writer.message(146, message.origin, writeOrigin);
   writer.message(130, message.caller, writeCaller);
   if (message.command.kind === "put") writer.message(34, message.command.request, writePutRequest);
@@ -1333,6 +1339,7 @@ export function readProposedCommand(reader: Reader): ProposedCommand {
   let command: Command | undefined;
   let caller: Caller | undefined;
   let origin: Origin | undefined;
+  let writtenBytesMax = 0n;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 8) proposer = reader.bigUint64();
@@ -1357,17 +1364,26 @@ export function readProposedCommand(reader: Reader): ProposedCommand {
     else if (tag === 178) command = { kind: "revisionBump", ...reader.message(readRevisionBump) };
     else if (tag === 130) caller = reader.message(readCaller);
     else if (tag === 146) origin = reader.message(readOrigin);
+    else if (tag === 184) writtenBytesMax = reader.bigUint64();
     else throw new UnknownFieldError("a command", tag >>> 3);
   }
   if (command === undefined)
     throw new DecodeError("the command in a Raft log entry is not of any known kind");
   return caller === undefined
     ? origin === undefined
-      ? { id: { proposer, incarnationId, sequence }, command }
-      : { id: { proposer, incarnationId, sequence }, command, origin }
+      ? writtenBytesMax === 0n
+        ? { id: { proposer, incarnationId, sequence }, command }
+        : { id: { proposer, incarnationId, sequence }, command, writtenBytesMax }
+      : writtenBytesMax === 0n
+        ? { id: { proposer, incarnationId, sequence }, command, origin }
+        : { id: { proposer, incarnationId, sequence }, command, origin, writtenBytesMax }
     : origin === undefined
-      ? { id: { proposer, incarnationId, sequence }, command, caller }
-      : { id: { proposer, incarnationId, sequence }, command, caller, origin };
+      ? writtenBytesMax === 0n
+        ? { id: { proposer, incarnationId, sequence }, command, caller }
+        : { id: { proposer, incarnationId, sequence }, command, caller, writtenBytesMax }
+      : writtenBytesMax === 0n
+        ? { id: { proposer, incarnationId, sequence }, command, caller, origin }
+        : { id: { proposer, incarnationId, sequence }, command, caller, origin, writtenBytesMax };
 }
 
 export const encodeProposedCommand = /* @__PURE__ */ encoder(writeProposedCommand);
@@ -1396,6 +1412,7 @@ export const proposedCommandTags = {
   revisionBump: 178,
   caller: 130,
   origin: 146,
+  writtenBytesMax: 184,
 } as const;
 
 /** What the stamp of a command needs besides the caller and the commit time. The fields are those of Stamp. */
@@ -1877,9 +1894,12 @@ export interface StateMeta {
   readonly commitTimes?: ByteString;
   /** Not set if there are no quotas, or if they are saved separately. */
   readonly quotas?: QuotaRules | undefined;
+  /** Total size of the records that commands have written, as the quota counts it. A compaction does not lower it. */
+  readonly writtenBytes?: bigint;
 }
 
 export function writeStateMeta(writer: Writer, message: StateMeta): void {
+  writer.bigUint64(120, message.writtenBytes ?? 0n);
   writer.message(114, message.quotas, writeQuotaRules);
   writer.bytes(106, message.commitTimes ?? EMPTY);
   writer.bytes(98, message.auth);
@@ -1911,6 +1931,7 @@ export function readStateMeta(reader: Reader): StateMeta {
   let auth = EMPTY;
   let commitTimes = EMPTY;
   let quotas: QuotaRules | undefined;
+  let writtenBytes = 0n;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 8) currentRevision = reader.int64();
@@ -1929,71 +1950,140 @@ export function readStateMeta(reader: Reader): StateMeta {
     else if (tag === 98) auth = reader.bytes();
     else if (tag === 106) commitTimes = reader.bytes();
     else if (tag === 114) quotas = reader.message(readQuotaRules);
+    else if (tag === 120) writtenBytes = reader.bigUint64();
     else reader.skip(tag);
   }
   return commitTimes === EMPTY
     ? quotas === undefined
-      ? {
-          currentRevision,
-          compactRevision,
-          finishedCompactRevision,
-          leaseTimeMs,
-          alarms,
-          members,
-          removed,
-          clusterVersion,
-          appliedSequences,
-          clusterFingerprint,
-          pendingVoters,
-          auth,
-        }
-      : {
-          currentRevision,
-          compactRevision,
-          finishedCompactRevision,
-          leaseTimeMs,
-          alarms,
-          members,
-          removed,
-          clusterVersion,
-          appliedSequences,
-          clusterFingerprint,
-          pendingVoters,
-          auth,
-          quotas,
-        }
+      ? writtenBytes === 0n
+        ? {
+            currentRevision,
+            compactRevision,
+            finishedCompactRevision,
+            leaseTimeMs,
+            alarms,
+            members,
+            removed,
+            clusterVersion,
+            appliedSequences,
+            clusterFingerprint,
+            pendingVoters,
+            auth,
+          }
+        : {
+            currentRevision,
+            compactRevision,
+            finishedCompactRevision,
+            leaseTimeMs,
+            alarms,
+            members,
+            removed,
+            clusterVersion,
+            appliedSequences,
+            clusterFingerprint,
+            pendingVoters,
+            auth,
+            writtenBytes,
+          }
+      : writtenBytes === 0n
+        ? {
+            currentRevision,
+            compactRevision,
+            finishedCompactRevision,
+            leaseTimeMs,
+            alarms,
+            members,
+            removed,
+            clusterVersion,
+            appliedSequences,
+            clusterFingerprint,
+            pendingVoters,
+            auth,
+            quotas,
+          }
+        : {
+            currentRevision,
+            compactRevision,
+            finishedCompactRevision,
+            leaseTimeMs,
+            alarms,
+            members,
+            removed,
+            clusterVersion,
+            appliedSequences,
+            clusterFingerprint,
+            pendingVoters,
+            auth,
+            quotas,
+            writtenBytes,
+          }
     : quotas === undefined
-      ? {
-          currentRevision,
-          compactRevision,
-          finishedCompactRevision,
-          leaseTimeMs,
-          alarms,
-          members,
-          removed,
-          clusterVersion,
-          appliedSequences,
-          clusterFingerprint,
-          pendingVoters,
-          auth,
-          commitTimes,
-        }
-      : {
-          currentRevision,
-          compactRevision,
-          finishedCompactRevision,
-          leaseTimeMs,
-          alarms,
-          members,
-          removed,
-          clusterVersion,
-          appliedSequences,
-          clusterFingerprint,
-          pendingVoters,
-          auth,
-          commitTimes,
-          quotas,
-        };
+      ? writtenBytes === 0n
+        ? {
+            currentRevision,
+            compactRevision,
+            finishedCompactRevision,
+            leaseTimeMs,
+            alarms,
+            members,
+            removed,
+            clusterVersion,
+            appliedSequences,
+            clusterFingerprint,
+            pendingVoters,
+            auth,
+            commitTimes,
+          }
+        : {
+            currentRevision,
+            compactRevision,
+            finishedCompactRevision,
+            leaseTimeMs,
+            alarms,
+            members,
+            removed,
+            clusterVersion,
+            appliedSequences,
+            clusterFingerprint,
+            pendingVoters,
+            auth,
+            commitTimes,
+            writtenBytes,
+          }
+      : writtenBytes === 0n
+        ? {
+            currentRevision,
+            compactRevision,
+            finishedCompactRevision,
+            leaseTimeMs,
+            alarms,
+            members,
+            removed,
+            clusterVersion,
+            appliedSequences,
+            clusterFingerprint,
+            pendingVoters,
+            auth,
+            commitTimes,
+            quotas,
+          }
+        : {
+            currentRevision,
+            compactRevision,
+            finishedCompactRevision,
+            leaseTimeMs,
+            alarms,
+            members,
+            removed,
+            clusterVersion,
+            appliedSequences,
+            clusterFingerprint,
+            pendingVoters,
+            auth,
+            commitTimes,
+            quotas,
+            writtenBytes,
+          };
 }
 
 export const encodeStateMeta = /* @__PURE__ */ encoder(writeStateMeta);

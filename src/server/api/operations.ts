@@ -38,20 +38,16 @@ import {
   assertValidPut,
   assertValidRange,
   assertValidTxn,
+  copiesValues,
   isReadOnlyTxn,
   isSerializableTxn,
   type LastChange,
   leaseCostBytes,
+  NoSpaceForCopies,
   putCost,
   txnCost,
 } from "../mvcc/index.ts";
-import {
-  type ApplyResults,
-  copiesValues,
-  type MemberAdded,
-  type MemberNode,
-  ValueCopies,
-} from "../node/index.ts";
+import type { ApplyResults, MemberAdded, MemberNode } from "../node/index.ts";
 import { type Command, specOf } from "../state/index.ts";
 import { Credentials } from "./credentials/credentials.ts";
 import type { JwtSettings } from "./credentials/jwt-tokens.ts";
@@ -122,7 +118,6 @@ export class Operations {
   readonly watchPermissions: WatchPermissions;
   readonly #config: Config;
   readonly #clock: Clock;
-  readonly #copies: ValueCopies;
 
   /**
    * Creates the object that checks and executes one member's client requests. Throws UsageError if the keys
@@ -138,7 +133,6 @@ export class Operations {
     this.watchPermissions = new WatchPermissions(node.authorizer.users, options.clock, options.log);
     this.#config = options.config;
     this.#clock = options.clock;
-    this.#copies = new ValueCopies(node);
   }
 
   /**
@@ -185,22 +179,25 @@ export class Operations {
       : this.propose<"put">(command, call);
   }
 
-  /** Proposes a valid write that has puts with `ignore_value`, if the copied values also fit in the quota. */
+  /**
+   * Proposes a valid write that has puts with `ignore_value`. If the state machine finds no space for the copies, the
+   * quota is checked with their size. That raises the alarm, or waits until the write can be proposed again.
+   */
   async #proposeCopies<K extends "put" | "txn">(
     command: Extract<Command, { kind: K }>,
     costBytes: number,
     call: CallContext,
     assertPossible?: () => void,
   ): Promise<ApplyResults[K]> {
-    // A client without permission must not take a place in the queue.
-    await this.#assertPermitted(command, call);
-    const operations = specOf<Command["kind"]>(command).keyOperations(command);
-    return await this.#copies.admit(operations, costBytes, call, async (totalBytes) => {
-      const waiting = this.waitForQuota(command, totalBytes, call);
-      if (waiting !== undefined) await waiting;
-      const result = this.propose<K>(command, call, assertPossible);
-      return await (result instanceof Promise ? result : result.promise());
-    });
+    for (;;) {
+      try {
+        const result = this.propose<K>(command, call, assertPossible);
+        return await (result instanceof Promise ? result : result.promise());
+      } catch (error) {
+        if (!(error instanceof NoSpaceForCopies)) throw error;
+        await this.waitForQuota(command, costBytes + error.copiedBytes, call);
+      }
+    }
   }
 
   deleteRange(request: DeleteRangeRequest, call: CallContext): ProposalResult<DeleteRangeResponse> {

@@ -10,6 +10,7 @@ export {
 } from "./prefetch.ts";
 export type { PrefixUsage, UsageCounter } from "./quota/prefix-usage.ts";
 export * from "./quota/quota-cost.ts";
+export { copiesValues, NoSpaceForCopies } from "./quota/write-totals.ts";
 export { PageReader, type PageView, type RecordPage, viewOf } from "./range/pagination.ts";
 export { isPage } from "./range/remaining-counts.ts";
 export { putRecord, tombstoneRecord } from "./record.ts";

@@ -44,6 +44,7 @@ import { LeaseAttachments } from "./lease-attachments.ts";
 import { OperationCounts } from "./operation-counts.ts";
 import { readSetOfRange, readSetOfTxn } from "./prefetch.ts";
 import { UsageCounter } from "./quota/prefix-usage.ts";
+import { WriteTotals } from "./quota/write-totals.ts";
 import { lastChangeAt } from "./range/last-change.ts";
 import { readRange } from "./range/range-read.ts";
 import { RemainingCounts } from "./range/remaining-counts.ts";
@@ -59,7 +60,7 @@ import { ascending } from "./txn/ascending.ts";
 import { assertNoPutUnder, assertRunnable, chooseTxn, runReadTxn, runTxn, TxnTimeSlice } from "./txn/txn.ts";
 import { isAffordable, VisitedBytes } from "./txn/txn-budget.ts";
 import { TxnPrefetcher } from "./txn/txn-prefetch.ts";
-import { assertPuttable, type WriteSteps, WriteTransaction } from "./txn/write-transaction.ts";
+import { assertPuttable, copiedBytesOf, type WriteSteps, WriteTransaction } from "./txn/write-transaction.ts";
 import type { CommitListener, ContentHash, KvReader, KvWriter, LastChange, LeaseDirectory } from "./types.ts";
 import { type WatchSource, watchSourceOf } from "./watch-events.ts";
 
@@ -108,6 +109,7 @@ export class Store implements KvReader, KvWriter {
   readonly loader: EngineLoader | undefined;
   readonly operations: OperationCounts;
   readonly usage: UsageCounter;
+  readonly written = new WriteTotals();
   /** The stamp of the next write. The state machine sets it before each command. */
   stamp: RecordStamp | undefined = undefined;
   readonly #engine: Engine;
@@ -128,7 +130,6 @@ export class Store implements KvReader, KvWriter {
    * replacement.
    */
   #epoch = 0;
-  #recordsWritten = 0;
   #remainingCounts = new RemainingCounts();
   /**
    * Makes long reads of in-memory data take turns after they yield to the event loop. Otherwise a hundred
@@ -147,7 +148,7 @@ export class Store implements KvReader, KvWriter {
     this.#yieldControl = yieldControl;
     this.deletesPerSliceMax = options.deletesPerSliceMax ?? DELETES_PER_SLICE_MAX;
     this.#txnKeysMax = options.txnKeysMax ?? limits.txnKeysMax;
-    const recordsWritten = (): number => this.#recordsWritten;
+    const recordsWritten = (): number => this.written.records;
     this.#compactor = new Compactor(
       {
         engine,
@@ -269,6 +270,7 @@ export class Store implements KvReader, KvWriter {
 
   put(request: PutRequest): PutResponse {
     assertPuttable(request, this.#engine, this.#leases);
+    this.written.assertMayCopy(copiedBytesOf(request, this.#engine));
     const writes = this.#begin();
     const response = writes.put(request);
     this.operations.put(request);
@@ -527,7 +529,8 @@ export class Store implements KvReader, KvWriter {
     const timeSlice = new TxnTimeSlice(engine.keysPerSlice);
     const chosen = yield* chooseTxn(request, engine, this.#currentRevision, timeSlice, visited, prefetcher);
     if (full !== undefined) assertNoPutUnder(full, chosen);
-    yield* assertRunnable(chosen, engine, this.#leases, this, prefetcher);
+    const copiedBytes = yield* assertRunnable(chosen, engine, this.#leases, this, prefetcher);
+    this.written.assertMayCopy(copiedBytes);
     const response = yield* runTxn(chosen, writes, timeSlice, visited, isAwaited, prefetcher);
     this.operations.txn(chosen);
     this.#commit(writes);
@@ -589,7 +592,7 @@ export class Store implements KvReader, KvWriter {
   #commit(writes: WriteTransaction): void {
     if (writes.count === 0) return;
     this.#currentRevision = writes.revision;
-    this.#recordsWritten += writes.count;
+    this.written.add(writes);
     for (const listener of this.#commitListeners) listener(this.#currentRevision, writes.records);
   }
 }

@@ -329,13 +329,13 @@ export class Applier {
    * @param sequence - Identifies the local proposal that waits for the result, or 0 if there is none.
    */
   #applyCommand(
-    { command, caller, origin }: ProposedCommand,
+    { command, caller, origin, writtenBytesMax }: ProposedCommand,
     sequence: number,
     isLoaded: boolean,
   ): MaybePromise<boolean> {
     let result: unknown;
     try {
-      result = this.#state.apply(command, sequence > 0, isLoaded, caller, origin);
+      result = this.#state.apply(command, sequence > 0, isLoaded, caller, origin, writtenBytesMax);
     } catch (error) {
       return this.#rejectProposal(sequence, error);
     }

@@ -15,7 +15,6 @@ export { dataLostError, supersededError } from "./membership/fatal-errors.ts";
 export type { MemberAdded } from "./membership/member-changes.ts";
 export { MemberNode } from "./node.ts";
 export * from "./peer-network.ts";
-export { copiesValues, ValueCopies } from "./quotas/value-copies.ts";
 export type { SnapshotLog, SnapshotStore } from "./snapshots/snapshotter.ts";
 export { isPristineRaftState } from "./startup.ts";
 export { assertLoadable, type StoreCapacity, snapshotSizeCheck } from "./store-capacity.ts";

@@ -385,10 +385,18 @@ export class StateMachine {
    * @param isLoaded - Whether the keys that the command accesses are already in memory.
    * @param caller - The user whose permissions are checked.
    * @param origin - The note of the command's changes, and their author unless that is `caller`.
+   * @param writtenBytesMax - The bound on the values that the command copies. See `WriteTotals.bytesMax`.
    * @throws RequestError if the command is rejected, or if its response is too large. In the second case, a
    *   transaction's writes may already be applied. Any other exception must stop the member.
    */
-  apply(command: Command, isAwaited = true, isLoaded = true, caller?: Caller, origin?: Origin): unknown {
+  apply(
+    command: Command,
+    isAwaited = true,
+    isLoaded = true,
+    caller?: Caller,
+    origin?: Origin,
+    writtenBytesMax = 0n,
+  ): unknown {
     try {
       const spec = specOf(command);
       // The log entries of commands that only members may propose have no caller.
@@ -401,6 +409,7 @@ export class StateMachine {
       this.store.stamp = spec.mayCreateRevision
         ? this.#stamper.stampOf(caller, origin, this.commitTimes.latestTimeMs ?? 0)
         : undefined;
+      this.store.written.bytesMax = writtenBytesMax;
       const result = tapError(spec.apply(command, this, isAwaited, isLoaded), this.#markTornUnlessRejection);
       this.authorizer.recordAttachedKeys();
       return result;
@@ -423,7 +432,7 @@ export class StateMachine {
 
   /** Returns the metadata for a snapshot: all state except the leases, the commit times and the key-value records. */
   meta(): StateMeta {
-    const { currentRevision, compactRevision, finishedCompactRevision } = this.store;
+    const { currentRevision, compactRevision, finishedCompactRevision, written } = this.store;
     return {
       currentRevision,
       compactRevision,
@@ -436,6 +445,7 @@ export class StateMachine {
       clusterFingerprint: this.#fingerprint.text,
       auth: this.authorizer.users.encoded(),
       ...(this.quotas.stored && { quotas: this.quotas.stored }),
+      ...(written.bytes > 0n && { writtenBytes: written.bytes }),
     };
   }
 
@@ -460,6 +470,7 @@ export class StateMachine {
     this.authorizer.users.restore(meta.auth);
     this.quotas.restore(meta.quotas);
     this.#lastEntry = position;
+    this.store.written.bytes = meta.writtenBytes ?? 0n;
     this.store.recover(meta);
   }
 
@@ -556,6 +567,7 @@ export class StateMachine {
         this.#fingerprint.restore(meta.clusterFingerprint);
         this.authorizer.users.restore(meta.auth);
         this.quotas.restore(meta.quotas);
+        this.store.written.bytes = meta.writtenBytes ?? 0n;
         this.commitTimes.restore(toBytes(meta.commitTimes ?? EMPTY));
         this.#lastEntry = position;
         this.#isReleased = false;

@@ -11,7 +11,7 @@ export const alarmCostBytes = 200;
 
 /**
  * Returns the number of bytes that a put with a note of `noteBytes` bytes counts against the quota. With
- * `ignore_value`, the caller must add the size of the stored value.
+ * `ignore_value`, the stored value is left out, and write-totals.ts accounts for it.
  */
 export function putCost(request: PutRequest, noteBytes = 0): number {
   return limits.recordOverheadBytes + request.key.length + request.value.length + noteBytes;

@@ -16,7 +16,12 @@ import type { LeaseDirectory } from "../types.ts";
 import { CompareScan, holds } from "./compare.ts";
 import { keysVisited, type VisitedBytes } from "./txn-budget.ts";
 import type { TxnPrefetcher } from "./txn-prefetch.ts";
-import { assertPuttable, type WriteSteps, type WriteTransaction } from "./write-transaction.ts";
+import {
+  assertPuttable,
+  copiedBytesOf,
+  type WriteSteps,
+  type WriteTransaction,
+} from "./write-transaction.ts";
 
 /**
  * Factor by which a transaction may examine more keys than a Range request before it yields to the event loop. A
@@ -162,6 +167,8 @@ export function assertNoPutUnder(prefixes: readonly ByteString[], chosen: Chosen
  * Checks that the revisions, leases and keys that a transaction's selected operations require are available.
  * Otherwise throws a RequestError for the first that is not: compacted, futureRevision, leaseNotFound or
  * keyNotFound. Call this before the transaction changes anything.
+ *
+ * @returns The total size of the stored values that the puts with `ignore_value` copy, in bytes.
  */
 export function* assertRunnable(
   chosen: ChosenTxn,
@@ -169,7 +176,8 @@ export function* assertRunnable(
   leases: LeaseDirectory,
   window: RevisionWindow,
   prefetcher?: TxnPrefetcher,
-): WriteSteps<void> {
+): WriteSteps<number> {
+  let copiedBytes = 0;
   for (const operation of chosen.operations) {
     switch (operation.case) {
       case "range":
@@ -180,9 +188,10 @@ export function* assertRunnable(
       case "put":
         if (prefetcher !== undefined) yield* prefetcher.beforeChecking(operation.request);
         assertPuttable(operation.request, engine, leases);
+        copiedBytes += copiedBytesOf(operation.request, engine);
         break;
       case "txn":
-        yield* assertRunnable(operation.chosen, engine, leases, window, prefetcher);
+        copiedBytes += yield* assertRunnable(operation.chosen, engine, leases, window, prefetcher);
         break;
       case "deleteRange":
         break;
@@ -190,6 +199,7 @@ export function* assertRunnable(
         unreachable(operation);
     }
   }
+  return copiedBytes;
 }
 
 /**

@@ -15,14 +15,15 @@ import { assert } from "../../../lib/assert.ts";
 import type { Steps } from "../../../lib/async/time-slicing.ts";
 import { type ByteString, keyAfter } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
-import type {
-  Engine,
-  EngineView,
-  KeyInterval,
-  KeyPage,
-  PrefetchRequest,
-  RecordStamp,
-  VersionedRecord,
+import {
+  costOf,
+  type Engine,
+  type EngineView,
+  type KeyInterval,
+  type KeyPage,
+  type PrefetchRequest,
+  type RecordStamp,
+  type VersionedRecord,
 } from "../../storage/index.ts";
 import { readSetOfKeys, readSetOfPage } from "../prefetch.ts";
 import type { UsageCounter } from "../quota/prefix-usage.ts";
@@ -41,6 +42,11 @@ export function assertPuttable(request: PutRequest, engine: EngineView, leases: 
   if ((request.ignoreValue || request.ignoreLease) && engine.latest(request.key) === undefined) {
     throw new RequestError("keyNotFound");
   }
+}
+
+/** Returns the size of the stored value that a put with `ignore_value` copies, or 0 for any other put. */
+export function copiedBytesOf({ key, ignoreValue }: PutRequest, engine: EngineView): number {
+  return ignoreValue ? (engine.latest(key)?.value.length ?? 0) : 0;
 }
 
 /**
@@ -66,6 +72,7 @@ export class WriteTransaction {
    */
   #records: VersionedRecord[] | undefined = [];
   #count = 0;
+  #sizeBytes = 0;
 
   /**
    * Begins a write transaction on the key-value store, whose current revision is `beginRevision`.
@@ -101,6 +108,11 @@ export class WriteTransaction {
   /** Number of key versions, including deletions, that this transaction has written so far. */
   get count(): number {
     return this.#count;
+  }
+
+  /** Size of those key versions as the quota counts it. */
+  get sizeBytes(): number {
+    return this.#sizeBytes;
   }
 
   /**
@@ -258,6 +270,7 @@ export class WriteTransaction {
     this.#usage?.recordChange(record, previous);
     this.#records?.push(record);
     this.#count++;
+    this.#sizeBytes += costOf(record);
     this.#engine.append([record]);
   }
 }

@@ -8,6 +8,7 @@ import type { Pending } from "../../../lib/async/pending.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Caller } from "../../auth/index.ts";
+import { copiesValues } from "../../mvcc/index.ts";
 import { type ConfChangeType, encodeConfChange } from "../../raft/index.ts";
 import {
   type ApplyResults,
@@ -95,6 +96,7 @@ export class Proposer {
       command,
       caller: state.authorizer.users.isEnabled ? caller : undefined,
       origin: spec.mayCreateRevision ? (caller?.user === "" ? serverOrigin : origin) : undefined,
+      writtenBytesMax: copiesValues(spec.keyOperations(command)) ? this.#writtenBytesAtQuota() : 0n,
     };
     const data = encodeProposed(proposed);
     const bytesMax = settings.requestSizeBytesMax + COMMAND_OVERHEAD_BYTES;
@@ -128,6 +130,15 @@ export class Proposer {
     });
     this.#node.raftLoop.wake();
     return pending as Pending<ApplyResults[K]>;
+  }
+
+  /** Returns the total of written bytes at which the space that this member now sees as free will be used up. */
+  #writtenBytesAtQuota(): bigint {
+    const { state, quotaBytes, chargedBytes } = this.#node;
+    // The size of a released store is unknown.
+    const freeBytes = state.isReleased ? 0 : Math.min(quotaBytes - chargedBytes, Number.MAX_SAFE_INTEGER);
+    // The result is never 0n, which means no limit.
+    return state.store.written.bytes + BigInt(Math.max(1, Math.floor(freeBytes)));
   }
 
   /**

@@ -16,6 +16,7 @@ import {
   assertValidDeleteRange,
   assertValidPut,
   assertValidTxn,
+  copiesValues,
   readSetOfDeleteRange,
   readSetOfPut,
   readSetOfTxn,
@@ -37,7 +38,8 @@ export const put: CommandSpec<"put", PutResponse> = {
   isCachedByProposer: true,
   forNextLeader: () => undefined,
   readSet: ({ request }) => readSetOfPut(request),
-  isAppliedAlone: () => false,
+  // The disk engine checks its write buffer only between batches, and a batch can copy one loaded value many times.
+  isAppliedAlone: ({ request }) => request.ignoreValue,
   isWithinKeyLimit: () => true,
   isRejectedIfCorrupt: true,
   needsSpace: () => true,
@@ -83,7 +85,7 @@ export const txn: CommandSpec<"txn", TxnResponse> = {
   forNextLeader: () => undefined,
   readSet: ({ request }, { store }, isAwaited) =>
     readSetOfTxn(request, { compactRevision: store.compactRevision, isAwaited, isCounted: true }),
-  isAppliedAlone: () => false,
+  isAppliedAlone: ({ request }) => copiesValues(request.success) || copiesValues(request.failure),
   isWithinKeyLimit: ({ request }, { store }) => store.isAffordable(request),
   isRejectedIfCorrupt: true,
   needsSpace: ({ request }) => txnCost(request) > 0,

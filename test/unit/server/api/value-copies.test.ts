@@ -1,5 +1,13 @@
 import assert from "node:assert/strict";
-import { encodePutRequest, encodeTxnRequest, type RequestOp } from "../../../../src/codec/index.ts";
+import {
+  alarmType,
+  encodePutRequest,
+  encodeTxnRequest,
+  type RequestOp,
+} from "../../../../src/codec/index.ts";
+import { createDeferred } from "../../../../src/lib/async/deferred.ts";
+import { RequestError } from "../../../../src/lib/errors.ts";
+import { until } from "../../../support/harness/polling.ts";
 import { startTestNode, stub, type TestNode } from "../../../support/test-node.ts";
 import { FakeApi } from "./fake-call.ts";
 import { putRequest } from "./requests.ts";
@@ -13,8 +21,7 @@ describe("Puts with ignore_value", () => {
 
   beforeEach(async () => {
     node = await startTestNode();
-    const memory = { ...node.settings.memory, proposalBytes: 2 * MIB };
-    stub(node, { settings: { ...node.settings, memory }, quotaBytes: 8.5 * MIB });
+    stub(node, { quotaBytes: 8.5 * MIB });
     api = new FakeApi(node);
   });
   afterEach(() => {
@@ -39,22 +46,58 @@ describe("Puts with ignore_value", () => {
     for (const key of keys) await putLarge(key);
     await assert.rejects(copyAll(keys), { code: "noSpace" });
     assert.equal(node.kv.stats().records, 5);
+    assert.ok(node.state.alarms.isActive(alarmType.noSpace));
   });
 
-  it("are rejected as too large if one such transaction on each member would exceed the quota", async () => {
+  /** Keeps the member from applying entries until the returned function is called. */
+  function holdApplier(): () => void {
+    const released = createDeferred<void>();
+    const applyCommitted = node.applyCommitted.bind(node);
+    stub(node, { applyCommitted: (entries) => released.promise.then(() => applyCommitted(entries)) });
+    return released.resolve;
+  }
+  const proposed = (count: number) => until(() => node.proposals.pending === count);
+
+  it("stay within the quota if they time out and are applied later", async () => {
     const keys = ["a", "b", "c"];
     for (const key of keys) await putLarge(key);
-    const members = [1n, 2n, 3n].map((id) => ({
-      id,
-      name: "",
-      peerUrls: [`http://m${id}:1`],
-      clientUrls: [],
-      isLearner: false,
-    }));
-    node.state.membership.restore({ members, removed: [], pendingVoters: [] });
-    await assert.rejects(copyAll(keys), { code: "requestTooLarge" });
-    await copyAll(["a"]);
-    assert.equal(node.kv.stats().records, 4);
+    const release = holdApplier();
+    for (let i = 0; i < 3; i++) {
+      const copy = copyAll(keys);
+      await proposed(1);
+      node.proposals.rejectAll(new RequestError("timeout"));
+      await assert.rejects(copy, { code: "timeout" });
+    }
+    release();
+    await put(putRequest("last", ""));
+    assert.equal(node.kv.stats().records, 7);
+  });
+
+  it("are rejected if writes that the member had not applied have used the space", async () => {
+    const keys = ["a", "b", "c"];
+    for (const key of keys) await putLarge(key);
+    const release = holdApplier();
+    const earlier = Promise.all(keys.map(putLarge));
+    await proposed(3);
+    const copy = assert.rejects(copyAll(keys), { code: "noSpace" });
+    await proposed(4);
+    release();
+    await Promise.all([earlier, copy]);
+    assert.equal(node.kv.stats().records, 6);
+  });
+
+  it("succeed if space is freed between their proposal and their rejection", async () => {
+    const keys = ["a", "b", "c"];
+    for (const key of [...keys, ...keys]) await putLarge(key);
+    const release = holdApplier();
+    const copy = copyAll(keys);
+    await proposed(1);
+    node.kv.compact(node.kv.currentRevision);
+    await node.kv.compactionFinished();
+    release();
+    await copy;
+    assert.equal(node.kv.stats().records, 6);
+    assert.equal(node.state.alarms.size, 0);
   });
 
   it("stay within the quota if many are sent concurrently", async () => {

@@ -95,6 +95,38 @@ describe("Applier with the disk engine and commands that access more data than f
     await engine.close();
   });
 
+  it("checks the write buffer before each command that copies a value", async () => {
+    const { engine, apply } = await setUp();
+    const loads = watchLoads(engine);
+    const copy: Command = { kind: "put", request: putOf("k000", "", { ignoreValue: true }) };
+    const nested = txn({ success: [op.txn({ success: [op.put("k000", "", { ignoreValue: true })] })] });
+    await apply([copy, copy, nested, nested]);
+    assert.deepEqual(loads, Array(4).fill([1, 1]));
+    await engine.close();
+  });
+
+  it("bounds the copies of a transaction at the same byte as the memory engine, also after a snapshot", async () => {
+    const { state, engine } = await setUp();
+    const restored = createState();
+    const [snapshot, restore] = [state.openSnapshot(), restored.beginRestore()];
+    for await (const chunk of snapshot.chunks) await restore.load(chunk);
+    snapshot.close();
+    await restore.prepare();
+    restore.finish();
+    const copy = txn({ success: keys.map((key) => op.put(key, "", { ignoreValue: true })) });
+    const copiedBytes = KEYS * VALUE_BYTES;
+    const bound = BigInt(state.sizeBytes + copiedBytes);
+    await engine.loader.load(state.prefetchRequests(copy));
+    for (const each of [state, restored]) {
+      const applyWithin = async (bytesMax: bigint) =>
+        await each.apply(copy, true, each === restored, undefined, undefined, bytesMax);
+      await assert.rejects(applyWithin(bound - 1n), { code: "noSpace", copiedBytes });
+      await applyWithin(bound);
+      assert.equal(each.store.stats().records, 2 * KEYS);
+    }
+    await engine.close();
+  });
+
   it("compares, deletes and counts a large range in one transaction", async () => {
     const { state, engine, apply } = await setUp();
     const compare = [

@@ -133,6 +133,7 @@ const callers: fc.Arbitrary<Caller | undefined> = fc.option(
   fc.record({ user: fc.string(), checkedAt: fc.maxSafeNat() }, { noNullPrototype: true }),
   { nil: undefined },
 );
+const bounds = fc.bigInt({ min: 0n, max: 2n ** 64n - 1n });
 const reference = referenceCodec("metastorepb.ProposedCommand");
 
 function callerOnWire(caller: Caller | undefined): WireObject | null {
@@ -152,10 +153,11 @@ describe("The codec for commands in the Raft log", () => {
 
   it("encodes commands as proto/metastore.proto defines them", () => {
     fc.assert(
-      fc.property(ids, samples, callers, (id, { command, wire }, caller) => {
-        assert.deepEqual(reference.decode(encodeProposed({ id, command, caller })), {
+      fc.property(ids, samples, callers, bounds, (id, { command, wire }, caller, writtenBytesMax) => {
+        assert.deepEqual(reference.decode(encodeProposed({ id, command, caller, writtenBytesMax })), {
           caller: callerOnWire(caller),
           origin: null,
+          written_bytes_max: String(writtenBytesMax),
           proposer: String(id.proposer),
           incarnation_id: String(id.incarnationId),
           sequence: String(id.sequence),

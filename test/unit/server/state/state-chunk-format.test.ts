@@ -43,6 +43,7 @@ const chunks = record<StateChunk>({
         ),
       }),
       clusterFingerprint: fc.string(),
+      writtenBytes: uint64.filter((value) => value > 0n),
       auth: bytes,
       appliedSequences: fc.array(
         record({
@@ -133,6 +134,7 @@ function toWire({ meta, leases, records }: StateChunk): object {
             })),
             cluster_fingerprint: meta.clusterFingerprint,
             auth: toBytes(meta.auth),
+            written_bytes: String(meta.writtenBytes),
             pending_voters: meta.pendingVoters.map(String),
           },
     leases: leases.map((lease) => ({
