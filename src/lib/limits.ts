@@ -102,7 +102,10 @@ export const limits = {
    * roles fast, because their cost grows with this total.
    */
   authRecordsMax: 100_000,
-  /** Total size of the names, password hashes and keys of those records, in bytes, from which no record is added. */
+  /**
+   * Total size of the names, password hashes and keys of those records, in bytes, from which no record is added and no
+   * password hash is replaced by a longer one.
+   */
   authRecordBytesMax: 16_777_216,
   /** Maximum size of one line of the audit log, in bytes. */
   auditLineBytesMax: 16_384,

@@ -213,6 +213,8 @@ export class AuthStore {
       case "userChangePassword": {
         const user = this.#userNamed(name);
         const passwordHash = user.hasNoPassword ? "" : change.passwordHash;
+        if (Buffer.byteLength(passwordHash) > Buffer.byteLength(user.passwordHash))
+          this.#assertBelowRecordLimit();
         this.#users.set(name, { ...user, passwordHash, since: this.#revision + 1 });
         break;
       }
@@ -351,13 +353,14 @@ export class AuthStore {
     let bytes = 0;
     for (const { name, passwordHash, roles } of this.#users.values()) {
       count += roles.length;
-      bytes += roles.reduce((sum, role) => sum + role.length, name.length + passwordHash.length);
+      bytes += Buffer.byteLength(name) + Buffer.byteLength(passwordHash);
+      for (const role of roles) bytes += Buffer.byteLength(role);
     }
     for (const { name, permissions } of this.#roles.values()) {
       count += permissions.length;
       bytes += permissions.reduce(
         (sum, { key, rangeEnd }) => sum + key.length + rangeEnd.length,
-        name.length,
+        Buffer.byteLength(name),
       );
     }
     if (count >= limits.authRecordsMax || bytes >= limits.authRecordBytesMax)

@@ -194,6 +194,21 @@ describe("AuthStore", () => {
     assert.throws(() => add(16), { code: "authRecordsTooMany" });
   });
 
+  it("counts names in UTF-8 towards authRecordBytesMax", () => {
+    const role = "\u4e00".repeat(Math.ceil(limits.authRecordBytesMax / 3));
+    const store = storeAfter(authChange("roleAdd", { role }));
+    assert.throws(() => store.apply(authChange("roleAdd", { role: "more" })), { code: "authRecordsTooMany" });
+  });
+
+  it("rejects a longer password hash at authRecordBytesMax, but accepts one of the same length", () => {
+    const change = (name: string, passwordHash: string) =>
+      authChange("userChangePassword", { name, passwordHash });
+    const store = storeAfter(...rootUser, ...alice, change("alice", "x".repeat(limits.authRecordBytesMax)));
+    assert.throws(() => store.apply(change("root", "longer")), { code: "authRecordsTooMany" });
+    store.apply(change("root", "#"));
+    assert.equal(store.user("root")?.passwordHash, "#");
+  });
+
   it("rejects a new role once the number of users, roles and permissions has reached the limit (authRecordsMax)", () => {
     const grant = (at: number) => permission(at.toString(36).padStart(6, "0"));
     const many = new AuthStore();
