@@ -103,6 +103,12 @@ export interface RestoredMember extends MemberIdentity {
 const SEGMENT_BYTES = 65_536;
 
 /**
+ * A restore adds one term for this many bumped revisions. Operators choose among surviving copies by log term, so a
+ * member that is left over from the old cluster must rank below the restored one. The default bump gives 100 eras.
+ */
+const REVISIONS_PER_TERM = 1_000;
+
+/**
  * Creates the data directory for one member of a new cluster from a backup. Keys and leases are preserved.
  * The key history is preserved too, unless --bump-revision is used. The members and ids are new, and alarms
  * are cleared.
@@ -236,7 +242,11 @@ export function initialStateOf(
 ): Omit<NewMember, "identity"> {
   const currentRevision = meta.currentRevision + bumpRevision;
   return {
-    metadata: { ...metadata, confState: { ...emptyConfState, voters: members.map(({ id }) => id) } },
+    metadata: {
+      ...metadata,
+      term: metadata.term + Math.floor(bumpRevision / REVISIONS_PER_TERM),
+      confState: { ...emptyConfState, voters: members.map(({ id }) => id) },
+    },
     meta: {
       ...meta,
       currentRevision,

@@ -3,6 +3,7 @@ import { createHash } from "node:crypto";
 import { alarmAction, alarmType } from "../../../../src/codec/index.ts";
 import { type ByteString, fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { RequestError, StorageFailure, UsageError } from "../../../../src/lib/errors.ts";
+import { termsPerEra } from "../../../../src/lib/identity/era.ts";
 import { limits } from "../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
@@ -355,6 +356,20 @@ describe("Restoring a backup into a data directory", function () {
       (error) => error instanceof RequestError && error.code === "compacted",
     );
     await storage.close();
+  });
+
+  it("starts in a higher log term than a member left over from the old cluster, even after a forced recovery", async () => {
+    const termAfter = async (bumpRevision: number): Promise<number> => {
+      const fs = new SimFs({ seed: 1 });
+      await restore(fs, backup, { bumpRevision });
+      const { storage } = await opened(fs);
+      await storage.close();
+      assert.equal(storage.opened.snapshotRecord?.term, storage.opened.hardState.term);
+      return storage.opened.hardState.term;
+    };
+    const first = await termAfter(limits.revisionBumpDefault);
+    assert.ok(first > 50 * termsPerEra, `term ${first}`);
+    assert.ok((await termAfter(2 * limits.revisionBumpDefault)) > first + 50 * termsPerEra);
   });
 
   it("uses the storage engine given by --storage, or the memory engine by default", async () => {
