@@ -31,7 +31,8 @@ const config = {
 };
 writeFileSync(join(root, "coverage", "tsconfig.json"), JSON.stringify(config));
 run("typescript-native/bin/tsc", ["-p", "coverage/tsconfig.json"]);
-cpSync(join(root, "package.json"), join(build, "package.json"));
+for (const name of ["package.json", "scripts", "proto"])
+  cpSync(join(root, name), join(build, name), { recursive: true });
 cpSync(join(root, "test"), join(build, "test"), {
   recursive: true,
   filter: (path) => !path.endsWith(".ts") && !path.includes(`${sep}node_modules`),
@@ -57,7 +58,10 @@ run("c8/bin/c8.js", [
   "dot",
   "--enable-source-maps",
   ...folders.map((folder) => `coverage/build/test/unit/server/${folder}/**/*.test.js`),
-  "coverage/build/test/contract/**/*.test.js",
+  "coverage/build/test/contract/*.test.js",
+  // It starts the bundled executable, whose coverage is not measured.
+  "--ignore",
+  "coverage/build/test/contract/heap-limit.test.js",
 ]);
 
 const measured = Object.entries(JSON.parse(readFileSync(join(report, "coverage-final.json"), "utf8")));
