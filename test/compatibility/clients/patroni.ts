@@ -29,6 +29,7 @@ import { checkBuild, findProgram, freePorts } from "../../support/harness/index.
 const TTL_SECONDS = 20;
 /** Interval of Patroni's main loop (`loop_wait`), in seconds. */
 const LOOP_WAIT_SECONDS = 5;
+const FAILOVER_MS_MAX = (TTL_SECONDS + 2 * LOOP_WAIT_SECONDS) * 1_000;
 const PAUSE_MS = 500;
 
 interface Node {
@@ -137,11 +138,13 @@ async function waitForPrimary(
   }
 }
 
-function insert({ port }: Node, value: number): void {
-  const sql = `create table if not exists trial (n int); insert into trial values (${value})`;
-  execFileSync("psql", ["-h", "127.0.0.1", "-p", String(port), "-U", "postgres", "-qc", sql], {
-    stdio: ["ignore", "ignore", "pipe"],
-  });
+function query({ port }: Node, sql: string): string {
+  const args = ["-h", "127.0.0.1", "-p", String(port), "-U", "postgres", "-qtAc", sql];
+  return execFileSync("psql", args, { encoding: "utf8", stdio: ["ignore", "pipe", "pipe"] }).trim();
+}
+
+function insert(node: Node, value: number): void {
+  query(node, `create table if not exists trial (n int); insert into trial values (${value})`);
 }
 
 async function run(version: string): Promise<void> {
@@ -187,10 +190,15 @@ async function run(version: string): Promise<void> {
       (states) => states.some(({ name, role }) => name === replica.name && role === "leader"),
       2 * TTL_SECONDS * 1_000,
     );
+    // Patroni reports the new leader before PostgreSQL has finished its promotion.
+    while (
+      query(replica, "select pg_is_in_recovery()") !== "f" &&
+      performance.now() - startMs < FAILOVER_MS_MAX
+    )
+      await sleep(PAUSE_MS);
     insert(replica, -1);
     const tookMs = performance.now() - startMs;
-    if (tookMs > (TTL_SECONDS + 2 * LOOP_WAIT_SECONDS) * 1_000)
-      throw new Error(`the failover was too slow: ${tookMs.toFixed(0)} ms`);
+    if (tookMs > FAILOVER_MS_MAX) throw new Error(`the failover was too slow: ${tookMs.toFixed(0)} ms`);
     console.log(
       `ok   killed the PostgreSQL primary: ${next.name} accepted a write after ${(tookMs / 1_000).toFixed(1)} s (TTL ${TTL_SECONDS} s)`,
     );
