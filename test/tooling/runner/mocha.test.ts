@@ -29,6 +29,8 @@ describe("Mocha, with the project's configuration", function () {
 
   it("does not report success if it is interrupted", () => {
     const source = 'it("waits", (done) => void process.kill(process.ppid, "SIGINT"));';
-    assert.equal(runTests(source, mocha).status, 130);
+    // Mocha sends its child both SIGINT and SIGTERM, and ends differently depending on which takes effect first.
+    const { status, signal } = runTests(source, mocha);
+    assert.match(`${status ?? signal}`, /^(130|SIGTERM)$/);
   });
 });
