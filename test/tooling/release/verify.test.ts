@@ -74,8 +74,23 @@ describe("The verification of a release", () => {
     assert.ok(isVerified);
     for (const text of [first, "tool: 1.0", "Tests: 4 passed, 0 failed, 0 skipped", "b\n  score 9\n"])
       assert.ok(report.includes(text), text);
-    assert.match(readFileSync(join(root, ".git/release-results", first, "b.1.log"), "utf8"), /score 9/);
-    assert.equal(git("status", "--porcelain", "-uall"), "?? docs/reports/release.md");
+    assert.match(readFileSync(join(root, ".git/release-logs", first, "b.1.log"), "utf8"), /score 9/);
+    assert.deepEqual(git("status", "--porcelain", "-uall").split("\n"), [
+      "?? docs/reports/release.md",
+      `?? docs/reports/release/${first}.json`,
+    ]);
+  });
+
+  it("continues in another clone after the reports were committed", async () => {
+    await verify({ a: PASS, b: PASS }, { only: /a/ });
+    git("add", "docs");
+    commit("Record the results");
+    const original = root;
+    root = `${original}-clone`;
+    execFileSync("git", ["clone", "-q", original, root]);
+    rmSync(original, { recursive: true });
+    const { isVerified, ran } = await verify({ a: PASS, b: PASS }, { from: first });
+    assert.deepEqual([isVerified, ran], [true, ["b"]]);
   });
 
   it("rejects a checkout with a change outside the reports", async () => {

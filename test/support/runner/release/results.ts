@@ -1,4 +1,4 @@
-/** The stored results of a release. Each commit has a folder with a JSON file and the log of each attempt at a step. */
+/** The stored results of a release: one JSON file for each commit. */
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Counts } from "../output.ts";
@@ -51,14 +51,14 @@ export class ResultStore {
   }
 
   read(commit: string): Results | undefined {
-    const path = this.pathOf(commit, "results.json");
+    const path = this.#pathOf(commit);
     return existsSync(path) ? JSON.parse(readFileSync(path, "utf8")) : undefined;
   }
 
   write(results: Results): void {
-    mkdirSync(this.pathOf(results.commit), { recursive: true });
-    const path = this.pathOf(results.commit, "results.json");
-    writeFileSync(`${path}.tmp`, JSON.stringify(results, undefined, 2), { flush: true });
+    mkdirSync(this.#folder, { recursive: true });
+    const path = this.#pathOf(results.commit);
+    writeFileSync(`${path}.tmp`, `${JSON.stringify(results, undefined, 2)}\n`, { flush: true });
     renameSync(`${path}.tmp`, path);
   }
 
@@ -68,7 +68,7 @@ export class ResultStore {
     return [...(earlier === undefined ? [] : this.historyOf(earlier)), results];
   }
 
-  pathOf(commit: string, name = ""): string {
-    return join(this.#folder, commit, name);
+  #pathOf(commit: string): string {
+    return join(this.#folder, `${commit}.json`);
   }
 }

@@ -37,6 +37,10 @@ function git(root: string, ...args: string[]): string {
   return stdout.trimEnd();
 }
 
+/** The logs are large and name the host's paths, so they stay out of the repository. */
+const logFolderOf = (root: string, commit: string): string =>
+  resolve(root, git(root, "rev-parse", "--git-common-dir"), "release-logs", commit);
+
 function assertUnchanged(root: string, commit: string): void {
   const head = git(root, "rev-parse", "HEAD");
   if (head !== commit)
@@ -57,7 +61,7 @@ function openResults(store: ResultStore, commit: string, { root, seed, from }: R
   const earlier = store.read(git(root, "rev-parse", "--verify", `${from}^{commit}`));
   if (earlier === undefined)
     throw new ReleaseError(
-      `--from ${from} has no results in this clone\nName a commit that a release run has tested.`,
+      `--from ${from} has no results in ${REPORTS}/release\nName a commit that a release run has tested.`,
     );
   if (earlier.commit === commit || git(root, "merge-base", earlier.commit, commit) !== earlier.commit)
     throw new ReleaseError(`--from ${from} is not an ancestor of ${commit}\nName a commit before the fix.`);
@@ -83,10 +87,9 @@ async function runAttempt(
   const { root, print, signal } = options;
   const attempt = enqueue(results, step);
   const number = attemptsAt(step.name, [results]).length;
-  const logPath = store.pathOf(
-    results.commit,
-    `${step.name.toLowerCase().replaceAll(/\W+/g, "-")}.${number}.log`,
-  );
+  const logFolder = logFolderOf(root, results.commit);
+  mkdirSync(logFolder, { recursive: true });
+  const logPath = join(logFolder, `${step.name.toLowerCase().replaceAll(/\W+/g, "-")}.${number}.log`);
   attempt.verdict = "interrupted";
   attempt.startedAt = new Date().toISOString();
   store.write(results);
@@ -112,7 +115,7 @@ export async function verifyRelease(options: ReleaseOptions): Promise<boolean> {
   const { root, only, print, signal } = options;
   const commit = git(root, "rev-parse", "HEAD");
   assertUnchanged(root, commit);
-  const store = new ResultStore(resolve(root, git(root, "rev-parse", "--git-common-dir"), "release-results"));
+  const store = new ResultStore(join(root, REPORTS, "release"));
   const results = openResults(store, commit, options);
   const history = store.historyOf(results);
   const steps = options.stepsOf(results.seed);
@@ -138,7 +141,6 @@ export async function verifyRelease(options: ReleaseOptions): Promise<boolean> {
     "--format=%h %s",
     `${history[0]!.commit}..${commit}`,
   );
-  mkdirSync(join(root, REPORTS), { recursive: true });
   writeFileSync(
     join(root, REPORTS, "release.md"),
     reportOf(outcomes, history, changes.split("\n").filter(Boolean)),
@@ -149,7 +151,7 @@ export async function verifyRelease(options: ReleaseOptions): Promise<boolean> {
     ...outcomes
       .filter(({ verdict }) => verdict !== "not run")
       .map((each) => `${describeOutcome(each)}: ${each.step.name}`),
-    `\nThe report is ${REPORTS}/release.md, and the logs are in ${store.pathOf(commit)}.`,
+    `\nThe report is ${REPORTS}/release.md, and the logs are in ${logFolderOf(root, commit)}.`,
     tallyOf(outcomes),
     isVerified
       ? "The commit is verified."
