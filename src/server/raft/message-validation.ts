@@ -13,7 +13,8 @@ import { LOCAL_APPEND, LOCAL_APPLY, type Message, messageType, NONE, role, type 
 /**
  * Maximum amount by which the term of a received message may exceed this member's term. Without a limit, one
  * message with a huge term could use up all remaining term numbers. The limit is enough for one election per
- * second for over a century.
+ * second for over a century. It does not apply to a member that joins and has no term yet, because restores
+ * can move a cluster's term further.
  */
 const TERMS_AHEAD_MAX = 2 ** 32;
 /** Highest term accepted from any message. Terms must stay below 2^53 to be exact as JavaScript numbers. */
@@ -42,7 +43,7 @@ export function validateMessage(raft: RaftState, message: Message): string | und
   if (type === messageType.prop || type === messageType.readIndex) {
     if (term !== 0) return "a forwarded proposal or ReadIndex request must have Raft term 0";
   } else if (term < 1) return "the Raft message has no term";
-  else if (term > TERM_MAX || term > raft.term + TERMS_AHEAD_MAX)
+  else if (term > TERM_MAX || (raft.term > 0 && term > raft.term + TERMS_AHEAD_MAX))
     return "the message's term is too far ahead of this member's term";
   switch (type) {
     case messageType.prop:

@@ -137,6 +137,15 @@ describe("Raft message validation", () => {
     assert.equal(membersOf([1n, 2n], [3n]), "");
   });
 
+  it("lets a new member adopt the term of a cluster that a restore has moved far ahead", () => {
+    const { id, raw } = new TestCluster(3).member(1);
+    raw.state.term = 0;
+    const heartbeatOf = (term: number) =>
+      makeMessage({ type: messageType.heartbeat, from: 9n, to: id, term });
+    assert.equal(validateMessage(raw.state, heartbeatOf(Math.floor(END / 1_000))), undefined);
+    assert.match(validateMessage(raw.state, heartbeatOf(END)) ?? "", /too far ahead/);
+  });
+
   it("stops a member if a heartbeat's commit index is beyond the end of its log", () => {
     const cluster = new TestCluster(3);
     const leader = cluster.elect();
