@@ -82,6 +82,22 @@ describe("The shell commands in the operations guides", () => {
     }
   });
 
+  it("keep two members that lost their data from creating an empty cluster while the third is down", async function () {
+    this.timeout(120_000);
+    const setup = sections.slice(
+      0,
+      sections.findIndex(([heading]) => heading === "Replace a member"),
+    );
+    for (const block of setup.flatMap(([, blocks]) => blocks))
+      if (!usesSystemd(block)) await terminal.type(block);
+    const output = await terminal.type(`
+      kill $(jobs -p); wait
+      rm -r n2.metastore n3.metastore
+      for name in n2 n3; do { timeout 30 metastore serve --config-file $name.yaml || echo "$name: exit code $?"; } & done
+      wait`);
+    for (const name of ["n2", "n3"]) assert.match(output, new RegExp(`${name}: exit code 2$`, "m"));
+  });
+
   it("install systemd units that start a member and save a backup when run by a stand-in for systemctl", async function () {
     this.timeout(60_000);
     /** Redirects system paths to the test folder, and reduces the cluster to n1, which is enough to test the units. */
