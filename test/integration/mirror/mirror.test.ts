@@ -89,7 +89,7 @@ describe("metastore mirror (copies keys to another cluster)", function () {
   });
 
   it("keeps the source's transactions atomic and in order when it combines several into one write to the destination", async () => {
-    await start();
+    const { events } = await start();
     const seen: string[][] = [];
     const watcher = destination.watch(prefix(""), { signal: stopped.signal });
     watcher.on("event", ({ revision, kv }) => {
@@ -105,6 +105,11 @@ describe("metastore mirror (copies keys to another cluster)", function () {
     await reaches(await contents(source, ""));
     const last = Math.max(...(await destination.kv.range(prefix(""))).kvs.map((kv) => kv.modRevision));
     await until(() => seen[last] !== undefined);
+    // After an interruption, the mirror copies the differences, which is not atomic. A failure here names the cause.
+    assert.deepEqual(
+      events.filter(({ type }) => type === "retrying"),
+      [],
+    );
     let previous = 0;
     for (const values of seen.filter(Boolean)) {
       for (const value of values) assert.equal(values.filter((each) => each === value).length, 5);
