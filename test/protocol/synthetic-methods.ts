@@ -40,12 +40,12 @@ export const syntheticMethods: MethodTable = new Map<string, MethodHandler>(
     Grow: { kind: "unary", handle: (request) => Buffer.alloc(Number(request.toString()), "g") },
     Pour: {
       kind: "serverStream",
-      handle: (request, stream) => pour(JSON.parse(request.toString()) as PourSpec, stream),
+      handle: (request, stream) => pour(specOf<PourSpec>(request), stream),
     },
     Flood: {
       kind: "serverStream",
       handle: (request, stream) => {
-        const spec = JSON.parse(request.toString()) as PourSpec;
+        const spec = specOf<PourSpec>(request);
         for (let sent = 0; sent < spec.count; sent++) stream.send(Buffer.alloc(spec.bytes, sent));
         stream.end(spec.failure && errorOf(spec.failure));
       },
@@ -90,8 +90,17 @@ function duplex(handle: (stream: DuplexStream) => void): MethodHandler {
   return { kind: "duplex", handle };
 }
 
+/** A SyntaxError would count as a bug and close the connection, but the fuzzer sends random requests on purpose. */
+function specOf<Spec>(request: Buffer): Spec {
+  try {
+    return JSON.parse(request.toString()) as Spec;
+  } catch {
+    throw new StatusError(3, "the request is not JSON");
+  }
+}
+
 function failureOf(request: Buffer): unknown {
-  return errorOf(JSON.parse(request.toString()) as FailureSpec);
+  return errorOf(specOf<FailureSpec>(request));
 }
 
 /** Returns the error of a failed system call. Unlike a bug's exception, it leaves the connection open. */
@@ -107,6 +116,8 @@ function errorOf(spec: FailureSpec): Error {
       return new RequestError(spec.row);
     case "unexpected":
       return systemError(spec.text);
+    default:
+      return new StatusError(3, "the request names no kind of failure");
   }
 }
 

@@ -1,7 +1,8 @@
 import { connect as connectHttp2 } from "node:http2";
 import { connect as connectTcp } from "node:net";
 import { Duplex } from "node:stream";
-import { silentLogger } from "../../../src/lib/logger.ts";
+import { EXCEPTION_MESSAGE } from "../../../src/lib/exceptions/connection-boundary.ts";
+import { errorLogger } from "../../../src/lib/logger.ts";
 import type { Transport, TransportFactory } from "../../../src/server/api/index.ts";
 import { defaultConfig } from "../../../src/server/config/index.ts";
 import { transportOptions } from "../../contract/transport-fixture.ts";
@@ -13,25 +14,32 @@ import { waitForEvent } from "../timeout.ts";
 
 const SPEEDUP = 100;
 
+/** A mutated request can make a synthetic method throw too, so the innermost frame of either side decides. */
+function isTransportBug(logged: string): boolean {
+  const thrower = /synthetic-methods\.ts|src[\\/]server/.exec(logged)?.[0];
+  return logged.startsWith(EXCEPTION_MESSAGE) && thrower !== "synthetic-methods.ts";
+}
+
 /** The transport that the fuzzer attacks, running in the fuzzer's process. */
 export class FuzzTarget {
   readonly records = new CallRecords();
   readonly #transport: Transport;
   #port = 0;
 
-  private constructor(factory: TransportFactory) {
+  private constructor(factory: TransportFactory, onException: (text: string) => void) {
     this.#transport = factory(this.records.recorded(syntheticMethods), {
       ...transportOptions,
       messageBytesMax: 4_096,
       headerBytesMax: 16_384,
       config: defaultConfig({ concurrentStreamsMax: 100 }),
       clock: new FastClock(SPEEDUP),
-      log: silentLogger,
+      log: errorLogger((text) => isTransportBug(text) && onException(text)),
     });
   }
 
-  static async start(factory: TransportFactory): Promise<FuzzTarget> {
-    const target = new FuzzTarget(factory);
+  /** @param onException - Called for each exception that the transport catches and answers by closing a connection. */
+  static async start(factory: TransportFactory, onException: (text: string) => void): Promise<FuzzTarget> {
+    const target = new FuzzTarget(factory, onException);
     target.#port = await target.#transport.listen();
     return target;
   }

@@ -104,7 +104,7 @@ async function allCallsEnd(target: FuzzTarget): Promise<boolean> {
 }
 
 async function main(): Promise<number> {
-  const target = await FuzzTarget.start(transportNamed(flags.transport));
+  const target = await FuzzTarget.start(transportNamed(flags.transport), fail);
   const recorded = [await target.recordSession()];
   let [frames, connections, number] = [0, 0, Number(flags.first)];
   const startedAt = performance.now();
@@ -139,4 +139,8 @@ async function main(): Promise<number> {
   return failed === 0 ? 0 : 1;
 }
 
-process.exitCode = await main();
+// The handlers above would swallow an exception of the fuzzer itself, and the open server would keep the process alive.
+process.exitCode = await main().catch((error: unknown) => {
+  console.error(error);
+  process.exit(1);
+});
