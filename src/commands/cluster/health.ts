@@ -13,8 +13,10 @@ import {
   memberLabel,
   retryFor,
   waitFlag,
+  withNewClient,
 } from "../../cli/index.ts";
-import type { EndpointHealth } from "../../client/index.ts";
+import type { EndpointHealth, Member, MetaStoreClient } from "../../client/index.ts";
+import { hexId } from "../../lib/text/format.ts";
 
 export default class ClusterHealth extends ConnectedCommand {
   static override summary = "Check the health of each endpoint.";
@@ -31,7 +33,7 @@ Exits with code 9 if some endpoints are unhealthy, with code 4 if none can serve
   static override flags = {
     cluster: Flags.boolean({
       description:
-        "Check every started member of the cluster at its first advertised client URL, instead of the --endpoints.",
+        "Check every started member of the cluster at its first advertised client URL, instead of the --endpoints. A member is unhealthy if another one responds there.",
     }),
     members: Flags.integer({
       description:
@@ -51,7 +53,7 @@ Exits with code 9 if some endpoints are unhealthy, with code 4 if none can serve
     const out = this.outputFor(flags);
     const connected = await this.connect(flags);
     const { members: count, wait: waitMs = 0 } = flags;
-    let results: EndpointHealth[];
+    let results: ExplainedHealth[];
     if (count !== undefined) {
       results = await retryFor(waitMs, connected, () => requireMembers(count, connected));
       if (results.some(({ alarms }) => alarms.length > 0))
@@ -60,7 +62,10 @@ Exits with code 9 if some endpoints are unhealthy, with code 4 if none can serve
     else results = await connected.client.maintenance.endpointHealth();
     if (this.isOver) return;
     const healths = await Promise.all(
-      results.map(async (health) => ({ ...health, reason: await reasonOf(health, connected) })),
+      results.map(async (health) => ({
+        ...health,
+        reason: health.reason ?? (await reasonOf(health, connected)),
+      })),
     );
     const isHealthy = healths.every((health) => health.isHealthy);
     if (out.format === "json") await out.json({ healthy: isHealthy, endpoints: healths.map(toRecord) });
@@ -88,7 +93,7 @@ Exits with code 9 if some endpoints are unhealthy, with code 4 if none can serve
 
 /** An endpoint's health, with the reason if it is unhealthy. */
 interface ExplainedHealth extends EndpointHealth {
-  readonly reason: string | undefined;
+  readonly reason?: string | undefined;
 }
 
 /**
@@ -113,16 +118,32 @@ async function requireMembers(count: number, connected: Connected): Promise<Endp
   );
 }
 
-async function checkAllMembers({ client, library, options }: Connected): Promise<EndpointHealth[]> {
-  const { members } = await client.cluster.memberList({ serializable: true });
+async function checkAllMembers(connected: Connected): Promise<ExplainedHealth[]> {
+  const { members } = await connected.client.cluster.memberList({ serializable: true });
   // A member that has never started has no client URL, so it is not checked.
-  const endpoints = members.flatMap(({ clientUrls }) => clientUrls.slice(0, 1));
-  const all = library.connect({ ...options, endpoints });
-  try {
-    return await all.maintenance.endpointHealth();
-  } finally {
-    all.destroy();
-  }
+  const checks = members
+    .filter(({ clientUrls }) => clientUrls.length > 0)
+    .map((member) =>
+      withNewClient(connected, (client) => checkAdvertised(member, client), member.clientUrls.slice(0, 1)),
+    );
+  return await Promise.all(checks);
+}
+
+/** Checks who responds as well, because members that advertise localhost all lead to the local one. */
+async function checkAdvertised(
+  member: Member,
+  { cluster, maintenance }: MetaStoreClient,
+): Promise<ExplainedHealth> {
+  const health = (await maintenance.endpointHealth())[0]!;
+  // A gRPC proxy lists itself with the id 0, and forwards the headers of the members.
+  if (!health.isHealthy || member.id === 0n) return health;
+  // A learner serves no member list, and etcd may deny the status to a user without the root role.
+  const { header } = await (isLearner(health)
+    ? maintenance.status()
+    : cluster.memberList({ serializable: true }));
+  if (header?.memberId === member.id) return health;
+  const reason = `${memberLabel(member)} advertises this address, but member ${hexId(header?.memberId ?? 0n)} responds; correct --advertise-client-urls`;
+  return { ...health, isHealthy: false, reason };
 }
 
 function toRecord(health: ExplainedHealth): JsonRecord {

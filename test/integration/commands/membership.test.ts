@@ -283,10 +283,10 @@ describe("The CLI commands for membership and leadership", function () {
 
   it("check the health of every member that has a client URL if --cluster is set", async () => {
     const { members, endpoint } = fake;
-    const other = await startFakeMember();
-    members.list = members.list.map((member, i) => ({
+    const other = await startFakeMember(9n);
+    members.list = members.list.map((member) => ({
       ...member,
-      clientUrls: i === 0 ? [] : [`http://${i === 1 ? endpoint : other.endpoint}`],
+      clientUrls: member.id === 2n ? [] : [`http://${member.id === 9n ? other.endpoint : endpoint}`],
     }));
     const { exitCode, out } = await run(endpoint, "cluster", "health", "--cluster", "-o", "jsonl");
     assert.equal(exitCode, 0);
@@ -295,6 +295,18 @@ describe("The CLI commands for membership and leadership", function () {
       .split("\n")
       .map((line) => JSON.parse(line).endpoint);
     assert.deepEqual(endpoints.toSorted(), [endpoint, other.endpoint].toSorted());
+  });
+
+  it("do not report a member as healthy with --cluster if another one responds at its client URL", async () => {
+    const { members, endpoint } = fake;
+    members.list = members.list.map((member) => ({ ...member, clientUrls: [`http://${endpoint}`] }));
+    const { exitCode, out } = await run(endpoint, "cluster", "health", "--cluster");
+    assert.equal(exitCode, 9);
+    assert.equal(out.match(/ is healthy/g)?.length, 1, out);
+    assert.match(
+      out,
+      new RegExp(`is unhealthy: m9 \\(9\\) advertises this address, but member ${own} responds`),
+    );
   });
 
   it("work against a real single-member cluster", async () => {
