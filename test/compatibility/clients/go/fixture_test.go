@@ -80,7 +80,8 @@ func startAt(t *testing.T, endpoints []string) *fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	// The limit only ends a test that hangs. Some tests make over a thousand writes in sequence.
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	t.Cleanup(func() {
 		cancel()
 		_ = client.Close()

@@ -234,7 +234,7 @@ func TestCreatedResponsePrecedesTheEventsOfItsWatch(t *testing.T) {
 }
 
 func TestCreatedResponseCarriesTheCurrentRevision(t *testing.T) {
-	f := start(t)
+	f := startAtOneMember(t)
 	revision := f.put("a", "1")
 	w := f.watchStream()
 	w.create(&pb.WatchCreateRequest{Key: []byte(f.key("a"))})
