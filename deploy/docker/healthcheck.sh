@@ -26,7 +26,7 @@ connect "$metrics_port" 127.0.0.1 $hosts && port=$metrics_port
 printf 'GET /readyz HTTP/1.0\r\nHost: localhost\r\n\r\n' >&3
 read -r -t 8 protocol status _ <&3
 if [[ $protocol != HTTP/* ]]; then
-  echo "port $port sent no HTTP response; if it uses TLS, add --listen-metrics-urls=http://127.0.0.1:$metrics_port"
+  echo "port $port sent no HTTP response; if it uses TLS, add --listen-metrics-urls=http://127.0.0.1:$metrics_port, or that setting to the config file if there is one"
   exit 1
 fi
 [ "$status" = 200 ] && exit 0
