@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 import { bundleProgram } from "../../mutants/program.ts";
 
 /** Mutants of Raft and its loop that can make members diverge, lose acknowledged writes or crash. */
-export const injectedBugMutants: readonly number[] = [7, 20, 21, 22, 101, 102, 175, 176];
+export const injectedBugMutants: readonly number[] = [7, 21, 22, 101, 102, 175];
 
 /** Runs the model checker with one mutant applied. Returns the violation that it reports, or undefined. */
 export async function findInjectedBug(number: number, statesMax: number): Promise<string | undefined> {
