@@ -15,7 +15,7 @@ import {
   waitFlag,
   withNewClient,
 } from "../../cli/index.ts";
-import type { EndpointHealth, Member, MetaStoreClient } from "../../client/index.ts";
+import type { EndpointHealth, Member, MetaStoreClient, MetaStoreError } from "../../client/index.ts";
 import { hexId } from "../../lib/text/format.ts";
 
 export default class ClusterHealth extends ConnectedCommand {
@@ -138,12 +138,15 @@ async function checkAdvertised(
   // A gRPC proxy lists itself with the id 0, and forwards the headers of the members.
   if (!health.isHealthy || member.id === 0n) return health;
   // A learner serves no member list, and etcd may deny the status to a user without the root role.
-  const { header } = await (isLearner(health)
-    ? maintenance.status()
-    : cluster.memberList({ serializable: true }));
-  if (header?.memberId === member.id) return health;
-  const reason = `${memberLabel(member)} advertises this address, but member ${hexId(header?.memberId ?? 0n)} responds; correct --advertise-client-urls`;
-  return { ...health, isHealthy: false, reason };
+  const identified = isLearner(health) ? maintenance.status() : cluster.memberList({ serializable: true });
+  try {
+    const id = (await identified).header?.memberId ?? 0n;
+    if (id === member.id) return health;
+    const reason = `${memberLabel(member)} advertises this address, but member ${hexId(id)} responds; correct --advertise-client-urls`;
+    return { ...health, isHealthy: false, reason };
+  } catch (error) {
+    return { ...health, isHealthy: false, error: error as MetaStoreError };
+  }
 }
 
 function toRecord(health: ExplainedHealth): JsonRecord {
@@ -168,7 +171,11 @@ function isLearner({ error }: EndpointHealth): boolean {
 async function reasonOf(health: EndpointHealth, connected: Connected): Promise<string | undefined> {
   const { isHealthy, error, alarms } = health;
   if (isHealthy) return undefined;
-  if (isLearner(health)) return "learner has no leader";
+  if (isLearner(health)) {
+    return connected.options.auth === undefined
+      ? "learner has no leader"
+      : "a learner cannot verify a password, so its state is unknown";
+  }
   if (error !== undefined) {
     const { causeText } = await import("../../cli/errors/connection-diagnosis.ts");
     return await causeText(error, connected);

@@ -309,6 +309,23 @@ describe("The CLI commands for membership and leadership", function () {
     );
   });
 
+  it("still report the other members with --cluster if one fails during its check", async () => {
+    const { members, endpoint } = fake;
+    const other = await startFakeMember(9n);
+    members.list = members.list.map((member) => ({
+      ...member,
+      clientUrls: member.id === 2n ? [] : [`http://${member.id === 9n ? other.endpoint : endpoint}`],
+    }));
+    stub(other.node.state.membership, {
+      list: () => {
+        throw new RequestError("stopped");
+      },
+    });
+    const { exitCode, out } = await run(endpoint, "cluster", "health", "--cluster", "--timeout", "2s");
+    assert.equal(exitCode, 9);
+    assert.ok(out.includes(`${endpoint} is healthy`) && out.includes(`${other.endpoint} is unhealthy`), out);
+  });
+
   it("work against a real single-member cluster", async () => {
     const server = await startTestServer();
     const { endpoint } = server;
