@@ -172,7 +172,7 @@ async function reasonOf(health: EndpointHealth, connected: Connected): Promise<s
   const { isHealthy, error, alarms } = health;
   if (isHealthy) return undefined;
   if (isLearner(health)) {
-    return connected.options.auth === undefined
+    return connected.options.user === undefined
       ? "learner has no leader"
       : "a learner cannot verify a password, so its state is unknown";
   }
