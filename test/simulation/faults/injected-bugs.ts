@@ -99,15 +99,20 @@ export const injectedBugs: readonly InjectedBug[] = [
 
 function withForgottenWrites(node: ClientSide): ClientSide {
   let writes = 0;
-  const propose = async (command: Parameters<ClientSide["proposer"]["propose"]>[0]): Promise<unknown> => {
-    const result: unknown = await node.proposer.propose(command as never);
-    if (command.kind !== "txn" || ++writes % 40 !== 0) return result;
+  const submitCommand = (...args: Parameters<typeof node.proposer.submitCommand<"txn">>) => {
+    const pending = node.proposer.submitCommand<"txn">(...args);
+    if (args[0].kind !== "txn" || ++writes % 40 !== 0) return pending;
     // Report a revision that this write did not create.
-    const { header } = result as { header: { revision: number } };
-    return { ...(result as object), header: { ...header, revision: header.revision + 1 } };
+    const promise = async () => {
+      const result = await pending.promise();
+      return { ...result, header: { ...result.header!, revision: result.header!.revision + 1 } };
+    };
+    return withMethods(pending, { promise });
   };
   return withMethods(node, {
-    proposer: withMethods(node.proposer, { propose: propose as ClientSide["proposer"]["propose"] }),
+    proposer: withMethods(node.proposer, {
+      submitCommand: submitCommand as typeof node.proposer.submitCommand,
+    }),
   });
 }
 
