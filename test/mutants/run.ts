@@ -25,7 +25,7 @@ const root = fileURLToPath(new URL("../..", import.meta.url));
  * Timeout of a run without a mutant. A mutant's timeout is the measured baseline times LIMIT_FACTOR, plus
  * LIMIT_EXTRA_MS.
  */
-const BASELINE_LIMIT_MS = 600_000;
+const BASELINE_LIMIT_MS = 1_800_000;
 const LIMIT_FACTOR = 3;
 const LIMIT_EXTRA_MS = 30_000;
 

@@ -12,7 +12,7 @@ export class Sandbox {
   constructor(origin: string) {
     this.root = mkdtempSync(join(tmpdir(), "metastore-mutants-"));
     const filter = (path: string): boolean => !path.split(sep).includes("node_modules");
-    for (const name of ["src", "test", "proto", "package.json", "tsconfig.json"]) {
+    for (const name of ["src", "test", "proto", "docs", "package.json", "tsconfig.json"]) {
       cpSync(join(origin, name), join(this.root, name), { recursive: true, filter });
     }
     symlinkSync(join(origin, "node_modules"), join(this.root, "node_modules"));

@@ -1,6 +1,7 @@
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import type { Area, Mutant } from "./mutant.ts";
+import { mutantsOf } from "./mutants.ts";
 
 /**
  * The tests of one trial (a run against one mutant), cheapest first. Paths are relative to the repository
@@ -38,7 +39,11 @@ export function planTrial(
     .filter((name) => name.endsWith(".test.ts") && name !== TRACES_TEST)
     .sort()
     .map((name) => `${tests}/${name}`);
-  const first = mutant === undefined ? [] : [...(mutant.tests ?? []), mirrored(area, mutant)];
+  // The baseline includes every mutant's own tests, because a test that always fails would kill that mutant.
+  const first =
+    mutant === undefined
+      ? mutantsOf[area].flatMap(({ tests = [] }) => tests)
+      : [...(mutant.tests ?? []), mirrored(area, mutant)];
   const last = area === "node" || area === "storage" ? [CRASH_TEST] : [];
   const testFiles = [...new Set([...first, ...folder, ...last])].filter((file) =>
     existsSync(join(root, file)),
