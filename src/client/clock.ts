@@ -1,6 +1,6 @@
 /** The client's source of time and timers. Tests replace it with a clock that they advance themselves. */
 
-import { TIMER_MS_MAX, type Timer } from "../lib/clock.ts";
+import { cancelTimer, TIMER_MS_MAX, type Timer } from "../lib/clock.ts";
 
 export type { Timer };
 
@@ -21,6 +21,6 @@ export const systemClock: ClientClock = {
     // Since Node 24, a negative delay prints a warning. It results from a deadline that has already passed.
     const handle = setTimeout(fn, Math.min(Math.max(0, delayMs), TIMER_MS_MAX));
     if (options?.isUnref) handle.unref();
-    return { cancel: () => clearTimeout(handle) };
+    return { cancel: () => cancelTimer(handle, delayMs) };
   },
 };

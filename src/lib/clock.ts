@@ -70,6 +70,19 @@ function startTimeout(fn: () => void, delayMs: number): NodeJS.Timeout {
   return setTimeout(fn, Math.min(Math.max(0, Math.ceil(delayMs)), TIMER_MS_MAX)).unref();
 }
 
+/** A cancelled timer with a shorter delay leaves its list behind, which saves work because the delay usually recurs. */
+const REUSED_DELAY_MS_MAX = 10_000;
+
+/**
+ * Cancels a timeout or an interval and frees its memory. Node has a list for each distinct delay. When the last timer
+ * of a list is cancelled, Node frees the list only if that timer is ref'ed, and otherwise keeps it for the whole delay.
+ * A client chooses the delay of a deadline, so it could fill the heap with empty lists.
+ */
+export function cancelTimer(handle: NodeJS.Timeout, delayMs: number): void {
+  if (delayMs > REUSED_DELAY_MS_MAX) handle.ref();
+  clearTimeout(handle);
+}
+
 export class SystemClock implements Clock {
   nowMs(): number {
     return performance.now();
@@ -92,14 +105,14 @@ export class SystemClock implements Clock {
       else fn();
     };
     let handle = startTimeout(fire, delayMs);
-    return { cancel: () => clearTimeout(handle) };
+    return { cancel: () => cancelTimer(handle, delayMs) };
   }
 
   every(periodMs: number, fn: () => void): Timer {
     if (periodMs > TIMER_MS_MAX) return this.#everyLongPeriod(periodMs, fn);
     const handle = setInterval(fn, periodMs);
     handle.unref();
-    return { cancel: () => clearInterval(handle) };
+    return { cancel: () => cancelTimer(handle, periodMs) };
   }
 
   #everyLongPeriod(periodMs: number, fn: () => void): Timer {

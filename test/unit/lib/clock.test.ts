@@ -9,11 +9,15 @@ const root = fileURLToPath(new URL("../../..", import.meta.url));
 /** Runs a script in a separate process, with a SystemClock named `clock`, and returns its output. */
 function run(script: string): string {
   const source = `import { SystemClock } from ${JSON.stringify(clockModule)}; const clock = new SystemClock(); ${script}`;
-  const child = spawnSync(process.execPath, ["--import", "tsx", "--input-type=module", "-e", source], {
-    cwd: root,
-    encoding: "utf8",
-    timeout: 15_000,
-  });
+  const child = spawnSync(
+    process.execPath,
+    ["--expose-gc", "--import=tsx", "--input-type=module", "-e", source],
+    {
+      cwd: root,
+      encoding: "utf8",
+      timeout: 15_000,
+    },
+  );
   return child.stdout.trim();
 }
 
@@ -33,6 +37,17 @@ describe("SystemClock", () => {
     hold.cancel();
     assert.deepEqual(early, []);
   });
+
+  for (const method of ["after", "every"]) {
+    it(`keeps no memory for cancelled timers of ${method}() with many different long delays`, () => {
+      const keptBytes = run(`
+        const usedBytes = () => (gc(), process.memoryUsage().heapUsed);
+        const before = usedBytes();
+        for (let i = 0; i < 200_000; i++) clock.${method}(3_600_000 + i, () => {}).cancel();
+        console.log(usedBytes() - before);`);
+      assert.ok(Number.parseInt(keptBytes, 10) < 2_000_000, `${keptBytes} bytes were kept`);
+    });
+  }
 
   it("does not keep the process alive with its timers", () => {
     assert.equal(
