@@ -5,7 +5,7 @@
  */
 
 const { createServer } = require("node:net");
-const { getHeapStatistics, setFlagsFromString } = require("node:v8");
+const { getHeapCodeStatistics, getHeapStatistics, setFlagsFromString } = require("node:v8");
 const { runInNewContext } = require("node:vm");
 const { threadId } = require("node:worker_threads");
 
@@ -21,7 +21,9 @@ createServer((socket) => {
   collect();
   collect();
   const { used_heap_size: heapBytes, external_memory: bufferBytes } = getHeapStatistics();
-  socket.end(JSON.stringify({ heapBytes, bufferBytes }));
+  const code = getHeapCodeStatistics();
+  const codeBytes = code.code_and_metadata_size + code.bytecode_and_metadata_size;
+  socket.end(JSON.stringify({ dataBytes: heapBytes - codeBytes, codeBytes, bufferBytes }));
 })
   .listen(`heap-${process.pid}-${threadId}.sock`)
   .unref();

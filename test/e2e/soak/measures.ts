@@ -19,7 +19,9 @@ export interface Measure extends Allowance {
 }
 
 export const measures = {
-  heap: { title: "Heap after garbage collection", unit: "MiB", share: 0, amount: 1 },
+  heap: { title: "Data in the heap after garbage collection", unit: "MiB", share: 0, amount: 1 },
+  // V8 compiles a function once it has run often enough, which takes more than an hour for the handling of faults.
+  code: { title: "Compiled code in the heap", unit: "MiB", share: 0.1, amount: 0 },
   buffers: { title: "Buffers after garbage collection", unit: "MiB", share: 0.1, amount: 2 },
   resident: { title: "Resident memory", unit: "MiB", share: 0.1, amount: 0 },
   descriptors: { title: "File descriptors", unit: "count", share: 0, amount: 5 },
@@ -47,14 +49,15 @@ export async function readProcess(pid: number, folder: string): Promise<Readings
   const descriptors = descriptorsOf(pid).length;
   const sockets = readdirSync(folder).filter((name) => name.startsWith(`heap-${pid}-`));
   assert.ok(sockets.length > 0, `process ${pid} has no heap probe in ${folder}`);
-  let [heap, buffers] = [0, 0];
+  let [heap, code, buffers] = [0, 0, 0];
   for (const name of sockets) {
     const socket = connect({ path: join(folder, name), signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) });
-    const { heapBytes, bufferBytes } = (await json(socket)) as { heapBytes: number; bufferBytes: number };
-    heap += heapBytes / MIB;
-    buffers += bufferBytes / MIB;
+    const usage = (await json(socket)) as Record<"dataBytes" | "codeBytes" | "bufferBytes", number>;
+    heap += usage.dataBytes / MIB;
+    code += usage.codeBytes / MIB;
+    buffers += usage.bufferBytes / MIB;
   }
-  return { heap, buffers, resident, descriptors };
+  return { heap, code, buffers, resident, descriptors };
 }
 
 /** Reads the space that the files in `folder` take. */
