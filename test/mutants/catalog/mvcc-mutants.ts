@@ -29,5 +29,6 @@ export const mvccMutants: readonly Mutant[] = [
     file: "compaction.ts",
     from: "return { begun: this.#lastBatch, release };",
     to: "return { begun: Promise.resolve(), release };",
+    tests: ["test/unit/server/mvcc/store-snapshot.test.ts"],
   },
 ];

@@ -20,6 +20,16 @@ describe("MemoryEngine", () => {
     assert.equal(engine.storedBytes(), engine.stats().sizeBytes);
   });
 
+  it("reads a large range at the latest revision in time slices, with or without a limit", () => {
+    const engine = new MemoryEngine(10);
+    for (let i = 0; i < 100; i++) engine.append([put(`k${i}`, 2 + i, 0)]);
+    for (const limit of [0, 95]) {
+      const slices =
+        [...engine.rangeSliced({ start: put("k", 2, 0).key, end: OPEN_END }, 101, limit)].length + 1;
+      assert.ok(slices >= 10, `${slices} slices with limit ${limit}`);
+    }
+  });
+
   it("finds any of 50,000 versions of one key, and removes the old ones in one compaction", () => {
     const engine = new MemoryEngine();
     for (let modRevision = 2; modRevision < 50_002; modRevision++)

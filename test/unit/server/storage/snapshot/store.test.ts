@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
+import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { DecodeError, isResourceShortage, StorageFailure } from "../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { FileSnapshotStore } from "../../../../../src/server/storage/index.ts";
@@ -293,6 +294,13 @@ describe("FileSnapshotStore", () => {
     ]);
     await store.removeOthers(undefined);
     assert.deepEqual(await fs.readDirectory(snapshotDirectory), ["other"]);
+  });
+
+  it("removes the temporary file that an older snapshot left behind, when removal is throttled", async () => {
+    const { fs, store } = await newStore();
+    fs.place(`${snapshotDirectory}/0000000000000003-0000000000000001.snap.tmp`, Buffer.from("draft"));
+    await store.removeBefore(5, { clock: new SystemClock(), isUrgent: () => true });
+    assert.deepEqual(await fs.readDirectory(snapshotDirectory), []);
   });
 
   it("reports a full disk or a missing directory as StorageFailure", async () => {
