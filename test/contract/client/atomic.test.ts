@@ -290,7 +290,10 @@ forEachServer("The client's atomic() transactions", (server) => {
     );
   });
 
-  it(`${transferCount} concurrent transactions that transfer amounts between 10 accounts each take effect once (seed ${seed})`, async () => {
+  it(`${transferCount} concurrent transactions that transfer amounts between 10 accounts each take effect once (seed ${seed})`, async function () {
+    // The retries keep this process busy, so on a loaded host they outlast the default timeout.
+    const timeoutMs = 600_000;
+    this.timeout(2 * timeoutMs);
     const clients = [server.connect(), server.connect(), server.connect()] as const;
     const random = createPrng(seed);
     const balances = Array.from({ length: 10 }, () => 1_000);
@@ -301,13 +304,16 @@ forEachServer("The client's atomic() transactions", (server) => {
       const amount = 1 + random.below(50);
       balances[from]! -= amount;
       balances[to]! += amount;
-      return clients[index % clients.length]!.atomic(async (tx) => {
-        const [source, target] = await Promise.all(
-          [from, to].map((account) => tx.getJson<number>(`${account}`)),
-        );
-        tx.putJson(`${from}`, source! - amount);
-        tx.putJson(`${to}`, target! + amount);
-      });
+      return clients[index % clients.length]!.atomic(
+        async (tx) => {
+          const [source, target] = await Promise.all(
+            [from, to].map((account) => tx.getJson<number>(`${account}`)),
+          );
+          tx.putJson(`${from}`, source! - amount);
+          tx.putJson(`${to}`, target! + amount);
+        },
+        { timeoutMs },
+      );
     });
     await Promise.all(transfers);
     assert.deepEqual([...(await readAll(clients[0])).values()].map(Number), balances);

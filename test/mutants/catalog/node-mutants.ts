@@ -194,7 +194,7 @@ export const nodeMutants: readonly Mutant[] = [
   },
   {
     number: 133,
-    rule: "a deposed leader discards its queued lease revocations",
+    rule: "a deposed leader abandons the lease revocations that it has begun",
     file: "leader/lease-manager.ts",
     from: "    this.#epoch = newEpoch(this.#node);\n    this.#lessor.demote();",
     to: "    this.#lessor.demote();",

@@ -15,6 +15,7 @@ function setUp() {
   const state = createState();
   const lessor: Lessor = state.lessor;
   const proposed: Command[] = [];
+  const warnings: string[] = [];
   const fixture = {
     rejection: undefined as Error | undefined,
     lost: undefined as Error | undefined,
@@ -49,6 +50,7 @@ function setUp() {
       },
     },
     diskProgress: { isBlocked: false },
+    log: { warn: (message) => void warnings.push(message) },
   });
   const manager: LeaseManager = new LeaseManager(node);
   manager.promote(1);
@@ -75,7 +77,7 @@ function setUp() {
     return promise;
   };
   const kinds = (kind: Command["kind"]): number => proposed.filter((command) => command.kind === kind).length;
-  return { clock, lessor, manager, proposed, fixture, pass, settle, kinds };
+  return { clock, lessor, manager, proposed, fixture, pass, settle, kinds, warnings };
 }
 
 describe("LeaseManager", () => {
@@ -163,8 +165,8 @@ describe("LeaseManager", () => {
     assert.equal(lessor.has(1n), false);
   });
 
-  it("proposes no further revocations after losing leadership, including queued ones", async () => {
-    const { manager, pass, fixture, kinds } = setUp();
+  it("neither proposes queued revocations nor announces retries of failed ones after losing leadership", async () => {
+    const { manager, pass, fixture, kinds, warnings } = setUp();
     for (let id = 1n; id <= 40n; id++) await manager.grant(id, 2);
     const deposed = createDeferred<never>();
     deposed.promise.catch(() => {});
@@ -176,6 +178,7 @@ describe("LeaseManager", () => {
     deposed.reject(new RequestError("notLeader"));
     await pass(100);
     assert.equal(kinds("leaseRevoke"), begun);
+    assert.deepEqual(warnings, []);
   });
 
   it("does not revoke a new lease that reuses the id of an expired lease queued for revocation", async () => {
