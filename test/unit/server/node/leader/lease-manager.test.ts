@@ -222,8 +222,13 @@ describe("LeaseManager", () => {
     await pass(6_000);
     fixture.rejection = undefined;
     const tick = proposed.findLast((command) => command.kind === "leaseTick")!;
+    const committed = createDeferred<never>();
+    fixture.gate = committed.promise;
     const renewal = manager.renewAsLeader(1n);
+    // The earlier proposal is applied only after the leader has decided how to renew the lease.
+    await pass(100);
     lessor.tick(tick);
+    committed.resolve(undefined as never);
     assert.equal(await settle(renewal), 10);
     assert.equal(kinds("leaseFloat"), 2);
     assert.equal([...lessor.openSnapshot().leases][0]!.deadlineMs, undefined);

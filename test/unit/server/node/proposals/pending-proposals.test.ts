@@ -117,6 +117,15 @@ describe("PendingProposals", () => {
     await assert.rejects(waiting.promise(), /possibly due to previous leader failure/);
   });
 
+  it("does not propose a queued command whose client has given up", async () => {
+    const proposals = new PendingProposals(new SimClock(), limits);
+    const abandoned = proposals.register(1, Buffer.alloc(1), { term: 0, call: { isAbandoned: true } });
+    proposals.queueUntilLeader(1, Buffer.from("1"));
+    proposals.flushQueued(1, () => assert.fail("the command was proposed"));
+    await assert.rejects(abandoned.promise(), /request timed out/);
+    assert.equal(proposals.hasQueued, false);
+  });
+
   it("queues proposals in order while there is no leader, and drops expired ones", async () => {
     const clock = new SimClock();
     const proposals = new PendingProposals(clock, limits);
