@@ -93,6 +93,12 @@ const deadlineText = "Deadline exceeded after ";
  */
 const oversizedResponseText = /^Received message larger than max \(\d+ vs \d+\)$/;
 
+/**
+ * etcd's error, with the status UNKNOWN, if its leader is lost or is handing over just as it proposes a request. That
+ * request may be one of several steps of a call, so the outcome of a write remains unknown.
+ */
+const proposalDroppedText = "raft proposal dropped";
+
 export function toCallFailure(error: ServiceError): CallFailure {
   const message = error.details || error.message;
   if (error.code === grpcCode.unimplemented && message === noResponseText) {
@@ -107,6 +113,7 @@ export function toCallFailure(error: ServiceError): CallFailure {
   if (error.code === grpcCode.resourceExhausted && oversizedResponseText.test(message)) {
     return new CallFailure(error.code, errorTable.responseTooLarge.text, true);
   }
+  if (message === proposalDroppedText) return new CallFailure(grpcCode.unavailable, message, true);
   // A learner rejects a request before processing it. It may be promoted soon, or share its address with voters.
   if (message === errorTable.learner.text) return new CallFailure(grpcCode.unavailable, message, false);
   const [outcome] = error.metadata?.get(outcomeTrailer.name) ?? [];

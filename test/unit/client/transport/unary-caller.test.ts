@@ -472,6 +472,21 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
     }
   });
 
+  it("authenticates again if etcd drops the proposal of a login during an election", async () => {
+    let logins = 0;
+    const server = await startFakeServer({
+      unary: {
+        "Auth/Authenticate": () => {
+          if (++logins === 1) throw new Rejection(grpcCode.unknown, "raft proposal dropped");
+          return Buffer.from("\x12\x05token");
+        },
+        "KV/Put": () => putDone,
+      },
+    });
+    await open({ endpoints: server.endpoint, user: { name: "alice", password: "secret" } }).kv.put("a", "1");
+    assert.equal(logins, 2);
+  });
+
   it("reports a write as not applied if authentication fails", async () => {
     const server = await startFakeServer({
       unary: {
