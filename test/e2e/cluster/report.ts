@@ -2,14 +2,20 @@
 
 import type { ScenarioResult } from "./scenarios/scenario.ts";
 
-const VIOLATIONS_SHOWN_MAX = 20;
+/** The limit applies to each kind, so that many outages cannot hide one lost write. */
+const SHOWN_PER_KIND_MAX = 3;
+
+const kindOf = (violation: string): string => violation.split(/[\d;"\n]/, 1)[0]!;
 
 /** Prints the statistics and violations of a result. Returns true if there are no violations. */
 export function report({ stats, violations }: ScenarioResult): boolean {
   for (const [title, value] of Object.entries(stats)) console.log(`  ${title}: ${value}`);
-  for (const violation of violations.slice(0, VIOLATIONS_SHOWN_MAX)) console.log(`  VIOLATION: ${violation}`);
-  const left = violations.length - VIOLATIONS_SHOWN_MAX;
-  if (left > 0) console.log(`  and ${left} more`);
+  for (const kind of new Set(violations.map(kindOf))) {
+    const alike = violations.filter((violation) => kindOf(violation) === kind);
+    for (const violation of alike.slice(0, SHOWN_PER_KIND_MAX)) console.log(`  VIOLATION: ${violation}`);
+    if (alike.length > SHOWN_PER_KIND_MAX)
+      console.log(`  and ${alike.length - SHOWN_PER_KIND_MAX} more like it`);
+  }
   return violations.length === 0;
 }
 
