@@ -22,7 +22,8 @@ export const measures = {
   heap: { title: "Data in the heap after garbage collection", unit: "MiB", share: 0, amount: 1 },
   // V8 compiles a function once it has run often enough, which takes more than an hour for the handling of faults.
   code: { title: "Compiled code in the heap", unit: "MiB", share: 0.1, amount: 0 },
-  buffers: { title: "Buffers after garbage collection", unit: "MiB", share: 0.1, amount: 2 },
+  // Buffers are about 10 MiB higher for up to half of the time, so their median jumps. A leak also raises the lower level.
+  buffers: { title: "Buffers after garbage collection", unit: "MiB", share: 0, amount: 2, fraction: 0.25 },
   resident: { title: "Resident memory", unit: "MiB", share: 0.1, amount: 0 },
   descriptors: { title: "File descriptors", unit: "count", share: 0, amount: 5 },
   disk: { title: "Disk use", unit: "MiB", share: 0.2, amount: 0 },

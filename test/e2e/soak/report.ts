@@ -38,8 +38,8 @@ export function seriesOf(samples: readonly Sample[], minutes: number): Series[] 
 export function markdownOf({ minutes, conditions, series, checks }: Run): string {
   const hasPassed =
     checks.every((check) => check.hasPassed) && series.every(({ verdict }) => verdict === "flat");
-  const rows = series.map(({ measure, subject, medians, limit, verdict }) => {
-    const figures = [...medians, limit].map((value) => value.toFixed(1));
+  const rows = series.map(({ measure, subject, levels, limit, verdict }) => {
+    const figures = [...levels, limit].map((value) => value.toFixed(1));
     return `| ${[`${measure.title} (${measure.unit})`, subject, ...figures, verdict].join(" | ")} |`;
   });
   return `# Soak test
@@ -61,8 +61,8 @@ ${checks.map(({ title, hasPassed }) => `- ${hasPassed ? "Passed" : "**Failed**"}
 
 ## Growth
 
-The first quarter of the run is the warm-up. The table shows the median of each later quarter. A series grows if the last median
-exceeds the limit, which is the second quarter's median plus an allowance for noise.
+The first quarter of the run is the warm-up. The table shows the level of each later quarter: the lower quartile for buffers, and
+otherwise the median. A series grows if the last level exceeds the limit, which is the second quarter's level plus an allowance for noise.
 
 | Measure | Of | 2nd quarter | 3rd quarter | 4th quarter | Limit | Result |
 |---|---|---:|---:|---:|---:|---|
@@ -90,10 +90,10 @@ function panelOf(
   colorOf: (subject: string) => string,
 ) {
   const { plotWidth, plotHeight } = PANEL;
-  // A few spikes would otherwise flatten the rest, so the axis ends at three times the highest median.
-  const medianMax = Math.max(1, ...series.flatMap(({ medians }) => medians.filter(Number.isFinite)));
+  // A few spikes would otherwise flatten the rest, so the axis ends at three times the highest level.
+  const levelMax = Math.max(1, ...series.flatMap(({ levels }) => levels.filter(Number.isFinite)));
   const valueMax = Math.max(1, ...series.flatMap(({ points }) => points.map(([, value]) => value)));
-  const shownMax = Math.min(valueMax, 3 * medianMax);
+  const shownMax = Math.min(valueMax, 3 * levelMax);
   const step = stepFor(shownMax);
   const stepCount = Math.ceil(shownMax / step);
   const x = (minute: number) => Number(((plotWidth * Math.min(minute, minutes)) / minutes).toFixed(1));

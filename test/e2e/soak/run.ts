@@ -169,8 +169,8 @@ async function main(): Promise<number> {
   if (flags.write) writeReport(run, join(repositoryRoot, "docs/reports"));
   const results = [
     ...run.checks,
-    ...run.series.map(({ measure, subject, medians, limit, verdict }) => ({
-      title: `${measure.title} of ${subject}: ${verdict} (${medians.map((value) => value.toFixed(1)).join(", ")}; limit ${limit.toFixed(1)} ${measure.unit})`,
+    ...run.series.map(({ measure, subject, levels, limit, verdict }) => ({
+      title: `${measure.title} of ${subject}: ${verdict} (${levels.map((value) => value.toFixed(1)).join(", ")}; limit ${limit.toFixed(1)} ${measure.unit})`,
       hasPassed: verdict === "flat",
     })),
   ];

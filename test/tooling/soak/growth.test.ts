@@ -36,6 +36,15 @@ describe("The soak test's rule for growth", () => {
     );
   });
 
+  it("accepts buffers that are at their upper level more often, but detects growth of both levels", () => {
+    const twoLevels = (minute: number): number => (minute % 10 < (minute < 90 ? 3 : 6) ? 28 : 18);
+    assert.equal(verdictOf(twoLevels, measures.buffers), "flat");
+    assert.equal(
+      verdictOf((minute) => twoLevels(minute) + minute / 20, measures.buffers),
+      "grows",
+    );
+  });
+
   it("detects a descriptor that is lost every ten minutes", () => {
     assert.equal(
       verdictOf((minute) => 40 + Math.floor(minute / 10), measures.descriptors),
