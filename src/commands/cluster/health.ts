@@ -129,7 +129,7 @@ async function checkAllMembers(connected: Connected): Promise<ExplainedHealth[]>
   return await Promise.all(checks);
 }
 
-/** Checks who responds as well, because members that advertise localhost all lead to the local one. */
+/** Also checks the member id in the response, because every URL with localhost leads to the local member. */
 async function checkAdvertised(
   member: Member,
   { cluster, maintenance }: MetaStoreClient,
