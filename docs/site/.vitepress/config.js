@@ -24,9 +24,12 @@ const isSearchable = (path) =>
   // The page of a source file has two extensions.
   !/\.\w+\.md$/.test(path);
 
-/** Keeps the last column of a table readable on a phone, keeps a flag on one line, and keeps code from looking like a link. */
+/**
+ * Keeps the last column of a table readable on a phone, keeps a flag on one line, keeps code from looking like a link,
+ * and keeps the labels of a diagram at the size that Mermaid measured.
+ */
 const style =
-  ".vp-doc td:last-child { min-width: 14em } .vp-doc :not(pre) > code { display: inline-block; max-width: 100%; padding-block: 0 } html:root { --vp-code-color: var(--vp-c-text-1) }";
+  ".vp-doc td:last-child { min-width: 14em } .vp-doc :not(pre) > code { display: inline-block; max-width: 100%; padding-block: 0 } html:root { --vp-code-color: var(--vp-c-text-1) } .vp-doc .diagram p { line-height: inherit }";
 
 export default {
   title: "MetaStore",
@@ -50,6 +53,13 @@ export default {
     },
     // On GitHub, braces are ordinary text.
     attrs: { disable: true },
+    config: ({ renderer: { rules } }) => {
+      const { fence } = rules;
+      rules.fence = (tokens, index, ...rest) =>
+        tokens[index].info === "mermaid"
+          ? `<MermaidDiagram encoded-source="${encodeURIComponent(tokens[index].content)}" />`
+          : fence(tokens, index, ...rest);
+    },
   },
   themeConfig: {
     nav: [{ text: "All documentation", link: "/docs/" }],
