@@ -109,6 +109,7 @@ describe("Prometheus scraping a three-member cluster under load", function () {
     ];
     prometheus = spawn("prometheus", flags, { cwd: folder, stdio: ["ignore", "ignore", "inherit"] });
     client = connect({ endpoints: targets });
+    await client.quotas.set("load/", { keysMax: 1_000 });
     void generateLoad(client, stop.signal);
     await waitForPanel("Members up", [3]);
   });
@@ -154,6 +155,8 @@ describe("Prometheus scraping a three-member cluster under load", function () {
       if (alert.endsWith("Alarm")) continue;
       // These queries find data only if something is wrong. alerts.test.ts causes that.
       if (/(MemberMissing|RejoinWaiting|BackupStale|CertificateExpiring)$/.test(alert)) continue;
+      // This cluster has no archiver. test/e2e/deploy/kubernetes/scenario.test.ts stops one.
+      if (alert.endsWith("ArchiveStale")) continue;
       // The load causes only the error NotFound, so that code stands in for the server errors.
       const measured = expr
         .replace(/^absent/, "")
