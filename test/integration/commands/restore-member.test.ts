@@ -11,7 +11,7 @@ import { skipIf } from "../../support/harness/skip.ts";
 import { run } from "../grammar/in-process.ts";
 import { cleanUp, metastore, startTestServer, temporaryFolder } from "../support/cli-process.ts";
 
-const fixture = join(repositoryRoot, "test/support/fixtures/archive/v1");
+const fixture = join(repositoryRoot, "test/support/fixtures/archive/0.1.0");
 const archive = ["archive", "restore", join(fixture, "objects"), "--identity", join(fixture, "identity.txt")];
 const archivedRevision = 30;
 const user = { name: "root", password: "root password" };

@@ -44,9 +44,9 @@ async function describePoint({ state }: ReplayedState): Promise<Omit<RecordedPoi
   };
 }
 
-describe("The archives that earlier builds have written", function () {
+describe("The archives that earlier releases have written", function () {
   this.timeout(120_000);
-  for (const name of new Set(["v1", ...readdirSync(fixtures).filter((each) => each !== "record.ts")]))
+  for (const name of new Set(["0.1.0", ...readdirSync(fixtures).filter((each) => each !== "record.ts")]))
     it(`${name} restores each recorded point by revision and by time, and the last one as the latest`, async () => {
       const store = await openStore(join(fixtures, name, "objects"), { access: "read", fs: new NodeFs() });
       const identities = await identitiesOf({ identity: [join(fixtures, name, "identity.txt")] });
@@ -71,7 +71,7 @@ describe("The archives that earlier builds have written", function () {
 
 describe("archive restore", function () {
   this.timeout(120_000);
-  const identity = join(fixtures, "v1/identity.txt");
+  const identity = join(fixtures, "0.1.0/identity.txt");
   let directory: string;
   let url: string;
   let output: string;
@@ -80,7 +80,7 @@ describe("archive restore", function () {
     directory = mkdtempSync(join(tmpdir(), "metastore-archive-"));
     url = join(directory, "objects");
     output = join(directory, "backup.snap");
-    cpSync(join(fixtures, "v1/objects"), url, { recursive: true });
+    cpSync(join(fixtures, "0.1.0/objects"), url, { recursive: true });
     writeFileSync(output, "an earlier backup");
   });
   afterEach(() => rmSync(directory, { recursive: true }));
@@ -118,10 +118,9 @@ describe("archive restore", function () {
   const bumpIn = (stdout: string): number => Number(/--bump-revision (\d+)\n$/.exec(stdout)![1]);
 
   it("prints a bump that exceeds the revisions of an earlier restore, also for an earlier point", async () => {
-    const [early, late] = [pointsOf("v1")[1]!, pointsOf("v1").at(-1)!].map(({ revision }) => revision) as [
-      number,
-      number,
-    ];
+    const [early, late] = [pointsOf("0.1.0")[1]!, pointsOf("0.1.0").at(-1)!].map(
+      ({ revision }) => revision,
+    ) as [number, number];
     const first = late + bumpIn((await restore([])).stdout);
     const { now } = Date;
     Date.now = () => now() + 60_000;
@@ -130,7 +129,7 @@ describe("archive restore", function () {
   });
 
   it("replaces the file with a private backup, and prints a bump that exceeds every archived revision", async () => {
-    const points = pointsOf("v1");
+    const points = pointsOf("0.1.0");
     const { revision } = points[1]!;
     const { exitCode: code, stdout, stderr } = await restore(["--rev", `${revision}`]);
     assert.equal(code, 0, stderr);
@@ -156,12 +155,12 @@ describe("archive restore", function () {
     writeFileSync(join(url, key), bytes);
     writeFileSync(join(url, key.replace("r5000077777", "r9007199254740000")), bytes);
     for (const [flags, revision] of [
-      [[], pointsOf("v1").at(-1)!.revision],
+      [[], pointsOf("0.1.0").at(-1)!.revision],
       [["--identity", join(directory, "key.txt")], 77_777],
     ] as const) {
       const { stdout, stderr } = await restore(["--chain", chain, ...flags]);
       // The other terms of the bump are multiples of 100,000.
-      assert.equal((pointsOf("v1").at(-1)!.revision + bumpIn(stdout)) % 100_000, revision);
+      assert.equal((pointsOf("0.1.0").at(-1)!.revision + bumpIn(stdout)) % 100_000, revision);
       assert.match(stderr, /warning: .* ignores revision 9007199254740000/);
     }
   });
@@ -174,7 +173,7 @@ describe("archive restore", function () {
     await assertFails(restore(), exitCode.storageFailure, /segment-.* is corrupt/);
     rmSync(path);
     await assertFails(restore(), exitCode.storageFailure, /entries \d+ to \d+ are missing/);
-    assert.equal((await restore(["--rev", `${pointsOf("v1")[0]!.revision}`])).exitCode, 0);
+    assert.equal((await restore(["--rev", `${pointsOf("0.1.0")[0]!.revision}`])).exitCode, 0);
   });
 
   it("writes nothing with a wrong key, or for a point before the base or in the future", async () => {

@@ -10,6 +10,7 @@ import { run } from "../../integration/grammar/in-process.ts";
 import {
   describeStore,
   filesIn,
+  recordedDirectories,
   rootUser,
   type StoreContents,
   sha256,
@@ -33,8 +34,8 @@ describe("The data that earlier releases have written", function () {
   });
   afterEach(() => fixture.end());
 
-  const recorded = (release: string, engine: string): StoreContents =>
-    JSON.parse(readFileSync(join(fixtures, release, `${engine}.json`), "utf8"));
+  const recorded = (release: string, name: string): StoreContents =>
+    JSON.parse(readFileSync(join(fixtures, release, `${name}.json`), "utf8"));
 
   function unpackBackup(release: string): string {
     const file = join(fixture.folder, "backup.snap");
@@ -56,11 +57,11 @@ describe("The data that earlier releases have written", function () {
   }
 
   for (const release of releases) {
-    for (const engine of ["memory", "rocksdb"]) {
-      it(`has the same contents in a ${engine} data directory of ${release}`, async function () {
+    for (const { name, engine } of recordedDirectories) {
+      it(`has the same contents in a ${name} data directory of ${release}`, async function () {
         skipIf(this, engine === "rocksdb" && rocksSkipReason);
-        unpackDirectory(join(fixtures, release, `${engine}.member.gz`), join(dataDir, "member"));
-        assert.deepEqual(await serve(engine), recorded(release, engine));
+        unpackDirectory(join(fixtures, release, `${name}.member.gz`), join(dataDir, "member"));
+        assert.deepEqual(await serve(engine), recorded(release, name));
       });
     }
 
