@@ -1,8 +1,11 @@
-/** The steps of `npm test -- release`: the extended plan, with its samples at full size, and every other suite. */
+/** The steps of `npm test -- release`: the extended plan, every other suite, and the sampling tests at full size. */
 import { spawnSync } from "node:child_process";
+import { readFileSync } from "node:fs";
 import { availableParallelism, totalmem } from "node:os";
+import { join } from "node:path";
+import { repositoryRoot } from "../../harness/programs.ts";
 import { extendedSteps, type Step, stepsOnNode, suite } from "../plans.ts";
-import { type suites, tsx } from "../suites.ts";
+import { atFullSize, inParallel, matching, type suites, tsx } from "../suites.ts";
 
 /** The suites that a release does not run, with the reason. */
 export const exceptions: Partial<Record<keyof typeof suites, string>> = {
@@ -16,6 +19,16 @@ export const replacedSamples = [
   "etcd's robustness suite",
   "Simulator detects reintroduced bugs",
 ];
+
+/** Returns the test files that METASTORE_FULL makes exhaustive, and that none of `steps` runs at that size. */
+function sampledFilesNotIn(steps: readonly Step[]): string[] {
+  const covered = steps.flatMap(({ command }) => (command.includes("METASTORE_FULL=1") ? command : []));
+  const isSampled = (file: string): boolean =>
+    /process\.env\W+METASTORE_FULL|disk-database-suite/.test(
+      readFileSync(join(repositoryRoot, file), "utf8"),
+    );
+  return matching(/./).filter((file) => !covered.includes(file) && isSampled(file));
+}
 
 /** The names identify the steps in the stored results. The steps that reveal most for their time come first. */
 export const releaseSteps = (seed: string): readonly Step[] => [
@@ -33,6 +46,10 @@ export const releaseSteps = (seed: string): readonly Step[] => [
   { name: "All guides", command: suite("guides") },
   { name: "The client's watches and leases", command: suite("client"), requires: ["etcd"] },
   ...extendedSteps(seed).filter(({ name }) => !replacedSamples.includes(name)),
+  {
+    name: "The other sampling tests at full size",
+    command: atFullSize(inParallel(2, sampledFilesNotIn(extendedSteps(seed)))),
+  },
   { name: "HTTP/2 attacks", command: suite("hostile-frames") },
   { name: "Attacks on the memory of a small member", command: suite("client-memory") },
   { name: "gRPC clients in five languages", command: suite("grpc-clients") },
