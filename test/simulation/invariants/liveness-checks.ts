@@ -80,8 +80,10 @@ export class LivenessChecks {
     const renewals = await Promise.all(voters.map(renew));
     renewals.forEach((outcome, i) => {
       if (outcome.kind === "completed" && outcome.value > 0) return;
-      // A removal that was requested before the healing may take effect only now.
-      if (voters.some(({ state }) => state?.membership.isRemoved(voters[i]!.id))) return;
+      // A removal that was requested before the healing may take effect only now. The removed member may fail the
+      // call, but must not report that the lease is gone.
+      const isRemoved = voters.some(({ state }) => state?.membership.isRemoved(voters[i]!.id));
+      if (isRemoved && outcome.kind !== "completed") return;
       const actual = outcome.kind === "completed" ? `TTL ${outcome.value}` : outcome.kind;
       const detail = `member ${voters[i]!.id}, led by ${leader.id}: ${actual}`;
       violationRecorder.guard(() =>

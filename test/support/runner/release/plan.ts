@@ -23,6 +23,7 @@ export const replacedSamples = [
 /** Returns the test files that METASTORE_FULL makes exhaustive, and that none of `steps` runs at that size. */
 function sampledFilesNotIn(steps: readonly Step[]): string[] {
   const covered = steps.flatMap(({ command }) => (command.includes("METASTORE_FULL=1") ? command : []));
+  // The shared suite of the disk databases reads the variable for the files that import it.
   const isSampled = (file: string): boolean =>
     /process\.env\W+METASTORE_FULL|disk-database-suite/.test(
       readFileSync(join(repositoryRoot, file), "utf8"),
