@@ -251,7 +251,8 @@ class Network implements SocketPeerNetwork {
   #drop(id: bigint): void {
     const link = this.#links.get(id);
     this.#links.delete(id);
-    link?.close("the peer is no longer a member");
+    // The peer may have forwarded its own removal, and the response to that call is sent later in this iteration.
+    this.#options.clock.defer(() => link?.close("the peer is no longer a member"));
     this.#snapshots.abort(id, "the peer is no longer a member");
     this.#snapshotHandler.abort((peer) => peer === id, "the sender is no longer a member");
   }

@@ -261,6 +261,19 @@ describe("The in-process test cluster (startCluster)", function () {
     await clientOf(cluster, leader).kv.put("a", "1");
   });
 
+  for (const role of ["leader", "follower"])
+    it(`confirms the removal of a ${role} to a client of that member`, async () => {
+      const flags = { "strict-reconfig-check": false };
+      const cluster = await start({ members: 3, flags, onFatal: () => {} });
+      const leader = await cluster.leader();
+      const removed = role === "leader" ? leader : cluster.members.find((member) => member !== leader)!;
+      const { members } = await clientOf(cluster, removed).cluster.memberRemove(removed.id);
+      assert.deepEqual(
+        members.map(({ name }) => name).sort(),
+        cluster.members.filter((member) => member !== removed).map(({ name }) => name),
+      );
+    });
+
   it("reports a member's fatal error by rejecting close() if there is no onFatal callback", async () => {
     let isBroken = false;
     const log = (line: string): void => {
