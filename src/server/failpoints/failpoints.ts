@@ -94,7 +94,7 @@ export class Failpoints {
 
   /**
    * Injects the fault that a test has set for this failpoint. For the action `sleep`, returns a promise to
-   * wait for. The action `return` throws an Error, and `panic` crashes the process. Returns undefined if the
+   * wait for. The action `return` throws an I/O error, and `panic` crashes the process. Returns undefined if the
    * failpoint has no effect.
    */
   trigger(name: FailpointName): Promise<void> | undefined {
@@ -107,7 +107,8 @@ export class Failpoints {
         crash();
         return undefined;
       case "return":
-        throw new Error(effect.value);
+        // Without a system error code, the error would count as a bug, and the client would not receive it.
+        throw Object.assign(new Error(effect.value), { code: "EIO" });
       case "sleep":
         return new Promise((resolve) => clock.after(effect.durationMs, resolve));
     }

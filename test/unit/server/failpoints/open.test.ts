@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { SystemClock } from "../../../../src/lib/clock.ts";
 import { UsageError } from "../../../../src/lib/errors.ts";
+import { isException } from "../../../../src/lib/exceptions/connection-boundary.ts";
 import { type LogFields, silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import type { FailpointConfig } from "../../../../src/server/config/index.ts";
@@ -26,6 +27,12 @@ describe("openFailpoints without an HTTP address", () => {
     await assert.rejects(hooks.beforeDefragment(), /^Error: gone$/);
     hooks.close();
     await assert.rejects(open({ address: undefined, terms: "defragdbFail=panics" }), UsageError);
+  });
+
+  it("injects an error that reaches the client instead of closing its connection", async () => {
+    const hooks = await open({ address: undefined, terms: 'defragdbFail=return("gone")' });
+    await assert.rejects(hooks.beforeDefragment(), (error) => !isException(error));
+    hooks.close();
   });
 
   it("ignores failpoints that only etcd has, with a warning", async () => {
