@@ -80,6 +80,8 @@ async function runScenarios(
   return summary;
 }
 
+const counts = { passed: 0, failed: 0, skipped: 0 };
+
 /** Runs one combination and prints its row. The files of a failed run are kept. */
 async function runOne(engine: string, limitMib: number, valueBytes: number): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), "metastore-memory-"));
@@ -106,9 +108,10 @@ async function runOne(engine: string, limitMib: number, valueBytes: number): Pro
     const summary = await runScenarios(cluster, valueBytes, confine).finally(() => cluster.close());
     console.log(`ok      ${name}: ${summary}, ${Math.round((performance.now() - startMs) / 1_000)} s`);
     rmSync(folder, { recursive: true });
+    counts.passed++;
   } catch (error) {
     console.log(`FAILED  ${name} (files in ${folder}):`, error);
-    process.exitCode = 1;
+    counts.failed++;
   } finally {
     for (const cgroup of cgroups) cgroup.remove();
   }
@@ -124,8 +127,10 @@ function reasonToSkip(): string | undefined {
 }
 
 const skipReason = reasonToSkip();
-if (skipReason !== undefined) console.log(`skipped: ${skipReason}`);
-else {
+if (skipReason !== undefined) {
+  console.log(`skipped: ${skipReason}`);
+  counts.skipped++;
+} else {
   checkBuild();
   for (const engine of options.engine.split(",")) {
     for (const limit of options.limit.split(",")) {
@@ -133,3 +138,5 @@ else {
     }
   }
 }
+console.log(`${counts.passed} passed, ${counts.failed} failed, ${counts.skipped} skipped`);
+process.exitCode = counts.failed === 0 ? 0 : 1;
