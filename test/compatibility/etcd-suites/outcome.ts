@@ -42,6 +42,17 @@ export function outcomesOf(output: string): Outcome[] {
   return names.filter(isReported).map((name) => ({ name, ...found.get(name)! }));
 }
 
+/**
+ * Returns true if a test waited in vain for a member that it had cut off to fall behind, although enough writes were
+ * committed. etcd's tests block only the connections that other members have opened to that member. MetaStore also
+ * replicates over those that the member has opened, so it depends on timing whether the member misses any write.
+ */
+export function hasCutOffMemberKeptUp(output: string): boolean {
+  const progress = /clusterRevision: (\d+), blackholedMemberRevision: (\d+), minEntriesToGuarantee: (\d+)/g;
+  const [, cluster = 0, member = 0, lagNeeded = 0] = [...output.matchAll(progress)].at(-1)?.map(Number) ?? [];
+  return member > lagNeeded && cluster - member <= lagNeeded;
+}
+
 /** Returns the expected failure that covers a test or one of its parents, or undefined if there is none. */
 export function exceptionFor(name: string, exceptions: readonly Exception[]): Exception | undefined {
   return exceptions.find((exception) =>

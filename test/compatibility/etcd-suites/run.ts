@@ -11,7 +11,7 @@ import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { checkBuild, findProgram } from "../../support/harness/index.ts";
 import { exceptions } from "./exceptions.ts";
-import { exceptionFor, type Outcome, outcomesOf, tallyOf } from "./outcome.ts";
+import { exceptionFor, hasCutOffMemberKeptUp, type Outcome, outcomesOf, tallyOf } from "./outcome.ts";
 import { openPrograms, type Programs, type Suite } from "./programs.ts";
 
 const { values: flags } = parseArgs({
@@ -125,8 +125,12 @@ async function runAll(programs: Programs): Promise<void> {
       mkdirSync(flags.output, { recursive: true });
       writeFileSync(join(flags.output, `${test.name}.txt`), output);
     }
-    const cases = outcomesOf(output);
+    let cases = outcomesOf(output);
     if (cases.length === 0) throw new Error(`${test.name} did not run:\n${output}`);
+    if (hasCutOffMemberKeptUp(output)) {
+      console.log(`skipped: ${test.name}: the member that it cut off kept up over its own connections`);
+      cases = cases.map((each) => ({ ...each, result: "skipped" }));
+    }
     ran.set(test.suite.name, [...(ran.get(test.suite.name) ?? []), cases]);
     report(test, cases);
   }

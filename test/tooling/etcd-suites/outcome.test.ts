@@ -1,5 +1,11 @@
 import assert from "node:assert/strict";
-import { exceptionFor, type Outcome, outcomesOf, tallyOf } from "../../compatibility/etcd-suites/outcome.ts";
+import {
+  exceptionFor,
+  hasCutOffMemberKeptUp,
+  type Outcome,
+  outcomesOf,
+  tallyOf,
+} from "../../compatibility/etcd-suites/outcome.ts";
 
 const output = `=== RUN   TestA
 === RUN   TestA/one_case
@@ -61,5 +67,18 @@ describe("Results of etcd's test suites", () => {
       (name) => exceptionFor(name, exceptions)?.reason,
     );
     assert.deepEqual(reasons, ["1", "1", undefined, "2"]);
+  });
+
+  it("count as skipped if a member that was cut off kept up, but not if it fell behind or the cluster stalled", () => {
+    const progress = (cluster: number, member: number): string =>
+      `clusterRevision: ${cluster}, blackholedMemberRevision: ${member}, minEntriesToGuarantee: 100\n`;
+    const outputs = [progress(1_357, 1_356), progress(107, 1), progress(400, 200), progress(2, 1)];
+    assert.deepEqual([...outputs.map((last) => progress(2, 1) + last), output].map(hasCutOffMemberKeptUp), [
+      true,
+      false,
+      false,
+      false,
+      false,
+    ]);
   });
 });
