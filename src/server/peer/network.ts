@@ -209,7 +209,7 @@ class Network implements SocketPeerNetwork {
     const { closeGraceMs } = this.#limits;
     const links = [...this.#links.values()];
     const deadlineMs = clock.nowMs() + closeGraceMs;
-    for (const link of links) link.end();
+    for (const link of links) link.end("stopped");
     this.#snapshotHandler.abort(() => true, "this member is shutting down");
     await Promise.all([
       this.#snapshots.close("this member is shutting down"),
@@ -252,7 +252,8 @@ class Network implements SocketPeerNetwork {
     const link = this.#links.get(id);
     this.#links.delete(id);
     // The peer may have forwarded its own removal, and the response to that call is sent later in this iteration.
-    this.#options.clock.defer(() => link?.close("the peer is no longer a member"));
+    // Closing at once would reset the connection if the peer is still sending, and it would not read the response.
+    this.#options.clock.defer(() => link?.end());
     this.#snapshots.abort(id, "the peer is no longer a member");
     this.#snapshotHandler.abort((peer) => peer === id, "the sender is no longer a member");
   }

@@ -5,7 +5,7 @@
 
 import type { Socket } from "node:net";
 import type { Clock, Timer } from "../../../lib/clock.ts";
-import { DecodeError } from "../../../lib/errors.ts";
+import { DecodeError, type ErrorName } from "../../../lib/errors.ts";
 import { guardConnection } from "../../../lib/exceptions/connection-boundary.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { hexId } from "../../../lib/text/format.ts";
@@ -129,12 +129,14 @@ export class Connection {
 
   /**
    * Begins a graceful shutdown: stops delivering incoming messages and flushes the send queue. The peer then
-   * closes the connection.
+   * closes the connection. If it does not, the connection is closed like that of a silent peer.
+   *
+   * @param error - The error for pending calls (see `Calls.abort`).
    */
-  end(): void {
+  end(error?: ErrorName): void {
     if (this.#state !== "open") return;
     this.#state = "ending";
-    this.calls.abort("stopped");
+    this.calls.abort(error);
     this.#writer.end();
   }
 

@@ -1,7 +1,7 @@
 /** Manages the stream connections to one peer, and chooses the connection for each message. */
 
 import type { Clock } from "../../../lib/clock.ts";
-import { RequestError } from "../../../lib/errors.ts";
+import { type ErrorName, RequestError } from "../../../lib/errors.ts";
 import type { LogFields, Logger } from "../../../lib/logger.ts";
 import type { Prng } from "../../../lib/prng.ts";
 import { hexId } from "../../../lib/text/format.ts";
@@ -233,10 +233,10 @@ export class PeerLink {
     for (const connection of this.#connections) connection.close(reason);
   }
 
-  /** Stops dialling the peer, and lets the connections send what is queued. */
-  end(): void {
+  /** Stops dialling the peer, and lets the connections send what is queued. See `Connection.end`. */
+  end(error?: ErrorName): void {
     this.#stopDialling();
-    for (const connection of this.#connections) connection.end();
+    for (const connection of this.#connections) connection.end(error);
   }
 
   /** Stops dialling the peer, and closes the connections immediately. */

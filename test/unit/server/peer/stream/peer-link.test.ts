@@ -151,6 +151,23 @@ describe("The link to another member", () => {
     await until(() => b!.handler.messages.length === 6, "all six");
   });
 
+  it("delivers the response to a call that removes its caller, although the caller is still sending", async () => {
+    const [a, b] = await fixture.cluster(2);
+    b!.handler.onCall = async () => {
+      b!.removedIds.add(1n);
+      b!.network.setPeers([]);
+      // The caller writes again after this member has finished with the connection, and before it reads the response.
+      setImmediate(() => {
+        for (let i = 0; i < 3; i++)
+          a!.network.callPeer(2n, "late", Buffer.of(), 3_000).catch(() => undefined);
+      });
+      return Buffer.from("removed");
+    };
+    const response = await a!.network.callPeer(2n, "remove", Buffer.of(), 3_000);
+    assert.equal(Buffer.from(response).toString(), "removed");
+    await until(() => !isConnected(a!, 2n), "disconnected");
+  });
+
   it("does not report unreachable peers after the network is closed", async () => {
     const [a, b] = await fixture.cluster(2);
     await a!.network.close();
