@@ -1,6 +1,7 @@
 /** Higher-level file operations built on the `Fs` interface. */
 
 import { dirname, resolve } from "node:path";
+import { createDeferred } from "../async/deferred.ts";
 import { pauseAfterWork, type Throttle } from "../async/throttle.ts";
 import { errorCode, type Fs, type FsFile } from "./fs.ts";
 
@@ -66,6 +67,36 @@ export async function readWhole(fs: Fs, path: string): Promise<Buffer> {
   }
 }
 
+/** The most recently started change of each directory that `changeDurably` has not finished. */
+const lastChanges = new WeakMap<Fs, Map<string, Promise<void>>>();
+
+/**
+ * Changes a directory and syncs it, after the earlier changes of that directory have finished.
+ *
+ * Changes must not overlap. A failed sync marks the directory as written, so an overlapping sync could succeed without
+ * writing its own change. A change that follows the failure makes the kernel write the directory again.
+ */
+async function changeDurably(fs: Fs, directory: string, change: () => Promise<void>): Promise<void> {
+  const changes = lastChanges.get(fs) ?? new Map<string, Promise<void>>();
+  lastChanges.set(fs, changes);
+  const earlier = changes.get(directory);
+  const finished = createDeferred<void>();
+  changes.set(directory, finished.promise);
+  try {
+    if (earlier !== undefined) await earlier;
+    await change();
+    await fs.syncDirectory(directory);
+  } finally {
+    if (changes.get(directory) === finished.promise) changes.delete(directory);
+    finished.resolve();
+  }
+}
+
+/** Renames a file or directory within its parent, so that the new name survives a power failure. */
+export function renameDurably(fs: Fs, from: string, to: string): Promise<void> {
+  return changeDurably(fs, dirname(to), () => fs.rename(from, to));
+}
+
 /**
  * Creates or replaces a small file atomically and durably: writes a temporary file, syncs it, renames it and
  * syncs the directory.
@@ -80,14 +111,12 @@ export async function writeAtomically(fs: Fs, path: string, bytes: Uint8Array): 
   } finally {
     await file.close();
   }
-  await fs.rename(temporary, path);
-  await fs.syncDirectory(dirname(path));
+  await renameDurably(fs, temporary, path);
 }
 
 /** Removes a file, if it exists, so that a power failure does not bring it back. */
-export async function removeDurably(fs: Fs, path: string): Promise<void> {
-  await fs.removeTree(path);
-  await fs.syncDirectory(dirname(path));
+export function removeDurably(fs: Fs, path: string): Promise<void> {
+  return changeDurably(fs, dirname(path), () => fs.removeTree(path));
 }
 
 /** Creates a directory and its missing parents, so that they survive a power failure. Does nothing if it exists. */
@@ -103,8 +132,7 @@ export async function createDirectoryDurably(fs: Fs, path: string): Promise<void
  */
 export async function retire(fs: Fs, path: string): Promise<string> {
   const retired = `${path}.tmp`;
-  await fs.rename(path, retired);
-  await fs.syncDirectory(dirname(path));
+  await renameDurably(fs, path, retired);
   return retired;
 }
 

@@ -1,8 +1,7 @@
 /** Writes a backup stream to a file or another destination, atomically and only after validating it. */
 
-import { dirname } from "node:path";
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
-import { writeFully } from "../../lib/fs/file-operations.ts";
+import { renameDurably, writeFully } from "../../lib/fs/file-operations.ts";
 import { errorCode, type Fs, type FsFile } from "../../lib/fs/fs.ts";
 import { secretUint32 } from "../../lib/secure-random.ts";
 import { BackupFile, type PipedBackup } from "./backup-file.ts";
@@ -49,10 +48,7 @@ export async function saveBackup(
     } finally {
       await file.close();
     }
-    await guardWrites(path, async () => {
-      await fs.rename(tempPath, path);
-      await fs.syncDirectory(dirname(path));
-    });
+    await guardWrites(path, () => renameDurably(fs, tempPath, path));
     return report;
   } catch (error) {
     // Report the original error, even if the cleanup fails too.

@@ -5,6 +5,7 @@
 
 import { join } from "node:path";
 import { UsageError } from "../../lib/errors.ts";
+import { renameDurably } from "../../lib/fs/file-operations.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 
 /**
@@ -52,8 +53,8 @@ export function usedByEtcd(path: string, why?: string): UsageError {
 export async function replaceEtcd(fs: Fs, path: string, staging: string): Promise<void> {
   let aside = join(path, ASIDE);
   for (let i = 2; (await fs.stat(aside)) !== undefined; i++) aside = join(path, `${ASIDE}.${i}`);
-  await renameDurably(fs, path, staging, join(path, SUCCESSOR));
-  await renameDurably(fs, path, join(path, "member"), aside);
+  await renameDurably(fs, staging, join(path, SUCCESSOR));
+  await renameDurably(fs, join(path, "member"), aside);
   await finishTakeOver(fs, path);
 }
 
@@ -72,11 +73,6 @@ export async function holdsSuccessor(fs: Fs, path: string): Promise<boolean> {
 export async function finishTakeOver(fs: Fs, path: string): Promise<void> {
   if (!(await holdsSuccessor(fs, path))) return;
   const [successor, member] = [join(path, SUCCESSOR), join(path, "member")];
-  if ((await fs.stat(member)) === undefined) await renameDurably(fs, path, successor, member);
+  if ((await fs.stat(member)) === undefined) await renameDurably(fs, successor, member);
   else await fs.removeTree(successor);
-}
-
-async function renameDurably(fs: Fs, directory: string, from: string, to: string): Promise<void> {
-  await fs.rename(from, to);
-  await fs.syncDirectory(directory);
 }

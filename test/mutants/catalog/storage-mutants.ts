@@ -73,7 +73,7 @@ export const storageMutants: readonly Mutant[] = [
     number: 210,
     rule: "the removal of each WAL segment is durable before the next one starts",
     file: "../../lib/fs/file-operations.ts",
-    from: "  await fs.rename(path, retired);\n  await fs.syncDirectory(dirname(path));\n",
+    from: "  await renameDurably(fs, path, retired);\n",
     to: "  await fs.rename(path, retired);\n",
   },
   {
@@ -144,8 +144,8 @@ export const storageMutants: readonly Mutant[] = [
     number: 227,
     rule: "a new segment's directory entry is durable before the segment is used",
     file: "wal/segment-writer.ts",
-    from: "    await fs.syncDirectory(directory);\n",
-    to: "",
+    from: "await renameDurably(fs, prepared.path, path);",
+    to: "await fs.rename(prepared.path, path);",
   },
   {
     number: 228,
@@ -172,7 +172,14 @@ export const storageMutants: readonly Mutant[] = [
     number: 232,
     rule: "a snapshot's directory entry is durable before the WAL refers to it",
     file: "snapshot/file.ts",
-    from: "  await fs.syncDirectory(dirname(path));\n",
+    from: "await renameDurably(fs, tempPath, path);",
+    to: "await fs.rename(tempPath, path);",
+  },
+  {
+    number: 705,
+    rule: "a failed sync of a directory cannot hide another change of that directory",
+    file: "../../lib/fs/file-operations.ts",
+    from: "    if (earlier !== undefined) await earlier;\n",
     to: "",
   },
   {

@@ -1,7 +1,7 @@
 /** Writes and reads one snapshot file. The format is in layout.ts and stream.ts. */
 
 import { dirname } from "node:path";
-import { freeInSteps, writeFully } from "../../../lib/fs/file-operations.ts";
+import { freeInSteps, renameDurably, writeFully } from "../../../lib/fs/file-operations.ts";
 import type { Fs, FsFile } from "../../../lib/fs/fs.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { SnapshotHeader } from "./layout.ts";
@@ -66,8 +66,7 @@ export async function writeSnapshotFile(
       throw new Error(
         `stopped writing the snapshot ${path}: a newer attempt to write the same file has superseded this one`,
       );
-    await fs.rename(tempPath, path);
-    await fs.syncDirectory(dirname(path));
+    await renameDurably(fs, tempPath, path);
     return sizeBytes;
   } catch (error) {
     // If the removal fails, the next startup removes the file.

@@ -1,7 +1,7 @@
 /** Creates the segment files of the write-ahead log and writes frames to the newest one. */
 
 import { join } from "node:path";
-import { writeFully } from "../../../lib/fs/file-operations.ts";
+import { renameDurably, writeFully } from "../../../lib/fs/file-operations.ts";
 import type { Fs, FsFile } from "../../../lib/fs/fs.ts";
 import type { HardState } from "../../raft/index.ts";
 import { dataFrameBytes, encodeMarker, frameHeaderBytes, frameType, slotBytes } from "./format/frame.ts";
@@ -69,8 +69,7 @@ export async function createSegment(
   const prepared = await preparer.take(sizeBytes);
   try {
     await writeFully(prepared.file, [header], 0);
-    await fs.rename(prepared.path, path);
-    await fs.syncDirectory(directory);
+    await renameDurably(fs, prepared.path, path);
   } catch (error) {
     await prepared.file.close();
     throw error;

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { freeInSteps, retire, writeFully } from "../../../../src/lib/fs/file-operations.ts";
+import { freeInSteps, renameDurably, retire, writeFully } from "../../../../src/lib/fs/file-operations.ts";
 import type { Fs } from "../../../../src/lib/fs/fs.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
@@ -73,5 +73,28 @@ describe("Gradual deletion of a large file", () => {
     assert.equal(await stepsAfter(1), 3);
     await freed;
     assert.deepEqual(await fs.readDirectory("/"), []);
+  });
+});
+
+describe("Renaming a file durably", () => {
+  it("survives a power failure although the sync of a concurrent rename in the same directory fails", async () => {
+    // The seed decides how much of the directory the failed sync writes.
+    for (let seed = 1; seed <= 20; seed++) {
+      const fs = new SimFs({ seed });
+      for (const path of ["/a", "/b"]) fs.place(path, Buffer.of(1));
+      const syncDirectory = fs.syncDirectory.bind(fs);
+      fs.syncDirectory = (path) => {
+        fs.syncDirectory = (later) => failed.catch(() => syncDirectory(later));
+        fs.failNext("EIO");
+        const failed = syncDirectory(path);
+        return failed;
+      };
+      await Promise.all([
+        assert.rejects(renameDurably(fs, "/a", "/failed"), { code: "EIO" }),
+        renameDurably(fs, "/b", "/renamed"),
+      ]);
+      const names = await fs.reboot("dropped", { seed }).readDirectory("/");
+      assert.ok(names.includes("renamed"), `seed ${seed}: found ${names}`);
+    }
   });
 });
