@@ -43,14 +43,19 @@ export function outcomesOf(output: string): Outcome[] {
 }
 
 /**
- * Returns true if a test waited in vain for a member that it had cut off to fall behind, although enough writes were
+ * Returns true if a test waited in vain for a member that it had cut off to fall behind, although writes were being
  * committed. etcd's tests block only the connections that other members have opened to that member. MetaStore also
  * replicates over those that the member has opened, so it depends on timing whether the member misses any write.
+ *
+ * The test prints the revisions every 100 ms while both members respond. They must still have been rising at the end,
+ * and must cover most of `durationMs`, so that a stalled cluster or a crashed member remains a failure.
  */
-export function hasCutOffMemberKeptUp(output: string): boolean {
+export function hasCutOffMemberKeptUp(output: string, durationMs: number): boolean {
   const progress = /clusterRevision: (\d+), blackholedMemberRevision: (\d+), minEntriesToGuarantee: (\d+)/g;
-  const [, cluster = 0, member = 0, lagNeeded = 0] = [...output.matchAll(progress)].at(-1)?.map(Number) ?? [];
-  return member > lagNeeded && cluster - member <= lagNeeded;
+  const samples = [...output.matchAll(progress)].map((match) => match.map(Number));
+  const [, cluster = 0, member = 0, lagNeeded = 0] = samples.at(-1) ?? [];
+  const [, , memberEarlier = member] = samples.at(-20) ?? [];
+  return member > memberEarlier && cluster - member <= lagNeeded && samples.length * 100 > durationMs / 2;
 }
 
 /** Returns the expected failure that covers a test or one of its parents, or undefined if there is none. */

@@ -114,11 +114,13 @@ async function runAll(programs: Programs): Promise<void> {
   const endMs = isSample ? Date.now() + Number(flags.minutes) * 60_000 : Number.POSITIVE_INFINITY;
   for (const test of isSample ? sampleOf(wanted) : wanted) {
     if (Date.now() > endMs) return;
+    let startedMs = Date.now();
     let output = await run(test, programs);
     // Most tests have a ten-second timeout. Retry once, so that a load spike on the host does not fail a
     // sample.
     if (isSample && unexpectedFailuresIn(outcomesOf(output)).length > 0) {
       console.log(`${test.name} failed; retrying once`);
+      startedMs = Date.now();
       output = await run(test, programs);
     }
     if (flags.output !== undefined) {
@@ -127,7 +129,7 @@ async function runAll(programs: Programs): Promise<void> {
     }
     let cases = outcomesOf(output);
     if (cases.length === 0) throw new Error(`${test.name} did not run:\n${output}`);
-    if (hasCutOffMemberKeptUp(output)) {
+    if (hasCutOffMemberKeptUp(output, Date.now() - startedMs)) {
       console.log(`skipped: ${test.name}: the member that it cut off kept up over its own connections`);
       cases = cases.map((each) => ({ ...each, result: "skipped" }));
     }

@@ -69,16 +69,24 @@ describe("Results of etcd's test suites", () => {
     assert.deepEqual(reasons, ["1", "1", undefined, "2"]);
   });
 
-  it("count as skipped if a member that was cut off kept up, but not if it fell behind or the cluster stalled", () => {
-    const progress = (cluster: number, member: number): string =>
-      `clusterRevision: ${cluster}, blackholedMemberRevision: ${member}, minEntriesToGuarantee: 100\n`;
-    const outputs = [progress(1_357, 1_356), progress(107, 1), progress(400, 200), progress(2, 1)];
-    assert.deepEqual([...outputs.map((last) => progress(2, 1) + last), output].map(hasCutOffMemberKeptUp), [
-      true,
-      false,
-      false,
-      false,
-      false,
-    ]);
+  it("count as skipped if a member that was cut off kept up, but not if it fell behind or crashed, or the cluster stalled", () => {
+    /** Judges a test of 30 s that printed `count` samples of the cluster's and the member's revision. */
+    const isSkipped = (count: number, revisionsAt: (sample: number) => [number, number]): boolean => {
+      const lines = Array.from({ length: count }, (_, i) => revisionsAt(i)).map(
+        ([cluster, member]) =>
+          `clusterRevision: ${cluster}, blackholedMemberRevision: ${member}, minEntriesToGuarantee: 20\n`,
+      );
+      return hasCutOffMemberKeptUp(lines.join(""), 30_000);
+    };
+    assert.deepEqual(
+      {
+        keptUp: isSkipped(250, (i) => [i + 1, i]),
+        fellBehind: isSkipped(250, (i) => [2 * i, i]),
+        crashed: isSkipped(50, (i) => [i + 1, i]),
+        stalled: isSkipped(250, (i) => [Math.min(i, 25), Math.min(i, 25)]),
+        otherTest: isSkipped(0, () => [0, 0]),
+      },
+      { keptUp: true, fellBehind: false, crashed: false, stalled: false, otherTest: false },
+    );
   });
 });
