@@ -253,7 +253,9 @@ class Network implements SocketPeerNetwork {
     this.#links.delete(id);
     // The peer may have forwarded its own removal, and the response to that call is sent later in this iteration.
     // Closing at once would reset the connection if the peer is still sending, and it would not read the response.
-    this.#options.clock.defer(() => link?.end());
+    const { clock } = this.#options;
+    clock.defer(() => link?.end());
+    clock.after(this.#limits.closeGraceMs, () => link?.close("the peer is no longer a member"));
     this.#snapshots.abort(id, "the peer is no longer a member");
     this.#snapshotHandler.abort((peer) => peer === id, "the sender is no longer a member");
   }

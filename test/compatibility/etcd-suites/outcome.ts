@@ -48,7 +48,7 @@ export function outcomesOf(output: string): Outcome[] {
  * replicates over those that the member has opened, so it depends on timing whether the member misses any write.
  *
  * The test prints the revisions every 100 ms while both members respond. They must still have been rising at the end,
- * and must cover most of `durationMs`, so that a stalled cluster or a crashed member remains a failure.
+ * and must cover half of `durationMs`, so that a stalled cluster or an early crash remains a failure.
  */
 export function hasCutOffMemberKeptUp(output: string, durationMs: number): boolean {
   const progress = /clusterRevision: (\d+), blackholedMemberRevision: (\d+), minEntriesToGuarantee: (\d+)/g;

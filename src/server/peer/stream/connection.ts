@@ -129,7 +129,7 @@ export class Connection {
 
   /**
    * Begins a graceful shutdown: stops delivering incoming messages and flushes the send queue. The peer then
-   * closes the connection. If it does not, the connection is closed like that of a silent peer.
+   * closes the connection.
    *
    * @param error - The error for pending calls (see `Calls.abort`).
    */
