@@ -2,7 +2,12 @@
 
 import { opendir, rmdir, unlink } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { createDirectoryDurably, writeFully } from "../../lib/fs/file-operations.ts";
+import {
+  createDirectoryDurably,
+  renameDurably,
+  rewriteDirectory,
+  writeFully,
+} from "../../lib/fs/file-operations.ts";
 import { errorCode, type Fs } from "../../lib/fs/fs.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
 import { inBatches } from "./byte-streams.ts";
@@ -35,7 +40,8 @@ export class DirectoryStore implements ObjectStore {
 
   async put(key: string, body: Uint8Array | AsyncIterable<Uint8Array>, signal?: AbortSignal): Promise<void> {
     const path = this.#pathOf(key);
-    const temporary = `${path}.${secretBytes(4).toString("hex")}.part`;
+    const suffix = `.${secretBytes(4).toString("hex")}.part`;
+    const temporary = path + suffix;
     const attempt = <T>(work: () => Promise<T>): Promise<T> => this.#attempt("write", path, work, signal);
     const file = await attempt(async () => {
       await this.#assertExists("write", path);
@@ -60,8 +66,9 @@ export class DirectoryStore implements ObjectStore {
         await this.#attempt("write", path, () => file.close());
       }
       await attempt(async () => {
-        await this.#fs.rename(temporary, path);
-        for (const directory of [...this.#parentsOf(key), this.url]) await this.#fs.syncDirectory(directory);
+        await renameDurably(this.#fs, temporary, path);
+        // An earlier put may have created a subdirectory and then failed to sync its parent.
+        for (const directory of this.#parentsOf(key)) await rewriteDirectory(this.#fs, directory + suffix);
       });
     } catch (error) {
       await this.#fs.unlink(temporary).catch(() => undefined);

@@ -98,6 +98,18 @@ export function renameDurably(fs: Fs, from: string, to: string): Promise<void> {
 }
 
 /**
+ * Makes all names in a directory durable, even if an earlier sync of it has failed. The kernel then wrongly considers
+ * the directory written, so this creates and removes the file `unusedPath` in it to force a new write.
+ */
+export function rewriteDirectory(fs: Fs, unusedPath: string): Promise<void> {
+  return changeDurably(fs, dirname(unusedPath), async () => {
+    const file = await fs.open(unusedPath, { access: "create" });
+    await file.close();
+    await fs.removeTree(unusedPath);
+  });
+}
+
+/**
  * Creates or replaces a small file atomically and durably: writes a temporary file, syncs it, renames it and
  * syncs the directory.
  */

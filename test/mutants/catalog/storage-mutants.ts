@@ -116,14 +116,14 @@ export const storageMutants: readonly Mutant[] = [
     number: 224,
     rule: "recovery makes the WAL's directory entries durable before it relies on them",
     file: "wal/open.ts",
-    from: "  await syncDirectoryEntries(options);\n",
+    from: '  await rewriteDirectory(options.fs, join(options.directory, "names.tmp"));\n',
     to: "",
   },
   {
     number: 517,
     rule: "recovery rewrites directory entries that a failed fsync may have left only in the page cache",
     file: "wal/open.ts",
-    from: "  await syncDirectoryEntries(options);\n",
+    from: '  await rewriteDirectory(options.fs, join(options.directory, "names.tmp"));\n',
     to: "  await options.fs.syncDirectory(options.directory);\n",
   },
   {

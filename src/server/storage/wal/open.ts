@@ -3,7 +3,7 @@
 import { join } from "node:path";
 import { assert } from "../../../lib/assert.ts";
 import { StorageFailure } from "../../../lib/errors.ts";
-import { readWhole, writeAtomically, writeFully } from "../../../lib/fs/file-operations.ts";
+import { readWhole, rewriteDirectory, writeAtomically, writeFully } from "../../../lib/fs/file-operations.ts";
 import type { Fs, FsFile } from "../../../lib/fs/fs.ts";
 import { secretUint32 } from "../../../lib/secure-random.ts";
 import { type Entry, emptyHardState, type HardState, type SnapshotMetadata } from "../../raft/index.ts";
@@ -151,7 +151,7 @@ async function makeDurable(options: WalOptions, recovered: RecoveredLog, file: F
   const { scan, header, unsyncedFrames } = recovered;
   await zeroTorn(file, scan, header.sizeBytes);
   await writeFully(file, [unsyncedFrames], scan.durableOffset);
-  await syncDirectoryEntries(options);
+  await rewriteDirectory(options.fs, join(options.directory, "names.tmp"));
   const { unended } = recovered;
   if (unended === undefined) return;
   const before = await options.fs.open(unended.path, { access: "write", durable: true });
@@ -160,18 +160,6 @@ async function makeDurable(options: WalOptions, recovered: RecoveredLog, file: F
   } finally {
     await before.close();
   }
-}
-
-/**
- * Makes the file names in the log's directory durable. After a failed fsync, the kernel may wrongly consider
- * the directory written. A file is therefore created and removed first, which forces a new write.
- */
-async function syncDirectoryEntries({ fs, directory }: WalOptions): Promise<void> {
-  const path = join(directory, "names.tmp");
-  const file = await fs.open(path, { access: "create" });
-  await file.close();
-  await fs.unlink(path);
-  await fs.syncDirectory(directory);
 }
 
 function repairOf({ scan }: RecoveredLog, path: string): string | undefined {

@@ -63,4 +63,23 @@ describe("DirectoryStore", () => {
         assert.ok(bytes.equals(await collect(store.get("a/b/c"))), `failure of operation ${operation}`);
     }
   });
+
+  it("keeps an object through a power failure if its put was repeated after an I/O error", async () => {
+    // The seed decides how much of a directory a failed sync writes.
+    for (let seed = 1; seed <= 10; seed++) {
+      for (let operation = 1; operation <= 25; operation++) {
+        const fs = new SimFs({ seed, failAt: { operation: 2 + operation, code: "EIO" } });
+        await fs.createDirectory("/archive");
+        await fs.syncDirectory("/");
+        const store = await openStore("/archive", { access: "write", fs });
+        await store.put("a/b/c", Buffer.of(1)).catch(() => store.put("a/b/c", Buffer.of(1)));
+        const rebooted = await openStore("/archive", { access: "write", fs: fs.reboot("dropped", { seed }) });
+        assert.deepEqual(
+          await keysIn(rebooted),
+          ["a/b/c"],
+          `seed ${seed}, failure of operation ${operation}`,
+        );
+      }
+    }
+  });
 });
