@@ -58,6 +58,14 @@ export function hasCutOffMemberKeptUp(output: string, durationMs: number): boole
   return member > memberEarlier && cluster - member <= lagNeeded && samples.length * 100 > durationMs / 2;
 }
 
+/**
+ * Returns the name of the subtest that expected a member that it had cut off not to be ready, if that member was ready.
+ * The cause is the same as for `hasCutOffMemberKeptUp`.
+ */
+export function subtestWithReadyCutOffMember(output: string): string | undefined {
+  return /expected: 503\s+actual +: 200\s+Test:\s+(\w+\/network_partitioned)\n/.exec(output)?.[1];
+}
+
 /** Returns the expected failure that covers a test or one of its parents, or undefined if there is none. */
 export function exceptionFor(name: string, exceptions: readonly Exception[]): Exception | undefined {
   return exceptions.find((exception) =>

@@ -11,7 +11,14 @@ import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { checkBuild, findProgram } from "../../support/harness/index.ts";
 import { exceptions } from "./exceptions.ts";
-import { exceptionFor, hasCutOffMemberKeptUp, type Outcome, outcomesOf, tallyOf } from "./outcome.ts";
+import {
+  exceptionFor,
+  hasCutOffMemberKeptUp,
+  type Outcome,
+  outcomesOf,
+  subtestWithReadyCutOffMember,
+  tallyOf,
+} from "./outcome.ts";
 import { openPrograms, type Programs, type Suite } from "./programs.ts";
 
 const { values: flags } = parseArgs({
@@ -129,9 +136,14 @@ async function runAll(programs: Programs): Promise<void> {
     }
     let cases = outcomesOf(output);
     if (cases.length === 0) throw new Error(`${test.name} did not run:\n${output}`);
-    if (hasCutOffMemberKeptUp(output, Date.now() - startedMs)) {
-      console.log(`skipped: ${test.name}: the member that it cut off kept up over its own connections`);
-      cases = cases.map((each) => ({ ...each, result: "skipped" }));
+    const ineffective = hasCutOffMemberKeptUp(output, Date.now() - startedMs)
+      ? test.name
+      : subtestWithReadyCutOffMember(output);
+    if (ineffective !== undefined) {
+      console.log(`skipped: ${ineffective}: the member that it cut off kept up over its own connections`);
+      cases = cases.map((each) =>
+        each.name.startsWith(ineffective) ? { ...each, result: "skipped" } : each,
+      );
     }
     ran.set(test.suite.name, [...(ran.get(test.suite.name) ?? []), cases]);
     report(test, cases);

@@ -4,6 +4,7 @@ import {
   hasCutOffMemberKeptUp,
   type Outcome,
   outcomesOf,
+  subtestWithReadyCutOffMember,
   tallyOf,
 } from "../../compatibility/etcd-suites/outcome.ts";
 
@@ -88,5 +89,20 @@ describe("Results of etcd's test suites", () => {
       },
       { keptUp: true, fellBehind: false, crashed: false, stalled: false, otherTest: false },
     );
+  });
+
+  it("count as skipped if a member that was cut off was ready, but not if another health check failed", () => {
+    const failure = (expected: number, actual: number, name: string): string =>
+      `\t\texpected: ${expected}\n\t\tactual  : ${actual}\n\tTest:   \tTestReadyz/${name}\n`;
+    const outputs = [
+      failure(503, 200, "network_partitioned"),
+      failure(200, 503, "network_partitioned"),
+      failure(503, 200, "blocked_apply"),
+    ];
+    assert.deepEqual(outputs.map(subtestWithReadyCutOffMember), [
+      "TestReadyz/network_partitioned",
+      undefined,
+      undefined,
+    ]);
   });
 });
