@@ -90,6 +90,8 @@ class RaftSimulation {
       this.#scheduleFaults();
       await this.#runUntil(this.#run.safetyMs);
       this.#heal();
+      // On a slow network, the messages that were queued before the healing can stay in flight for a minute.
+      await this.#runUntil(this.#network.busyUntilMs);
       await this.#converge();
     } catch (error) {
       if (error instanceof InvariantViolation) throw error;

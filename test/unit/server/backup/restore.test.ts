@@ -431,7 +431,6 @@ describe("Restoring a backup into a data directory", function () {
     const small = await backupOf(busyState(5, 60));
     const prng = createPrng(5);
     const step = isFull ? 1 : 701;
-    const corrupt: Buffer[] = [];
     const expectNothing = async (bytes: Buffer): Promise<void> => {
       const fs = new SimFs({ seed: 1 });
       await assert.rejects(restore(fs, bytes), StorageFailure);
@@ -441,9 +440,8 @@ describe("Restoring a backup into a data directory", function () {
       const bit = isFull ? at : Math.min(small.length * 8 - 1, at + prng.below(step));
       const bytes = Buffer.from(small);
       bytes[bit >> 3] = bytes[bit >> 3]! ^ (1 << (bit & 7));
-      corrupt.push(bytes);
+      await expectNothing(bytes);
     }
-    for (const bytes of corrupt) await expectNothing(bytes);
     for (let length = 0; length < small.length; length += isFull ? 1 : 211) {
       await expectNothing(small.subarray(0, length));
     }
