@@ -17,8 +17,8 @@ const writerPattern =
 /** The files that write without the helpers: the number of such places, and why each file is safe. */
 const writers: Record<string, readonly [count: number, reason: string]> = {
   "archive/store/directory-store.ts": [
-    3,
-    "streams to a temporary file, syncs it, renames it, then syncs the directories",
+    2,
+    "streams to a temporary file, syncs it, renames it durably, then rewrites the parent directories",
   ],
   "archive/store/key-file.ts": [2, "syncs the new file and its directory before the public key is shown"],
   "cli/browse/edit.ts": [2, "a temporary file for an editor"],
@@ -44,24 +44,21 @@ const writers: Record<string, readonly [count: number, reason: string]> = {
   "server/backup-format/bolt/writer.ts": [2, "its own function writeFile, which only yields bytes"],
   "server/backup/backup-file.ts": [1, "a temporary file"],
   "server/backup/import-etcd-directory.ts": [1, "renames etcd's files, then syncs the directory"],
-  "server/backup/save.ts": [2, "streams to a temporary file, syncs it, renames it, then syncs the directory"],
+  "server/backup/save.ts": [1, "streams to a temporary file, syncs it, then renames it durably"],
   "server/storage/data-dir.ts": [
     7,
     "builds and syncs `member` under a staging name, renames it or sets it aside, then syncs the directory",
   ],
   "server/storage/disk-activity.ts": [2, "only forwards the calls of others"],
   "server/storage/disk/rocks/rocks-database.ts": [1, "syncs the parent of the directory at every start"],
-  "server/storage/etcd-files.ts": [1, "syncs the directory after each rename"],
   "server/storage/snapshot/file.ts": [
-    2,
-    "streams durable writes to a temporary file, renames it, then syncs the directory",
+    1,
+    "streams durable writes to a temporary file, then renames it durably",
   ],
-  "server/storage/wal/open.ts": [1, "a temporary file"],
   "server/storage/wal/segment-preparer.ts": [
     1,
     "a temporary file for segment-writer.ts, with durable writes",
   ],
-  "server/storage/wal/segment-writer.ts": [1, "renames a durable file, then syncs the directory"],
   "testing/cluster.ts": [1, "a temporary directory"],
 };
 
