@@ -102,8 +102,6 @@ export class RaftMember implements PeerHandler {
     readonly settings: RaftMemberSettings;
     readonly invariants: RaftInvariants;
     readonly events: RaftMemberEvents;
-    /** Whether this is the first start of a founding member. */
-    readonly isNew: boolean;
   }) {
     const { id, disk, settings, random } = options;
     this.id = id;
@@ -141,7 +139,8 @@ export class RaftMember implements PeerHandler {
       prng: random,
       log: silentLogger,
     });
-    if (options.isNew) {
+    // Like the server, a founding member bootstraps again if it crashed before its first write.
+    if (settings.voters.includes(id) && disk.hardState.term === 0 && disk.entries.length === 0) {
       const context = new Uint8Array(0);
       this.raw.bootstrap(
         settings.voters.map((nodeId) => ({ type: confChangeType.addNode, nodeId, context })),

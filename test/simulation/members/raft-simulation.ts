@@ -81,7 +81,7 @@ class RaftSimulation {
       this.#counts,
     );
     this.#invariants = new RaftInvariants(count);
-    for (const id of voters) this.#start(id, true);
+    for (const id of voters) this.#start(id);
   }
 
   async run(): Promise<RaftSimulationOutcome> {
@@ -116,7 +116,7 @@ class RaftSimulation {
     }
   }
 
-  #start(id: bigint, isNew = false): void {
+  #start(id: bigint): void {
     const { seed } = this.#run;
     const incarnation = this.#incarnations++;
     const random = new Random(seed, `member ${id} ${incarnation}`);
@@ -135,7 +135,6 @@ class RaftSimulation {
       process,
       disk,
       random,
-      isNew,
       settings: this.#settings,
       invariants: this.#invariants,
       network: this.#network.connect(id, process),
@@ -269,9 +268,10 @@ class RaftSimulation {
       this.#counts.add("members added");
       this.#start(id);
     } else if (choice === 1 && voters.length > 1) {
-      if (leader.proposeChange(confChangeType.removeNode, this.#nemesis.pick(voters))) {
-        this.#counts.add("members removed");
-      }
+      const id = this.#nemesis.pick(voters);
+      // The only other voter could not elect itself if it missed the commit. The server transfers leadership first.
+      if (id === leader.id && voters.length === 2) return;
+      if (leader.proposeChange(confChangeType.removeNode, id)) this.#counts.add("members removed");
     } else if (choice === 2 && learners.length > 0) {
       if (leader.proposeChange(confChangeType.addNode, this.#nemesis.pick(learners))) {
         this.#counts.add("learners promoted");
