@@ -90,7 +90,6 @@ export class RaftMember implements PeerHandler {
   #writing: readonly Message[] = [];
   #applies: Message[] = [];
   #isApplying = false;
-  #wasMember = false;
   #applied: { index: number; term: number; hash: number; confState: ConfState };
 
   constructor(options: {
@@ -367,10 +366,9 @@ export class RaftMember implements PeerHandler {
       if (this.#proposed.delete(text)) this.#events.acknowledged(this.id, text, entry.index);
     } else {
       confState = this.raw.applyConfChange(confChangeOf(entry));
-      const { voters, learners, votersOutgoing, learnersNext } = confState;
-      const ids = [...voters, ...learners, ...votersOutgoing, ...learnersNext];
-      if (this.#wasMember && !ids.includes(this.id)) this.#events.removed(this.id);
-      this.#wasMember = ids.includes(this.id);
+      const isMember = ({ voters, learners, votersOutgoing, learnersNext }: ConfState): boolean =>
+        [...voters, ...learners, ...votersOutgoing, ...learnersNext].includes(this.id);
+      if (isMember(this.#applied.confState) && !isMember(confState)) this.#events.removed(this.id);
     }
     this.#applied = { index: entry.index, term: entry.term, hash, confState };
     this.#invariants.applies(this.id, entry.index, hash);
