@@ -151,8 +151,6 @@ export class WalDir {
    * StorageFailure.
    */
   async beginWriting(): Promise<void> {
-    if (this.#pairing.generation === COPIED)
-      await guard(this.path, () => removeSegments(this.#fs, this.#paths.wal));
     await this.#advance();
     this.#isWriting = true;
   }
@@ -161,6 +159,9 @@ export class WalDir {
     const next = { ...this.#pairing, generation: this.#pairing.generation + 1 };
     await guard(this.path, async () => {
       try {
+        // The previous process may have ended before it synced this file, and the following steps rely on it.
+        await writePairing(this.#fs, this.#paths.walLocation, this.#pairing);
+        if (this.#pairing.generation === COPIED) await removeSegments(this.#fs, this.#paths.wal);
         // In this order, a crash leaves the WAL directory ahead by one, which `assertPaired` accepts.
         await writePairing(this.#fs, join(this.path, OWNER), next);
         await writePairing(this.#fs, this.#paths.walLocation, next);

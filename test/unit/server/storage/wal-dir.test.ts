@@ -184,4 +184,41 @@ describe("A separate WAL directory (--wal-dir)", () => {
         assert.equal(await run(disk.reboot(mode, { seed: crashAt }), "/wal"), 3, `${mode}, seed ${crashAt}`);
     }
   });
+
+  it("loses no entry if the process is killed at any step, and the power fails during the next startup", async function () {
+    this.timeout(120_000);
+    await run(fs, undefined);
+    const startAndStop = (disk: SimFs): Promise<void> =>
+      Promise.race([open(disk, "/wal").then((storage) => storage.close()), disk.crashed]);
+    for (let killAt = 1; ; killAt++) {
+      const killed = fs.reboot("clean", { seed: 1, crashAt: killAt });
+      await startAndStop(killed);
+      if (!killed.isCrashed) return assert.ok(killAt > 30);
+      for (let crashAt = 1; ; crashAt++) {
+        const disk = killed.reboot("clean", { seed: 1, crashAt });
+        await startAndStop(disk);
+        if (!disk.isCrashed) break;
+        const found = await run(disk.reboot("dropped", { seed: 1 }), "/wal").catch(String);
+        assert.equal(
+          found,
+          1,
+          `kill at operation ${killAt}, power failure at operation ${crashAt}: ${found}`,
+        );
+      }
+    }
+  });
+
+  it("keeps an entry through a power failure if the first start was killed at any step", async function () {
+    this.timeout(60_000);
+    for (const walDir of ["/wal", undefined]) {
+      for (let crashAt = 1; ; crashAt++) {
+        const killed = new SimFs({ seed: 1, crashAt });
+        await Promise.race([open(killed, walDir), killed.crashed]);
+        if (!killed.isCrashed) break;
+        const disk = killed.reboot("clean", { seed: 1 });
+        await append(await open(disk, walDir));
+        assert.equal(await run(disk.reboot("dropped", { seed: 1 }), walDir), 1, `operation ${crashAt}`);
+      }
+    }
+  });
 });
