@@ -4,6 +4,7 @@ import { opendir, rmdir, unlink } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import {
   createDirectoryDurably,
+  removeDurably,
   renameDurably,
   rewriteDirectory,
   writeFully,
@@ -120,9 +121,8 @@ export class DirectoryStore implements ObjectStore {
     const remove = async (): Promise<void> => {
       await this.#assertExists("delete", path);
       if ((await this.#fs.stat(path))?.kind !== "file") return;
-      await this.#fs.removeTree(path);
       // Callers rely on the order of deletions. Another process may have removed the directory already.
-      await this.#fs.syncDirectory(dirname(path)).catch(ignoreMissing);
+      await removeDurably(this.#fs, path).catch(ignoreMissing);
     };
     await this.#attempt("delete", path, remove, signal);
     // A directory that remains is harmless.

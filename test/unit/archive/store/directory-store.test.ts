@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { mkdtempSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setImmediate } from "node:timers/promises";
 import { collect, openStore } from "../../../../src/archive/store/index.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
 import { describeStoreContract, keysIn } from "../../../support/archive/store-contract.ts";
@@ -80,6 +81,27 @@ describe("DirectoryStore", () => {
           `seed ${seed}, failure of operation ${operation}`,
         );
       }
+    }
+  });
+
+  it("keeps an object through a power failure if a deletion in its folder fails during the put", async () => {
+    for (let seed = 1; seed <= 10; seed++) {
+      const fs = new SimFs({ seed });
+      const store = await openStore("/archive", { access: "write", fs });
+      await store.put("a/old", Buffer.of(1));
+      const syncDirectory = fs.syncDirectory.bind(fs);
+      let deletion: Promise<void> | undefined;
+      // The put's sync waits until the deletion has gone as far as it can. The deletion's sync fails.
+      fs.syncDirectory = async (path) => {
+        if (deletion === undefined) {
+          deletion = assert.rejects(store.delete("a/old"));
+          await setImmediate();
+        } else if (path === "/archive/a") fs.failNext("EIO");
+        await syncDirectory(path);
+      };
+      await store.put("a/new", Buffer.of(1));
+      await deletion;
+      assert.ok(await fs.reboot("dropped", { seed }).stat("/archive/a/new"), `seed ${seed}`);
     }
   });
 });
