@@ -4,6 +4,9 @@ import { join, sep } from "node:path";
 import { type Area, applyMutant, type Mutant } from "./mutant.ts";
 import { sourceOf } from "./trial-plan.ts";
 
+/** The rest of `dist` is left out, because the bundles do not contain the mutant. */
+const COPIED = ["src", "test", "proto", "docs", "scripts", "dist/console", "package.json", "tsconfig.json"];
+
 /** A temporary copy of the repository to which mutants are applied, one at a time. */
 export class Sandbox {
   readonly root: string;
@@ -12,7 +15,7 @@ export class Sandbox {
   constructor(origin: string) {
     this.root = mkdtempSync(join(tmpdir(), "metastore-mutants-"));
     const filter = (path: string): boolean => !path.split(sep).includes("node_modules");
-    for (const name of ["src", "test", "proto", "docs", "package.json", "tsconfig.json"]) {
+    for (const name of COPIED) {
       cpSync(join(origin, name), join(this.root, name), { recursive: true, filter });
     }
     symlinkSync(join(origin, "node_modules"), join(this.root, "node_modules"));

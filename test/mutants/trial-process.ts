@@ -32,7 +32,8 @@ export function runTrial(root: string, plan: TrialPlan, limitMs: number): Promis
   const startMs = performance.now();
   const child = fork(join(root, "test/mutants/trial.ts"), {
     cwd: root,
-    execArgv: ["--import", "tsx", "--enable-source-maps"],
+    // The loader of .mocharc.json. With tsx, Mocha would load a second copy of each module that the root hooks use.
+    execArgv: ["--import", "./test/support/load-typescript.js", "--enable-source-maps"],
     stdio: ["ignore", "ignore", "pipe", "ipc"],
   });
   running = child;
