@@ -27,6 +27,11 @@ interface LivenessContext {
   readonly random: Random;
 }
 
+/** A removal from before the healing may take effect, or reach the member, only during the checks. */
+function isRemoved({ id }: FullMember, voters: readonly FullMember[]): boolean {
+  return voters.some(({ state }) => state?.membership.isRemoved(id));
+}
+
 /**
  * Checks operations that must succeed even while other work is in progress. They run after healing, when no
  * fault can excuse a failure.
@@ -45,7 +50,8 @@ export class LivenessChecks {
     const voters = members.filter(({ id, client }) => client !== undefined && !learners.has(id));
     await this.#renewWhileLeaderMoves(voters);
     for (const member of voters) {
-      if (member.database !== undefined) await this.#backUpDuringCompaction(member, member.database);
+      if (member.database !== undefined && !isRemoved(member, voters))
+        await this.#backUpDuringCompaction(member, member.database);
     }
   }
 
@@ -80,10 +86,8 @@ export class LivenessChecks {
     const renewals = await Promise.all(voters.map(renew));
     renewals.forEach((outcome, i) => {
       if (outcome.kind === "completed" && outcome.value > 0) return;
-      // A removal that was requested before the healing may take effect only now. The removed member may fail the
-      // call, but must not report that the lease is gone.
-      const isRemoved = voters.some(({ state }) => state?.membership.isRemoved(voters[i]!.id));
-      if (isRemoved && outcome.kind !== "completed") return;
+      // A removed member may fail the call, but must not report that the lease is gone.
+      if (isRemoved(voters[i]!, voters) && outcome.kind !== "completed") return;
       const actual = outcome.kind === "completed" ? `TTL ${outcome.value}` : outcome.kind;
       const detail = `member ${voters[i]!.id}, led by ${leader.id}: ${actual}`;
       violationRecorder.guard(() =>
