@@ -87,6 +87,11 @@ function unexpectedFailuresIn(cases: readonly Outcome[]): Outcome[] {
   );
 }
 
+/** Returns the failed assertions in a test's output, or the end of the output if there are none. */
+function reasonIn(output: string): string {
+  return output.match(/^\s+Error Trace:[\s\S]*?^\s+Test:.*$/gm)?.join("\n") ?? output.slice(-4_000);
+}
+
 /** Counts a test's result and prints it, with an extra line for each failed subtest. */
 function report({ suite, name }: Test, cases: readonly Outcome[]): void {
   const failed = cases.filter(({ result }) => result === "failed");
@@ -147,6 +152,7 @@ async function runAll(programs: Programs): Promise<void> {
     }
     ran.set(test.suite.name, [...(ran.get(test.suite.name) ?? []), cases]);
     report(test, cases);
+    if (unexpectedFailuresIn(cases).length > 0) console.log(reasonIn(output));
   }
 }
 
