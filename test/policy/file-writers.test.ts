@@ -46,7 +46,7 @@ const writers: Record<string, readonly [count: number, reason: string]> = {
   "server/backup/import-etcd-directory.ts": [1, "renames etcd's files, then syncs the directory"],
   "server/backup/save.ts": [1, "streams to a temporary file, syncs it, then renames it durably"],
   "server/storage/data-dir.ts": [
-    7,
+    6,
     "builds and syncs `member` under a staging name, renames it or sets it aside, then syncs the directory",
   ],
   "server/storage/disk-activity.ts": [2, "only forwards the calls of others"],

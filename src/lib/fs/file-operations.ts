@@ -14,6 +14,10 @@ const FREED_BYTES_MAX = 4 * 1024 * 1024;
  * long as the preceding step, multiplied by this factor.
  */
 const FREE_PAUSE_FACTOR = 4;
+/**
+ * The errors of a directory that this process may not open, or that is on a read-only file system such as SquashFS.
+ */
+const UNSYNCABLE_CODES = ["EACCES", "EPERM", "EINVAL", "EROFS"];
 
 /**
  * Writes the buffers to the file, starting at `position`. This is the promise form of the callback-based
@@ -103,6 +107,7 @@ export function renameDurably(fs: Fs, from: string, to: string): Promise<void> {
  */
 export function rewriteDirectory(fs: Fs, unusedPath: string): Promise<void> {
   return changeDurably(fs, dirname(unusedPath), async () => {
+    await fs.removeTree(unusedPath);
     const file = await fs.open(unusedPath, { access: "create" });
     await file.close();
     await fs.removeTree(unusedPath);
@@ -131,11 +136,24 @@ export function removeDurably(fs: Fs, path: string): Promise<void> {
   return changeDurably(fs, dirname(path), () => fs.removeTree(path));
 }
 
-/** Creates a directory and its missing parents, so that they survive a power failure. Does nothing if it exists. */
+/**
+ * Creates a directory and its missing parents, so that they survive a power failure. Does nothing if the directory
+ * has content. An empty one is synced again, because a killed process may have left it.
+ */
 export async function createDirectoryDurably(fs: Fs, path: string): Promise<void> {
-  if ((await fs.stat(path))?.kind === "directory") return;
-  await fs.createDirectory(path);
-  await syncAncestors(fs, resolve(path));
+  if ((await fs.stat(path))?.kind === "directory" && (await fs.readDirectory(path)).length > 0) return;
+  const missing: string[] = [];
+  // The path is not resolved, because the user may have no access to the ancestors of the working directory.
+  for (let at = path; at !== dirname(at) && (await fs.stat(at)) === undefined; at = dirname(at))
+    missing.push(at);
+  try {
+    await fs.createDirectory(path);
+    await syncAncestors(fs, resolve(path));
+  } catch (error) {
+    // After a failed sync, the kernel writes a parent only if it changes again, so the next attempt must create these.
+    for (const directory of missing) await fs.removeEmptyDirectory(directory).catch(() => undefined);
+    throw error;
+  }
 }
 
 /**
@@ -175,7 +193,7 @@ export async function freeInSteps(fs: Fs, path: string, throttle?: Throttle): Pr
 }
 
 /**
- * Syncs the ancestors of `path` that this process may open, so that the path survives a power loss. A killed
+ * Syncs the ancestors of `path` that can be synced, so that the path survives a power loss. A killed
  * process may have created these directories without syncing them.
  */
 export async function syncAncestors(fs: Fs, path: string): Promise<void> {
@@ -184,8 +202,7 @@ export async function syncAncestors(fs: Fs, path: string): Promise<void> {
   try {
     await fs.syncDirectory(parent);
   } catch (error) {
-    // A directory that this process may not open cannot be synced, so it is skipped.
-    if (errorCode(error) !== "EACCES" && errorCode(error) !== "EPERM") throw error;
+    if (!UNSYNCABLE_CODES.includes(errorCode(error) ?? "")) throw error;
   }
   await syncAncestors(fs, parent);
 }

@@ -33,6 +33,8 @@ export interface Fs {
   /** Renames a file or directory, replacing any existing file at `to`. */
   rename(from: string, to: string): Promise<void>;
   unlink(path: string): Promise<void>;
+  /** Fails if the directory has content. */
+  removeEmptyDirectory(path: string): Promise<void>;
   /** Removes a file, or a directory with its contents. Succeeds if `path` does not exist. */
   removeTree(path: string): Promise<void>;
   /** Changes a file's mode so that only its owner has access. */
@@ -206,6 +208,10 @@ export class NodeFs implements Fs {
 
   unlink(path: string): Promise<void> {
     return nodeFs.promises.unlink(path);
+  }
+
+  removeEmptyDirectory(path: string): Promise<void> {
+    return nodeFs.promises.rmdir(path);
   }
 
   removeTree(path: string): Promise<void> {

@@ -4,7 +4,7 @@
  */
 
 import { tmpdir } from "node:os";
-import { basename, dirname, join } from "node:path";
+import { basename, join } from "node:path";
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { createDirectoryDurably } from "../../lib/fs/file-operations.ts";
 import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs/fs.ts";
@@ -283,7 +283,7 @@ function backupsAmong(names: readonly string[]): string[] {
 
 async function lockDirectory(fs: Fs, directory: string): Promise<FsLock> {
   try {
-    await createDurably(fs, directory);
+    await createDirectoryDurably(fs, directory);
     return await fs.lock(join(directory, ".metastore-backup.lock"));
   } catch (error) {
     if (!(error instanceof DirectoryLocked)) throw cannotCreate(`a file in ${directory}`, error);
@@ -292,15 +292,6 @@ async function lockDirectory(fs: Fs, directory: string): Promise<FsLock> {
       "Nothing was saved or removed. Try again when that process has finished.",
     );
   }
-}
-
-/** Creates a directory and its missing parents, so that they survive a power failure. */
-async function createDurably(fs: Fs, directory: string): Promise<void> {
-  const parent = dirname(directory);
-  if (parent === directory || (await fs.stat(directory))?.kind === "directory") return;
-  await createDurably(fs, parent);
-  await createDirectoryDurably(fs, directory);
-  await fs.syncDirectory(parent);
 }
 
 async function removeBackup(older: OlderBackups, path: string, savedPath: string): Promise<void> {

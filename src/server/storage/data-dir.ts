@@ -3,7 +3,12 @@
 import { dirname, join, resolve } from "node:path";
 import { assert } from "../../lib/assert.ts";
 import { isDiskFull, StorageFailure, UsageError } from "../../lib/errors.ts";
-import { readWhole, syncAncestors, writeAtomically } from "../../lib/fs/file-operations.ts";
+import {
+  createDirectoryDurably,
+  readWhole,
+  syncAncestors,
+  writeAtomically,
+} from "../../lib/fs/file-operations.ts";
 import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs/fs.ts";
 import { crc32 } from "../../lib/hash/crc32.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -99,7 +104,7 @@ export class DataDir {
    * @throws StorageFailure on an I/O error, or if the directory is corrupt or has an unsupported format.
    */
   static async open(fs: Fs, path: string, purpose: DataDirPurpose = "serve"): Promise<DataDir> {
-    await guard(path, () => fs.createDirectory(path));
+    await guard(path, () => createDirectoryDurably(fs, path));
     await guard(path, () => assertReadableMetadata(fs, path));
     const lock = await takeLock(fs, path);
     try {
@@ -377,6 +382,7 @@ async function inspect(fs: Fs, path: string, purpose: DataDirPurpose): Promise<M
     );
   }
   // The process that created `member` may have been killed before it synced the parent directory.
+  // If that sync failed instead, this one still writes the directory, because the lock file has changed it.
   await fs.syncDirectory(path);
   return decodeMetadata((await readWhole(fs, metadataPath)).toString("utf8"), metadataPath);
 }

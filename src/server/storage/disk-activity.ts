@@ -49,6 +49,7 @@ export class DiskActivity {
       createDirectory: (path) => this.track("create", path, fs.createDirectory(path)),
       rename: (from, to) => this.track("rename", from, fs.rename(from, to)),
       unlink: (path) => this.track("remove", path, fs.unlink(path)),
+      removeEmptyDirectory: (path) => this.track("remove", path, fs.removeEmptyDirectory(path)),
       removeTree: (path) => this.track("remove", path, fs.removeTree(path)),
       restrictMode: (path) => this.track("chmod", path, fs.restrictMode(path)),
       freeBytes: (path) => this.track("statfs", path, fs.freeBytes(path)),

@@ -12,6 +12,7 @@ import { docsPointer } from "../../lib/fs/docs-pointer.ts";
 import {
   createDirectoryDurably,
   readWhole,
+  rewriteDirectory,
   syncAncestors,
   writeAtomically,
 } from "../../lib/fs/file-operations.ts";
@@ -147,8 +148,8 @@ export class WalDir {
 
   /**
    * Increases the generation counter in the WAL directory and the data directory, so that older copies of the
-   * WAL directory are recognized as stale. Call this before the first append to the log. Throws
-   * StorageFailure.
+   * WAL directory are recognized as stale. If the log has just been moved, deletes the original. Call this before
+   * the first append to the log. Throws StorageFailure.
    */
   async beginWriting(): Promise<void> {
     await this.#advance();
@@ -159,8 +160,9 @@ export class WalDir {
     const next = { ...this.#pairing, generation: this.#pairing.generation + 1 };
     await guard(this.path, async () => {
       try {
-        // The previous process may have ended before it synced this file, and the following steps rely on it.
-        await writePairing(this.#fs, this.#paths.walLocation, this.#pairing);
+        // The previous process may have ended before it synced the name of `wal-location`, and the following steps
+        // rely on it. Writing the file again would need space that only the deletion of the original log may free.
+        await rewriteDirectory(this.#fs, `${this.#paths.walLocation}.tmp`);
         if (this.#pairing.generation === COPIED) await removeSegments(this.#fs, this.#paths.wal);
         // In this order, a crash leaves the WAL directory ahead by one, which `assertPaired` accepts.
         await writePairing(this.#fs, join(this.path, OWNER), next);

@@ -212,6 +212,14 @@ export class SimFs implements Fs {
     });
   }
 
+  async removeEmptyDirectory(path: string): Promise<void> {
+    await this.#begin("rmdir", path, () => {
+      if (this.#directoryAt(path, "rmdir").entries.size > 0) throw new SimFsError("ENOTEMPTY", "rmdir", path);
+      const { parent, name } = this.#locate(path, "rmdir");
+      change(parent, [[name, undefined]]);
+    });
+  }
+
   async removeTree(path: string): Promise<void> {
     if (this.#find(path) === undefined) return;
     await this.#begin("rm", path, () => {

@@ -230,6 +230,10 @@ class NoSyncFs implements Fs {
     return this.#inner.rename(from, to);
   }
 
+  removeEmptyDirectory(path: string): Promise<void> {
+    return this.#inner.removeEmptyDirectory(path);
+  }
+
   unlink(path: string): Promise<void> {
     return this.#inner.unlink(path);
   }

@@ -69,7 +69,7 @@ describe("DirectoryStore", () => {
     // The seed decides how much of a directory a failed sync writes.
     for (let seed = 1; seed <= 10; seed++) {
       for (let operation = 1; operation <= 25; operation++) {
-        const fs = new SimFs({ seed, failAt: { operation: 2 + operation, code: "EIO" } });
+        const fs = new SimFs({ seed, failAt: { operation: 3 + operation, code: "EIO" } });
         await fs.createDirectory("/archive");
         await fs.syncDirectory("/");
         const store = await openStore("/archive", { access: "write", fs });

@@ -1,8 +1,17 @@
 import assert from "node:assert/strict";
-import { freeInSteps, renameDurably, retire, writeFully } from "../../../../src/lib/fs/file-operations.ts";
-import type { Fs } from "../../../../src/lib/fs/fs.ts";
+import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { isAbsolute, join, relative } from "node:path";
+import {
+  createDirectoryDurably,
+  freeInSteps,
+  renameDurably,
+  retire,
+  writeFully,
+} from "../../../../src/lib/fs/file-operations.ts";
+import { type Fs, NodeFs } from "../../../../src/lib/fs/fs.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
-import { SimFs } from "../../../simulation/environment/disk.ts";
+import { SimFs, SimFsError, type SimFsOptions } from "../../../simulation/environment/disk.ts";
 
 const MIB = 1024 * 1024;
 
@@ -95,6 +104,74 @@ describe("Renaming a file durably", () => {
       ]);
       const names = await fs.reboot("dropped", { seed }).readDirectory("/");
       assert.ok(names.includes("renamed"), `seed ${seed}: found ${names}`);
+    }
+  });
+});
+
+describe("Durable creation of a directory", () => {
+  /** Makes a first attempt fail at each operation in turn, repeats it, and checks the result after a power failure. */
+  async function assertRepeatable(fault: (operation: number) => Partial<SimFsOptions>): Promise<void> {
+    // The seed decides how much of a directory a failed sync writes.
+    for (let seed = 1; seed <= 10; seed++) {
+      for (let operation = 1, isCreated = false; !isCreated; operation++) {
+        const first = new SimFs({ seed, ...fault(operation) });
+        const creation = createDirectoryDurably(first, "/a/b/c").then(() => true);
+        isCreated = await Promise.race([creation.catch(() => false), first.crashed.then(() => false)]);
+        const second = first.reboot("clean", { seed });
+        await createDirectoryDurably(second, "/a/b/c");
+        const found = await second.reboot("dropped", { seed }).stat("/a/b/c");
+        assert.ok(found, `seed ${seed}, fault at operation ${operation}`);
+      }
+    }
+  }
+
+  it("survives a power failure if an earlier attempt was killed", () =>
+    assertRepeatable((crashAt) => ({ crashAt })));
+
+  it("survives a power failure if an earlier attempt had an I/O error", () =>
+    assertRepeatable((operation) => ({ failAt: { operation, code: "EIO" } })));
+
+  it("removes only the directories that it created and that are still empty if a sync fails", async () => {
+    const folder = mkdtempSync(join(tmpdir(), "metastore-create-"));
+    try {
+      const fs = new NodeFs();
+      fs.syncDirectory = (path) => Promise.reject(new SimFsError("EIO", "fsync", path));
+      await assert.rejects(createDirectoryDurably(fs, join(folder, "a/b")), { code: "EIO" });
+      assert.deepEqual(readdirSync(folder), []);
+      fs.syncDirectory = async (path) => {
+        await fs.createDirectory(join(folder, "a/other"));
+        throw new SimFsError("EIO", "fsync", path);
+      };
+      await assert.rejects(createDirectoryDurably(fs, join(folder, "a/b")), { code: "EIO" });
+      assert.deepEqual(readdirSync(join(folder, "a")), ["other"]);
+    } finally {
+      rmSync(folder, { recursive: true });
+    }
+  });
+
+  it("succeeds with a relative path if the ancestors of the working directory may not be searched", async () => {
+    const folder = mkdtempSync(join(tmpdir(), "metastore-create-"));
+    try {
+      const fs = new NodeFs();
+      const stat = fs.stat.bind(fs);
+      const deny = (path: string) => Promise.reject(new SimFsError("EACCES", "stat", path));
+      fs.stat = (path) => (isAbsolute(path) ? deny(path) : stat(path));
+      fs.syncDirectory = deny;
+      await createDirectoryDurably(fs, relative(".", join(folder, "a/b")));
+      assert.deepEqual(readdirSync(join(folder, "a")), ["b"]);
+    } finally {
+      rmSync(folder, { recursive: true });
+    }
+  });
+
+  it("succeeds below a read-only root file system that cannot sync a directory", async () => {
+    for (const code of ["EINVAL", "EROFS"]) {
+      const fs = new SimFs({ seed: 1 });
+      const syncDirectory = fs.syncDirectory.bind(fs);
+      fs.syncDirectory = (path) =>
+        path === "/" ? Promise.reject(new SimFsError(code, "fsync", path)) : syncDirectory(path);
+      await createDirectoryDurably(fs, "/var/data");
+      assert.ok(await fs.stat("/var/data"));
     }
   });
 });

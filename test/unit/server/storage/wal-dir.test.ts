@@ -7,6 +7,8 @@ import { type Fs, NodeFs } from "../../../../src/lib/fs/fs.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import { type MemberStorage, openMemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
 import { emptyConfState, entryType } from "../../../../src/server/raft/index.ts";
+import { pathsIn } from "../../../../src/server/storage/member-paths.ts";
+import { WalDir } from "../../../../src/server/storage/wal-dir.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
 import { createState, inMemory } from "../../../simulation/members/state-member.ts";
@@ -219,6 +221,43 @@ describe("A separate WAL directory (--wal-dir)", () => {
         await append(await open(disk, walDir));
         assert.equal(await run(disk.reboot("dropped", { seed: 1 }), walDir), 1, `operation ${crashAt}`);
       }
+    }
+  });
+
+  it("keeps an entry through a power failure if the first start could not sync a parent directory", async () => {
+    // The seed decides how much of a directory a failed sync writes.
+    for (let seed = 1; seed <= 5; seed++) {
+      for (const parent of ["/", "/a", "/b"]) {
+        const disk = new SimFs({ seed });
+        await disk.createDirectory("/a");
+        await disk.createDirectory("/b");
+        await disk.syncDirectory("/");
+        const [walDir, dataDir] = parent === "/" ? ["/wal", "/data"] : ["/a/new/wal", "/b/new/data"];
+        const syncDirectory = disk.syncDirectory.bind(disk);
+        disk.syncDirectory = (path) => {
+          if (path === parent) disk.failNext("EIO");
+          return syncDirectory(path);
+        };
+        await assert.rejects(open(disk, walDir, dataDir), /EIO/);
+        disk.syncDirectory = syncDirectory;
+        await append(await open(disk, walDir, dataDir));
+        const found = await run(disk.reboot("dropped", { seed }), walDir, dataDir).catch(String);
+        assert.equal(found, 1, `seed ${seed}, failed sync of ${parent}: ${found}`);
+      }
+    }
+  });
+
+  it("starts on a full disk if the process was killed before it deleted the original log", async () => {
+    await run(fs, undefined);
+    for (let crashAt = 1; ; crashAt++) {
+      const killed = fs.copy({ seed: 1, crashAt });
+      await Promise.race([open(killed, "/wal"), killed.crashed]);
+      assert.ok(killed.isCrashed, "no kill left a complete copy of the log");
+      const disk = killed.reboot("clean", { seed: 1 });
+      if (!(await WalDir.isInUse(disk, pathsIn("/data/member")))) continue;
+      // There is room only for the lock file.
+      disk.capacityBytes = disk.usedBytes + 32;
+      return assert.equal((await open(disk, "/wal")).opened.entries.length, 1);
     }
   });
 });
