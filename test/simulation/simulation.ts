@@ -318,6 +318,8 @@ export class Simulation {
         `not within ${RECOVER_MS} ms\n${this.cluster.describe()}`,
       );
     }
+    // One operation of a slow disk can take seconds, during which its member cannot respond promptly.
+    if (this.cluster.slowDisksUntilMs > this.time.nowMs) await this.runUntil(this.cluster.slowDisksUntilMs);
     await this.#untilAllServe();
     await this.#changeMembersConcurrently();
     await this.#checkHttp();

@@ -89,6 +89,8 @@ export class Cluster {
   readonly #hosts = new Map<bigint, Host>();
   readonly #foundingMembers: FoundingMembers;
   #nextId: bigint;
+  /** The time at which the last disk operation that began before the healing ends. */
+  slowDisksUntilMs = 0;
   readonly #slowness = new WeakMap<SimFs | SimDiskDatabase, number>();
   #failures = 0;
   #isHealed = false;
@@ -312,6 +314,7 @@ export class Cluster {
     const process = this.#hosts.get(id)?.member?.process;
     const lateMs = this.#isHealed ? 0 : lateByMs(random, settings.latencySpikes?.diskRate);
     const delayMs = random.around(settings.diskMs * factor * share) + lateMs;
+    if (!this.#isHealed) this.slowDisksUntilMs = Math.max(this.slowDisksUntilMs, time.nowMs + delayMs);
     return new Promise((resolve) => {
       if (process === undefined) time.after(delayMs, "disk", resolve);
       else process.post(delayMs, "disk", resolve);
