@@ -255,7 +255,7 @@ describe("A separate WAL directory (--wal-dir)", () => {
       assert.ok(killed.isCrashed, "no kill left a complete copy of the log");
       const disk = killed.reboot("clean", { seed: 1 });
       if (!(await WalDir.isInUse(disk, pathsIn("/data/member")))) continue;
-      // There is room only for the lock file.
+      // The free space is enough only for the lock file.
       disk.capacityBytes = disk.usedBytes + 32;
       return assert.equal((await open(disk, "/wal")).opened.entries.length, 1);
     }
