@@ -148,7 +148,7 @@ export async function createDirectoryDurably(fs: Fs, path: string): Promise<void
     missing.push(at);
   try {
     await fs.createDirectory(path);
-    await syncAncestors(fs, resolve(path));
+    await syncAncestors(fs, path);
   } catch (error) {
     // After a failed sync, the kernel writes a parent only if it changes again, so the next attempt must create these.
     for (const directory of missing) await fs.removeEmptyDirectory(directory).catch(() => undefined);
@@ -195,9 +195,11 @@ export async function freeInSteps(fs: Fs, path: string, throttle?: Throttle): Pr
 /**
  * Syncs the ancestors of `path` that can be synced, so that the path survives a power loss. A killed
  * process may have created these directories without syncing them.
+ *
+ * Do not resolve a relative path first. The user may be able to open its parents only by their relative names.
  */
 export async function syncAncestors(fs: Fs, path: string): Promise<void> {
-  const parent = dirname(path);
+  const parent = dirname(path === "." ? resolve(path) : path);
   if (parent === path) return;
   try {
     await fs.syncDirectory(parent);

@@ -1,6 +1,6 @@
 /** Creates, opens and validates the directory (--data-dir) in which a member keeps its persistent state. */
 
-import { dirname, join, resolve } from "node:path";
+import { dirname, join } from "node:path";
 import { assert } from "../../lib/assert.ts";
 import { isDiskFull, StorageFailure, UsageError } from "../../lib/errors.ts";
 import {
@@ -199,7 +199,7 @@ export class DataDir {
     const staging = join(this.path, stagingNames[this.#purpose]);
     await guard(this.path, async () => {
       const paths = pathsIn(staging);
-      await syncAncestors(this.#fs, resolve(this.path));
+      await syncAncestors(this.#fs, this.path);
       // The staging directory shows that a restore has begun. It must survive a power failure, also if an
       // interrupted restore is repeated.
       await this.#fs.createDirectory(staging);

@@ -1,12 +1,13 @@
 import assert from "node:assert/strict";
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { isAbsolute, join, relative } from "node:path";
+import { dirname, isAbsolute, join, relative, resolve } from "node:path";
 import {
   createDirectoryDurably,
   freeInSteps,
   renameDurably,
   retire,
+  syncAncestors,
   writeFully,
 } from "../../../../src/lib/fs/file-operations.ts";
 import { type Fs, NodeFs } from "../../../../src/lib/fs/fs.ts";
@@ -149,19 +150,31 @@ describe("Durable creation of a directory", () => {
     }
   });
 
-  it("succeeds with a relative path if the ancestors of the working directory may not be searched", async () => {
-    const folder = mkdtempSync(join(tmpdir(), "metastore-create-"));
+  it("syncs the parents of a relative path if the ancestors of the working directory may not be searched", async () => {
+    const folder = relative(".", mkdtempSync(join(tmpdir(), "metastore-create-")));
     try {
       const fs = new NodeFs();
       const stat = fs.stat.bind(fs);
+      const synced: string[] = [];
       const deny = (path: string) => Promise.reject(new SimFsError("EACCES", "stat", path));
       fs.stat = (path) => (isAbsolute(path) ? deny(path) : stat(path));
-      fs.syncDirectory = deny;
-      await createDirectoryDurably(fs, relative(".", join(folder, "a/b")));
+      fs.syncDirectory = async (path) => void (isAbsolute(path) ? await deny(path) : synced.push(path));
+      await createDirectoryDurably(fs, join(folder, "a/b"));
       assert.deepEqual(readdirSync(join(folder, "a")), ["b"]);
+      assert.deepEqual(synced.slice(0, 2), [join(folder, "a"), folder]);
     } finally {
       rmSync(folder, { recursive: true });
     }
+  });
+
+  it("syncs the working directory and its ancestors for a relative path", async () => {
+    const fs = new NodeFs();
+    const synced: string[] = [];
+    fs.syncDirectory = async (path) => void synced.push(resolve(path));
+    await syncAncestors(fs, "data");
+    const ancestors = [process.cwd()];
+    for (let at = process.cwd(); at !== dirname(at); at = dirname(at)) ancestors.push(dirname(at));
+    assert.deepEqual(synced, ancestors);
   });
 
   it("succeeds below a read-only root file system that cannot sync a directory", async () => {
