@@ -29,6 +29,18 @@ function populate(fs: SimFs): (paths: MemberPaths) => Promise<void> {
   return ({ wal }) => createWal({ ...logFixture(fs).options, directory: wal }, salt);
 }
 
+/** Initializes the directory if an interrupted attempt has not, and checks that the member is complete and durable. */
+async function assertRecoverable(fs: SimFs, fault: string): Promise<void> {
+  const found = await DataDir.open(fs, path);
+  if (found.identity === undefined) await found.initialize(identity, "memory", populate(fs));
+  assert.deepEqual(found.identity, identity, fault);
+  const { wal } = await openWal({ ...logFixture(fs).options, directory: found.paths.wal });
+  await wal.close();
+  assert.deepEqual(await fs.readDirectory(path), ["member"], fault);
+  const afterPowerLoss = await DataDir.open(fs.reboot("dropped", { seed: 1 }), path);
+  assert.deepEqual(afterPowerLoss.identity, identity, fault);
+}
+
 describe("DataDir", () => {
   it("keeps the cluster id and member id from its initialization across a power loss", async () => {
     const fs = new SimFs({ seed: 1 });
@@ -173,25 +185,21 @@ describe("DataDir", () => {
       for (const mode of ["clean", "dropped", "torn"] as const) {
         const fs = new SimFs({ seed: crashAt, crashAt });
         await Promise.race([initialized(fs), fs.crashed]);
-        const survivor = fs.reboot(mode, { seed: crashAt });
-        const found = await DataDir.open(survivor, path);
-        if (found.identity === undefined) await found.initialize(identity, "memory", populate(survivor));
-        assert.deepEqual(found.identity, identity);
-        const { wal } = await openWal({ ...logFixture(survivor).options, directory: found.paths.wal });
-        await wal.close();
-        assert.deepEqual(await survivor.readDirectory(path), ["member"]);
-        const afterPowerLoss = await DataDir.open(survivor.reboot("dropped", { seed: 1 }), path);
-        assert.deepEqual(afterPowerLoss.identity, identity, `crash at ${crashAt}, ${mode}`);
+        await assertRecoverable(fs.reboot(mode, { seed: crashAt }), `crash at ${crashAt}, ${mode}`);
       }
     }
   });
 
-  it("reports a storage failure if a file operation fails during initialization, and can be initialized on a second attempt", async () => {
+  it("reports a storage failure if a file operation fails during initialization, and is then uninitialized or complete", async () => {
     const { operations } = await initialized();
-    for (let operation = 1; operation <= operations; operation++) {
-      const fs = new SimFs({ seed: operation, failAt: { operation, code: "EIO" } });
-      await assert.rejects(initialized(fs), StorageFailure, `operation ${operation}`);
-      await initialized(fs.reboot("dropped", { seed: operation }));
+    // The seed decides how much of a directory a failed sync writes. The last one may make the new member durable.
+    for (let seed = 1; seed <= 5; seed++) {
+      for (let operation = 1; operation <= operations; operation++) {
+        const fault = `seed ${seed}, operation ${operation}`;
+        const fs = new SimFs({ seed, failAt: { operation, code: "EIO" } });
+        await assert.rejects(initialized(fs), StorageFailure, fault);
+        await assertRecoverable(fs.reboot("dropped", { seed }), fault);
+      }
     }
   });
 
