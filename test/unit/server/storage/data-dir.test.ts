@@ -192,7 +192,7 @@ describe("DataDir", () => {
 
   it("reports a storage failure if a file operation fails during initialization, and is then uninitialized or complete", async () => {
     const { operations } = await initialized();
-    // The seed decides how much of a directory a failed sync writes. The last one may make the new member durable.
+    // The seed decides how much of a directory a failed sync writes. The last sync may make the member durable.
     for (let seed = 1; seed <= 5; seed++) {
       for (let operation = 1; operation <= operations; operation++) {
         const fault = `seed ${seed}, operation ${operation}`;
