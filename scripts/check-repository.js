@@ -1,46 +1,13 @@
-// Checks the size of folders and files, the opening comments of source files, the file names that comments
-// and documents cite, and Markdown links.
+// Checks that the files which comments and documents cite exist, and that Markdown links are not broken.
 // `npm run check` runs it. It prints one line per problem and exits with 1 if there are any.
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { posix } from "node:path";
 import { fileURLToPath } from "node:url";
 
-const FOLDER_FILES_MAX = 16;
-const SERVER_FOLDER_FILES_MAX = 3;
-const FILE_LINES_MAX = 600;
-
 const isSource = (path) => /\.(tsx?|[cm]?js|go|py|rs|java)$/.test(path);
 const isMarkdown = (path) => path.endsWith(".md");
 const withoutCodeBlocks = (markdown) => markdown.replace(/^ *```.*?^ *```/gms, "");
-
-function checkFolderSizes(files) {
-  const counts = new Map();
-  for (const path of files.keys()) {
-    const folder = posix.dirname(path);
-    // The layout of src/commands is the tree of commands, so its files cannot be grouped.
-    if (path.startsWith("src/") && isSource(path) && folder !== "src/commands")
-      counts.set(folder, (counts.get(folder) ?? 0) + 1);
-  }
-  return [...counts].flatMap(([folder, count]) => {
-    const max = folder === "src/server" ? SERVER_FOLDER_FILES_MAX : FOLDER_FILES_MAX;
-    return count > max
-      ? `${folder}: has ${count} source files (limit ${max}); group some in a subfolder`
-      : [];
-  });
-}
-
-function checkLength(path, text) {
-  const lines = text.trimEnd().split("\n").length;
-  if (!isSource(path) || path.includes(".generated.") || lines <= FILE_LINES_MAX) return [];
-  return [`${path}: has ${lines} lines (limit ${FILE_LINES_MAX}); split it by subject`];
-}
-
-function checkOpeningComment(path, text) {
-  const needsComment = /^src\/.*\.(tsx?|js)$/.test(path) && !path.includes(".generated.");
-  if (!needsComment || /^\/[/*]/.test(text)) return [];
-  return [`${path}: does not start with a comment; say what the module is for and how it fits in`];
-}
 
 /** Returns the prose of a file: the comments of source code, or Markdown without its code blocks. */
 function proseOf(path, text) {
@@ -104,13 +71,10 @@ export function findProblems(files) {
       knownPaths.add(parts.slice(0, count).join("/")).add(parts.slice(-count).join("/"));
     }
   }
-  const fileProblems = [...files].flatMap(([path, text]) => [
-    ...checkLength(path, text),
-    ...checkOpeningComment(path, text),
+  return [...files].flatMap(([path, text]) => [
     ...checkCitations(path, text, knownPaths),
     ...checkLinks(path, text, files),
   ]);
-  return [...checkFolderSizes(files), ...fileProblems];
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {

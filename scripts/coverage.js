@@ -65,6 +65,7 @@ run("c8/bin/c8.js", [
 ]);
 
 const measured = Object.entries(JSON.parse(readFileSync(join(report, "coverage-final.json"), "utf8")));
+let failed = 0;
 for (const folder of folders) {
   const inside = measured.filter(([path]) => relative(root, path).startsWith(join("src", "server", folder)));
   const branches = inside.flatMap(([, file]) => Object.values(file.b).flat());
@@ -73,5 +74,7 @@ for (const folder of folders) {
   console.log(
     `${folder}: ${taken} of ${branches.length} branches covered${isEnough ? "" : " (below the minimum)"}`,
   );
-  if (!isEnough) process.exitCode = 1;
+  if (!isEnough) failed++;
 }
+console.log(`${folders.length - failed} passed, ${failed} failed, 0 skipped`);
+process.exitCode = failed === 0 ? 0 : 1;

@@ -1,4 +1,4 @@
-# Runs `npm test` and the release check on the oldest supported Node version and on the recommended one.
+# Runs the CI tier and the release check on the oldest supported Node version and on the recommended one.
 name: CI
 
 on:
@@ -35,5 +35,5 @@ jobs:
           go-version-file: test/compatibility/etcd-suites/go.mod
           cache-dependency-path: test/**/go.sum
       - run: npm ci --ignore-scripts
-      - run: npm test
+      - run: bash .ci/run
       - run: npm run release:check

@@ -20,6 +20,9 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+          fetch-depth: 0
+      - name: Check that the release gate passed on this code
+        run: bash .ci/check-gate
       # A release uses no caches, because other workflow runs can write to them.
       - uses: actions/setup-node@v6
         with:
@@ -41,7 +44,7 @@ jobs:
             exit 1
           fi
       - run: npm ci --ignore-scripts
-      - run: npm test
+      - run: bash .ci/run
       # npm accepts a provenance statement only if the package names the repository that built it.
       - run: npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
       - run: npm pack

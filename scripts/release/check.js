@@ -128,12 +128,16 @@ const steps = {
 console.log(
   `Checking ${name} ${version} with Node ${process.version} on ${process.platform} ${process.arch}`,
 );
+let passed = 0;
 for (const [title, step] of Object.entries(steps)) {
   try {
     await step();
   } catch (error) {
     console.error(`FAILED  ${title}\n${error.message}`);
+    console.log(`${passed} passed, 1 failed, 0 skipped`);
     process.exit(1);
   }
   console.log(`passed  ${title}`);
+  passed++;
 }
+console.log(`${passed} passed, 0 failed, 0 skipped`);

@@ -41,7 +41,7 @@ export function checkFiles(installed) {
     assert.ok(existsSync(join(installed, path)), `the package lacks ${path}`);
   }
   const unwanted = filesIn(installed).filter((path) =>
-    /^(src|test|dist\/cache)\b|\.(pem|log|tgz)$/.test(path),
+    /^(src|test|bench|dist\/cache|docs\/(internals|reports))\b|\.(pem|log|tgz)$/.test(path),
   );
   assert.deepEqual(unwanted, [], `the package must not contain ${unwanted.join(", ")}`);
 }

@@ -62,6 +62,14 @@ describe("installed npm package", function () {
     );
   });
 
+  it("contains neither the reports nor the internals", () => {
+    const docs = readdirSync(join(folder, "node_modules/metastore-kv/docs"));
+    assert.deepEqual(
+      docs.filter((name) => name === "reports" || name === "internals"),
+      [],
+    );
+  });
+
   it("contains the page and the heading of every pointer to the documentation", () => {
     const pointers = textsBelow(join(repositoryRoot, "src"), /\.tsx?$/).flatMap(({ text }) => [
       ...text.matchAll(/docsPointer\("([^"]+)"(?:, "([^"]+)")?\)/g),

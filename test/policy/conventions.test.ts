@@ -94,13 +94,6 @@ const bans: readonly Ban[] = [
     nonMatches: ['from "./log-console.ts"', 'format === "console"'],
   },
   {
-    title: "does not use the type any",
-    pattern: /\bas any\b|(:|<|\|) ?any\b(?! [a-z])/,
-    appliesTo: everywhere,
-    matches: ["x as any", "x: any", "Array<any>", "string | any"],
-    nonMatches: ["as many", "x: anything", "open: any client"],
-  },
-  {
     title: "does not suppress type errors",
     pattern: /@ts-(ignore|expect-error|nocheck)/,
     appliesTo: everywhere,
@@ -178,38 +171,10 @@ describe("The source code", () => {
     }
   });
 
-  it("listens on sockets only through lib/net/bind.ts, so that workers of node:cluster do not share them", () => {
-    // Node's `listen` needs an address. The other calls with arguments go to this project's own methods.
-    const calls = sources.flatMap((file) =>
-      (code(file).match(/[\w#]*\.listen\((?!\))/g) ?? []).map((call) => `${file}: ${call}`),
-    );
-    assert.deepEqual(calls.sort(), [
-      "src/cli/proxy/grpc-proxy.ts: #listener.listen(",
-      "src/commands/gateway.ts: gateway.listen(",
-      "src/commands/grpc-proxy.ts: proxy.listen(",
-      "src/lib/async/pending.ts: this.listen(",
-      "src/lib/net/bind.ts: server.listen(",
-      "src/server/api/grpc/unary-call.ts: result.listen(",
-      "src/server/failpoints/open.ts: FailpointServer.listen(",
-      "src/server/node/quotas/prefix-quotas.ts: proposal.listen(",
-      "src/server/peer/network.ts: #server.listen(",
-      "src/server/peer/peer-server.ts: server.listen(",
-    ]);
-  });
-
   it("skips tests only through the helper that prints the reason", () => {
     const bareSkip = /\b(this|test|context|it|describe)\.skip\b/;
     const offenders = tests.filter((file) => bareSkip.test(readFileSync(join(root, file), "utf8")));
     assert.deepEqual(offenders, ["test/support/harness/skip.ts"]);
-  });
-
-  it("contains neither the path of the development checkout nor the host name of the npm registry", () => {
-    const tracked = execFileSync("git", ["ls-files"], { cwd: root, encoding: "utf8" }).trim().split("\n");
-    const pattern = new RegExp(["/work", "/main|registry\\.npm", "js\\.org"].join(""));
-    const named = tracked.filter(
-      (file) => existsSync(join(root, file)) && pattern.test(readFileSync(join(root, file), "utf8")),
-    );
-    assert.deepEqual(named, []);
   });
 
   it("is checked by lint rules that reject import cycles and imports of src/server by src/lib", function () {

@@ -10,13 +10,13 @@ const REAL_TIME =
 /** The files that must let real time pass, with the reason. */
 const exceptions: Record<string, string> = {
   "cli/proxy/tcp-gateway.test.ts": "the gateway has no injected clock",
-  "lib/fs/fs.test.ts": "the file system replaces its reserved descriptors on a real timer",
+  "lib/fs/fs.slow.test.ts": "the file system replaces its reserved descriptors on a real timer",
   "lib/metrics/event-loop-lag.test.ts": "Node measures the lag",
   "monitor/member-poller.test.ts": "the monitor has no injected clock",
   "monitor/timeout.test.ts": "the monitor has no injected clock",
-  "server/api/grpc/memory-budgets.test.ts": "decompression runs in the thread pool",
-  "server/api/http/http-server.test.ts": "Node enforces the timeouts of HTTP",
-  "server/peer/network.test.ts": "the contract of the peer network lets time pass on real sockets",
+  "server/api/grpc/memory-budgets.slow.test.ts": "decompression runs in the thread pool",
+  "server/api/http/http-server.slow.test.ts": "Node enforces the timeouts of HTTP",
+  "server/peer/network.slow.test.ts": "the contract of the peer network lets time pass on real sockets",
   "server/peer/stream/peer-link.test.ts": "the peers redial on real timers",
   "server/peer/stream/stream-dialer.test.ts": "the peers redial on real timers",
 };

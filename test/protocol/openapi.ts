@@ -11,6 +11,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { findProgram, ServerProcess } from "../support/harness/index.ts";
+import { printVerdict } from "../support/harness/summary.ts";
 
 const { values: flags } = parseArgs({
   options: { minutes: { type: "string", default: "2" }, seed: { type: "string", default: "1" } },
@@ -47,7 +48,7 @@ const restrictions = `No operation is excluded, but these cases are:
 - POST /v1/members: voting members, because they would never start and the quorum would be lost. Learners are added.
 - Requests with authentication enabled, and the promotion of a running learner.`;
 
-async function main(): Promise<number> {
+async function main(): Promise<boolean> {
   const program = findProgram("schemathesis");
   if (program === undefined) throw new Error("schemathesis is not on the PATH; install it with pip");
   const seconds = Math.ceil(Number(flags.minutes) * 60);
@@ -68,13 +69,13 @@ async function main(): Promise<number> {
     ];
     const env = { ...process.env, SCHEMATHESIS_HOOKS: join(folder, "hooks.py") };
     const [code] = await once(spawn(program, args, { cwd: folder, env, stdio: "inherit" }), "close");
-    if ((await server.stop()) === 0) return code === 0 ? 0 : 1;
+    if ((await server.stop()) === 0) return code === 0;
     console.log(`The member did not exit with code 0:\n${server.logTail()}`);
-    return 1;
+    return false;
   } finally {
     await server?.kill();
     rmSync(folder, { recursive: true, force: true });
   }
 }
 
-process.exitCode = await main();
+process.exitCode = printVerdict(await main());

@@ -22,14 +22,14 @@ export function runTraces(targets: readonly string[], options: RunOptions): numb
   for (const target of targets) {
     if (!existsSync(target)) {
       counts.skipped++;
-      print(`skipped  ${target}: there is no such folder`);
+      print(`skipped: ${target}: there is no such folder`);
       continue;
     }
     const isFolder = statSync(target).isDirectory();
     const paths = isFolder ? traceFilesBelow(target) : [target];
     if (paths.length === 0) {
       counts.skipped++;
-      print(`skipped  ${target}: there are no .txt files in it`);
+      print(`skipped: ${target}: there are no .txt files in it`);
     }
     for (const path of paths) counts[runFile(path, isFolder ? relative(target, path) : path, options)]++;
   }

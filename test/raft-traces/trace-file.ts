@@ -108,3 +108,9 @@ export function describeDifference({ directive, actual }: TraceDifference): stri
   ];
   return `line ${directive.line}: ${directive.head[0]}\n${lines.map((line) => `    ${line}\n`).join("")}`;
 }
+
+/** Throws if the Raft core does not produce the output that the trace file expects. */
+export function assertTracePasses(path: string): void {
+  const { difference } = runTraceFile(path);
+  if (difference !== undefined) throw new Error(`${path}, ${describeDifference(difference)}`);
+}

@@ -3,8 +3,9 @@ import { rmSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { bundleProgram } from "../mutants/program.ts";
 import { type Storage, storageOf } from "../support/harness/storages.ts";
+import { printSummary, printVerdict } from "../support/harness/summary.ts";
+import { bundleProgram } from "./bundle-program.ts";
 import { FaultCounts } from "./fault-counts.ts";
 import { injectedBugs } from "./faults/injected-bugs.ts";
 import { regressions } from "./faults/regressions.ts";
@@ -21,16 +22,17 @@ import { runSimulation } from "./simulation.ts";
  * - `--faults F,F`: the faults to inject (default: drawn from the seed).
  * - `--storage S`: the engine, one of memory (default), rocksdb (on a simulated database) and mixed.
  * - `--leaseholders N`: number of lease clients (default: drawn from the seed).
- * - `--jobs N`: number of worker processes (default: one per core, at most one per 10 seeds).
+ * - `--jobs N`: number of worker processes (default: one per core, at most one per 10 seeds). Fewer than 10 seeds
+ *   with one job run in this process.
  * - `--harsh`: enables latency spikes for every seed instead of only some.
  * - `--trace`: prints every event and every log line of the members.
- * - `--mutant N,N`: applies mutants from test/mutants, and stops at the first seed that detects them.
+ * - `--mutant N,N`: applies mutants from `faults/mutants.ts`, and stops at the first seed that detects them.
  * - `--injected-bugs`: runs each injected bug until it is detected, for at most 200 seeds.
  * - `--regressions`: reintroduces each fixed bug and runs until it is detected, for at most 1,000 harsh
  *   seeds.
- * - `--sample`: with `--regressions`, skips the bugs that take long to find.
+ * - `--sample`: with `--regressions`, leaves out the bugs that take long to find, and names them.
  *
- * Exits with 1 if a seed fails or a bug is not detected.
+ * Each seed or bug counts as one test. Exits with 1 if a seed fails or does not run, or if a bug is not detected.
  */
 const USAGE =
   "npm test -- simulation [--seed N] [--seeds N] [--time T] [--members N] [--faults F,F] [--storage memory|rocksdb|mixed] [--leaseholders N] [--jobs N] [--harsh] [--trace] [--mutant N,N] [--injected-bugs] [--regressions [--sample]]";
@@ -87,7 +89,7 @@ function parseOptions(args: readonly string[]): Options {
       sample: { type: "boolean", default: false },
     },
   });
-  const seeds = integer(values.seeds);
+  const seeds = integer(values.seeds, 1);
   const jobsMax = Math.max(1, Math.floor(seeds / SEEDS_PER_JOB_MIN));
   return {
     seed: integer(values.seed),
@@ -97,20 +99,23 @@ function parseOptions(args: readonly string[]): Options {
     faults: values.faults?.split(",").map(faultKind),
     storage: storageOf(values.storage),
     leaseholders: values.leaseholders === undefined ? undefined : integer(values.leaseholders),
-    jobs: values.jobs === undefined ? Math.min(jobsMax, availableParallelism()) : integer(values.jobs),
+    jobs:
+      values.jobs === undefined
+        ? Math.min(jobsMax, availableParallelism())
+        : Math.min(seeds, integer(values.jobs, 1)),
     isHarsh: values.harsh || undefined,
     isTraced: values.trace,
-    mutants: values.mutant?.split(",").map(integer) ?? [],
+    mutants: values.mutant?.split(",").map((text) => integer(text)) ?? [],
     hasInjectedBugs: values["injected-bugs"],
     hasRegressions: values.regressions,
     isSample: values.sample,
   };
 }
 
-function integer(text: string): number {
+function integer(text: string, min = 0): number {
   const value = Number(text);
-  if (!Number.isInteger(value) || value < 0)
-    throw new Error(`${text} is not a non-negative integer\n${USAGE}`);
+  if (!Number.isInteger(value) || value < min)
+    throw new Error(`${text} is not an integer of at least ${min}\n${USAGE}`);
   return value;
 }
 
@@ -179,7 +184,10 @@ async function runShare(options: Options, first: number, onReport: (report: Repo
   }
 }
 
-/** Runs the seeds in worker processes until all are done or `onReport` calls `stop`. */
+/**
+ * Runs the seeds in worker processes until all are done or `onReport` calls `stop`. A worker that crashes does not
+ * report its remaining seeds.
+ */
 async function runShares(
   options: Options,
   onReport: (report: Report, stop: () => void) => void,
@@ -197,9 +205,11 @@ async function runShares(
       enough.signal.addEventListener("abort", () => child.kill("SIGKILL"));
       child.on("message", (report) => onReport(report as Report, () => enough.abort()));
       child.on("error", reject);
-      child.on("exit", (code) => {
-        if (code === 0 || enough.signal.aborted) resolve();
-        else reject(new Error(`a simulation worker exited with code ${code}`));
+      // Unlike "exit", this event follows the worker's last message.
+      child.on("close", (code, signal) => {
+        if (code !== 0 && !enough.signal.aborted)
+          console.log(`a simulation worker exited with ${code ?? signal}`);
+        resolve();
       });
     });
   try {
@@ -209,7 +219,7 @@ async function runShares(
   }
 }
 
-async function runSeeds(options: Options): Promise<boolean> {
+async function runSeeds(options: Options): Promise<number> {
   const total = new FaultCounts();
   const startMs = performance.now();
   let seeds = 0;
@@ -232,8 +242,8 @@ async function runSeeds(options: Options): Promise<boolean> {
     for (const [kind, count] of report.counts) total.add(kind, count);
     if (seeds % 50 === 0) console.log(`${seeds} of ${options.seeds} seeds, ${failed} failed`);
   };
-  const isShort = options.seeds < SEEDS_PER_JOB_MIN;
-  if (isShort) await runShare(options, 0, onReport);
+  const isInProcess = options.jobs === 1 && options.seeds < SEEDS_PER_JOB_MIN;
+  if (isInProcess) await runShare(options, 0, onReport);
   else await runShares(options, onReport);
   const tookMs = performance.now() - startMs;
   const cpu = process.cpuUsage();
@@ -242,13 +252,17 @@ async function runSeeds(options: Options): Promise<boolean> {
     ["virtual time", `${(virtualMs / 60_000).toFixed(1)} min`],
     ["events", String(events)],
     ...total.entries().map(([kind, count]): [string, string] => [kind, String(count)]),
-    ["took", `${(tookMs / 1000).toFixed(1)} s on ${options.jobs} processes`],
+    [
+      "took",
+      `${(tookMs / 1000).toFixed(1)} s on ${options.jobs} ${options.jobs === 1 ? "process" : "processes"}`,
+    ],
   ];
   if (seeds === 1) rows.push(["trace hash", lastHash]);
-  if (isShort) rows.push(["CPU time", `${((cpu.user + cpu.system) / 1e6).toFixed(1)} s`]);
+  if (isInProcess) rows.push(["CPU time", `${((cpu.user + cpu.system) / 1e6).toFixed(1)} s`]);
   const width = Math.max(...rows.map(([name]) => name.length));
   for (const [name, value] of rows) console.log(`${name.padEnd(width)}  ${value}`);
-  return failed === 0;
+  if (seeds !== options.seeds) console.log(`FAILED: ${seeds} seeds ran, but --seeds is ${options.seeds}`);
+  return printSummary({ passed: seeds - failed, failed: failed + Math.abs(options.seeds - seeds) });
 }
 
 /**
@@ -279,9 +293,11 @@ async function runMutant(
   return verdict === "found ";
 }
 
-async function runRegressions(options: Options): Promise<boolean> {
+async function runRegressions(options: Options): Promise<number> {
   let missed = 0;
   const faults = regressions.filter(({ isRare }) => !(options.isSample && isRare));
+  for (const { name } of regressions.filter((each) => !faults.includes(each)))
+    console.log(`not in the sample: ${name}`);
   for (const { name, expectedFailure, ...fault } of faults) {
     const settings = {
       leaseholders: undefined,
@@ -296,15 +312,14 @@ async function runRegressions(options: Options): Promise<boolean> {
     );
     if (!isFound) missed++;
   }
-  console.log(`${faults.length - missed} passed, ${missed} failed`);
-  return missed === 0;
+  return printSummary({ passed: faults.length - missed, failed: missed });
 }
 
 /**
- * Returns true if every injected bug is detected. To check that the same seeds pass without the bugs, run
+ * Checks that every injected bug is detected. To check that the same seeds pass without the bugs, run
  * with `--seeds 200`.
  */
-async function runInjectedBugs(options: Options): Promise<boolean> {
+async function runInjectedBugs(options: Options): Promise<number> {
   let missed = 0;
   for (const { name, seams, faults: needed } of injectedBugs) {
     let found: string | undefined;
@@ -322,8 +337,7 @@ async function runInjectedBugs(options: Options): Promise<boolean> {
       `${found === undefined ? "MISSED" : "found "}  ${name}: ${tried} seeds; ${found ?? "nothing"}`,
     );
   }
-  console.log(`${injectedBugs.length - missed} of ${injectedBugs.length} injected bugs found`);
-  return missed === 0;
+  return printSummary({ passed: injectedBugs.length - missed, failed: missed });
 }
 
 const options = parseOptions(process.argv.slice(2));
@@ -336,10 +350,12 @@ if (share !== undefined) {
   await runShare(options, Number(share), (report) => process.send!(report));
   process.disconnect();
 } else {
-  const run = (): Promise<boolean> => {
+  const run = (): Promise<number> => {
     if (options.hasRegressions) return runRegressions(options);
     if (options.hasInjectedBugs) return runInjectedBugs(options);
-    return options.mutants.length === 0 ? runSeeds(options) : runMutant(options);
+    return options.mutants.length === 0
+      ? runSeeds(options)
+      : runMutant(options).then((isFound) => printVerdict(isFound));
   };
-  process.exitCode = (await run()) ? 0 : 1;
+  process.exitCode = await run();
 }

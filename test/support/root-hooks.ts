@@ -6,7 +6,7 @@ import { takeConnectionExceptions } from "./harness/connection-exceptions.ts";
 import { limitWaitsTo } from "./harness/polling.ts";
 import "./harness/user-config.ts";
 
-// Property tests use a fixed seed so that a run is repeatable. `npm test -- extended` sets a new one each time.
+// Property tests use a fixed seed so that a run is repeatable. `npm test -- nightly` sets a new one each time.
 fc.configureGlobal({ seed: Number(process.env["METASTORE_SEED"] ?? 1) });
 
 // Hints then show commands as `metastore ...`, whether or not the tests were started through npm.

@@ -14,6 +14,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { findProgram, repositoryRoot, type ServerProcess } from "../../support/harness/index.ts";
+import { skipSuite } from "../../support/harness/summary.ts";
 import { startDualPortServer } from "./dual-port-server.ts";
 
 const { values: flags } = parseArgs({
@@ -90,7 +91,7 @@ async function check(program: string, endpoint: string, isTls: boolean): Promise
     );
   const firstReport = lines.slice(0, failures >= 0 ? failures : lines.length);
   for (const line of firstReport.filter((text) => /^\s+\d+: /.test(text))) {
-    console.log(`skipped by h2spec: ${line.trim()}`);
+    console.log(`skipped: h2spec ${line.trim()}: h2spec did not run this case`);
   }
   console.log(`${isTls ? "TLS" : "plain"}: passed ${passed}, failed ${failed}, skipped ${skipped}`);
   return { passed, failed, skipped };
@@ -129,10 +130,7 @@ async function checkOwnServer(program: string): Promise<Counts[]> {
 
 async function main(): Promise<number> {
   const h2spec = findH2spec();
-  if ("reason" in h2spec) {
-    console.log(`skipped: ${h2spec.reason}\n0 passed, 0 failed, 1 skipped`);
-    return 0;
-  }
+  if ("reason" in h2spec) return skipSuite("h2spec", h2spec.reason);
   if ("failure" in h2spec) {
     console.log(`${h2spec.failure}\n0 passed, 1 failed, 0 skipped`);
     return 1;

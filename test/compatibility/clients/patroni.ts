@@ -3,7 +3,7 @@
  * servers use a three-member cluster. Killing MetaStore's leader must not cause a failover. Killing the
  * PostgreSQL primary must promote the replica within the key's TTL plus two Patroni loops.
  *
- * Usage: `npm test -- patroni`. Requires Debian's patroni and postgresql packages, and a user named
+ * Usage: `npm test -- patroni`. Requires Debian's patroni and postgresql packages, root, and a user named
  * postgres.
  */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
@@ -24,6 +24,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Cluster } from "../../e2e/cluster/harness/index.ts";
 import { checkBuild, findProgram, freePorts } from "../../support/harness/index.ts";
+import { skipSuite } from "../../support/harness/summary.ts";
 
 /** TTL of Patroni's leader key, in seconds. */
 const TTL_SECONDS = 20;
@@ -225,7 +226,9 @@ async function run(version: string): Promise<void> {
 checkBuild();
 const version = existsSync(binaries) ? readdirSync(binaries).sort().at(-1) : undefined;
 if (findProgram("patroni") === undefined || version === undefined) {
-  console.log("skipped: patroni and postgresql are not installed\n0 passed, 0 failed, 1 skipped");
+  skipSuite("patroni", "patroni and postgresql are not installed");
+} else if (process.getuid?.() !== 0) {
+  skipSuite("patroni", "requires root, to run PostgreSQL as the user postgres");
 } else {
   try {
     await run(version);

@@ -19,6 +19,7 @@ import {
   versionOf,
 } from "../../support/harness/index.ts";
 import { storageOf } from "../../support/harness/storages.ts";
+import { printSummary } from "../../support/harness/summary.ts";
 
 interface Counts {
   passed: number;
@@ -258,11 +259,10 @@ async function main(): Promise<number> {
     summary.push(
       `${part.title}: passed ${counts.passed}, failed ${counts.failed}, skipped ${counts.skipped}`,
     );
-    for (const reason of counts.reasons) summary.push(`  skipped: ${reason}`);
+    for (const reason of counts.reasons) summary.push(`skipped: conformance ${part.name}: ${reason}`);
   }
   console.log(`\n${summary.join("\n")}`);
-  console.log(`${total.passed} passed, ${total.failed} failed, ${total.skipped} skipped`);
-  return total.failed === 0 ? 0 : 1;
+  return printSummary(total);
 }
 
 process.exitCode = await main();

@@ -1,12 +1,15 @@
 /** Known differences from etcd, as seen by etcd's own test suites. */
 
-import type { Exception } from "./outcome.ts";
+import { type Exception, hasCutOffMemberKeptUp } from "./outcome.ts";
 
 const bolt =
   "reads or modifies etcd's bbolt database file, which a MetaStore data directory does not contain";
 
 const because = (reason: string, ...names: readonly (string | RegExp)[]): Exception[] =>
   names.map((name) => ({ name, reason }));
+
+const ONE_WAY_CUT =
+  "blocks only the connections to a member's peer port; MetaStore also uses those that the member has opened, so the member may keep up";
 
 /** The tests of etcd's suites that are not expected to pass, each with the reason. */
 export const exceptions: readonly Exception[] = [
@@ -48,5 +51,18 @@ export const exceptions: readonly Exception[] = [
   ...because(
     "expects metrics of Go's allocator (mspan, mcache) and of bbolt (spill, rebalance), which MetaStore does not use",
     "TestNoMetricsMissing",
+  ),
+  // The robustness suite and the cluster scenarios block both directions.
+  ...because(
+    ONE_WAY_CUT,
+    "TestHTTPHealthHandler/network_partitioned",
+    "TestHTTPLivezReadyzHandler/network_partitioned",
+  ).map((exception) => ({ ...exception, isIntermittent: true })),
+  ...because(ONE_WAY_CUT, "TestRecoverSnapshotBackend", "TestSnapDBDirSyncErrorRecovery").map(
+    (exception) => ({
+      ...exception,
+      isIntermittent: true,
+      appliesIf: hasCutOffMemberKeptUp,
+    }),
   ),
 ];

@@ -13,6 +13,10 @@ export interface Exception {
   /** The name of a test or subtest, or a pattern that matches several. */
   readonly name: string | RegExp;
   readonly reason: string;
+  /** Whether the test passes in some runs, so that a pass does not make this entry obsolete. */
+  readonly isIntermittent?: boolean;
+  /** Returns whether the output of the test shows the reason. If it does not, a failure is not expected. */
+  readonly appliesIf?: (output: string, durationMs: number) => boolean;
 }
 
 const results = { PASS: "passed", FAIL: "failed", SKIP: "skipped" } as const;
@@ -58,14 +62,6 @@ export function hasCutOffMemberKeptUp(output: string, durationMs: number): boole
   return member > memberEarlier && cluster - member <= lagNeeded && samples.length * 100 > durationMs / 2;
 }
 
-/**
- * Returns the name of the subtest that expected a member that it had cut off not to be ready, if that member was ready.
- * The cause is the same as for `hasCutOffMemberKeptUp`.
- */
-export function subtestWithReadyCutOffMember(output: string): string | undefined {
-  return /expected: 503\s+actual +: 200\s+Test:\s+(\w+\/network_partitioned)\n/.exec(output)?.[1];
-}
-
 /** Returns the expected failure that covers a test or one of its parents, or undefined if there is none. */
 export function exceptionFor(name: string, exceptions: readonly Exception[]): Exception | undefined {
   return exceptions.find((exception) =>
@@ -87,7 +83,7 @@ const categories = [
  * Classifies a test function by its subtests. "Partly passed" means that some passed, and the others were
  * expected failures or skipped.
  */
-function categoryOf(
+export function categoryOf(
   cases: readonly Outcome[],
   exceptions: readonly Exception[],
 ): (typeof categories)[number] {

@@ -10,15 +10,9 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { checkBuild, findProgram } from "../../support/harness/index.ts";
-import { exceptions } from "./exceptions.ts";
-import {
-  exceptionFor,
-  hasCutOffMemberKeptUp,
-  type Outcome,
-  outcomesOf,
-  subtestWithReadyCutOffMember,
-  tallyOf,
-} from "./outcome.ts";
+import { skipSuite } from "../../support/harness/summary.ts";
+import { exceptions as listedExceptions } from "./exceptions.ts";
+import { categoryOf, exceptionFor, type Outcome, outcomesOf, tallyOf } from "./outcome.ts";
 import { openPrograms, type Programs, type Suite } from "./programs.ts";
 
 const { values: flags } = parseArgs({
@@ -42,10 +36,16 @@ const counts = { passed: 0, failed: 0, skipped: 0 };
 /** Results of the tests that have run, by suite name. Each test is a list of its subtests' results. */
 const ran = new Map<string, Outcome[][]>();
 const failures: string[] = [];
+/** The listed exceptions, without those whose test has run and has not shown their reason. */
+let exceptions = listedExceptions;
 
 function testsOf(suite: Suite, programs: Programs): Test[] {
   const args = ["-test.list=.", `-bin-dir=${programs.binFolder}`];
-  const { stdout } = spawnSync(suite.program, args, { cwd: programs.workFolder, encoding: "utf8" });
+  const { status, stdout, stderr } = spawnSync(suite.program, args, {
+    cwd: programs.workFolder,
+    encoding: "utf8",
+  });
+  if (status !== 0) throw new Error(`cannot list the tests of ${suite.program}:\n${stderr}`);
   return stdout.split("\n").flatMap((name) => (/^Test/.test(name) ? [{ suite, name }] : []));
 }
 
@@ -92,16 +92,23 @@ function reasonIn(output: string): string {
   return output.match(/^\s+Error Trace:[\s\S]*?^\s+Test:.*$/gm)?.join("\n") ?? output.slice(-4_000);
 }
 
-/** Counts a test's result and prints it, with an extra line for each failed subtest. */
+/**
+ * Counts a test's result and prints it, with an extra line for each failed subtest. A test that failed as expected is
+ * counted only in the tally of its suite.
+ */
 function report({ suite, name }: Test, cases: readonly Outcome[]): void {
   const failed = cases.filter(({ result }) => result === "failed");
   const unexpectedFailures = unexpectedFailuresIn(cases);
-  const hasPassed = cases.some(({ result }) => result === "passed");
-  const result = unexpectedFailures.length > 0 ? "failed" : hasPassed ? "passed" : "skipped";
-  counts[result] += 1;
+  const category = categoryOf(cases, exceptions);
+  if (category === "skipped by etcd") {
+    counts.skipped++;
+    console.log(`skipped: etcd-suites ${suite.name} ${name}: etcd's test skipped itself`);
+    return;
+  }
+  if (category !== "failed as expected") counts[category === "failed" ? "failed" : "passed"]++;
   const seconds = cases.reduce((sum, each) => sum + each.seconds, 0).toFixed(1);
   const caseCount = cases.length > 1 ? `, ${cases.length} cases` : "";
-  console.log(`${result.padEnd(8)}${seconds.padStart(6)} s  ${suite.name} ${name}${caseCount}`);
+  console.log(`${category.padEnd(18)}${seconds.padStart(6)} s  ${suite.name} ${name}${caseCount}`);
   for (const each of failed) {
     console.log(`    ${each.name}: ${exceptionFor(each.name, exceptions)?.reason ?? "FAILED"}`);
   }
@@ -114,7 +121,9 @@ function obsoleteExceptions(): string[] {
   return exceptions
     .filter((exception) => {
       const covered = outcomes.filter(({ name }) => exceptionFor(name, [exception]) !== undefined);
-      return covered.length > 0 && covered.every(({ result }) => result === "passed");
+      return (
+        !exception.isIntermittent && covered.length > 0 && covered.every(({ result }) => result === "passed")
+      );
     })
     .map(({ name }) => `passed unexpectedly; remove it from exceptions.ts: ${name}`);
 }
@@ -139,17 +148,11 @@ async function runAll(programs: Programs): Promise<void> {
       mkdirSync(flags.output, { recursive: true });
       writeFileSync(join(flags.output, `${test.name}.txt`), output);
     }
-    let cases = outcomesOf(output);
+    exceptions = exceptions.filter(
+      ({ name, appliesIf }) => name !== test.name || (appliesIf?.(output, Date.now() - startedMs) ?? true),
+    );
+    const cases = outcomesOf(output);
     if (cases.length === 0) throw new Error(`${test.name} did not run:\n${output}`);
-    const ineffective = hasCutOffMemberKeptUp(output, Date.now() - startedMs)
-      ? test.name
-      : subtestWithReadyCutOffMember(output);
-    if (ineffective !== undefined) {
-      console.log(`skipped: ${ineffective}: the member that it cut off kept up over its own connections`);
-      cases = cases.map((each) =>
-        each.name.startsWith(ineffective) ? { ...each, result: "skipped" } : each,
-      );
-    }
     ran.set(test.suite.name, [...(ran.get(test.suite.name) ?? []), cases]);
     report(test, cases);
     if (unexpectedFailuresIn(cases).length > 0) console.log(reasonIn(output));
@@ -157,10 +160,7 @@ async function runAll(programs: Programs): Promise<void> {
 }
 
 async function main(): Promise<number> {
-  if (findProgram("go") === undefined) {
-    console.log("skipped: go is not on the PATH\n0 passed, 0 failed, 1 skipped");
-    return 0;
-  }
+  if (findProgram("go") === undefined) return skipSuite("etcd-suites", "go is not on the PATH");
   checkBuild();
   const programs = openPrograms(flags.server === undefined ? undefined : resolve(flags.server));
   try {

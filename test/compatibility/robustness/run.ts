@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { checkBuild, findProgram, repositoryRoot } from "../../support/harness/index.ts";
+import { skipSuite } from "../../support/harness/summary.ts";
 import { buildControl, type Control, controls } from "./controls.ts";
 import { buildDriver, runDriver } from "./driver.ts";
 import { engines, faults, planRuns, type Run, sample, traffics } from "./plan.ts";
@@ -79,10 +80,7 @@ async function main(): Promise<number> {
   const jobs = selectJobs();
   const concurrency = positiveFlag("jobs");
   const reason = reasonToSkip();
-  if (reason !== undefined) {
-    console.log(`skipped: ${reason}\n0 passed, 0 failed, ${jobs.length} skipped`);
-    return 0;
-  }
+  if (reason !== undefined) return skipSuite("robustness", reason);
   checkBuild();
   const driver = buildDriver();
   const counts = { passed: 0, failed: 0 };

@@ -23,6 +23,7 @@ import {
 } from "../../support/harness/index.ts";
 import { until, untilSucceeds } from "../../support/harness/polling.ts";
 import { metastoreCommand, Program } from "../../support/harness/program.ts";
+import { skipSuite } from "../../support/harness/summary.ts";
 import { Cluster, type Member } from "../cluster/harness/index.ts";
 import { readState, recordState, type State } from "./oracle.ts";
 import { changeKeys, changeOtherState, KNOWN_VALUE } from "./workload.ts";
@@ -436,10 +437,7 @@ async function main(): Promise<number> {
   const missing =
     seaweedMissing ||
     (!(findProgram("etcd") && findProgram("etcdutl")) && "etcd or etcdutl is not on the PATH");
-  if (missing) {
-    console.log(`${missing}\n\n0 passed, 0 failed, 1 skipped`);
-    return 0;
-  }
+  if (missing) return skipSuite("archive", missing);
   const chosen = engines.filter((engine) => [undefined, engine].includes(flags.engine as Engine));
   assert.ok(chosen.length > 0, "--engine must be memory or rocksdb");
   checkBuild();

@@ -17,7 +17,9 @@ import { parseArgs } from "node:util";
 import { grpcMessage } from "../../protocol/http2-frames.ts";
 import { Random } from "../../protocol/random.ts";
 import { checkBuild, putMessage } from "../../support/harness/index.ts";
+import { printVerdict, skipSuite } from "../../support/harness/summary.ts";
 import { fieldsOf } from "../../support/harness/wire.ts";
+import { missingCgroupSupport } from "../memory/cgroup.ts";
 import { allAttacks } from "./all-attacks.ts";
 import type { Orders, StepReport } from "./attack.ts";
 import { AttackedCluster, type AttackedMember } from "./attacked-cluster.ts";
@@ -133,6 +135,7 @@ function planFor(members: readonly AttackedMember[], draw: Random): Pick<Orders,
 
 /** Runs the attacks in child processes with the lowest priority, so that they do not take the members' CPU time. */
 async function attack(attacker: string, orders: Orders): Promise<void> {
+  console.log(`${attacker}: ${orders.steps.length} of ${allAttacks.length} attacks`);
   for (let first = 0; first < orders.steps.length; first += STEPS_PER_PROCESS) {
     const steps = orders.steps.slice(first, first + STEPS_PER_PROCESS);
     const env = { ...process.env, METASTORE_HOSTILE_MEMBER: "1" };
@@ -193,8 +196,12 @@ async function attackCluster(cluster: AttackedCluster): Promise<void> {
   await Promise.all(members.map(checkMetrics));
 }
 
+const skipReason = missingCgroupSupport();
+if (skipReason !== undefined) process.exit(skipSuite("attack", skipReason));
+if (!(Number(flags.minutes) > 0))
+  throw new Error(`--minutes must be a positive number, got "${flags.minutes}"`);
 checkBuild();
-console.log(`seed ${seed}, ${flags.minutes} minutes, ${allAttacks.length} attacks available`);
+console.log(`seed ${seed}, ${flags.minutes} minutes`);
 const folder = mkdtempSync(join(tmpdir(), "metastore-attack-"));
 const cluster = new AttackedCluster(folder);
 for (const signal of ["SIGINT", "SIGTERM"])
@@ -207,5 +214,4 @@ console.log(
 );
 if (problems.length === 0) rmSync(folder, { recursive: true, force: true });
 else console.log(`data and logs are kept in ${folder}`);
-console.log(problems.length === 0 ? "1 passed, 0 failed, 0 skipped" : "0 passed, 1 failed, 0 skipped");
-process.exitCode = problems.length === 0 ? 0 : 1;
+process.exitCode = printVerdict(problems.length === 0);

@@ -14,6 +14,7 @@ import { join } from "node:path";
 import { monitorEventLoopDelay } from "node:perf_hooks";
 import { parseArgs } from "node:util";
 import { checkBuild } from "../../support/harness/index.ts";
+import { printSummary } from "../../support/harness/summary.ts";
 import type { ClusterKind } from "../cluster/harness/index.ts";
 import { report } from "../cluster/report.ts";
 import { addressKinds as allAddressKinds, resolveClusterName } from "./client-host.ts";
@@ -117,6 +118,7 @@ async function runInChild(kind: ClusterKind): Promise<boolean> {
 checkBuild();
 // The handlers of "exit" kill the members. A child also exits if its parent does.
 for (const event of ["SIGINT", "SIGTERM", "disconnect"]) process.once(event, () => process.exit(1));
-const hasPassed = (await Promise.all(kinds.map(kinds.length > 1 ? runInChild : runOn))).every(Boolean);
-console.log(`${hasPassed ? "PASS" : "FAIL"}: ${kinds.join(" and ")}, seed ${seed}`);
-process.exit(hasPassed ? 0 : 1);
+const results = await Promise.all(kinds.map(kinds.length > 1 ? runInChild : runOn));
+const failed = results.filter((hasPassed) => !hasPassed).length;
+console.log(`${failed === 0 ? "PASS" : "FAIL"}: ${kinds.join(" and ")}, seed ${seed}`);
+process.exit(printSummary({ passed: kinds.length - failed, failed }));

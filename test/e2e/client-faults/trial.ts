@@ -192,9 +192,11 @@ export class Trial {
     const prng = createPrng(seed);
     const hosts = [...this.workloads.keys()];
     const pending: string[] = [];
+    const unused = new Set(Object.keys(faults));
     for (const endMs = hostNowMs() + durationMs; hostNowMs() < endMs; ) {
       if (pending.length === 0) pending.push(...shuffled(Object.keys(faults), prng));
       const name = pending.shift()!;
+      unused.delete(name);
       this.#log(name);
       await faults[name]!({
         cluster,
@@ -211,6 +213,7 @@ export class Trial {
       await until(haveStarted, "all members serve writes", STEP_MS_MAX);
       await sleep(between(prng, 2_000, 4_000));
     }
+    if (unused.size > 0) this.#log(`--minutes left no time for these faults: ${[...unused].join(", ")}`);
   }
 
   /** Waits until each host has acquired the lock and the leadership again, which no leftover key may prevent. */

@@ -3,19 +3,20 @@
  * real processes (`scenarios/chaos-round.ts`). Round n of a run with seed s uses seed s + n.
  *
  * Options: `[--minutes 5] [--seed 1] [--server etcd] [--storage mixed] [--rounds 1] [--seconds 50] [--size 3]
- * [--clients 12] [--only kill,partition] [--canary] [--quiet]`.
+ * [--clients 12] [--only kill,partition] [--canary] [--quiet]`. With `--rounds`, there is no default time limit.
  */
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { storageOf } from "../../support/harness/storages.ts";
+import { printVerdict } from "../../support/harness/summary.ts";
 import { ChaosTotals } from "./chaos-totals.ts";
 import { type ChaosReport, chaosRound } from "./scenarios/chaos-round.ts";
 
 const { values: flags } = parseArgs({
   options: {
-    minutes: { type: "string", default: "5" },
+    minutes: { type: "string" },
     seed: { type: "string", default: String(Date.now() % 1_000_000) },
     rounds: { type: "string" },
     seconds: { type: "string", default: "50" },
@@ -35,13 +36,16 @@ const { values: flags } = parseArgs({
 async function main(): Promise<number> {
   const folder = mkdtempSync(join(tmpdir(), "metastore-chaos-"));
   const kind = flags.server === "etcd" ? "etcd" : "metastore";
-  const endMs = performance.now() + Number(flags.minutes) * 60_000;
+  const minutes = Number(flags.minutes ?? (flags.rounds === undefined ? 5 : Number.POSITIVE_INFINITY));
+  const endMs = performance.now() + minutes * 60_000;
   const rounds = flags.rounds === undefined ? Number.POSITIVE_INFINITY : Number(flags.rounds);
+  if (!(minutes > 0 && rounds > 0)) throw new Error("--minutes and --rounds must be positive numbers");
   const totals = new ChaosTotals();
   // The command that reproduces a round appends to these arguments. If an option is repeated, the last value
   // wins.
   const originalArgs = process.argv.slice(2);
   let isKept = flags.keep;
+  let hasAborted = false;
   const log = (text: string): void => {
     if (!flags.quiet) console.log(text);
   };
@@ -69,6 +73,7 @@ async function main(): Promise<number> {
       });
     } catch (error) {
       totals.addAborted(seed, error);
+      hasAborted = true;
       isKept = true;
       console.log(`ERROR seed ${seed}: ${error instanceof Error ? error.stack : error}`);
       continue;
@@ -88,8 +93,9 @@ async function main(): Promise<number> {
   if (isKept) console.log(`data, logs and histories are kept in ${folder}`);
   else rmSync(folder, { recursive: true, force: true });
   console.log(totals.summary().join("\n"));
-  // With `--canary`, the run succeeds only if the injected stale reads made a round fail.
-  return totals.failedRounds > 0 === flags.canary ? 0 : 1;
+  // With `--canary`, the run succeeds only if the injected stale reads made a round fail. A round that threw
+  // does not show that.
+  return printVerdict(!hasAborted && totals.failedRounds > 0 === flags.canary);
 }
 
 // Exit explicitly, because the clients of a round that threw may still be trying to connect.

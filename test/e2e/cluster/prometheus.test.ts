@@ -151,7 +151,7 @@ describe("Prometheus scraping a three-member cluster under load", function () {
       alert: string;
       expr: string;
     }[]) {
-      // These series exist only while an alarm is active. test/e2e/docs/alert-rules.test.ts raises one.
+      // These series exist only while an alarm is active. test/e2e/docs/alert-rules.slow.test.ts raises one.
       if (alert.endsWith("Alarm")) continue;
       // These queries find data only if something is wrong. alerts.test.ts causes that.
       if (/(MemberMissing|RejoinWaiting|BackupStale|CertificateExpiring)$/.test(alert)) continue;

@@ -2,6 +2,8 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { until } from "../../support/harness/polling.ts";
+import { Cluster } from "./harness/index.ts";
 import { chaosRound } from "./scenarios/chaos-round.ts";
 import { scenarios } from "./scenarios/index.ts";
 import type { ScenarioOptions } from "./scenarios/scenario.ts";
@@ -33,6 +35,26 @@ describe(`Cluster of real processes (${kind}, METASTORE_SEED=${seed})`, () => {
       assert.deepEqual(violations, []);
     });
   }
+
+  // etcd's own tests of these probes block only one direction, which does not cut off a MetaStore member.
+  it("fails the health and readiness probes of a partitioned member, but not its liveness probe", async function () {
+    this.timeout(90_000);
+    const cluster = await Cluster.start({ ...options(), size: 3 });
+    try {
+      const [cutOff] = cluster.members;
+      const statusOf = async (path: string) => (await fetch(`http://${cutOff!.endpoint}${path}`)).status;
+      assert.deepEqual(await Promise.all(["/health", "/readyz"].map(statusOf)), [200, 200]);
+      cluster.links.split([cutOff!.name], cluster.names.slice(1), { kind: "stall" });
+      await until(
+        async () => (await cutOff!.admin.status()).leader === 0n,
+        "the member has lost its leader",
+        30_000,
+      );
+      assert.deepEqual(await Promise.all(["/health", "/readyz", "/livez"].map(statusOf)), [503, 503, 200]);
+    } finally {
+      await cluster.close();
+    }
+  });
 
   it("violates no guarantee during ten seconds of mixed faults", async function () {
     this.timeout(90_000);

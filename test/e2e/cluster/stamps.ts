@@ -14,6 +14,7 @@ import { parseArgs } from "node:util";
 import { connect, type MetaStoreClient, prefix, type Stamp } from "../../../src/client/index.ts";
 import { checkBuild, findProgram, ServerProcess } from "../../support/harness/index.ts";
 import { untilSucceeds } from "../../support/harness/polling.ts";
+import { skipSuite } from "../../support/harness/summary.ts";
 import { Cluster, type Member } from "./harness/index.ts";
 
 const { values: flags } = parseArgs({ options: { keep: { type: "boolean", default: false } } });
@@ -195,11 +196,7 @@ function logOf({ folder }: Member): string {
 }
 
 async function main(): Promise<number> {
-  if (findProgram("etcd") === undefined) {
-    console.log("etcd is not on the PATH");
-    console.log("\n0 passed, 0 failed, 1 skipped");
-    return 0;
-  }
+  if (findProgram("etcd") === undefined) return skipSuite("stamps", "etcd is not on the PATH");
   checkBuild();
   const folder = mkdtempSync(join(tmpdir(), "metastore-stamps-"));
   const cleanups: (() => unknown)[] = [];

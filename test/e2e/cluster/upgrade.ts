@@ -74,11 +74,10 @@ function prepareBuilds(folder: string): Builds {
 async function main(): Promise<number> {
   const engines: readonly Storage[] =
     flags.storage === undefined ? ["memory", "rocksdb"] : [storageOf(flags.storage)];
-  if (flags.from !== undefined && !hasRevision(flags.from)) {
-    console.log(`revision ${flags.from} is not in this clone; run git fetch --unshallow to get it`);
-    console.log(`\n0 passed, 0 failed, ${engines.length} skipped`);
-    return 0;
-  }
+  if (flags.from !== undefined && !hasRevision(flags.from))
+    throw new Error(
+      `revision ${flags.from} is not in this clone; check its name, or run git fetch --unshallow`,
+    );
   checkBuild();
   const folder = mkdtempSync(join(tmpdir(), "metastore-upgrade-"));
   const builds = prepareBuilds(folder);

@@ -16,7 +16,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { grpcMessage } from "../../protocol/http2-frames.ts";
 import { checkBuild, Message, putMessage, ServerProcess } from "../../support/harness/index.ts";
-import { MemoryCgroup } from "../memory/cgroup.ts";
+import { printSummary, skipSuite } from "../../support/harness/summary.ts";
+import { MemoryCgroup, missingCgroupSupport } from "../memory/cgroup.ts";
 import { ATTACKED_PREFIX, type MemoryAttack, memoryAttacks } from "./memory-attacks.ts";
 
 const { values: flags } = parseArgs({
@@ -220,6 +221,8 @@ async function attackAs(attacker: string): Promise<void> {
   }
 }
 
+const skipReason = missingCgroupSupport();
+if (skipReason !== undefined) process.exit(skipSuite("client-memory", skipReason));
 checkBuild();
 const attackerProcess = fork(join(import.meta.dirname, "memory-attacker.ts"));
 await once(attackerProcess, "message");
@@ -228,5 +231,4 @@ try {
 } finally {
   attackerProcess.kill();
 }
-console.log(`${counts.passed} passed, ${counts.failed} failed, 0 skipped`);
-process.exitCode = counts.failed === 0 ? 0 : 1;
+process.exitCode = printSummary(counts);

@@ -11,6 +11,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { RawClient, ServerProcess } from "../../support/harness/index.ts";
+import { printSummary } from "../../support/harness/summary.ts";
 import { type HostileCase, hostileCases, writeEvents } from "./hostile-cases.ts";
 
 const { values: flags } = parseArgs({
@@ -52,8 +53,7 @@ async function main(): Promise<number> {
     if (failed === 0) rmSync(folder, { recursive: true, force: true });
     else console.log(`data and log are kept in ${folder}`);
   }
-  console.log(`${cases.length - failed} passed, ${failed} failed, 0 skipped`);
-  return failed === 0 ? 0 : 1;
+  return printSummary({ passed: cases.length - failed, failed });
 }
 
 /**

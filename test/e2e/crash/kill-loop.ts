@@ -17,6 +17,7 @@ import {
   ServerProcess,
   type WireEvent,
 } from "../../support/harness/index.ts";
+import { printVerdict } from "../../support/harness/summary.ts";
 import { Ledger } from "./ledger.ts";
 import { Writer } from "./writer.ts";
 
@@ -105,10 +106,7 @@ async function main(): Promise<number> {
     if (flags.keep || totals.failedRestarts > 0) console.log(`data and log are kept in ${folder}`);
     else rmSync(folder, { recursive: true, force: true });
   }
-  console.log(
-    `${totals.readyMs.length - totals.failedRestarts} passed, ${totals.failedRestarts} failed, 0 skipped`,
-  );
-  return totals.failedRestarts === 0 ? 0 : 1;
+  return printVerdict(totals.kills > 0 && totals.failedRestarts === 0);
 }
 
 async function preload(server: ServerProcess, ledger: Ledger, count: number): Promise<void> {

@@ -18,6 +18,7 @@ import {
 import { enumValues, httpRoutes, messageFields } from "../../../src/codec/json/api-schema.generated.ts";
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
 import { RawClient, ServerProcess } from "../../support/harness/index.ts";
+import { printSummary } from "../../support/harness/summary.ts";
 
 const { values: flags } = parseArgs({
   options: {
@@ -229,5 +230,4 @@ for (const storage of storages) {
     );
   }
 }
-console.log(`${storages.length - failed} passed, ${failed} failed, 0 skipped`);
-process.exitCode = failed === 0 ? 0 : 1;
+process.exitCode = printSummary({ passed: storages.length - failed, failed });

@@ -40,6 +40,7 @@ export async function powerFailureCases(
     const failure = choosePowerFailure(recording, randomFor(seed, `${scenario.name} ${setup.name} ${index}`));
     const last = recording.trace[failure.position - 1] ?? "nothing";
     return {
+      stableName: `#${index}`,
       title: `#${index} after "${last}" at ${failure.position}, survivors: ${failure.survivors}`,
       run: () => checkPowerFailure(recordings, scenario, setup, recording, failure),
     };

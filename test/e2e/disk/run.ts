@@ -3,7 +3,8 @@
 import { parseArgs } from "node:util";
 import { checkBuild } from "../../support/harness/build.ts";
 import { killAllPrograms } from "../../support/harness/program.ts";
-import type { Case } from "./case.ts";
+import { printSummary, skipSuite } from "../../support/harness/summary.ts";
+import { type Case, shardOf } from "./case.ts";
 import { damageCases } from "./damage.ts";
 import { FaultFs, FuseUnavailable } from "./fault-fs.ts";
 import { controlCase, powerFailureCases } from "./power-failures.ts";
@@ -52,6 +53,8 @@ const [shard, shardCount] = [0, 1].map((i) => integerOf("shard", values.shard.sp
   number,
   number,
 ];
+if (shard < 1 || shard > shardCount)
+  throw new Error(`--shard must be I/N with I from 1 to N, but got "${values.shard}"`);
 
 function selectGroups(): Group[] {
   const isSelected = ({ name }: { name: string }): boolean => new RegExp(values.only).test(name);
@@ -96,8 +99,10 @@ function fail(title: string, error: unknown): void {
 async function runGroup(group: Group, recordings: Recordings): Promise<void> {
   const startMs = performance.now();
   const queue = (await group.cases(recordings))
+    // Every shard runs the controls, which prove that its checks can fail.
+    .filter((each) => group.name.startsWith("control ") || shardOf(group.name, each, shardCount) === shard)
     .map((each) => ({ ...each, title: `${group.name}: ${each.title}` }))
-    .filter(({ title }, i) => new RegExp(values.case).test(title) && i % shardCount === shard - 1);
+    .filter(({ title }) => new RegExp(values.case).test(title));
   if (values.list) return queue.forEach(({ title }) => void console.log(title));
   const outcomes = new Map<string, number>();
   const work = async (): Promise<void> => {
@@ -138,11 +143,10 @@ async function main(): Promise<void> {
   }
   if (values.list) return;
   for (const title of failures) console.log(`failed with --seed ${seed}: ${title}`);
-  console.log(`${passed} passed, ${failures.length} failed`);
-  process.exitCode = failures.length === 0 && passed > 0 ? 0 : 1;
+  process.exitCode = printSummary({ passed, failed: failures.length });
 }
 
 await main().catch((error) => {
   if (!(error instanceof FuseUnavailable)) throw error;
-  console.log(`skipped: disk: ${error.message}\n0 passed, 0 failed, 1 skipped`);
+  skipSuite("disk", error.message);
 });

@@ -1,15 +1,11 @@
-/** Runs the commands of the README and of each self-contained guide from top to bottom, each page in a new shell. */
+/** Runs the commands of each self-contained guide. The README's commands are in `smoke/readme.test.ts`. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { findProgram, repositoryRoot } from "../../support/harness/index.ts";
+import { findProgram } from "../../support/harness/index.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { readCommandBlocks, Terminal } from "../cluster/harness/index.ts";
+import { runPage } from "./run-page.ts";
 
 /** For each page, the output that its text promises. */
 const expectedOutput: Record<string, readonly RegExp[]> = {
-  "README.md": [/^config\/color\tblue$/m, /^put config\/color green$/m],
   "docs/getting-started.md": [
     /^config\/size\tlarge$/m,
     /^PUT\tconfig\/color\tgreen$/m,
@@ -63,27 +59,7 @@ const expectedOutput: Record<string, readonly RegExp[]> = {
   "docs/guides/authentication.md": [/^denied with exit code 5$/m, /^set by alice/m, /^set by deployer/m],
 };
 
-/**
- * Replaces npm, because the package is already built, and programs that may be missing. Lengthens each `sleep` for busy
- * machines. The variables point the clients to the port that `Terminal` substitutes for 2379.
- */
-const stubs = `
-export METASTORE_ENDPOINTS=127.0.0.1:2379 ETCDCTL_ENDPOINTS=127.0.0.1:2379
-mkdir node_modules && ln -s "${repositoryRoot}" node_modules/metastore-kv
-npm() { :; }
-sleep() { command sleep $(($1 * 2 - 1)); }
-command -v etcdctl || etcdctl() { :; }
-command -v jq || jq() { cat >/dev/null; [[ $* == *@sh* ]] || echo blue; }
-`;
-
-/** Spells out the default ports of a member, so that `Terminal` can replace them with free ones. */
-const withExplicitPorts = (block: string): string =>
-  block.replace(
-    /^metastore serve(?= 2>\S+ &$)/gm,
-    "$& --grpc-addr 127.0.0.1:2379 --listen-peer-urls http://127.0.0.1:2380",
-  );
-
-describe("README and guides", () => {
+describe("The guides", () => {
   before(function () {
     skipIf(this, !(findProgram("bash") && findProgram("curl")) && "bash or curl is not installed");
   });
@@ -91,19 +67,8 @@ describe("README and guides", () => {
   for (const [path, patterns] of Object.entries(expectedOutput)) {
     it(`the non-interactive shell commands in ${path} succeed and print the documented output when run in order`, async function () {
       this.timeout(120_000);
-      const terminal = new Terminal(mkdtempSync(join(tmpdir(), "metastore-guide-")));
-      try {
-        await terminal.type(stubs);
-        let output = "";
-        for (const block of [...readCommandBlocks(path).values()].flat()) {
-          // The dashboard needs a real terminal. test/integration/commands/terminal.test.ts covers it.
-          if (!block.includes("--tui")) output += await terminal.type(withExplicitPorts(block));
-        }
-        for (const pattern of patterns) assert.match(output, pattern);
-      } finally {
-        await terminal.close();
-        rmSync(terminal.folder, { recursive: true, force: true });
-      }
+      const output = await runPage(path);
+      for (const pattern of patterns) assert.match(output, pattern);
     });
   }
 });

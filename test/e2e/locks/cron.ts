@@ -16,6 +16,7 @@ import { connect, prefix } from "../../../src/client/index.ts";
 import { checkBuild, repositoryRoot, ServerProcess } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { Program } from "../../support/harness/program.ts";
+import { runAsOneTest } from "../../support/harness/summary.ts";
 
 const INSTANCE_COUNT = 3;
 /** Time for which a job continues after SIGTERM. It exceeds the example's period, so a successor would start a job. */
@@ -114,7 +115,8 @@ checkBuild();
 const example = readExample();
 const folder = mkdtempSync(join(tmpdir(), "metastore-cron-"));
 const server = await ServerProcess.start({ kind, folder });
-try {
+
+async function checkExample(): Promise<void> {
   const resigning = replaced(
     example,
     "  for (",
@@ -135,7 +137,11 @@ try {
     `example: ${overlapCount} overlaps and ${abandonedCount} abandoned jobs in ${restartCount} restarts`,
   );
   assert.deepEqual({ overlapCount, abandonedCount }, { overlapCount: 0, abandonedCount: 0 });
-} finally {
-  await server.kill();
-  rmSync(folder, { recursive: true, force: true });
 }
+
+process.exitCode = await runAsOneTest(() =>
+  checkExample().finally(async () => {
+    await server.kill();
+    rmSync(folder, { recursive: true, force: true });
+  }),
+);

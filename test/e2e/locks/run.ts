@@ -17,6 +17,7 @@ import { allKeys, connect, type MetaStoreClient } from "../../../src/client/inde
 import { createPrng } from "../../../src/lib/prng.ts";
 import { checkBuild, repositoryRoot } from "../../support/harness/index.ts";
 import { until, untilSucceeds } from "../../support/harness/polling.ts";
+import { printVerdict } from "../../support/harness/summary.ts";
 import { Cluster } from "../cluster/harness/index.ts";
 import { Nemesis } from "../cluster/nemesis/nemesis.ts";
 import { between } from "../cluster/nemesis/targets.ts";
@@ -204,4 +205,4 @@ else {
   writeFileSync(join(folder, "holds.json"), JSON.stringify(holds));
   console.log(`data, logs and acquisitions are kept in ${folder}`);
 }
-process.exit(hasPassed ? 0 : 1);
+process.exit(printVerdict(hasPassed));

@@ -15,11 +15,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs, promisify } from "node:util";
+import { mebibytes, printResult } from "../../../bench/harness/disk-load.ts";
+import { LoadGenerator, withoutProbe } from "../../../bench/harness/generator.ts";
 import { defaultConfig } from "../../../src/server/config/index.ts";
 import { RECORD_OVERHEAD_BYTES } from "../../../src/server/storage/record-cost.ts";
-import { mebibytes, printResult } from "../../bench/harness/disk-load.ts";
-import { LoadGenerator, withoutProbe } from "../../bench/harness/generator.ts";
 import { repositoryRoot, ServerProcess } from "../../support/harness/index.ts";
+import { runAsOneTest } from "../../support/harness/summary.ts";
 
 const { values: flags } = parseArgs({
   options: {
@@ -150,7 +151,6 @@ async function main(): Promise<void> {
       await checkedRevision(server);
     }
     assert.ok(Math.max(...pausesMs) <= pauseMsMax, `the event loop paused for more than ${pauseMsMax} ms`);
-    console.log("passed");
   } catch (error) {
     console.error(server.logTail());
     throw error;
@@ -160,4 +160,4 @@ async function main(): Promise<void> {
   }
 }
 
-await main();
+process.exitCode = await runAsOneTest(main);

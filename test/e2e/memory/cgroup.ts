@@ -43,3 +43,13 @@ export class MemoryCgroup {
     rmdirSync(this.#path);
   }
 }
+
+/** Returns the reason to skip a suite that needs a `MemoryCgroup`, or undefined if this process can create one. */
+export function missingCgroupSupport(): string | undefined {
+  try {
+    new MemoryCgroup(256 * 1_048_576).remove();
+    return undefined;
+  } catch (error) {
+    return `cannot enforce a memory limit with a cgroup: ${(error as Error).message}`;
+  }
+}

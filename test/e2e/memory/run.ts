@@ -15,8 +15,9 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { checkBuild } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
+import { printSummary, skipSuite } from "../../support/harness/summary.ts";
 import { Cluster, type Member } from "../cluster/harness/index.ts";
-import { MemoryCgroup } from "./cgroup.ts";
+import { MemoryCgroup, missingCgroupSupport } from "./cgroup.ts";
 import { FullStore, TIMEOUT_MS } from "./scenarios.ts";
 
 const MIB = 1_048_576;
@@ -80,7 +81,7 @@ async function runScenarios(
   return summary;
 }
 
-const counts = { passed: 0, failed: 0, skipped: 0 };
+const counts = { passed: 0, failed: 0 };
 
 /** Runs one combination and prints its row. The files of a failed run are kept. */
 async function runOne(engine: string, limitMib: number, valueBytes: number): Promise<void> {
@@ -117,26 +118,12 @@ async function runOne(engine: string, limitMib: number, valueBytes: number): Pro
   }
 }
 
-function reasonToSkip(): string | undefined {
-  try {
-    new MemoryCgroup(256 * MIB).remove();
-    return undefined;
-  } catch (error) {
-    return `cannot enforce a memory limit with a cgroup: ${(error as Error).message}`;
+const skipReason = missingCgroupSupport();
+if (skipReason !== undefined) process.exit(skipSuite("memory", skipReason));
+checkBuild();
+for (const engine of options.engine.split(",")) {
+  for (const limit of options.limit.split(",")) {
+    for (const size of options.size.split(",")) await runOne(engine, Number(limit), Number(size));
   }
 }
-
-const skipReason = reasonToSkip();
-if (skipReason !== undefined) {
-  console.log(`skipped: ${skipReason}`);
-  counts.skipped++;
-} else {
-  checkBuild();
-  for (const engine of options.engine.split(",")) {
-    for (const limit of options.limit.split(",")) {
-      for (const size of options.size.split(",")) await runOne(engine, Number(limit), Number(size));
-    }
-  }
-}
-console.log(`${counts.passed} passed, ${counts.failed} failed, ${counts.skipped} skipped`);
-process.exitCode = counts.failed === 0 ? 0 : 1;
+process.exitCode = printSummary(counts);

@@ -4,7 +4,7 @@
  * snapshots and compactions as long as a quarter spans several of them. A measure can choose another quantile instead.
  */
 
-import { quantile } from "../../bench/harness/statistics.ts";
+import { quantile } from "../../../bench/harness/statistics.ts";
 
 /** The fewest samples from which a quarter's level is taken. */
 const SAMPLES_MIN = 5;
@@ -23,7 +23,7 @@ export interface Trend {
   /** The levels of the second, third and fourth quarter. */
   readonly levels: readonly [number, number, number];
   readonly limit: number;
-  readonly verdict: "flat" | "grows" | "too few samples";
+  readonly verdict: "within limit" | "grows" | "too few samples";
 }
 
 export function trendOf(points: readonly Point[], minutes: number, allowance: Allowance): Trend {
@@ -41,5 +41,5 @@ export function trendOf(points: readonly Point[], minutes: number, allowance: Al
   const limit = first + Math.max(share * first, amount);
   if (quarters.some(({ length }) => length < SAMPLES_MIN))
     return { levels, limit, verdict: "too few samples" };
-  return { levels, limit, verdict: last <= limit ? "flat" : "grows" };
+  return { levels, limit, verdict: last <= limit ? "within limit" : "grows" };
 }

@@ -1,7 +1,7 @@
 /**
  * The soak test: npm test -- soak [--minutes 120] [--seed N] [--write]
  *
- * Ends with "N passed, N failed". README.md describes the method.
+ * Ends with "N passed, N failed, N skipped". README.md describes the method.
  */
 import assert from "node:assert/strict";
 import { appendFileSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -10,6 +10,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { createPrng } from "../../../src/lib/prng.ts";
 import { checkBuild, repositoryRoot, versionOf } from "../../support/harness/index.ts";
+import { printSummary, skipSuite } from "../../support/harness/summary.ts";
 import { converge } from "../cluster/checks/convergence.ts";
 import {
   archiverFlags,
@@ -35,7 +36,7 @@ const [minutes, seed] = [Number(flags.minutes), Number(flags.seed)];
 
 const SAMPLE_MS = 10_000;
 const SAMPLES_PER_FAULT = 3;
-/** The share of each kind of operation that must succeed. A member without load would be flat too. */
+/** The share of each kind of operation that must succeed. A member without load would not grow either. */
 const SUCCESS_SHARE_MIN = 0.75;
 /** The subjects of the members' samples, in the order of `Cluster.members`. */
 const memberSubjects = ["m1, memory", "m2, RocksDB", "m3, memory, restarted"];
@@ -157,10 +158,7 @@ async function main(): Promise<number> {
     minutes > 0 && Number.isInteger(seed),
     "--minutes must be above 0, and --seed must be an integer",
   );
-  if (process.platform !== "linux") {
-    console.log("skipped: the soak test reads /proc, so it needs Linux\n\n0 passed, 0 failed, 1 skipped");
-    return 0;
-  }
+  if (process.platform !== "linux") return skipSuite("soak", "requires Linux, because it reads /proc");
   checkBuild();
   const folder = mkdtempSync(join(tmpdir(), "metastore-soak-"));
   console.log(`seed ${seed}; the logs and samples are in ${folder}, which is kept if the test fails`);
@@ -171,14 +169,13 @@ async function main(): Promise<number> {
     ...run.checks,
     ...run.series.map(({ measure, subject, levels, limit, verdict }) => ({
       title: `${measure.title} of ${subject}: ${verdict} (${levels.map((value) => value.toFixed(1)).join(", ")}; limit ${limit.toFixed(1)} ${measure.unit})`,
-      hasPassed: verdict === "flat",
+      hasPassed: verdict === "within limit",
     })),
   ];
   for (const { title, hasPassed } of results) console.log(`${hasPassed ? "ok" : "FAILED"}: ${title}`);
   const failed = results.filter(({ hasPassed }) => !hasPassed).length;
   if (failed === 0) rmSync(folder, { recursive: true, force: true });
-  console.log(`\n${results.length - failed} passed, ${failed} failed`);
-  return failed === 0 ? 0 : 1;
+  return printSummary({ passed: results.length - failed, failed });
 }
 
 // Exiting runs the handler that kills the child processes.

@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
+import { medianOf, quantile } from "../../../bench/harness/statistics.ts";
 import {
   type ConnectOptions,
   compare,
@@ -17,7 +18,6 @@ import {
   prefix,
 } from "../../../src/client/index.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
-import { medianOf, quantile } from "../../bench/harness/statistics.ts";
 import { LedgerEntry } from "./ledger.ts";
 import type { Readings } from "./measures.ts";
 

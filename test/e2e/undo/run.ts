@@ -11,6 +11,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { connect } from "../../../src/client/index.ts";
 import { checkBuild } from "../../support/harness/index.ts";
+import { printVerdict } from "../../support/harness/summary.ts";
 import { Cluster, type ClusterKind } from "../cluster/harness/index.ts";
 import { drawScenario, type Scenario } from "./scenario.ts";
 import { type Arena, Trial } from "./trial.ts";
@@ -88,5 +89,5 @@ for (const what of [...counts.keys()].sort())
     ),
   );
 if (failedCount === 0) rmSync(folder, { recursive: true, force: true });
-console.log(failedCount === 0 ? "PASS" : `FAIL: ${failedCount} runs of a seed; the logs are in ${folder}`);
-process.exit(failedCount === 0 ? 0 : 1);
+else console.log(`FAIL: ${failedCount} runs of a seed; the logs are in ${folder}`);
+process.exit(printVerdict(failedCount === 0));

@@ -10,6 +10,7 @@
  * - `--injected-bugs`: wraps the transport with each injected bug in turn, and checks that every bug is detected.
  */
 import { parseArgs } from "node:util";
+import { printSummary, printVerdict } from "../../support/harness/summary.ts";
 import { injectedBugs } from "../injected-bugs.ts";
 import { transportNamed, transports } from "../transports.ts";
 import { printedPlan } from "./call-plan.ts";
@@ -45,8 +46,7 @@ async function main(): Promise<number> {
   );
   if (report.timedOut > 0) console.log(`${report.timedOut} calls timed out on the reference transport`);
   console.log(`${report.unequalCount} of ${report.calls} calls differed`);
-  console.log(report.unequalCount === 0 ? "1 passed, 0 failed" : "0 passed, 1 failed");
-  return report.unequalCount === 0 ? 0 : 1;
+  return printVerdict(report.calls > 0 && report.unequalCount === 0);
 }
 
 async function checkInjectedBugs(): Promise<number> {
@@ -66,8 +66,7 @@ async function checkInjectedBugs(): Promise<number> {
         : `ok  ${name}: found by call ${found.number} (${found.plan.name}: ${found.differences[0]?.field})`,
     );
   }
-  console.log(`${entries.length - missed} passed, ${missed} failed`);
-  return missed === 0 ? 0 : 1;
+  return printSummary({ passed: entries.length - missed, failed: missed });
 }
 
 function show({ number, plan, differences, left, right }: UnequalCall): void {

@@ -13,6 +13,7 @@
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
+import { printVerdict } from "../../support/harness/summary.ts";
 import { Random } from "../random.ts";
 import { TIMEOUT_MS, waitForEvent } from "../timeout.ts";
 import { transportNamed, transports } from "../transports.ts";
@@ -135,8 +136,7 @@ async function main(): Promise<number> {
   console.log(
     `${flags.transport}, seed ${seed}: ${frames} frames on ${connections} connections, ${target.records.openedCalls} calls reached handlers, ${(frames / seconds).toFixed(0)} frames/s`,
   );
-  console.log(failed === 0 ? "1 passed, 0 failed" : "0 passed, 1 failed");
-  return failed === 0 ? 0 : 1;
+  return printVerdict(frames > 0 && failed === 0);
 }
 
 // The handlers above would swallow an exception of the fuzzer itself, and the open server would keep the process alive.

@@ -7,7 +7,7 @@
  *
  * - `--transport NAME`: `wire` (default) or `grpc-js`.
  * - `--only TEXT`: runs only the attacks whose name contains the text. May be repeated.
- * - `--skip TEXT`: skips the attacks whose name contains the text.
+ * - `--skip TEXT`: leaves out the attacks whose name contains the text.
  * - `--flood-ms N`: the maximum duration of one flood (default 5000).
  * - `--repeat-ms N`: repeats each attack for this long to measure the baseline client's latency (default 0:
  *   once).
@@ -21,8 +21,9 @@ import { setPriority } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { cpuStealMs } from "../../bench/harness/machine.ts";
-import { medianOf, quantile } from "../../bench/harness/statistics.ts";
+import { cpuStealMs } from "../../../bench/harness/machine.ts";
+import { medianOf, quantile } from "../../../bench/harness/statistics.ts";
+import { printSummary } from "../../support/harness/summary.ts";
 import { TIMEOUT_MS } from "../timeout.ts";
 import { transports } from "../transports.ts";
 import type { AttackContext, FrameCase } from "./attacks.ts";
@@ -296,10 +297,7 @@ async function main(): Promise<number> {
   attack.stop();
   // Without --repeat-ms no priorities were set, so the attacker competed with the baseline client for CPUs.
   if (repeatMs > 0) printSlowdowns(chosen);
-  console.log(
-    `${chosen.length - failed.size} passed, ${failed.size} failed, ${frameCases.length - chosen.length} skipped`,
-  );
-  return failed.size === 0 ? 0 : 1;
+  return printSummary({ passed: chosen.length - failed.size, failed: failed.size });
 }
 
 function printSlowdowns(chosen: readonly FrameCase[]): void {

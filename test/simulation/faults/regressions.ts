@@ -9,7 +9,7 @@ import type { FaultKind } from "../settings.ts";
 /** A fixed bug, and the simulation settings that expose it. */
 export interface Regression {
   readonly name: string;
-  /** Numbers of the mutants in test/mutants/catalog that together reintroduce the bug. */
+  /** Numbers of the mutants in `mutants.ts` that together reintroduce the bug. */
   readonly mutants: readonly number[];
   /** Pattern of the expected failure message. Other failures do not count as finding the bug. */
   readonly expectedFailure: RegExp;
@@ -17,7 +17,7 @@ export interface Regression {
   readonly storage: Storage;
   /** Number of lease clients, for bugs that need many. */
   readonly leaseholders?: number;
-  /** Whether finding the bug takes half a minute or more. `--sample`, which CI uses, skips such bugs. */
+  /** Whether finding the bug takes half a minute or more. `--sample` leaves out such bugs. */
   readonly isRare?: boolean;
 }
 

@@ -1,9 +1,9 @@
-/** Validates the model checker by running it against mutants from test/mutants/catalog. */
+/** Validates the model checker by running it against mutants from `faults/mutants.ts`. */
 
 import { spawnSync } from "node:child_process";
 import { rmSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { bundleProgram } from "../../mutants/program.ts";
+import { bundleProgram } from "../bundle-program.ts";
 
 /** Mutants of Raft and its loop that can make members diverge, lose acknowledged writes or crash. */
 export const injectedBugMutants: readonly number[] = [7, 21, 22, 101, 102, 175];

@@ -3,10 +3,11 @@
  *
  * Usage: `npm test -- model-check [--states N] [--scene TEXT] [--injected-bugs]`
  *
- * `--injected-bugs` checks that selected mutants from test/mutants are detected. Exits with 1 if an invariant
+ * `--injected-bugs` checks that selected mutants from `faults/mutants.ts` are detected. Exits with 1 if an invariant
  * is violated or an injected bug is missed, and with 64 on a usage error.
  */
 import { parseArgs } from "node:util";
+import { printSummary } from "../../support/harness/summary.ts";
 import { describeEvent } from "./cluster-model.ts";
 import { explore } from "./explorer.ts";
 import { findInjectedBug, injectedBugMutants } from "./injected-bugs.ts";
@@ -48,8 +49,8 @@ async function checkScene({ name, settings }: Scene, statesMax: number): Promise
   return false;
 }
 
-/** Returns true if every injected bug was detected. */
-async function findInjectedBugs(statesMax: number): Promise<boolean> {
+/** Checks that every injected bug is detected, and returns the exit code. */
+async function findInjectedBugs(statesMax: number): Promise<number> {
   let missed = 0;
   for (const number of injectedBugMutants) {
     const reason = await findInjectedBug(number, statesMax);
@@ -58,15 +59,14 @@ async function findInjectedBugs(statesMax: number): Promise<boolean> {
       `${reason === undefined ? "MISSED" : "found "}  mutant ${number}: ${reason ?? "no violation"}`,
     );
   }
-  console.log(`${injectedBugMutants.length - missed} of ${injectedBugMutants.length} injected bugs found`);
-  return missed === 0;
+  return printSummary({ passed: injectedBugMutants.length - missed, failed: missed });
 }
 
-async function main({ statesMax, scenes: chosen, hasInjectedBugs }: Options): Promise<boolean> {
+async function main({ statesMax, scenes: chosen, hasInjectedBugs }: Options): Promise<number> {
   if (hasInjectedBugs) return await findInjectedBugs(statesMax);
-  let isPassing = true;
-  for (const scene of chosen) isPassing = (await checkScene(scene, statesMax)) && isPassing;
-  return isPassing;
+  const counts = { passed: 0, failed: 0 };
+  for (const scene of chosen) counts[(await checkScene(scene, statesMax)) ? "passed" : "failed"]++;
+  return printSummary(counts);
 }
 
 let options: Options | undefined;
@@ -76,4 +76,4 @@ try {
   process.stderr.write(`${(error as Error).message}\n`);
   process.exitCode = 64;
 }
-if (options !== undefined) process.exitCode = (await main(options)) ? 0 : 1;
+if (options !== undefined) process.exitCode = await main(options);

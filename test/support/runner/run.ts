@@ -1,129 +1,131 @@
 /**
  * Entry point of `npm test`.
  *
- * `npm test -- SUITE [ARGUMENT...]` runs one suite of `suites.ts` with these arguments, and `npm test -- --list` lists the suites.
- * `npm test -- [fast|extended] [--only REGEX]` runs a plan of `plans.ts`, or those of its steps whose names match. The output of a
- * plan ends with the duration of each step, the reasons for skips, the failures, and the line "N passed, N failed, N skipped".
- * `npm test -- release [--only REGEX] [--from COMMIT]` verifies a release, as docs/internals/releasing.md describes.
+ * `npm test -- [ci|nightly] [--only REGEX]` runs a tier of `tiers.ts`, or those of its steps whose names match, and `npm test -- release`
+ * runs the gate. They print one line for each step, and end with the reasons for skips, the failures, and the line "N passed, N failed,
+ * N skipped". `npm test -- SUITE [ARGUMENT...]` runs one suite of `suites.ts` with all its output. `--list` lists the suites, or the
+ * steps of a tier.
  */
 import { spawn } from "node:child_process";
-import { constants } from "node:os";
-import { delimiter } from "node:path";
+import { mkdtempSync, rmSync } from "node:fs";
+import { constants, tmpdir } from "node:os";
+import { delimiter, join } from "node:path";
 import { parseArgs } from "node:util";
 import { buildEtcd } from "../../compatibility/etcd-suites/programs.ts";
 import { findProgram, repositoryRoot } from "../harness/programs.ts";
-import { type Counts, failureExcerpt, skipReasons } from "./output.ts";
-import { defaultSteps, extendedSteps, fastSteps, type Step } from "./plans.ts";
-import { releaseSteps, toolVersions } from "./release/plan.ts";
-import { ReleaseError, verifyRelease } from "./release/verify.ts";
-import { type Result, runStep } from "./step.ts";
+import { cleanCommitOf, GATE_NODE_MAJOR, GATE_PAGE, SetupError, writeGatePage } from "./gate.ts";
+import { switchToNode } from "./install-node.ts";
+import type { Counts } from "./output.ts";
+import { hasFailed, type Result, runStages } from "./step.ts";
 import { type Suite, suites } from "./suites.ts";
+import { minutesOf, type Step, stagesOf, type Tier, tiers } from "./tiers.ts";
 
 const EXIT_USAGE = 2;
+const USAGE = `Usage: npm test -- [ci|nightly] [--only REGEX] [--list]
+       npm test -- release [--list]
+       npm test -- SUITE [ARGUMENT...]`;
 
-const plans = {
-  fast: "Unit tests of the core (under 1 min)",
-  extended: "The slower suites with a new seed, and npm test on Node 22, 24 and 26 (2 h)",
-  release: "Every suite at one commit, with a report. It resumes where it stopped (about 12 h)",
-};
-
-async function runInOrder(steps: readonly Step[]): Promise<Result[]> {
-  const results: Result[] = [];
-  for (const step of steps) {
-    const print = (text: string) => step.isBackground || process.stdout.write(text);
-    print(`\n=== ${step.name}\n`);
-    results.push(await runStep(step, print));
+function parseTierOptions(tier: Tier, args: string[]): { only: RegExp | undefined; isListed: boolean } {
+  try {
+    const { values } = parseArgs({ args, options: { only: { type: "string" }, list: { type: "boolean" } } });
+    if (tier === "release" && values.only !== undefined)
+      throw new Error("the gate runs all its steps in one run, so it has no --only");
+    const only = values.only === undefined ? undefined : new RegExp(values.only, "i");
+    return { only, isListed: values.list === true };
+  } catch (error) {
+    throw new SetupError(`${(error as Error).message}\n${USAGE}`);
   }
-  return results;
 }
 
-/** Builds the reference etcd if Go is installed, and puts it on the PATH ahead of any other version. */
-function addReferenceEtcd(): void {
-  if (findProgram("go") === undefined) return;
+/** Builds the reference etcd if Go is installed, and puts it first on the PATH. Returns a failed result if the build fails. */
+function addReferenceEtcd(): Result[] {
+  if (findProgram("go") === undefined) return [];
   console.log("Preparing the reference etcd. Go needs a few minutes to build it the first time.");
-  process.env["PATH"] = `${buildEtcd()}${delimiter}${process.env["PATH"]}`;
+  try {
+    process.env["PATH"] = `${buildEtcd()}${delimiter}${process.env["PATH"]}`;
+    return [];
+  } catch (error) {
+    const failure = `${(error as Error).message}\nRepair Go, or remove it from the PATH to skip the tests that need it.`;
+    const counts = { passed: 0, failed: 1, skipped: 0 };
+    return [{ name: "the build of etcd", counts, seconds: 0, skipReasons: [], failure }];
+  }
 }
 
-/** Prints the summary and returns the totals. Failures come last, because CI systems often keep only the end of a log. */
-function printSummary(results: readonly Result[]): Counts {
+function assertNeedsAreMet(steps: readonly Step[]): void {
+  const isMet = (need: string) =>
+    need === "root" ? process.getuid?.() === 0 : findProgram(need) !== undefined;
+  const missing = [...new Set(steps.flatMap(({ needs = [] }) => needs))].filter((need) => !isMet(need));
+  if (missing.length === 0) return;
+  throw new SetupError(
+    `this tier must run every test, but the host lacks: ${missing.join(", ")}\nInstall the programs with .ci/install-tools, and run the tier as root.`,
+  );
+}
+
+/** Prints the summary. Failures come last, because CI systems often keep only the end of a log. */
+function printSummary(results: readonly Result[], notes: readonly string[]): void {
   console.log("\n=== Summary");
-  for (const { name, counts, seconds } of results) {
-    const verdict = counts.failed > 0 ? "FAILED" : counts.passed > 0 ? "passed" : "skipped";
-    console.log(`${verdict.padEnd(8)}${seconds.toFixed(0).padStart(5)} s  ${name}`);
-  }
-  for (const reason of results.flatMap(({ output }) => skipReasons(output)))
-    console.log(`skipped: ${reason}`);
-  for (const { name, counts, output } of results) {
-    if (counts.failed > 0) console.log(`\n=== Failed: ${name}\n${failureExcerpt(output)}`);
-  }
+  for (const reason of results.flatMap(({ skipReasons }) => skipReasons)) console.log(`skipped: ${reason}`);
+  for (const { name, failure } of results.filter(hasFailed))
+    console.log(`\n=== Failed: ${name}\n${failure}\n`);
+  for (const note of notes) console.log(note);
   const sum = (key: keyof Counts): number => results.reduce((total, { counts }) => total + counts[key], 0);
-  const total = { passed: sum("passed"), failed: sum("failed"), skipped: sum("skipped") };
-  console.log(`\n${total.passed} passed, ${total.failed} failed, ${total.skipped} skipped`);
-  return total;
+  console.log(`${sum("passed")} passed, ${sum("failed")} failed, ${sum("skipped")} skipped`);
 }
 
-const newSeed = (): string => process.env["METASTORE_SEED"] ?? String(Date.now() % 1_000_000);
+/** Runs a tier and returns the exit code. */
+async function runTier(tier: Tier, args: string[]): Promise<number> {
+  const { only, isListed } = parseTierOptions(tier, args);
+  const seed = Number(process.env["METASTORE_SEED"] ?? Date.now() % 1_000_000);
+  const stages = stagesOf(tier, seed).map((stage) => stage.filter(({ name }) => only?.test(name) ?? true));
+  const steps = stages.flat();
+  if (isListed) {
+    for (const { name, minutes } of steps) console.log(`${minutes.toFixed(1).padStart(5)} min  ${name}`);
+    return 0;
+  }
 
-function stepsOf(plan: string | undefined): readonly Step[] {
-  if (plan === undefined) return defaultSteps;
-  if (plan === "fast") return fastSteps;
-  // The other plans use a fixed seed so that they are repeatable. This one looks for new failures.
-  process.env["METASTORE_SEED"] = newSeed();
-  console.log(`To repeat this run, set METASTORE_SEED=${process.env["METASTORE_SEED"]}`);
-  return extendedSteps(process.env["METASTORE_SEED"]);
-}
+  const startMs = performance.now();
+  const commit = tier === "release" ? cleanCommitOf(repositoryRoot) : undefined;
+  const isStrict = tier === "release" || tier === "nightly";
+  const results = tier === "default" ? [] : addReferenceEtcd();
+  if (isStrict) {
+    if (results.length > 0) throw new SetupError(results[0]!.failure);
+    assertNeedsAreMet(steps);
+    // The other tiers keep the tests' fixed seeds, so that a change is not blamed for a failure that it did not cause.
+    process.env["METASTORE_SEED"] = String(seed);
+    console.log(`To repeat this run, set METASTORE_SEED=${seed}`);
+  }
+  if (commit !== undefined) switchToNode(GATE_NODE_MAJOR);
 
-async function runRelease(only: RegExp | undefined, from: string | undefined): Promise<number> {
   const interruption = new AbortController();
-  // This process outlives the running step, which may have servers to stop and file systems to unmount.
-  for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => interruption.abort());
-  try {
-    const isVerified = await verifyRelease({
-      root: repositoryRoot,
-      stepsOf: releaseSteps,
-      seed: newSeed(),
-      only,
-      from,
-      prepare: () => {
-        addReferenceEtcd();
-        return toolVersions();
-      },
-      print: (text) => process.stdout.write(text),
-      signal: interruption.signal,
-    });
-    return isVerified ? 0 : 1;
-  } catch (error) {
-    if (!(error instanceof ReleaseError)) throw error;
-    console.error(error.message);
-    return EXIT_USAGE;
-  }
-}
+  const { signal } = interruption;
+  for (const name of ["SIGINT", "SIGTERM"] as const) process.on(name, () => interruption.abort());
+  const logFolder = mkdtempSync(join(tmpdir(), "metastore-test-logs-"));
+  const minutes = Math.ceil(steps.reduce((sum, step) => sum + step.minutes, 0));
+  console.log(`Running ${steps.length} steps, about ${minutes} min on two cores. Logs: ${logFolder}\n`);
+  const isBailing = commit !== undefined;
+  results.push(...(await runStages(stages, { logFolder, isStrict, isBailing, signal, print: console.log })));
 
-/** Runs a plan, or the default one if `plan` is undefined, and returns the exit code. */
-async function runPlan(plan: string | undefined, args: string[]): Promise<number> {
-  let only: RegExp | undefined;
-  let from: string | undefined;
-  try {
-    const { values } = parseArgs({ args, options: { only: { type: "string" }, from: { type: "string" } } });
-    if (values.from !== undefined && plan !== "release") throw new Error("only the release plan has --from");
-    only = values.only === undefined ? undefined : new RegExp(values.only, "i");
-    from = values.from;
-  } catch (error) {
-    console.error(
-      `${(error as Error).message}\nUsage: npm test -- [fast|extended|release] [--only REGEX], or npm test -- SUITE [ARGUMENT...]`,
-    );
-    return EXIT_USAGE;
+  const notes: string[] = [];
+  if (steps.length === 0)
+    notes.push(`No step of this tier matches --only ${only?.source}. --list shows the steps.`);
+  if (signal.aborted) notes.push("The run was interrupted.");
+  const hasPassed =
+    notes.length === 0 && !results.some(hasFailed) && results.some(({ counts }) => counts.passed > 0);
+  if (results.some(hasFailed))
+    notes.push(`The logs are in ${logFolder}. To repeat a step, pass its name after "npm test --".`);
+  else if (!isStrict) rmSync(logFolder, { recursive: true });
+  if (commit !== undefined) {
+    const run = {
+      commit,
+      seed,
+      stepCount: steps.length,
+      minutes: (performance.now() - startMs) / 60_000,
+      results,
+    };
+    notes.push(`${writeGatePage(repositoryRoot, run)} See ${GATE_PAGE}.`);
   }
-  if (plan === "release") return runRelease(only, from);
-  const steps = stepsOf(plan).filter(({ name }) => only?.test(name) ?? true);
-  if (plan !== "fast") addReferenceEtcd();
-  const [background, foreground] = await Promise.all([
-    runInOrder(steps.filter(({ isBackground }) => isBackground)),
-    runInOrder(steps.filter(({ isBackground }) => !isBackground)),
-  ]);
-  for (const { name, output } of background) console.log(`\n=== ${name}\n${output}`);
-  const total = printSummary([...background, ...foreground]);
-  return total.failed === 0 && total.passed > 0 ? 0 : 1;
+  printSummary(results, notes);
+  return hasPassed ? 0 : 1;
 }
 
 /** Runs a suite on this process's terminal, and returns its exit code. */
@@ -139,25 +141,32 @@ function runSuite({ command: [program, ...ownArgs] }: Suite, args: readonly stri
 }
 
 function printList(): void {
-  for (const [name, summary] of Object.entries(plans)) console.log(`${name.padEnd(19)}${summary}`);
-  for (const [name, { summary, time, needs }] of Object.entries<Suite>(suites))
-    console.log(`${name.padEnd(19)}${summary} (${time}${needs === undefined ? "" : `; needs ${needs}`})`);
+  for (const tier of tiers)
+    console.log(
+      `${tier.padEnd(19)}A tier of about ${Math.ceil(minutesOf(tier))} min. "npm test -- ${tier} --list" shows its steps.`,
+    );
+  for (const [name, { summary, needs }] of Object.entries<Suite>(suites))
+    console.log(`${name.padEnd(19)}${summary}${needs === undefined ? "" : ` (needs ${needs.join(", ")})`}`);
 }
 
 async function main(args: string[]): Promise<number> {
   const [name, ...rest] = args;
   if (name === "--list" || name === "--help") {
+    if (name === "--help") console.log(`${USAGE}\n`);
     printList();
     return 0;
   }
-  if (name === undefined || name.startsWith("-")) return runPlan(undefined, args);
-  if (Object.hasOwn(plans, name)) return runPlan(name, rest);
+  if (name === undefined || name.startsWith("-")) return runTier("default", args);
+  if (tiers.includes(name as Tier)) return runTier(name as Tier, rest);
   if (Object.hasOwn(suites, name)) return runSuite(suites[name as keyof typeof suites], rest);
-  const names = [...Object.keys(plans), ...Object.keys(suites)].sort();
-  console.error(
+  const names = [...tiers, ...Object.keys(suites)].sort();
+  throw new SetupError(
     `unknown suite "${name}"\nChoose one of ${names.join(", ")}. npm test -- --list describes them.`,
   );
-  return EXIT_USAGE;
 }
 
-process.exitCode = await main(process.argv.slice(2));
+process.exitCode = await main(process.argv.slice(2)).catch((error: unknown) => {
+  if (!(error instanceof SetupError)) throw error;
+  console.error(error.message);
+  return EXIT_USAGE;
+});

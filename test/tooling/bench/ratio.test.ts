@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { medianOf, ratioOf, sideOf, spreadOf, spreadText } from "../../bench/harness/statistics.ts";
+import { medianOf, ratioOf, sideOf, spreadOf, spreadText } from "../../../bench/harness/statistics.ts";
 
 const same = (run: number): number => run;
 

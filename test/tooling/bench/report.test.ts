@@ -2,15 +2,15 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Result } from "../../bench/harness/comparison.ts";
-import { readFlags } from "../../bench/harness/flags.ts";
-import type { Measurement } from "../../bench/harness/generator.ts";
-import type { Point } from "../../bench/harness/plan.ts";
-import { chartOf } from "../../bench/report/chart.ts";
-import { reportOf } from "../../bench/report/document.ts";
-import { type Outcome, ResultsFile, type Run, titleOfOutcome } from "../../bench/report/results.ts";
-import { etcdRowsOf } from "../../bench/report/rows.ts";
-import { levelCoresOf } from "../../bench/report/summary.ts";
+import type { Result } from "../../../bench/harness/comparison.ts";
+import { readFlags } from "../../../bench/harness/flags.ts";
+import type { Measurement } from "../../../bench/harness/generator.ts";
+import type { Point } from "../../../bench/harness/plan.ts";
+import { chartOf } from "../../../bench/report/chart.ts";
+import { reportOf } from "../../../bench/report/document.ts";
+import { type Outcome, ResultsFile, type Run, titleOfOutcome } from "../../../bench/report/results.ts";
+import { etcdRowsOf } from "../../../bench/report/rows.ts";
+import { levelCoresOf } from "../../../bench/report/summary.ts";
 
 const measurement = (changes: Partial<Measurement> = {}): Measurement => ({
   perSecond: 1_000,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import type { Measurement } from "../../bench/harness/generator.ts";
-import { planOf, workloads } from "../../bench/harness/plan.ts";
-import { etcdTargetOf, targetText, verdict } from "../../bench/report/targets.ts";
+import type { Measurement } from "../../../bench/harness/generator.ts";
+import { planOf, workloads } from "../../../bench/harness/plan.ts";
+import { etcdTargetOf, targetText, verdict } from "../../../bench/report/targets.ts";
 
 const run = (perSecond: number, cpuUs: number, p50Us = 1): Measurement => ({
   perSecond,

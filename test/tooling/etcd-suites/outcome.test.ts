@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
+import { exceptions as knownFailures } from "../../compatibility/etcd-suites/exceptions.ts";
 import {
+  categoryOf,
   exceptionFor,
   hasCutOffMemberKeptUp,
   type Outcome,
   outcomesOf,
-  subtestWithReadyCutOffMember,
   tallyOf,
 } from "../../compatibility/etcd-suites/outcome.ts";
 
@@ -46,13 +47,13 @@ describe("Results of etcd's test suites", () => {
     const test = (name: string, ...results: Outcome["result"][]): Outcome[] =>
       results.map((result, i) => ({ name: `${name}/${i}`, result, seconds: 0 }));
     const tally = (...tests: Outcome[][]): string => tallyOf(tests, [{ name: "Known", reason: "why" }]);
-    const categoryOf = (cases: Outcome[]) => /, (\D+) 1/.exec(tally(cases))?.[1];
-    assert.equal(categoryOf(test("Known", "passed", "passed")), "fully passed");
-    assert.equal(categoryOf(test("Known", "passed", "failed")), "partly passed");
-    assert.equal(categoryOf(test("Other", "passed", "skipped")), "partly passed");
-    assert.equal(categoryOf(test("Known", "failed", "skipped")), "failed as expected");
-    assert.equal(categoryOf(test("Known", "skipped")), "skipped by etcd");
-    assert.equal(categoryOf(test("Other", "passed", "failed")), "failed");
+    const category = (cases: Outcome[]) => categoryOf(cases, [{ name: "Known", reason: "why" }]);
+    assert.equal(category(test("Known", "passed", "passed")), "fully passed");
+    assert.equal(category(test("Known", "passed", "failed")), "partly passed");
+    assert.equal(category(test("Other", "passed", "skipped")), "partly passed");
+    assert.equal(category(test("Known", "failed", "skipped")), "failed as expected");
+    assert.equal(category(test("Known", "skipped")), "skipped by etcd");
+    assert.equal(category(test("Other", "passed", "failed")), "failed");
     assert.equal(
       tally(test("A", "passed"), test("B", "passed"), test("Known", "failed")),
       "functions 3, fully passed 2, partly passed 0, failed as expected 1, skipped by etcd 0, failed 0",
@@ -70,9 +71,9 @@ describe("Results of etcd's test suites", () => {
     assert.deepEqual(reasons, ["1", "1", undefined, "2"]);
   });
 
-  it("count as skipped if a member that was cut off kept up, but not if it fell behind or crashed, or the cluster stalled", () => {
+  it("count as an expected failure if a member that was cut off kept up, but not if it fell behind or crashed, or the cluster stalled", () => {
     /** Judges a test of 30 s that printed `count` samples of the cluster's and the member's revision. */
-    const isSkipped = (count: number, revisionsAt: (sample: number) => [number, number]): boolean => {
+    const isExpected = (count: number, revisionsAt: (sample: number) => [number, number]): boolean => {
       const lines = Array.from({ length: count }, (_, i) => revisionsAt(i)).map(
         ([cluster, member]) =>
           `clusterRevision: ${cluster}, blackholedMemberRevision: ${member}, minEntriesToGuarantee: 20\n`,
@@ -81,28 +82,20 @@ describe("Results of etcd's test suites", () => {
     };
     assert.deepEqual(
       {
-        keptUp: isSkipped(250, (i) => [i + 1, i]),
-        fellBehind: isSkipped(250, (i) => [2 * i, i]),
-        crashed: isSkipped(50, (i) => [i + 1, i]),
-        stalled: isSkipped(250, (i) => [Math.min(i, 25), Math.min(i, 25)]),
-        otherTest: isSkipped(0, () => [0, 0]),
+        keptUp: isExpected(250, (i) => [i + 1, i]),
+        fellBehind: isExpected(250, (i) => [2 * i, i]),
+        crashed: isExpected(50, (i) => [i + 1, i]),
+        stalled: isExpected(250, (i) => [Math.min(i, 25), Math.min(i, 25)]),
+        otherTest: isExpected(0, () => [0, 0]),
       },
       { keptUp: true, fellBehind: false, crashed: false, stalled: false, otherTest: false },
     );
   });
 
-  it("count as skipped if a member that was cut off was ready, but not if another health check failed", () => {
-    const failure = (expected: number, actual: number, name: string): string =>
-      `\t\texpected: ${expected}\n\t\tactual  : ${actual}\n\tTest:   \tTestReadyz/${name}\n`;
-    const outputs = [
-      failure(503, 200, "network_partitioned"),
-      failure(200, 503, "network_partitioned"),
-      failure(503, 200, "blocked_apply"),
-    ];
-    assert.deepEqual(outputs.map(subtestWithReadyCutOffMember), [
-      "TestReadyz/network_partitioned",
-      undefined,
-      undefined,
-    ]);
+  it("count a failed health check as an expected failure only in the subtest that partitions the network", () => {
+    const categories = ["network_partitioned", "blocked_apply"].map((name) =>
+      categoryOf([{ name: `TestHTTPHealthHandler/${name}`, result: "failed", seconds: 0 }], knownFailures),
+    );
+    assert.deepEqual(categories, ["failed as expected", "failed"]);
   });
 });

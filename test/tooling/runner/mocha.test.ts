@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { repositoryRoot } from "../../support/harness/programs.ts";
-import { type Command, inParallel, mocha } from "../../support/runner/suites.ts";
+import { type Command, mocha } from "../../support/runner/suites.ts";
 
 /** Runs a test file with the given source code in the way that `commandOf` describes. */
 function runTests(source: string, commandOf: (file: string) => Command) {
@@ -24,7 +24,14 @@ describe("Mocha, with the project's configuration", function () {
 
   it("names a failed test whose values contain a bigint in a parallel run", () => {
     const source = 'it("compares ids", () => require("node:assert").deepEqual([7n], [8n]));';
-    assert.match(runTests(source, (file) => inParallel(2, [file])).stdout, /1\) compares ids:.*7n/s);
+    assert.match(
+      runTests(source, (file) => mocha("--parallel", "--jobs=2", file)).stdout,
+      /1\) compares ids:.*7n/s,
+    );
+  });
+
+  it("fails if a test is marked to run alone, which would leave out the others", () => {
+    assert.notEqual(runTests('it.only("runs", () => {});', mocha).status, 0);
   });
 
   it("does not report success if it is interrupted", () => {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { countAsOneTest, countTests, skipReasons } from "../../support/runner/output.ts";
+import { countTests, skipReasons } from "../../support/runner/output.ts";
 
 describe("The test runner", () => {
   it("reads Mocha's summary", () => {
@@ -21,11 +21,8 @@ describe("The test runner", () => {
       assert.equal(countTests(output, 0).failed, 1);
   });
 
-  it("counts a suite as one skipped test if it exits with 0 but has only skipped", () => {
-    const skipped = "0 passed, 0 failed, 2 skipped\n";
-    assert.deepEqual(countAsOneTest(skipped, 0), { passed: 0, failed: 0, skipped: 1 });
-    assert.deepEqual(countAsOneTest(skipped, 1), { passed: 0, failed: 1, skipped: 0 });
-    assert.deepEqual(countAsOneTest("done\n", 0), { passed: 1, failed: 0, skipped: 0 });
+  it("reads Mocha's summary if a test printed a summary line before it", () => {
+    assert.equal(countTests("5 passed, 0 failed\n  2 passing (1s)\n  1 pending\n", 0).skipped, 1);
   });
 
   it("collects each reason for a skip once", () => {

@@ -1,16 +1,33 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { repositoryRoot } from "../../support/harness/programs.ts";
 import { suites, tsx } from "../../support/runner/suites.ts";
+import { tiers } from "../../support/runner/tiers.ts";
 
 function run(program: string, ...args: string[]) {
   return spawnSync(program, args, { cwd: repositoryRoot, encoding: "utf8" });
 }
 
 const npmTest = (...args: string[]) => run(...tsx("test/support/runner/run.ts", ...args));
-const names = ["fast", "extended", "release", ...Object.keys(suites)];
+/** Runs the runner on a host that has only Node, and with `hasBrokenGo` a `go` that always fails. */
+function npmTestOnBareHost(hasBrokenGo: boolean, ...args: string[]) {
+  const folder = mkdtempSync(join(tmpdir(), "metastore-bare-host-"));
+  try {
+    symlinkSync(process.execPath, join(folder, "node"));
+    if (hasBrokenGo) writeFileSync(join(folder, "go"), "#!/bin/sh\nexit 1\n", { mode: 0o755 });
+    const [program, ...rest] = tsx("test/support/runner/run.ts", ...args);
+    // The new TMPDIR hides an etcd that an earlier run has built.
+    const env = { PATH: folder, TMPDIR: folder };
+    return spawnSync(program, rest, { cwd: repositoryRoot, encoding: "utf8", env });
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
+}
+
+const names = [...tiers, ...Object.keys(suites)];
 
 describe("npm test", () => {
   it("prints one line per suite with --list", () => {
@@ -31,6 +48,33 @@ describe("npm test", () => {
     const { status, stderr } = npmTest("openapi", "--no-such-option");
     assert.notEqual(status, 0);
     assert.match(stderr, /--no-such-option/);
+  });
+
+  it("fails if --only matches no step", () => {
+    const { status, stdout } = npmTest("--only", "no such step");
+    assert.equal(status, 1);
+    assert.match(stdout, /No step of this tier matches/);
+  });
+
+  it("rejects --only for the gate", () => {
+    const { status, stderr } = npmTest("release", "--only", "audit");
+    assert.equal(status, 2);
+    assert.match(stderr, /has no --only/);
+  });
+
+  it("does not call Go in the default tier", () => {
+    assert.doesNotMatch(npmTestOnBareHost(true, "--only", "no such step").stdout, /etcd/);
+  });
+
+  it("reports a failed build of etcd in the summary of the CI tier", () => {
+    const { stdout } = npmTestOnBareHost(true, "ci", "--only", "no such step");
+    assert.match(stdout, /=== Failed: the build of etcd.*0 passed, 1 failed/s);
+  });
+
+  it("names the missing programs of a strict tier before it runs a step", () => {
+    const { status, stderr } = npmTestOnBareHost(false, "nightly", "--only", "^(patroni|vitess)");
+    assert.equal(status, 2);
+    assert.match(stderr, /the host lacks: go, .*patroni/);
   });
 
   it("has only suites whose files exist", () => {

@@ -17,15 +17,15 @@ describe("The soak test's rule for growth", () => {
   it("accepts growth that ends with the warm-up", () => {
     assert.equal(
       verdictOf((minute) => Math.min(minute, 30), measures.heap),
-      "flat",
+      "within limit",
     );
   });
 
   it("accepts a cycle and rare spikes", () => {
-    assert.equal(verdictOf(sawtooth, measures.disk), "flat");
+    assert.equal(verdictOf(sawtooth, measures.disk), "within limit");
     assert.equal(
       verdictOf((minute) => (minute > 115 ? 900 : 3), measures.write),
-      "flat",
+      "within limit",
     );
   });
 
@@ -38,7 +38,7 @@ describe("The soak test's rule for growth", () => {
 
   it("accepts buffers that are at their upper level more often, but detects growth of both levels", () => {
     const twoLevels = (minute: number): number => (minute % 10 < (minute < 90 ? 3 : 6) ? 28 : 18);
-    assert.equal(verdictOf(twoLevels, measures.buffers), "flat");
+    assert.equal(verdictOf(twoLevels, measures.buffers), "within limit");
     assert.equal(
       verdictOf((minute) => twoLevels(minute) + minute / 20, measures.buffers),
       "grows",
@@ -73,7 +73,7 @@ describe("The soak test's rule for growth", () => {
     );
     assert.notEqual(
       verdictOf(() => Number.NaN, measures.heap),
-      "flat",
+      "within limit",
     );
   });
 });

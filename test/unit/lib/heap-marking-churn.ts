@@ -1,5 +1,5 @@
 /**
- * A workload for gc-tuning.test.ts. It keeps some objects alive, churns others through the old generation,
+ * A workload for gc-tuning.slow.test.ts. It keeps some objects alive, churns others through the old generation,
  * and prints the peak heap size in bytes.
  */
 import { disableMarkingTasks, limitHeapGrowth } from "../../../src/lib/gc-tuning.ts";

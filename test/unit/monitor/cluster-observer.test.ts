@@ -115,7 +115,7 @@ describe("ClusterObserver (polls the members for the dashboard)", () => {
   });
 
   it("prefers a configured endpoint to the address that the member advertises", async () => {
-    cluster.members[1] = { ...cluster.members[1]!, clientUrls: ["http://10.255.255.1:2379"] };
+    cluster.members[1] = { ...cluster.members[1]!, clientUrls: ["http://127.0.0.1:1"] };
     const observer = observe(`${cluster.servers[0]!.endpoint},${cluster.servers[1]!.endpoint}`);
     const { members } = await observer.sample();
     assert.equal(members[1]!.endpoint, cluster.servers[1]!.endpoint);

@@ -136,7 +136,7 @@ export class HttpServer {
       this.#onClientError(error, socket),
     );
     // Node only enforces the headers and request timeouts once a server emits "listening". A server without
-    // an address never listens, so the event is emitted by hand. http-server.test.ts verifies that this
+    // an address never listens, so the event is emitted by hand. http-server.slow.test.ts verifies that this
     // works.
     if (address === undefined) this.#server.emit("listening");
     else connectionLimiter?.attach(this.#server);

@@ -12,6 +12,7 @@ import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { checkBuild, findProgram, repositoryRoot } from "../../../support/harness/index.ts";
+import { skipSuite } from "../../../support/harness/summary.ts";
 import { ApiServer } from "./api-server.ts";
 import { Objects, ObjectWatch } from "./objects.ts";
 import { Store } from "./store.ts";
@@ -168,7 +169,7 @@ async function run(program: string, count: number): Promise<void> {
 const { values } = parseArgs({ options: { objects: { type: "string", default: "10000" } } });
 checkBuild();
 if (findProgram("go") === undefined) {
-  console.log("skipped: go is not installed\n0 passed, 0 failed, 1 skipped");
+  skipSuite("kubernetes", "go is not on the PATH");
 } else {
   try {
     await run(buildApiServer(), Number(values.objects));

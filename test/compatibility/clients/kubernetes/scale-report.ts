@@ -2,7 +2,7 @@
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { formatNumber, markdownTable } from "../../../bench/report/table.ts";
+import { formatNumber, markdownTable } from "../../../../bench/report/table.ts";
 import { repositoryRoot } from "../../../support/harness/index.ts";
 import type { Latency } from "./store-requests.ts";
 

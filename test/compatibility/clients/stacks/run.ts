@@ -56,7 +56,10 @@ interface Counts {
 
 async function runStack(stack: Stack, cache: string): Promise<Counts> {
   const missing = stack.missing();
-  if (missing !== undefined) return { passed: 0, failed: 0, skipped: 1, note: `skipped: ${missing}` };
+  if (missing !== undefined) {
+    console.log(`skipped: grpc-clients ${stack.name}: ${missing}`);
+    return { passed: 0, failed: 0, skipped: 1, note: missing };
+  }
   for (const step of stack.build(cache)) {
     const { code, output } = await command(step.program, step.args, step.cwd, step.environment ?? {}, false);
     if (code !== 0) {

@@ -10,6 +10,7 @@ import { tmpdir } from "node:os";
 import { delimiter, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { findProgram, repositoryRoot } from "../../../support/harness/index.ts";
+import { printSummary } from "../../../support/harness/summary.ts";
 import { buildFolder, goIn } from "../../etcd-suites/programs.ts";
 
 const { values: flags } = parseArgs({
@@ -40,10 +41,12 @@ function runTests(programs: string, title: string, environment: Record<string, s
       stdio: ["ignore", "pipe", flags.verbose ? "inherit" : "ignore"],
       maxBuffer: 2 ** 28,
     });
-    const results = [...stdout.matchAll(/^--- (PASS|FAIL|SKIP): .*/gm)];
+    const results = [...stdout.matchAll(/^--- (PASS|FAIL|SKIP): (\S+).*/gm)];
     if (status !== 0) console.log(stdout);
-    for (const [line, outcome] of results) {
-      console.log(`${title} ${line}`);
+    for (const [line, outcome, name] of results) {
+      console.log(
+        outcome === "SKIP" ? `skipped: vitess ${title} ${name}: the test skipped itself` : `${title} ${line}`,
+      );
       totals[outcome as keyof typeof totals]++;
     }
     // A panic or timeout stops the binary without a result line for the test that was running.
@@ -54,11 +57,10 @@ function runTests(programs: string, title: string, environment: Record<string, s
 }
 
 if (findProgram("go") === undefined) {
-  console.log("skipped: go is not on the PATH");
+  console.log("skipped: vitess: go is not on the PATH");
   totals.SKIP++;
 } else if (server !== undefined) runTests(buildPrograms(), server, {});
 else
   for (const engine of ["memory", "rocksdb"])
     runTests(buildPrograms(), engine, { METASTORE_STORAGE: engine });
-console.log(`${totals.PASS} passed, ${totals.FAIL} failed, ${totals.SKIP} skipped`);
-process.exitCode = totals.FAIL === 0 ? 0 : 1;
+process.exitCode = printSummary({ passed: totals.PASS, failed: totals.FAIL, skipped: totals.SKIP });

@@ -1,5 +1,5 @@
 /**
- * Child process of grpc-server.test.ts. It opens and closes connections, four at a time, and prints how much
+ * Child process of grpc-server.slow.test.ts. It opens and closes connections, four at a time, and prints how much
  * V8's old space grew, in bytes. It needs `--expose-gc`, because it decides itself when garbage is collected.
  */
 import { Duplex } from "node:stream";

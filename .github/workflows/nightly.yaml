@@ -1,0 +1,110 @@
+# Runs each step of the nightly tier as a job, the release check on other platforms, and an audit of the dependencies.
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 3 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  plan:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    outputs:
+      seed: ${{ steps.list.outputs.seed }}
+      steps: ${{ steps.list.outputs.steps }}
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
+          cache: npm
+      - run: npm ci --ignore-scripts
+      # These runners have cgroup v2, so the Deploy workflow runs deploy-kubernetes on kind instead.
+      - name: Draw a seed and list the steps
+        id: list
+        run: |
+          seed=$(shuf --input-range 1-999999 --head-count 1)
+          steps=$(METASTORE_SEED=$seed npm test --silent -- nightly --list | sed 's/.* min  //' | grep -v '^deploy-kubernetes')
+          echo "seed=$seed" >> "$GITHUB_OUTPUT"
+          echo "steps=$(jq --raw-input --null-input --compact-output '[inputs]' <<< "$steps")" >> "$GITHUB_OUTPUT"
+
+  step:
+    name: ${{ matrix.step }}
+    needs: plan
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    strategy:
+      fail-fast: false
+      matrix:
+        step: ${{ fromJSON(needs.plan.outputs.steps) }}
+    env:
+      METASTORE_SEED: ${{ needs.plan.outputs.seed }}
+      STEP: ${{ matrix.step }}
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
+          cache: npm
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: test/compatibility/etcd-suites/go.mod
+          cache: false
+      # The runner already has conda, Chromium, a JDK, Maven and Cargo.
+      - name: Install the programs that the suites need
+        run: |
+          sudo --preserve-env env "PATH=$PATH" .ci/install-tools "$RUNNER_TEMP/tools"
+          echo "$RUNNER_TEMP/tools/bin" >> "$GITHUB_PATH"
+      - run: npm ci --ignore-scripts
+      # With cgroup v2, only a process in the root cgroup can create child cgroups that have a memory limit.
+      - name: Run the step as root
+        run: |
+          echo $$ | sudo tee /sys/fs/cgroup/cgroup.procs
+          sudo --preserve-env env "PATH=$PATH" npm test -- nightly --only "^$STEP\$"
+      - name: Make the logs readable
+        if: failure()
+        run: sudo chmod -R a+rX /tmp/metastore-test-logs-*
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: logs-${{ strategy.job-index }}
+          path: /tmp/metastore-test-logs-*
+
+  platforms:
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-24.04-arm, macos-latest, windows-latest]
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
+          cache: npm
+      - run: npm ci --ignore-scripts
+      - run: npm run release:check
+
+  audit:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
+      # The bundled packages are development dependencies, so those must be audited too.
+      - run: npm audit --include=dev

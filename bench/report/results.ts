@@ -1,0 +1,100 @@
+/** The raw results of a benchmark run, and the file that stores them. */
+
+import { spawnSync } from "node:child_process";
+import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
+import { availableParallelism, cpus, totalmem } from "node:os";
+import { isDeepStrictEqual } from "node:util";
+import { repositoryRoot, versionOf } from "../../test/support/harness/index.ts";
+import type { ComparisonSettings, Result } from "../harness/comparison.ts";
+import { titleOf } from "../harness/plan.ts";
+import type { StoreResult } from "../harness/store.ts";
+
+/** The circumstances and the plan of a run. */
+export interface Conditions {
+  readonly date: string;
+  readonly commit: string;
+  readonly cores: number;
+  readonly machine: string;
+  readonly versions: string;
+  readonly seconds: number;
+  readonly repeat: number;
+  /** Titles of all planned outcomes, in the order of the report. */
+  readonly planned: readonly string[];
+}
+
+export type Outcome = Result | StoreResult;
+
+export interface Run {
+  readonly conditions: Conditions;
+  readonly outcomes: readonly Outcome[];
+}
+
+export const titleOfStore = (keys: number): string =>
+  keys === 0 ? "empty store" : `${keys.toLocaleString("en-US")} keys`;
+
+export const titleOfOutcome = (outcome: Outcome): string =>
+  "point" in outcome ? titleOf(outcome.point) : titleOfStore(outcome.keys);
+
+export function conditionsOf(
+  { seconds, repeat, generator }: ComparisonSettings,
+  etcdProgram: string | undefined,
+  planned: readonly string[],
+): Conditions {
+  const git = spawnSync("git", ["rev-parse", "--short", "HEAD"], { cwd: repositoryRoot, encoding: "utf8" });
+  const etcd =
+    etcdProgram === undefined ? [] : [versionOf(etcdProgram, "--version").replace("Version: ", "")];
+  return {
+    date: new Date().toISOString().slice(0, 10),
+    commit: git.status === 0 ? git.stdout.trim() : "unknown",
+    cores: availableParallelism(),
+    machine: `${cpus()[0]?.model.trim().replaceAll("(R)", "")}, ${Math.round(totalmem() / 2 ** 30)} GiB, ${process.platform}`,
+    versions: [...etcd, `Node ${process.version}`, generator.title].join(", "),
+    seconds,
+    repeat,
+    planned,
+  };
+}
+
+/** Significant digits of a saved number that is not an integer. */
+const DIGITS = 5;
+
+/** A JSON Lines file with the conditions on the first line and one outcome on each further line. */
+export class ResultsFile {
+  readonly #path: string;
+
+  constructor(path: string) {
+    this.#path = path;
+  }
+
+  /** Discards the previous run and starts a new one. */
+  start(conditions: Conditions): void {
+    writeFileSync(this.#path, `${JSON.stringify(conditions)}\n`);
+  }
+
+  append(outcome: Outcome): void {
+    const round = (_key: string, value: unknown): unknown =>
+      typeof value === "number" && !Number.isInteger(value) ? Number(value.toPrecision(DIGITS)) : value;
+    appendFileSync(this.#path, `${JSON.stringify(outcome, round)}\n`);
+  }
+
+  read(): Run {
+    const lines = readFileSync(this.#path, "utf8").trimEnd().split("\n");
+    const [conditions, ...outcomes] = lines.map((line): unknown => JSON.parse(line));
+    return { conditions, outcomes } as Run;
+  }
+
+  /**
+   * Returns the outcomes that an interrupted run has saved.
+   *
+   * @throws Error if that run's conditions differ in anything but the date.
+   */
+  resume(conditions: Conditions): Outcome[] {
+    const saved = this.read();
+    const changed = (Object.keys(conditions) as (keyof Conditions)[]).filter(
+      (key) => key !== "date" && !isDeepStrictEqual(conditions[key], saved.conditions[key]),
+    );
+    if (changed.length > 0)
+      throw new Error(`cannot resume: the saved run differs in ${changed.join(", ")}; omit --resume`);
+    return [...saved.outcomes];
+  }
+}

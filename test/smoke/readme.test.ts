@@ -1,0 +1,14 @@
+import assert from "node:assert/strict";
+import { runPage } from "../e2e/docs/run-page.ts";
+import { findProgram } from "../support/harness/index.ts";
+import { skipIf } from "../support/harness/skip.ts";
+
+describe("The README", () => {
+  it("has shell commands that succeed and print the documented output when run in order", async function () {
+    skipIf(this, findProgram("bash") === undefined && "bash is not installed");
+    this.timeout(120_000);
+    const output = await runPage("README.md");
+    for (const pattern of [/^config\/color\tblue$/m, /^deploying$/m, /^put config\/color green$/m])
+      assert.match(output, pattern);
+  });
+});

@@ -1,0 +1,165 @@
+/** The table that assigns the suites of `suites.ts` to the four tiers. `test/README.md` says when to run each tier. */
+import { type Suite, suites } from "./suites.ts";
+
+/**
+ * One step: its duration on two cores in minutes, and the arguments of `npm test --` that run it. SEED stands for the seed of the
+ * run, and SHARD for a number from 1 to 8 that follows from the seed.
+ *
+ * A background step runs at the lowest priority beside the other steps of its tier, so it must have no timeouts.
+ */
+type Row = readonly [minutes: number, line: string, priority?: "background"];
+
+const table = {
+  default: [
+    [0.3, "simulation --seeds 3 --seed 3 --time 5s --storage mixed", "background"],
+    [0.3, "smoke"],
+    [1.7, "unit"],
+  ],
+  // The steps that mostly wait come first, because they leave the most CPU time to the background steps.
+  ci: [
+    [1.5, "static", "background"],
+    [0.7, "simulation --seeds 6 --time 30s --storage mixed --jobs 2", "background"],
+    [0.3, "conformance --only etcd3"],
+    [0.6, "disk --sample"],
+    [1.2, "robustness --sample --jobs 2"],
+    [0.2, "kill --kills 5 --keys 20000 --seed 1 --ready-limit-ms none"],
+    [5, "commands"],
+    [4, "unit-slow"],
+    [1, "tools"],
+  ],
+  // The gate stops at the first failure, so the steps that find most for their time come first.
+  release: [
+    [0.1, "audit"],
+    [1, "package"],
+    [2, "upgrade --minutes 0.3 --storage mixed --seed SEED"],
+    [3, "matrix"],
+    [1, "kill --kills 20 --keys 20000 --seed SEED --ready-limit-ms none"],
+    [4, "conformance"],
+    [10, "simulation --seeds 200 --seed SEED --time 30s --harsh --storage mixed"],
+    [5.5, "chaos --minutes 5 --storage mixed --quiet --seed SEED"],
+    [5, "cluster --short --seed SEED"],
+    [6, "full-storage"],
+    [6, "disk --shard SHARD/8 --seed SEED"],
+    [4, "commands-slow"],
+    [7, "operator-tests"],
+    [6, "rejoin"],
+    [4, "archive --minutes 2 --parallel --seed SEED"],
+    [1.5, "s3"],
+    [2, "undo --seeds 100 --seed SEED"],
+    [1.5, "migration"],
+    [0.6, "stamps"],
+    [1.7, "quotas"],
+    [2.5, "client-faults --minutes 2 --seed SEED"],
+    [1.5, "locks --minutes 1 --seed SEED"],
+    [1, "rotation"],
+    [2, "robustness --runs 20 --jobs 2 --seed SEED"],
+    [3.5, "etcd-suites --minutes 3 --seed SEED"],
+    [0.4, "h2spec"],
+    [0.7, "differential --calls 3000 --seed SEED"],
+    [2, "fuzz-frames --frames 200000 --seed SEED"],
+    [2, "openapi --minutes 2 --seed SEED"],
+    [3, "attack --minutes 2 --seed SEED"],
+    [1.8, "hostile"],
+    [2, "memory --scenario restart"],
+    [3, "runtimes"],
+    [5, "deploy"],
+  ],
+  nightly: [
+    [17, "on-node 20 npm test -- ci"],
+    [17, "on-node 22 npm test -- ci"],
+    [17, "on-node 24 npm test -- ci"],
+    [1, "on-node 20 npm test -- package"],
+    [1, "on-node 22 npm test -- package"],
+    [1, "on-node 24 npm test -- package"],
+    [5, "coverage"],
+    [126, "simulation --seeds 1000 --seed SEED --storage memory"],
+    [110, "simulation --seeds 1000 --seed SEED --storage mixed"],
+    [25, "simulation --regressions"],
+    [1, "simulation --injected-bugs --time 15s"],
+    [38, "model-check"],
+    [4, "model-check --injected-bugs --states 30000"],
+    [48, "full-raft"],
+    [4, "full-client"],
+    [36, "full-scale"],
+    [13, "cluster --seed SEED"],
+    [9, "cluster-tests"],
+    [20, "chaos --minutes 20 --storage mixed --quiet --seed SEED"],
+    [45, "disk --seed SEED"],
+    [4, "operator"],
+    [19, "archive --parallel --seed SEED"],
+    [10, "undo --seeds 500 --seed SEED"],
+    [1, "client"],
+    [6, "cancellation"],
+    [11, "client-faults --minutes 10 --seed SEED"],
+    [1, "client-faults --control --server metastore --seed SEED"],
+    [6, "locks --minutes 5 --seed SEED"],
+    [1, "locks --minutes 15 --seed SEED --control"],
+    [3, "cron"],
+    [44, "etcd-suites"],
+    [9, "robustness --runs 100 --jobs 2 --seed SEED"],
+    [2, "robustness --controls"],
+    [2, "conformance-3.6"],
+    [7, "flags"],
+    [21, "grpc-clients"],
+    [10, "vitess"],
+    [2, "patroni"],
+    [12, "kubernetes"],
+    [1, "kubernetes-scale --nodes 20 --pods 500"],
+    [1, "kubernetes-quotas"],
+    [6, "prometheus"],
+    [14, "etcd-alerts"],
+    [12, "attack --minutes 10 --seed SEED"],
+    [4, "hostile-frames"],
+    [11, "client-memory"],
+    [1, "request-sizes --rounds 5 --seed SEED"],
+    [15, "memory"],
+    [12, "memory --engine rocksdb --quota 300 --size 1000,100000,1000000 --scenario restart,backup,delete"],
+    [2, "capacity --quota 1024 --minutes 1 --restore"],
+    [26, "deploy-kubernetes --engine memory"],
+    [25, "deploy-kubernetes --engine rocksdb"],
+    [120, "soak --seed SEED"],
+  ],
+} satisfies Record<string, readonly Row[]>;
+
+export type Tier = keyof typeof table;
+
+/** The rows of the table that each tier runs. */
+const parts: Record<Tier, readonly Tier[]> = {
+  default: ["default"],
+  ci: ["default", "ci"],
+  release: ["default", "ci", "release"],
+  nightly: ["nightly"],
+};
+
+export const tiers = Object.keys(table) as Tier[];
+
+export interface Step extends Suite {
+  /** The arguments of `npm test --` that repeat the step. */
+  readonly name: string;
+  readonly minutes: number;
+  readonly isBackground: boolean;
+}
+
+/** Returns the steps of a tier in stages. A stage starts when every step of the previous one has ended. */
+export function stagesOf(tier: Tier, seed: number): Step[][] {
+  return parts[tier].map((part) => table[part].map((row: Row) => stepOf(row, seed)));
+}
+
+/** Returns the duration of a tier. Background steps count in full, so this is an upper bound. */
+export const minutesOf = (tier: Tier): number =>
+  stagesOf(tier, 1)
+    .flat()
+    .reduce((sum, { minutes }) => sum + minutes, 0);
+
+function stepOf([minutes, line, priority]: Row, seed: number): Step {
+  const name = line.replace("SEED", String(seed)).replace("SHARD", String((seed % 8) + 1));
+  const [suiteName, ...args] = name.split(" ");
+  const suite: Suite = suites[suiteName as keyof typeof suites];
+  return {
+    ...suite,
+    command: [...suite.command, ...args],
+    name,
+    minutes,
+    isBackground: priority !== undefined,
+  };
+}
