@@ -25,7 +25,7 @@ export const testFiles = readdirSync(join(repositoryRoot, "test"), { recursive: 
   .map((path) => `test/${path.replaceAll("\\", "/")}`)
   .sort();
 
-/** Returns the test files whose path, without `test/` and `.test.ts`, matches `pattern` completely. */
+/** Returns the test files whose path, without `test/` and its two extensions, matches `pattern` completely. */
 function matching(pattern: RegExp): string[] {
   const whole = new RegExp(`^test/(?:${pattern.source})\\.test\\.ts$`);
   return testFiles.filter((file) => whole.test(file));
