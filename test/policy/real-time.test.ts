@@ -17,8 +17,8 @@ const exceptions: Record<string, string> = {
   "server/api/grpc/memory-budgets.slow.test.ts": "decompression runs in the thread pool",
   "server/api/http/http-server.slow.test.ts": "Node enforces the timeouts of HTTP",
   "server/peer/network.slow.test.ts": "the contract of the peer network lets time pass on real sockets",
-  "server/peer/stream/peer-link.test.ts": "the peers redial on real timers",
-  "server/peer/stream/stream-dialer.test.ts": "the peers redial on real timers",
+  "server/peer/stream/peer-link.slow.test.ts": "the peers redial on real timers",
+  "server/peer/stream/stream-dialer.slow.test.ts": "the peers redial on real timers",
 };
 
 describe("The unit tests", () => {

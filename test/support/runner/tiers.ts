@@ -12,8 +12,8 @@ type Row = readonly [minutes: number, line: string, priority?: "background"];
 const table = {
   default: [
     [0.3, "simulation --seeds 3 --seed 3 --time 5s --storage mixed", "background"],
-    [0.3, "smoke"],
-    [1.7, "unit"],
+    [0.5, "smoke"],
+    [1.3, "unit"],
   ],
   // The steps that mostly wait come first, because they leave the most CPU time to the background steps.
   ci: [
@@ -24,7 +24,7 @@ const table = {
     [1.2, "robustness --sample --jobs 2"],
     [0.2, "kill --kills 5 --keys 20000 --seed 1 --ready-limit-ms none"],
     [5, "commands"],
-    [4, "unit-slow"],
+    [5, "unit-slow"],
     [1, "tools"],
   ],
   // The gate stops at the first failure, so the steps that find most for their time come first.
