@@ -56,7 +56,8 @@ jobs:
           cache: npm
       - uses: actions/setup-go@v6
         with:
-          go-version-file: test/compatibility/etcd-suites/go.mod
+          # This module needs the newest Go of all.
+          go-version-file: test/compatibility/clients/vitess/go.mod
           cache: false
       # The runner already has conda, Chromium, a JDK, Maven and Cargo.
       - name: Install the programs that the suites need

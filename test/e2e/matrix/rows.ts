@@ -10,7 +10,7 @@ export const dimensions = {
 
 export type Row = { readonly [Name in keyof typeof dimensions]: (typeof dimensions)[Name][number] };
 
-/** `npm test` runs only the first row. */
+/** The CI tier runs only the first row. */
 export const rows: readonly Row[] = [
   { engine: "rocksdb", hasWalDir: true, hasTls: true, auth: "jwt", size: 1 },
   { engine: "memory", hasWalDir: false, hasTls: false, auth: "jwt", size: 3 },

@@ -11,7 +11,9 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { constants, tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { parseArgs } from "node:util";
+import { isBuildCurrent } from "../../../scripts/build-stamp.js";
 import { buildEtcd } from "../../compatibility/etcd-suites/programs.ts";
+import { missingCgroupSupport } from "../../e2e/memory/cgroup.ts";
 import { findProgram, repositoryRoot } from "../harness/programs.ts";
 import { cleanCommitOf, GATE_NODE_MAJOR, GATE_PAGE, SetupError, writeGatePage } from "./gate.ts";
 import { switchToNode } from "./install-node.ts";
@@ -52,12 +54,14 @@ function addReferenceEtcd(): Result[] {
 }
 
 function assertNeedsAreMet(steps: readonly Step[]): void {
-  const isMet = (need: string) =>
-    need === "root" ? process.getuid?.() === 0 : findProgram(need) !== undefined;
+  const isMet = (need: string): boolean => {
+    if (need === "root") return process.getuid?.() === 0;
+    return need === "cgroups" ? missingCgroupSupport() === undefined : findProgram(need) !== undefined;
+  };
   const missing = [...new Set(steps.flatMap(({ needs = [] }) => needs))].filter((need) => !isMet(need));
   if (missing.length === 0) return;
   throw new SetupError(
-    `this tier must run every test, but the host lacks: ${missing.join(", ")}\nInstall the programs with .ci/install-tools, and run the tier as root.`,
+    `this tier must run every test, but the host lacks: ${missing.join(", ")}\nInstall the programs with .ci/install-tools, and run the tier as root. docs/internals/releasing.md explains cgroups.`,
   );
 }
 
@@ -83,6 +87,9 @@ async function runTier(tier: Tier, args: string[]): Promise<number> {
     return 0;
   }
 
+  // npm builds before the tests, unless it is configured to ignore scripts.
+  if (steps.length > 0 && !isBuildCurrent(repositoryRoot))
+    throw new SetupError("dist/ was not built from the current sources\nRun npm run build.");
   const startMs = performance.now();
   const commit = tier === "release" ? cleanCommitOf(repositoryRoot) : undefined;
   const isStrict = tier === "release" || tier === "nightly";

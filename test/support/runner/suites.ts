@@ -14,7 +14,7 @@ export interface Suite {
   readonly command: Command;
   /** The test files that the command runs. */
   readonly files?: readonly string[];
-  /** The programs that the suite needs on the PATH to run completely, and "root" if it needs that user. */
+  /** The programs that the suite needs on the PATH to run completely. "root" is that user, and "cgroups" a memory limit. */
   readonly needs?: readonly string[];
   /** Matches the reasons for which the suite skips tests even on a host that has all it needs. */
   readonly expectedSkips?: RegExp;
@@ -275,7 +275,7 @@ export const suites = {
   attack: {
     summary: "All attacks on every port of a cluster",
     command: tsx("test/e2e/attack/run.ts"),
-    needs: ["root"],
+    needs: ["cgroups"],
   },
   hostile: {
     summary: "Malicious clients",
@@ -284,7 +284,7 @@ export const suites = {
   "client-memory": {
     summary: "Attacks on the memory of a member with 256 MiB",
     command: tsx("test/e2e/crash/client-memory.ts"),
-    needs: ["root"],
+    needs: ["cgroups"],
   },
   "request-sizes": {
     summary: "Every RPC with extreme values, on both engines",
@@ -293,7 +293,7 @@ export const suites = {
   memory: {
     summary: "Members that fill up under a memory limit",
     command: tsx("test/e2e/memory/run.ts"),
-    needs: ["root"],
+    needs: ["cgroups"],
   },
   capacity: {
     summary: "One member near its quota under overwrites and compactions, then a restart and a backup",

@@ -60,7 +60,7 @@ const table = {
     [2, "openapi --minutes 2 --seed SEED"],
     [3, "attack --minutes 2 --seed SEED"],
     [1.8, "hostile"],
-    [2, "memory --scenario restart"],
+    [2, "memory --limit 256 --size 1000"],
     [3, "runtimes"],
     [5, "deploy"],
   ],

@@ -7,7 +7,6 @@ import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { repositoryRoot } from "../../../support/harness/index.ts";
-import { skipSuite } from "../../../support/harness/summary.ts";
 import { mocha } from "../../../support/runner/suites.ts";
 import { buildImage, missingContainerSupport } from "../image.ts";
 import { missingPrograms } from "../tools.ts";
@@ -100,8 +99,6 @@ const missing =
 if (action === undefined || !["memory", "rocksdb"].includes(values.engine)) {
   console.error(USAGE);
   process.exitCode = EXIT_USAGE;
-} else if (missing && action === test) {
-  skipSuite("deploy-kubernetes", `${missing}; see test/e2e/deploy/kubernetes/README.md`);
 } else if (missing) {
   console.error(`this suite ${missing}\ntest/e2e/deploy/kubernetes/README.md says what to install.`);
   process.exitCode = EXIT_USAGE;

@@ -166,7 +166,7 @@ describe("The check of peer certificates", () => {
         isOnlyVoterWithout: () => true,
       };
       member.hasLeaderContact = false;
-      startWithPeers(member, [{ ...member, id: 2n, url: "https://other.invalid:1" }]);
+      startWithPeers(member, [{ ...member, id: 2n, url: "https://127.0.0.9:1" }]);
       const bait = createServer(() => dials++).unref();
       await listenOnLoopback(bait);
       const claims = {

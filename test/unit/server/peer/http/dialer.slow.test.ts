@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
+import dns from "node:dns";
 import { readFileSync } from "node:fs";
+import { mock } from "node:test";
 import { fileURLToPath } from "node:url";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { Dialer } from "../../../../../src/server/peer/http/dialer.ts";
@@ -51,8 +53,10 @@ describe("The Dialer of peer connections", () => {
     }
   });
 
-  it("accepts IPv4 and IPv6 addresses, host names and a trailing slash", () => {
+  it("accepts IPv4 and IPv6 addresses, host names and a trailing slash", async () => {
     const dialer = new Dialer(undefined);
+    // A lookup would send the host name to a DNS server outside this machine.
+    const lookup = mock.method(dns, "lookup", () => {});
     for (const url of [
       "http://127.0.0.1:1",
       "http://[::1]:1",
@@ -63,6 +67,8 @@ describe("The Dialer of peer connections", () => {
       request.on("error", () => {});
       request.destroy();
     }
+    await until(() => lookup.mock.calls.some(({ arguments: [host] }) => host === "my-host_1.example"));
+    lookup.mock.restore();
   });
 
   describe("over TLS", () => {
@@ -111,7 +117,9 @@ describe("The Dialer of peer connections", () => {
         else {
           await until(() => a.log.count("rejected a peer connection") > 0, "rejected");
           assert.match(
-            String(a.log.lines.find(({ level }) => level === "warn")?.fields["reason"]),
+            String(
+              a.log.lines.find(({ message }) => message === "rejected a peer connection")?.fields["reason"],
+            ),
             /certificate/,
           );
           assert.ok(!isConnected(b, 1n));
