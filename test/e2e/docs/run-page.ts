@@ -25,6 +25,9 @@ const withExplicitPorts = (block: string): string =>
     "$& --grpc-addr 127.0.0.1:2379 --listen-peer-urls http://127.0.0.1:2380",
   );
 
+/** Replaces the addresses of a guide's example hosts, because a member dials the peers that a guide adds. */
+const onLoopback = (block: string): string => block.replaceAll("//10.0.0.", "//127.0.0.");
+
 /** Returns the output of the commands in the Markdown file at `path`. Rejects if a command fails. */
 export async function runPage(path: string): Promise<string> {
   const terminal = new Terminal(mkdtempSync(join(tmpdir(), "metastore-guide-")));
@@ -33,7 +36,7 @@ export async function runPage(path: string): Promise<string> {
     let output = "";
     for (const block of [...readCommandBlocks(path).values()].flat()) {
       // The dashboard needs a real terminal. test/integration/commands/terminal.test.ts covers it.
-      if (!block.includes("--tui")) output += await terminal.type(withExplicitPorts(block));
+      if (!block.includes("--tui")) output += await terminal.type(onLoopback(withExplicitPorts(block)));
     }
     return output;
   } finally {

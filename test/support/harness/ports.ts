@@ -11,12 +11,16 @@ import { type AddressInfo, createServer, type Server } from "node:net";
  */
 const FIRST_PORT = 20_000;
 const PORT_COUNT = 12_000;
+const WORKER_ID = process.env["MOCHA_WORKER_ID"];
 
 /**
  * Offset at which the next search starts. It only advances, so this process reuses a port only after trying
- * all the others.
+ * all the others. Mocha's workers start evenly apart, because two of them could otherwise find the same port free.
  */
-let next = Math.floor(Math.random() * PORT_COUNT);
+let next =
+  WORKER_ID === undefined
+    ? Math.floor(Math.random() * PORT_COUNT)
+    : process.ppid * 997 + Number(WORKER_ID) * (PORT_COUNT / 6);
 
 /**
  * Returns `count` unused ports. Ports from earlier calls are skipped, because their servers may not have
