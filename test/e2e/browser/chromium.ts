@@ -16,7 +16,9 @@ export interface Chromium {
 
 /** Starts Chromium. Its sandbox is off by default, which allows running as root in a container. */
 export function launchChromium(): Promise<Browser> {
-  return chromium.launch({ executablePath: findProgram("chromium")! });
+  // Chromium would otherwise contact its vendor's services.
+  const args = ["--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost"];
+  return chromium.launch({ executablePath: findProgram("chromium")!, args });
 }
 
 /**
