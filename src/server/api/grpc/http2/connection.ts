@@ -390,7 +390,8 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
   }
 
   #onSocketData(chunk: Buffer): void {
-    if (this.#shutdown.discardsInput(chunk.length)) return;
+    // Node 26 ignores `pause()` on a destroyed socket, and still delivers the data that it has buffered.
+    if (this.#socket.destroyed || this.#shutdown.discardsInput(chunk.length)) return;
     this.#liveness.recordRead();
     this.share.begin();
     this.#readFrames(chunk);
