@@ -2,6 +2,7 @@
 
 import { setMaxListeners } from "node:events";
 import { assert } from "../lib/assert.ts";
+import { secretBytes } from "../lib/secure-random.ts";
 import { ArchiverContext, type ArchiverOptions } from "./archiver-context.ts";
 import { declareMetrics } from "./archiver-metrics.ts";
 import { readCatalog } from "./catalog.ts";
@@ -185,15 +186,17 @@ export class Archiver {
       assert(event?.kind === "baseStart", "the member has not started the stream with a base");
       attempt.hasStarted = true;
       this.#context.hasWorked.cluster = true;
-      const { position, revision, timeMs } = event;
+      const { position, revision, timeMs, history } = event;
       const point = { index: position.index, term: position.term, revision, timeMs };
-      const chain = newChainFolder(position.fingerprint, timeMs);
+      const chain = newChainFolder(history, timeMs);
+      // The base and the log both start with this value, which the public key does not reveal.
+      const secret = secretBytes(32).toString("hex");
       const previous = this.#current;
       writer = this.#addWriter(
-        await this.#spool.create(chain, { position, point, previous: "", replayBytes: 0 }),
+        await this.#spool.create(chain, { position, point, previous: secret, replayBytes: 0 }),
       );
       log.info("starting a chain", { chain, reason, revision });
-      await writer.writeBase(point, events, signal);
+      await writer.writeBase(point, secret, events, signal);
       this.#context.counters.bases.value++;
       log.info("stored the base", { chain, revision, sizeBytes: writer.chain.baseBytes });
       const end = previous?.follower?.received;
@@ -201,6 +204,7 @@ export class Archiver {
         previous?.isLost === false &&
         !previous.isLive &&
         end !== undefined &&
+        end.position.historyId === history.id &&
         end.position.index < point.index
       ) {
         this.#context.counters.gaps.value++;

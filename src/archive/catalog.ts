@@ -1,6 +1,6 @@
 /** Derives an archive's chains, histories and restorable periods from its listing, without decrypting anything. */
 
-import { eraOf } from "../lib/identity/era.ts";
+import type { HistoryRecord } from "../lib/history.ts";
 import {
   type ChainName,
   type ChainObject,
@@ -10,9 +10,6 @@ import {
   parseObject,
 } from "./format.ts";
 import type { ObjectStore } from "./store/index.ts";
-
-/** The largest difference between the clocks of two members that is not taken as evidence of a fork. */
-export const SKEW_MS_MAX = 10_000;
 
 /** A range of states, all of which can be restored. */
 export interface Period {
@@ -46,14 +43,14 @@ export interface Chain extends ChainName {
 
 export type RestorableChain = Chain & { readonly restorable: Restorable };
 
-/** Chains that record the same log, in log order. */
+/** The chains of one history, in log order. There is at least one. */
 export type History = readonly Chain[];
 
 export interface Catalog {
   readonly url: string;
   /** All chains, in the order of their start times. */
   readonly chains: readonly Chain[];
-  /** In the order in which they began. A chain that has only parts of a base belongs to none. */
+  /** In the order in which they began. Chains that have only parts of a base are left out. */
   readonly histories: readonly History[];
 }
 
@@ -76,6 +73,34 @@ export async function readCatalog(
   const chains = Array.from(folders.values(), ({ name, objects }) => toChain(name, objects));
   chains.sort((left, right) => left.startMs - right.startMs);
   return { url: store.url, chains, histories: toHistories(chains) };
+}
+
+/** The last point of a history that can be restored. */
+export interface HistoryEnd extends Point {
+  readonly history: HistoryRecord;
+  /** The chain that reaches the point, for `--chain`. */
+  readonly chainId: string;
+}
+
+/** Returns the end of each history that can be restored, oldest first. */
+export function historyEnds({ histories }: Pick<Catalog, "histories">): HistoryEnd[] {
+  return histories.flatMap((history) => {
+    const chain = furthestChain(history);
+    return chain === undefined ? [] : { ...chain.restorable.end, history: chain.history, chainId: chain.id };
+  });
+}
+
+/** Returns the end of the newest history, or undefined if nothing can be restored. */
+export function newestPoint(catalog: Catalog): HistoryEnd | undefined {
+  return historyEnds(catalog).at(-1);
+}
+
+/** Returns the chain whose intact beginning reaches furthest in the log. */
+export function furthestChain(history: History): RestorableChain | undefined {
+  return history
+    .filter(isRestorable)
+    .sort(({ restorable: a }, { restorable: b }) => a.lastIndex - b.lastIndex || comparePoints(a.end, b.end))
+    .at(-1);
 }
 
 export function isRestorable(chain: Chain): chain is RestorableChain {
@@ -179,54 +204,11 @@ function wrongSize({ key, sizeBytes }: ChainObject): string {
   return `${key} is truncated or replaced, because it has ${sizeBytes} bytes`;
 }
 
-/** Adds each chain to the most recent history that has reached its era and that it does not contradict. */
 function toHistories(chains: readonly Chain[]): History[] {
-  const histories: Chain[][] = [];
-  for (const chain of chains.filter(({ points }) => points.length > 0)) {
-    const history = histories.findLast(
-      (each) =>
-        each.some((other) => haveCommonEra(other, chain)) && each.every((other) => canShareLog(other, chain)),
-    );
-    if (history === undefined) histories.push([chain]);
-    else history.push(chain);
-  }
-  return histories.map((history) => history.sort((a, b) => comparePoints(a.points[0]!, b.points[0]!)));
-}
-
-/** Returns false if the era changed between two chains. Only a chain that spans the change proves that no entry was lost. */
-function haveCommonEra(left: Chain, right: Chain): boolean {
-  const startsBy = (first: Chain, second: Chain) =>
-    eraOf(first.points[0]!.term) <= eraOf(second.points.at(-1)!.term);
-  return startsBy(left, right) && startsBy(right, left);
-}
-
-/**
- * Returns false if two chains cannot have recorded the same log. `--force-new-cluster` keeps the fingerprint, so a fork
- * shows only in the points. In one log, the index determines the term and the revision, and neither decreases.
- */
-function canShareLog(earlier: Chain, later: Chain): boolean {
-  if (earlier.cluster !== later.cluster) return false;
-  if (mayBeAbandonedBy(earlier, later) || mayBeAbandonedBy(later, earlier)) return false;
-  const end = earlier.points.at(-1)!;
-  const start = later.points[0]!;
-  if (earlier.lastIndex <= start.index) return canPrecede(end, start);
-  if (later.points.at(-1)!.index < earlier.points[0]!.index)
-    return canPrecede(later.points.at(-1)!, earlier.points[0]!);
-  // One log cannot have passed the same index at two distant times.
-  const endMs = earlier.points.reduce((max, { timeMs }) => Math.max(max, timeMs), 0);
-  if (later.points.every(({ timeMs }) => timeMs > endMs + SKEW_MS_MAX)) return false;
-  const merged = [...earlier.points, ...later.points].sort(comparePoints);
-  return merged.every((point, at) => at === 0 || canPrecede(merged[at - 1]!, point));
-}
-
-/** Returns whether `other` leaves the era in which `chain` ends before it is known to have all entries of `chain`. */
-function mayBeAbandonedBy(chain: Chain, other: Chain): boolean {
-  const era = eraOf(chain.points.at(-1)!.term);
-  const last = other.points.findLast(({ term }) => eraOf(term) <= era);
-  return last !== undefined && last !== other.points.at(-1) && last.index < chain.lastIndex;
-}
-
-function canPrecede(first: Point, second: Point): boolean {
-  if (first.index === second.index) return first.term === second.term && first.revision === second.revision;
-  return first.term <= second.term && first.revision <= second.revision;
+  const histories = new Map<string, Chain[]>();
+  for (const chain of chains.filter(({ points }) => points.length > 0))
+    histories.set(chain.history.id, [...(histories.get(chain.history.id) ?? []), chain]);
+  return [...histories.values()]
+    .map((history) => history.sort((a, b) => comparePoints(a.points[0]!, b.points[0]!)))
+    .sort((a, b) => a[0]!.history.timeMs - b[0]!.history.timeMs);
 }

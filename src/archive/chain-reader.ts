@@ -1,7 +1,9 @@
 /** Reads a chain, and verifies each object before it yields any of that object's content. */
 
 import type { ArchivedEntry } from "../codec/index.ts";
+import { assert } from "../lib/assert.ts";
 import { StorageFailure, UsageError } from "../lib/errors.ts";
+import { limits } from "../lib/limits.ts";
 import type { Catalog, RestorableChain } from "./catalog.ts";
 import {
   type ChainObject,
@@ -41,6 +43,8 @@ export interface ChainReaderOptions {
 export class ChainReader {
   readonly #options: ChainReaderOptions;
   #doneBytes = 0;
+  /** The value that the first part of the base has instead of a predecessor. The log must start with it too. */
+  #secret: string | undefined;
 
   constructor(options: ChainReaderOptions) {
     this.#options = options;
@@ -53,8 +57,9 @@ export class ChainReader {
       if (object.kind === "part") yield body;
   }
 
-  /** Yields the entries and checkpoints after the base, as far as the catalog found the chain intact. */
+  /** Yields the entries and checkpoints after the base, as far as the catalog found the chain intact. Call `base` first. */
   async *log(): AsyncGenerator<LogEvent> {
+    assert(this.#secret !== undefined, "the log of a chain is read before its base");
     const { segments, head } = this.#options.chain.restorable;
     for await (const { object, body } of this.#linked(head === undefined ? segments : [...segments, head])) {
       const firstIndex = object.kind === "segment" ? object.firstIndex : object.lastIndex + 1;
@@ -73,7 +78,7 @@ export class ChainReader {
   async *#linked<T extends ChainObject>(objects: readonly T[]): AsyncGenerator<{ object: T; body: Buffer }> {
     const { chain, onProgress } = this.#options;
     const ahead: Promise<OpenedObject | undefined>[] = [];
-    let previous = "";
+    let previous = this.#secret;
     for (const [at, object] of objects.entries()) {
       for (const next of objects.slice(at + ahead.length, at + 1 + READ_AHEAD_OBJECTS)) {
         const opening = this.#open(next);
@@ -82,11 +87,12 @@ export class ChainReader {
         ahead.push(opening);
       }
       const opened = await ahead.shift();
-      if (opened !== undefined && opened.previous !== previous)
+      this.#secret ??= opened?.previous;
+      if (opened !== undefined && opened.previous !== (previous ?? this.#secret))
         throw damaged(
           `${this.#locationOf(object)} does not follow the object before it, so one of them is foreign`,
         );
-      previous = opened?.digest ?? "";
+      previous = opened?.digest;
       this.#doneBytes += object.sizeBytes;
       onProgress?.(this.#doneBytes, chain.sizeBytes);
       yield { object, body: opened?.body ?? Buffer.alloc(0) };
@@ -111,27 +117,29 @@ export class ChainReader {
 }
 
 /**
- * Returns the point with the highest revision in any chain, above which a restored cluster should start. Anyone who can write to the
- * store can choose a name, so a revision counts only if its object can be decrypted and was written under that name.
+ * Returns the highest revision in any chain, above which a restored cluster starts even if a clock is wrong. Anyone who can
+ * write to the store can choose a name, so a revision counts only if its object can be decrypted and was written under that name.
  *
  * @param onIgnored - Called for the highest revision that does not count, if it exceeds the result.
  */
-export async function highestPoint(
+export async function highestRevision(
   { chains }: Catalog,
   { store, identities, signal }: Pick<ChainReaderOptions, "store" | "identities" | "signal">,
   onIgnored: (revision: number, reason: string) => void,
-): Promise<Point | undefined> {
+): Promise<number> {
   const highestFirst = (objects: readonly ChainObject[]) =>
     objects
       .filter((object) => object.kind !== "part")
+      // No cluster could start above a revision near the limit.
+      .filter(({ point }) => point.revision < limits.restoredRevisionMax / 2)
       .sort((left, right) => right.point.revision - left.point.revision);
   const candidates = chains.flatMap(({ objects }) => highestFirst(objects).slice(0, CONFIRMING_OBJECTS_MAX));
   let ignored: { revision: number; reason: string } | undefined;
-  let confirmed: Point | undefined;
+  let confirmed = 0;
   for (const { key, point } of highestFirst(candidates)) {
     try {
       await openObject({ url: store.url, key }, store.get(key, signal), identities);
-      confirmed = point;
+      confirmed = point.revision;
       break;
     } catch (error) {
       // A running archiver replaces its head, and removes expired chains.
@@ -140,7 +148,6 @@ export async function highestPoint(
       ignored ??= { revision: point.revision, reason: error.message };
     }
   }
-  if (ignored !== undefined && ignored.revision > (confirmed?.revision ?? 0))
-    onIgnored(ignored.revision, ignored.reason);
+  if (ignored !== undefined && ignored.revision > confirmed) onIgnored(ignored.revision, ignored.reason);
   return confirmed;
 }

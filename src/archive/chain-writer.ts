@@ -66,10 +66,15 @@ export class ChainWriter {
   }
 
   /** Stores the base, whose `baseStart` event has been read from `events` and had the point `start`. */
-  async writeBase(start: Point, events: AsyncIterator<FollowResponse>, signal: AbortSignal): Promise<void> {
+  async writeBase(
+    start: Point,
+    secret: string,
+    events: AsyncIterator<FollowResponse>,
+    signal: AbortSignal,
+  ): Promise<void> {
     const context = this.#context;
     const { folder } = this.chain;
-    let previous = "";
+    let previous = secret;
     let parts = 0;
     let sizeBytes = 0;
     const put = async (name: ObjectName, body: readonly Uint8Array[]): Promise<void> => {

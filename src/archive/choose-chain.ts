@@ -2,18 +2,18 @@
 
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { StorageFailure, UsageError } from "../lib/errors.ts";
-import { eraOf } from "../lib/identity/era.ts";
+import { describeHistory, historyReason } from "../lib/history.ts";
 import {
   type Catalog,
   type Chain,
-  comparePoints,
+  furthestChain,
   type History,
+  historyEnds,
   isContinuedBy,
   isRestorable,
   type Period,
   periodsOf,
   type RestorableChain,
-  SKEW_MS_MAX,
 } from "./catalog.ts";
 import { damaged, FORMAT_VERSION, type Point } from "./format.ts";
 
@@ -34,18 +34,18 @@ export interface Choice {
    * base.
    */
   readonly target: Target;
-  /** Sentences to show to the user. */
-  readonly warnings: readonly string[];
 }
 
+/** The largest difference between the clocks of two members that is not taken as a jump of the clock. */
+const SKEW_MS_MAX = 10_000;
 const STATUS_HINT = "metastore archive status shows the periods that can be restored.";
 
 /**
- * Chooses a chain that contains `target`, among all chains or the one with the id `chainId`. Every history has a latest
- * point, so that target needs `chainId` if there are several histories.
+ * Chooses a chain that contains `target`, among all chains or the one with the id `chainId`. The latest point is that of
+ * the newest history.
  *
  * @throws CommandError (not found) if the archive is empty or the target is in a gap, UsageError if several histories
- *   contain the target, and StorageFailure if the target is in a damaged part.
+ *   can be meant, and StorageFailure if the target is in a damaged part.
  */
 export function chooseChain(catalog: Catalog, target: Target, chainId?: string): Choice {
   const chains = catalog.chains.filter(({ id, folder }) => [undefined, id, folder].includes(chainId));
@@ -59,42 +59,40 @@ export function chooseChain(catalog: Catalog, target: Target, chainId?: string):
     .map((history) => history.filter((chain) => chains.includes(chain)))
     .filter((history) => history.length > 0);
   if (histories.length === 0) throw notFound(`${catalog.url} contains no chain with a complete base`);
-  const covering = histories.filter((history) => history.some((chain) => namesTarget(chain, target)));
+  const covering = candidatesFor(target, histories);
   if (covering.length > 1) throw ambiguous(catalog, covering, target);
   const history = covering[0] ?? histories.findLast((each) => chooseIn(each, target) !== undefined);
   const found = history && chooseIn(history, target);
   if (found === undefined) throw unreachable(catalog, covering[0], histories, target);
-  const { end } = found.chain.restorable;
   if (target.kind === "time" && found.target.kind === "time")
     assertNotBehind(history!, found.chain, target.timeMs);
-  if (target.kind === "revision") assertNotReused(catalog, histories, found.chain, target.revision);
-  const warnings = catalog.chains
-    .filter((chain) => target.kind === "latest" && chain.points.length === 0 && chain.startMs > end.timeMs)
-    .map(({ startMs }) => `The base from ${timeText(startMs)} is newer, but incomplete.`);
-  if (chainId === undefined && !currentHistory(catalog)!.includes(found.chain))
-    warnings.push(
-      `Chain ${found.chain.id} belongs to an earlier history, which the cluster may not have continued.`,
-    );
-  return { ...found, warnings };
+  return found;
 }
 
-/**
- * Returns the history that was written last, which is normally that of the running cluster. Undefined if the archive is
- * empty.
- */
-export function currentHistory({ histories }: Catalog): History | undefined {
-  const endMs = (history: History) =>
-    history
-      .map(({ points }) => points.at(-1)!)
-      .sort(comparePoints)
-      .at(-1)!.timeMs;
-  return histories.toSorted((left, right) => endMs(left) - endMs(right)).at(-1);
-}
-
-/** Chooses the latest point of {@link currentHistory}. Throws like {@link chooseChain}. */
+/** Chooses the latest point of the newest history, even if that began with a bootstrap. Throws like {@link chooseChain}. */
 export function chooseNewest(catalog: Catalog): Choice {
-  const history = currentHistory(catalog);
-  return chooseChain({ ...catalog, histories: history === undefined ? [] : [history] }, { kind: "latest" });
+  return chooseChain({ ...catalog, histories: catalog.histories.slice(-1) }, { kind: "latest" });
+}
+
+/** Returns a sentence for each history and each unfinished base that is newer than a point of `chain`. */
+export function newerDataWarnings(
+  catalog: Catalog,
+  { history: own }: Chain,
+  point: Pick<Point, "revision" | "timeMs">,
+): string[] {
+  const ends = historyEnds(catalog).filter(({ history, revision, timeMs }) =>
+    history.id === own.id ? revision > point.revision : history.timeMs > own.timeMs || timeMs > point.timeMs,
+  );
+  const lastMs = Math.max(point.timeMs, ...historyEnds(catalog).map(({ timeMs }) => timeMs));
+  const bases = catalog.chains.filter(({ points, startMs }) => points.length === 0 && startMs > lastMs);
+  return [
+    ...ends.map((end) => {
+      const where =
+        end.history.id === own.id ? "the same history" : `history ${describeHistory(end.history)}`;
+      return `the archive has newer data, up to ${pointText(end)}, in chain ${end.chainId} of ${where}`;
+    }),
+    ...bases.map(({ startMs }) => `the base from ${timeText(startMs)} is newer, but incomplete`),
+  ];
 }
 
 /** Formats a point, for example as "revision 12 at 2026-01-31T09:00:00Z". */
@@ -109,6 +107,27 @@ export function timeText(timeMs: number): string {
 /** Rounds the start of a period up to a second, so that the printed time lies within the period. */
 export function startTimeText(timeMs: number): string {
   return timeText(Math.ceil(timeMs / 1_000) * 1_000);
+}
+
+/** Returns the histories that a target can mean. */
+function candidatesFor(target: Target, histories: readonly History[]): readonly History[] {
+  if (target.kind === "latest") return hasStartedEmpty(histories) ? histories : histories.slice(-1);
+  const covering = histories.filter((history) => history.some((chain) => namesTarget(chain, target)));
+  if (target.kind === "time") return covering;
+  // Up to the fork, a revision means the same in a history and in its parent.
+  const isInherited = ({ history: { parentId, forkRevision } }: Chain) =>
+    target.revision <= forkRevision && covering.some(([other]) => other!.history.id === parentId);
+  return covering.filter(([first]) => !isInherited(first!));
+}
+
+/**
+ * Returns whether the newest history descends from a bootstrap that follows other histories. A cluster that has lost its disks can
+ * start empty, and its archiver then stores a history without the data. Recovering that cluster does not bring the data back.
+ */
+function hasStartedEmpty(histories: readonly History[]): boolean {
+  const records = histories.map(([first]) => first!.history);
+  const origin = records.reduceRight((child, record) => (record.id === child.parentId ? record : child));
+  return origin.reason === historyReason.bootstrap && origin !== records[0];
 }
 
 /** Returns whether the names in a chain span the target, even if the chain is damaged. */
@@ -132,7 +151,7 @@ function crossingIn({ restorable }: RestorableChain, timeMs: number): Period | u
 }
 
 /** Chooses the chain with the shortest replay to the first occurrence of a time in the log. */
-function chooseFirstCrossing(history: History, timeMs: number): Pick<Choice, "chain" | "target"> | undefined {
+function chooseFirstCrossing(history: History, timeMs: number): Choice | undefined {
   const chains = history.filter(isRestorable).filter((chain) => crossingIn(chain, timeMs) !== undefined);
   if (chains.length === 0) return undefined;
   const { start, end } = crossingIn(chains[0]!, timeMs)!;
@@ -173,14 +192,13 @@ function spans(start: Point, end: Point, target: Target): boolean {
 }
 
 /** Chooses the chain of one history that reaches the target with the shortest replay. */
-function chooseIn(history: History, target: Target): Pick<Choice, "chain" | "target"> | undefined {
+function chooseIn(history: History, target: Target): Choice | undefined {
   const chains = history.filter(isRestorable);
-  const lastIndex = Math.max(...history.map((chain) => chain.lastIndex));
-  const newest = chains
-    .filter(({ restorable }) => restorable.lastIndex === lastIndex)
-    .sort((left, right) => comparePoints(left.restorable.end, right.restorable.end))
-    .at(-1);
-  if (target.kind === "latest") return newest && { chain: newest, target };
+  if (target.kind === "latest") {
+    const chain = furthestChain(history);
+    const lastIndex = Math.max(...history.map((each) => each.lastIndex));
+    return chain?.restorable.lastIndex === lastIndex ? { chain, target } : undefined;
+  }
   if (target.kind === "revision") {
     const chain = chains.findLast(({ restorable }) => spans(restorable.start, restorable.end, target));
     if (chain !== undefined) return { chain, target };
@@ -199,35 +217,16 @@ function chooseIn(history: History, target: Target): Pick<Choice, "chain" | "tar
   return next && { chain: next, target: { kind: "revision", revision: next.restorable.start.revision } };
 }
 
-/** Throws if a later fork of the chain's cluster has passed `revision` too, although none of its chains contains it. */
-function assertNotReused(
-  catalog: Catalog,
-  histories: readonly History[],
-  chain: Chain,
-  revision: number,
-): void {
-  const own = histories.findIndex((history) => history.includes(chain));
-  const lastEraOf = ({ points }: Chain): number => eraOf(points.at(-1)!.term);
-  const fork = histories
-    .flatMap((history, at) =>
-      history.filter((other) => at > own || (at < own && lastEraOf(other) > lastEraOf(chain))),
-    )
-    .find(({ cluster, points }) => cluster === chain.cluster && points.at(-1)!.revision >= revision);
-  if (fork === undefined) return;
-  throw new UsageError(
-    `${catalog.url} contains revision ${revision} only in an earlier history: the cluster was started with --force-new-cluster or from a copy of its data before ${timeText(fork.startMs)}, and may have lost that write or used its revision for another one`,
-    `To restore it from the earlier history, add --chain ${chain.id}.`,
-  );
-}
-
-function ambiguous(catalog: Catalog, histories: readonly History[], target: Target): UsageError {
-  const options = histories.map((history) => {
-    const { id, points } = chooseIn(history, target)?.chain ?? history.at(-1)!;
-    return `--chain ${id} (${pointText(points[0]!)} to ${pointText(points.at(-1)!)})`;
+function ambiguous({ url }: Catalog, histories: readonly History[], target: Target): UsageError {
+  const options = histories.map((chains) => {
+    const { id, history, points } = chooseIn(chains, target)?.chain ?? chains.at(-1)!;
+    return `--chain ${id} for history ${describeHistory(history)}, up to ${pointText(points.at(-1)!)}`;
   });
   return new UsageError(
-    `${catalog.url} contains ${targetText(target)} of ${histories.length} histories, because the cluster was restored, created again or started with --force-new-cluster`,
-    `Choose one with ${options.join(" or ")}.`,
+    target.kind === "latest"
+      ? `${url} contains ${histories.length} histories, and the newest descends from an empty cluster, so it may lack the data that you want`
+      : `${url} contains ${targetText(target)} in ${histories.length} histories`,
+    `Choose one with ${options.join(", or ")}.`,
   );
 }
 

@@ -3,6 +3,7 @@
 import { createHash } from "node:crypto";
 import type { ArchivedEntry } from "../codec/index.ts";
 import { StorageFailure } from "../lib/errors.ts";
+import { type HistoryRecord, historyReason } from "../lib/history.ts";
 import { secretBytes } from "../lib/secure-random.ts";
 import {
   decodeObject,
@@ -34,8 +35,8 @@ export interface ChainName {
   readonly version: number;
   /** The time of the base. */
   readonly startMs: number;
-  /** A hash of the cluster's fingerprint. A restored or re-created cluster has another. */
-  readonly cluster: string;
+  /** The history that the base and all entries belong to. */
+  readonly history: HistoryRecord;
   /** The random id that `--chain` selects. */
   readonly id: string;
 }
@@ -65,25 +66,40 @@ export type ChainObject<Kind extends ObjectName["kind"] = ObjectName["kind"]> = 
 const TIME = String.raw`\d{8}T\d{6}\.\d{3}Z`;
 /** A number with at most as many digits as the largest safe integer. */
 const NUMBER = String.raw`(\d{1,16})`;
-const FOLDER = new RegExp(`^v(\\d+)-(${TIME})-([0-9a-f]{12})-([0-9a-f]{16})$`);
+const ID = "([0-9a-f]{16})";
+const REASON = `(${Object.keys(historyReason).join("|")})`;
+const FOLDER = new RegExp(
+  `^v(\\d+)-(${TIME})-h${ID}-${REASON}-(${TIME})-r${NUMBER}-p${ID}?-f${NUMBER}-${ID}$`,
+);
 const SUFFIX = /-(\d+)b\.gz(?:\.age)?$/;
 const STEM = new RegExp(
   `^(part|manifest|segment|head)-${NUMBER}(?:-${NUMBER})?(?:-(${TIME})-r${NUMBER}-i${NUMBER}-t${NUMBER})?$`,
 );
 
 /** Returns the folder of a new chain. */
-export function newChainFolder(fingerprint: string, startMs: number): string {
-  const cluster = digestOf(Buffer.from(fingerprint)).slice(0, 12);
-  return `v${FORMAT_VERSION}-${timeInName(startMs)}-${cluster}-${secretBytes(8).toString("hex")}`;
+export function newChainFolder(history: HistoryRecord, startMs: number): string {
+  const { id, timeMs, firstRevision, parentId, forkRevision } = history;
+  const [reason] = Object.entries(historyReason).find(([, text]) => text === history.reason)!;
+  const record = `h${id}-${reason}-${timeInName(timeMs)}-r${firstRevision}-p${parentId}-f${forkRevision}`;
+  return `v${FORMAT_VERSION}-${timeInName(startMs)}-${record}-${secretBytes(8).toString("hex")}`;
 }
 
 /** Returns undefined if `folder` is not the folder of a chain. */
 export function parseChainFolder(folder: string): ChainName | undefined {
-  const [, version, time, cluster, id] = FOLDER.exec(folder) ?? [];
+  const [, version, start, historyId, reason, time, first, parentId = "", fork, id] =
+    FOLDER.exec(folder) ?? [];
   if (id === undefined) return undefined;
-  const startMs = parseTimeInName(time!);
-  if (Number.isNaN(startMs)) return undefined;
-  return { folder, version: Number(version), startMs, cluster: cluster!, id };
+  const startMs = parseTimeInName(start!);
+  const history = {
+    id: historyId!,
+    reason: historyReason[reason as keyof typeof historyReason],
+    timeMs: parseTimeInName(time!),
+    firstRevision: Number(first),
+    parentId,
+    forkRevision: Number(fork),
+  };
+  if (Number.isNaN(startMs + history.timeMs)) return undefined;
+  return { folder, version: Number(version), startMs, history, id };
 }
 
 /** Returns undefined if an archiver does not write a file with the name of `object`. */
@@ -115,7 +131,7 @@ export interface SealedObject {
   readonly digest: string;
 }
 
-/** Compresses and encrypts an object. `previous` is the digest of its predecessor, or empty if there is none. */
+/** Compresses and encrypts an object. `previous` is the digest of its predecessor, or the chain's secret if there is none. */
 export async function sealObject(
   {
     folder,

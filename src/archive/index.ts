@@ -1,10 +1,25 @@
 /** The continuous archive: its format, the archiver that writes it, and the reader that verifies it. See DESIGN.md. */
 
 export { Archiver } from "./archiver.ts";
-export { type Catalog, type Chain, type RestorableChain, readCatalog } from "./catalog.ts";
-export { ChainReader, type ChainReaderOptions, highestPoint, type LogEvent } from "./chain-reader.ts";
+export {
+  type Catalog,
+  type Chain,
+  type HistoryEnd,
+  historyEnds,
+  newestPoint,
+  type RestorableChain,
+  readCatalog,
+} from "./catalog.ts";
+export { ChainReader, type ChainReaderOptions, highestRevision, type LogEvent } from "./chain-reader.ts";
 export { chainSource } from "./chain-source.ts";
-export { type Choice, chooseChain, chooseNewest, pointText, type Target } from "./choose-chain.ts";
+export {
+  type Choice,
+  chooseChain,
+  chooseNewest,
+  newerDataWarnings,
+  pointText,
+  type Target,
+} from "./choose-chain.ts";
 export type { Point } from "./format.ts";
 export { defaultSpoolPath } from "./spool.ts";
 export { printStatus } from "./status.ts";

@@ -1,6 +1,7 @@
 /** Decides which chains an archiver removes, and removes them in an order that is safe to interrupt. */
 
-import { type Catalog, type Chain, isRestorable } from "./catalog.ts";
+import { historyReason } from "../lib/history.ts";
+import { type Catalog, type Chain, furthestChain, isRestorable } from "./catalog.ts";
 import type { ChainObject } from "./format.ts";
 import type { ObjectStore } from "./store/index.ts";
 
@@ -18,27 +19,30 @@ export interface RetentionPolicy {
 }
 
 /**
- * Returns the chains to remove, oldest first. They precede the archiver's own chain in its history, and there are none
- * unless that chain is intact.
+ * Returns the chains to remove, oldest first. They precede the archiver's own chain in its history or in an earlier
+ * one, and there are none unless that chain is intact.
  */
 export function expiredChains(catalog: Catalog, policy: RetentionPolicy): Chain[] {
   const own = catalog.chains.find(({ folder }) => folder === policy.folder);
   if (own === undefined || !isRestorable(own) || own.damage !== undefined) return [];
-  const history = catalog.histories.find((each) => each.includes(own))!;
+  const { histories } = catalog;
+  const chains = histories.flat();
   const nowMs = Math.min(policy.nowMs, own.restorable.end.timeMs);
-  const intact = history.slice(0, history.indexOf(own) + 1).filter(isRestorable);
+  const intact = chains.slice(0, chains.indexOf(own) + 1).filter(isRestorable);
   const oldestNeeded = newestBaseOlderThan(policy.keepMs, intact, nowMs, policy.baseEveryMs);
-  // After a fork, the first chain is the evidence that the other history is another. Later chains may not contradict it.
-  const isForked = catalog.histories.some(
-    ([first]) => first !== history[0] && first!.cluster === own.cluster,
-  );
-  const expired = history
-    .slice(isForked ? 1 : 0, oldestNeeded === undefined ? 0 : history.indexOf(oldestNeeded))
-    .filter(({ lastIndex }) => lastIndex <= own.lastIndex)
+  // The end of a history stays until a later history is old enough. If that one started empty, the end is the only copy of the data.
+  const ends = histories
+    .filter(
+      (history, at) =>
+        history.includes(oldestNeeded!) || histories[at + 1]?.[0]?.history.reason === historyReason.bootstrap,
+    )
+    .map((history): Chain | undefined => furthestChain(history));
+  const expired = chains
+    .slice(0, oldestNeeded === undefined ? 0 : chains.indexOf(oldestNeeded))
+    .filter((chain) => !ends.includes(chain))
     .filter(({ points }) => points.every(({ timeMs }) => timeMs < nowMs - policy.keepMs));
   const abandoned = catalog.chains.filter(
-    ({ cluster, version, points, startMs }) =>
-      cluster === own.cluster &&
+    ({ version, points, startMs }) =>
       version === own.version &&
       points.length === 0 &&
       startMs < Math.min(own.startMs, nowMs - ABANDONED_AFTER_MS),

@@ -32,7 +32,7 @@ export interface ChainState {
   readonly position: FollowPosition;
   /** The latest checkpoint. */
   readonly point: Point;
-  /** The digest of the last segment, or empty if there is none. */
+  /** The digest of the last segment, or the chain's secret if there is none. */
   readonly previous: string;
   /** The size of all entries, with an allowance for each, as a measure of the time that a replay takes. */
   readonly replayBytes: number;

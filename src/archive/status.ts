@@ -1,8 +1,9 @@
 /** The report of `archive status`: the restorable periods, the chains, and whether the archive is healthy. */
 
 import { CommandError, exitCode, formatSize, type Output } from "../cli/index.ts";
-import { type Catalog, type Chain, type Period, periodsOf } from "./catalog.ts";
-import { currentHistory, pointText, startTimeText, timeText } from "./choose-chain.ts";
+import { describeHistory, type HistoryRecord } from "../lib/history.ts";
+import { type Catalog, type Chain, newestPoint, type Period, periodsOf } from "./catalog.ts";
+import { pointText, startTimeText, timeText } from "./choose-chain.ts";
 import type { Point } from "./format.ts";
 
 const TIMELINE_COLUMNS = 36;
@@ -16,7 +17,7 @@ export async function printStatus(
   catalog: Catalog,
   { nowMs, ageMsMax }: { readonly nowMs: number; readonly ageMsMax: number },
 ): Promise<void> {
-  const newest = periodsOf(currentHistory(catalog) ?? []).at(-1)?.end;
+  const newest = newestPoint(catalog);
   const problem = problemOf(catalog, newest, nowMs, ageMsMax);
   if (out.isJson) {
     await out.json({
@@ -25,6 +26,7 @@ export async function printStatus(
       newest: newest === undefined ? null : pointRecord(newest),
       ageSeconds: newest === undefined ? null : (nowMs - newest.timeMs) / 1_000,
       histories: catalog.histories.map((history) => ({
+        ...historyRecord(history[0]!.history),
         periods: periodsOf(history).map(periodRecord),
         chains: history.map(({ id }) => id),
       })),
@@ -40,12 +42,9 @@ export async function printStatus(
     });
   } else if (catalog.chains.length > 0) {
     await printTimelines(out, catalog, nowMs);
-    await out.table(["CHAIN", "STATE", "FROM", "REVISIONS", "SIZE"], catalog.chains.map(chainRow));
-    if (newest !== undefined) {
-      await out.line(`\nThe archive ends at log index ${newest.index}, log term ${newest.term}.`);
-      if (newest.timeMs <= nowMs + ageMsMax)
-        await out.line(`The newest point is ${pointText(newest)}, ${spanText(nowMs - newest.timeMs)} ago.`);
-    }
+    await out.table(["CHAIN", "HISTORY", "STATE", "FROM", "REVISIONS", "SIZE"], catalog.chains.map(chainRow));
+    if (newest !== undefined && newest.timeMs <= nowMs + ageMsMax)
+      await out.line(`\nThe newest point is ${pointText(newest)}, ${spanText(nowMs - newest.timeMs)} ago.`);
   }
   if (problem !== undefined) throw problem;
 }
@@ -64,12 +63,7 @@ function problemOf(
   }
   const hint = "Check the URL, and the log of metastore archive run.";
   if (newest === undefined)
-    return new CommandError(
-      "EMPTY",
-      exitCode.notFound,
-      `${url} has no complete base of the current cluster`,
-      hint,
-    );
+    return new CommandError("EMPTY", exitCode.notFound, `${url} has no complete base`, hint);
   const ageMs = nowMs - newest.timeMs;
   if (Math.abs(ageMs) <= ageMsMax) return undefined;
   if (ageMs < 0) {
@@ -88,10 +82,9 @@ function problemOf(
 /** Prints each history as a bar from the start of the archive until now, followed by its periods and gaps. */
 async function printTimelines(out: Output, { histories, chains }: Catalog, nowMs: number): Promise<void> {
   const startMs = chains[0]!.startMs;
-  for (const [at, history] of histories.entries()) {
+  for (const history of histories) {
     const periods = periodsOf(history);
-    if (histories.length > 1)
-      await out.line(`History ${at + 1} of ${histories.length}, up to chain ${history.at(-1)!.id}`);
+    await out.line(`History ${describeHistory(history[0]!.history)}`);
     await out.line(`${startTimeText(startMs)} ${bar(periods, startMs, nowMs)} now`);
     for (const [number, { start, end }] of periods.entries()) {
       const before = periods[number - 1]?.end;
@@ -122,15 +115,19 @@ function bar(periods: readonly Period[], startMs: number, nowMs: number): string
 }
 
 function chainRow(chain: Chain): string[] {
-  const { id, startMs, restorable, sizeBytes } = chain;
+  const { id, history, startMs, restorable, sizeBytes } = chain;
   const revisions =
     restorable === undefined ? "" : `${restorable.start.revision} to ${restorable.end.revision}`;
-  return [id, stateOf(chain), startTimeText(startMs), revisions, formatSize(sizeBytes)];
+  return [id, history.id, stateOf(chain), startTimeText(startMs), revisions, formatSize(sizeBytes)];
 }
 
 function stateOf({ damage, restorable }: Chain): "damaged" | "incomplete" | "ok" {
   if (damage !== undefined) return "damaged";
   return restorable === undefined ? "incomplete" : "ok";
+}
+
+function historyRecord({ timeMs, ...fields }: HistoryRecord) {
+  return { ...fields, time: new Date(timeMs).toISOString() };
 }
 
 function periodRecord({ start, end }: Period) {

@@ -2,9 +2,10 @@
 
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import type { HashKvResponse, MetaStoreError } from "../client/index.ts";
+import { findDiscontinuity } from "../lib/history.ts";
 import { hexId } from "../lib/text/format.ts";
-import { readCatalog } from "./catalog.ts";
-import { type Choice, chooseChain, chooseNewest, currentHistory } from "./choose-chain.ts";
+import { type Chain, readCatalog } from "./catalog.ts";
+import { type Choice, chooseChain, chooseNewest } from "./choose-chain.ts";
 import type { ObjectStore } from "./store/index.ts";
 
 /** Number of times that an archive is restored before the verification fails because the cluster keeps compacting. */
@@ -48,8 +49,8 @@ export async function verifyArchive(options: VerifyOptions): Promise<Verified> {
   let choice = chooseNewest(await readCatalog(store, { signal }));
   let kept: HashKvResponse | undefined;
   for (let replays = 1; ; replays++) {
-    const chainId = choice.chain.id;
-    const outcome = await options.replay(choice, (restored) => compare(options, chainId, restored, kept));
+    const { chain } = choice;
+    const outcome = await options.replay(choice, (restored) => compare(options, chain, restored, kept));
     if ("chainId" in outcome) return outcome;
     kept = outcome;
     const next = replays < REPLAYS_MAX ? await waitForRevision(options, kept.hashRevision) : undefined;
@@ -68,7 +69,7 @@ export async function verifyArchive(options: VerifyOptions): Promise<Verified> {
 /** Returns the match, or the cluster's current hash if the restored revision is too old for a comparison. */
 async function compare(
   options: VerifyOptions,
-  chainId: string,
+  { id: chainId, history }: Chain,
   restored: Restored,
   kept: HashKvResponse | undefined,
 ): Promise<Verified | HashKvResponse> {
@@ -78,12 +79,15 @@ async function compare(
       "MISMATCH",
       exitCode.conditionFailed,
       `chain ${chainId} of ${options.store.url} does not match the cluster: ${reason}`,
-      "check that --endpoints names the archived cluster; if it does, run metastore doctor, and start an archive in a new location",
+      "check that --endpoints names the archived cluster; if it does, run metastore archive status and metastore doctor",
     );
   const hashAt = async (wanted: number) => {
     const live = await options.hashKv(wanted);
-    const clusterId = live.header?.clusterId ?? 0n;
-    if (clusterId === restored.clusterId) return live;
+    const { clusterId = 0n, historyId } = live.header ?? {};
+    const archived = { clusterId: restored.clusterId, historyId: history.id, revision };
+    const found = findDiscontinuity(archived, { clusterId, historyId, revision });
+    if (found === undefined) return live;
+    if (found === "history") throw differs(`it is from history ${history.id}, not from ${historyId}`);
     throw differs(`it is from cluster ${hexId(restored.clusterId)}, not from ${hexId(clusterId)}`);
   };
   let live =
@@ -116,7 +120,7 @@ async function waitForRevision(
     const catalog = await readCatalog(store, { signal });
     if (chooseNewest(catalog).chain.restorable.end.revision >= revision)
       return chooseChain(
-        { ...catalog, histories: [currentHistory(catalog)!] },
+        { ...catalog, histories: catalog.histories.slice(-1) },
         { kind: "revision", revision },
       );
     await pause();

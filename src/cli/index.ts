@@ -14,6 +14,13 @@ export {
   certificateRow,
   certificatesAt,
 } from "./certs/certificate-info.ts";
+export {
+  conflictText,
+  findConflict,
+  type Identity,
+  identityText,
+  isSameIdentity,
+} from "./cluster/identity.ts";
 export { joinInstructions } from "./cluster/join-instructions.ts";
 export { type FoundLeader, findLeader } from "./cluster/leader.ts";
 export { checkMembers, type MemberHealth } from "./cluster/member-health.ts";
@@ -22,7 +29,6 @@ export { planResize, type ResizePlan } from "./cluster/resize-plan.ts";
 export {
   alarmRecord,
   alarmText,
-  defaultRevisionBump,
   type SnapshotSummary,
   snapshotLine,
   snapshotRecord,

@@ -4,6 +4,7 @@
  */
 
 import { type ErrorName, errorTable, type GrpcCode, grpcCode } from "../lib/errors.ts";
+import { findDiscontinuity, type HistoryPoint } from "../lib/history.ts";
 import { brand } from "../lib/identity/brand.ts";
 
 /** The canonical names of the gRPC status codes. */
@@ -51,6 +52,7 @@ export type Outcome = "not-applied" | "unknown";
  * - `"unknownHost"`, `"lookupFailed"`: the host name does not exist, or could not be resolved at the moment.
  * - `"connectionClosed"`, `"connectionSilent"`: the server closed the connection, or stopped responding on it.
  * - `"noCredentials"`: the function for the option `tls` or `user.password` has failed and has never returned a value.
+ * - `"mixedEndpoints"`: the client's endpoints belong to different clusters or histories.
  * - `"connectionFailed"`: any other failure of the connection, such as a failed TLS handshake.
  */
 export type FailureReason =
@@ -64,6 +66,7 @@ export type FailureReason =
   | "connectionClosed"
   | "connectionSilent"
   | "noCredentials"
+  | "mixedEndpoints"
   | "connectionFailed";
 
 /** The arguments of the {@link MetaStoreError} constructor. */
@@ -185,19 +188,23 @@ export class OutcomeUnknownError extends MetaStoreError {
 }
 brand(OutcomeUnknownError, "OutcomeUnknownError");
 
-/** Returns an OutcomeUnknownError if the outcome is unknown, and a plain MetaStoreError otherwise. */
+/** Returns an error of the most specific class for a failed call. */
 export function createError(fields: MetaStoreErrorFields): MetaStoreError {
-  return fields.outcome === "unknown" ? new OutcomeUnknownError(fields) : new MetaStoreError(fields);
+  if (fields.outcome === "unknown") return new OutcomeUnknownError(fields);
+  const isCompacted = fields.message === errorTable.compacted.text;
+  return isCompacted ? new CompactedError(0, fields.endpoint, fields) : new MetaStoreError(fields);
 }
 
 /**
- * Returns a copy of a MetaStoreError with the operation and the key added. A CompactedError, an error that
- * already names an operation, and an error that is not a MetaStoreError are returned unchanged.
+ * Returns a copy of a MetaStoreError with the operation and the key added. An error that already names an
+ * operation, and an error that is not a MetaStoreError, are returned unchanged.
  */
 export function inContext(error: unknown, operation: string, key: () => string): unknown {
   const isLowLevel = error instanceof MetaStoreError && error.operation === undefined;
-  return isLowLevel && !(error instanceof CompactedError) ? error.with({ operation, key: key() }) : error;
+  return isLowLevel ? error.with({ operation, key: key() }) : error;
 }
+
+export const mixedEndpointsText = "the endpoints belong to different clusters or histories";
 
 const readOnlyText = "the client is read-only";
 
@@ -214,32 +221,78 @@ export function closedError(): MetaStoreError {
 }
 
 /**
- * The error with which a watch fails if it needs revisions that have been compacted. Read the range again and
- * start a new watch after the revision of that read. Other calls report a compacted revision as a plain
- * {@link MetaStoreError} with `etcdCode` `"compacted"`.
+ * The error for a watch or a read that needs revisions which the store no longer has, because they were compacted or
+ * because the cluster has begun a new history. In both cases, read the current state again and continue from its
+ * revision. The `etcdCode` is always `"compacted"`.
  */
 export class CompactedError extends MetaStoreError {
   /** Always `"CompactedError"`. */
   override readonly name = "CompactedError";
-  /** The oldest revision that can still be watched. */
+  /** Always `"compacted"`. */
+  override readonly etcdCode = "compacted";
+  /** The oldest revision that can still be watched. It is 0 after a read and in a new history, where it is unknown. */
   readonly compactRevision: number;
+  /**
+   * True if the client has found that the cluster was restored, recovered or created again. Changes that the
+   * application has seen may then be undone. A restore also compacts the store, which is all that a read may report.
+   */
+  readonly isNewHistory: boolean;
+  readonly #details: Partial<MetaStoreErrorFields>;
 
   /**
    * Creates an error. Applications need this only to simulate failures in tests.
    *
    * @param compactRevision - The oldest revision that can still be watched.
    * @param endpoint - The server's address as `host:port`.
+   * @param details - Further fields.
    */
-  constructor(compactRevision: number, endpoint: string) {
-    super({
-      grpc: errorTable.compacted.grpc,
-      message: errorTable.compacted.text,
-      endpoint,
-    });
+  constructor(
+    compactRevision: number,
+    endpoint: string,
+    details: Partial<MetaStoreErrorFields> & { isNewHistory?: boolean } = {},
+  ) {
+    const { grpc, text } = errorTable.compacted;
+    super({ grpc, message: text, endpoint, ...details });
     this.compactRevision = compactRevision;
+    this.isNewHistory = details.isNewHistory ?? false;
+    this.#details = details;
+  }
+
+  /** @internal Returns a copy of this error in which some fields are replaced. */
+  override with(changes: Partial<MetaStoreErrorFields>): MetaStoreError {
+    // Naming the class here would make the bundler rename it.
+    return new (this.constructor as typeof CompactedError)(this.compactRevision, this.endpoint, {
+      ...this.#details,
+      ...changes,
+    });
   }
 }
 brand(CompactedError, "CompactedError");
+
+/** Returns the error for a store that does not continue what the client has seen. `evidence` says how that shows. */
+export function replacedError(evidence: string, endpoint = ""): CompactedError {
+  const message = `the cluster was restored or replaced: ${evidence}; read the current state again`;
+  return new CompactedError(0, endpoint, { message, isNewHistory: true });
+}
+
+/**
+ * Returns the error for two response headers of different clusters or histories, and otherwise undefined. It ignores the
+ * revisions, because a lagging member may have sent the later header.
+ */
+export function discontinuityError(
+  earlier: Omit<HistoryPoint, "revision"> | undefined,
+  later: HistoryPoint | undefined,
+  endpoint = "",
+): CompactedError | undefined {
+  if (earlier === undefined || later === undefined) return undefined;
+  const found = findDiscontinuity({ ...earlier, revision: 0 }, later);
+  if (found === undefined) return undefined;
+  const evidence =
+    found === "history"
+      ? `its history is ${later.historyId} instead of ${earlier.historyId}`
+      : `its ID is ${later.clusterId.toString(16)} instead of ${earlier.clusterId.toString(16)}`;
+  return replacedError(evidence, endpoint);
+}
 
 /** The error with which MetaStore cancels a watch if the events of one revision do not fit in a response. */
 export class RevisionTooLargeError extends MetaStoreError {
@@ -286,6 +339,7 @@ const connectionTexts: readonly (readonly [RegExp, FailureReason])[] = [
 export function reasonOf(grpc: number, message: string): FailureReason | undefined {
   if (grpc === grpcCode.permissionDenied && message === readOnlyText) return "readOnly";
   if (grpc === grpcCode.resourceExhausted && oversizedRequest.test(message)) return "requestTooLarge";
+  if (message.startsWith(mixedEndpointsText)) return "mixedEndpoints";
   if (grpc !== grpcCode.unavailable || message.startsWith("etcdserver:")) return undefined;
   return connectionTexts.find(([text]) => text.test(message))?.[1] ?? "connectionFailed";
 }

@@ -2,6 +2,7 @@
 
 export type { ByteString } from "../lib/bytes.ts";
 export { DecodeError, type ErrorName, UsageError } from "../lib/errors.ts";
+export type { HistoryRecord } from "../lib/history.ts";
 export type { AuthClient, AuthStatus, GrantedPermission, PermissionType } from "./auth.ts";
 export { connect, MetaStoreClient } from "./client.ts";
 export type {

@@ -9,6 +9,7 @@ import {
   type FollowResponse,
 } from "../codec/index.ts";
 import { errorTable, grpcCode } from "../lib/errors.ts";
+import type { HistoryRecord } from "../lib/history.ts";
 import { limits } from "../lib/limits.ts";
 import { MetaStoreError } from "./errors.ts";
 import { type Header, jsonable, toHeader } from "./kv/key-value.ts";
@@ -41,7 +42,7 @@ export interface KnownAlarm extends Alarm {
 
 /** The status of one member. */
 export interface StatusResponse {
-  /** The response header, which contains the member's id and revision. */
+  /** The response header, which contains the member's id, cluster, history and revision. */
   readonly header: Header | undefined;
   /** The etcd version that the server reports. */
   readonly version: string;
@@ -116,6 +117,8 @@ export interface EndpointStatus {
 export interface EndpointHealth {
   /** The endpoint as `host:port` or a Unix socket URL. */
   readonly endpoint: string;
+  /** The header of the member's response, with its cluster and history, or undefined if it sent none. */
+  readonly header: Header | undefined;
   /**
    * True if the member served a linearizable read, or denied permission for it, and no alarm is active. A
    * learner is healthy if it knows a leader.
@@ -180,6 +183,31 @@ export class MaintenanceClient {
   }
 
   /**
+   * Lists the cluster's history and its most recent ancestors. Every bootstrap, restore and forced recovery begins a
+   * new history. The member responds without contacting the leader.
+   *
+   * @param options - The member to call, timeout and cancellation.
+   * @returns The histories, newest first. The list is empty with etcd.
+   * @throws {@link MetaStoreError} if the call fails.
+   */
+  async histories(options: MemberCallOptions = {}): Promise<HistoryRecord[]> {
+    return [...((await this.#histories(options))?.histories ?? [])];
+  }
+
+  /** @internal Returns a member's history and the position of its last log entry, or undefined with etcd. */
+  async logEnd(options: MemberCallOptions = {}) {
+    const response = await this.#histories(options);
+    return response && { history: response.histories[0], term: response.lastTerm, index: response.lastIndex };
+  }
+
+  async #histories(options: MemberCallOptions) {
+    const response = await settled(this.#caller.callWithRetries(methods.histories, {}, this.#at(options)));
+    if (!(response instanceof MetaStoreError)) return response;
+    if (response.code === "UNIMPLEMENTED") return undefined;
+    throw response;
+  }
+
+  /**
    * Reads the status of all endpoints in parallel, like `etcdctl endpoint status`. Failed calls are not
    * retried.
    *
@@ -224,22 +252,24 @@ export class MaintenanceClient {
       this.#caller.callWithRetries(methods.range, toRangeRequest(healthKey, { limit: 1 }), at),
     );
     const tookMs = this.#resolved.clock.nowMs() - startedMs;
+    const [header] = [status, read].flatMap((each) => (each instanceof MetaStoreError ? [] : each.header));
+    const result = { endpoint, header: header && toHeader(header), tookMs };
     if (
       read instanceof MetaStoreError &&
       read.etcdCode === "learner" &&
       !(status instanceof MetaStoreError)
     ) {
       // A learner is healthy as long as it follows a leader.
-      return { endpoint, isHealthy: status.leader !== 0n, tookMs, error: read, alarms: [] };
+      return { ...result, isHealthy: status.leader !== 0n, error: read, alarms: [] };
     }
     // A permission error still proves that the member is serving requests.
     if (read instanceof MetaStoreError && read.code !== "PERMISSION_DENIED") {
-      return { endpoint, isHealthy: false, tookMs, error: read, alarms: [] };
+      return { ...result, isHealthy: false, error: read, alarms: [] };
     }
     const alarms = await settled(this.#alarms(at));
     return alarms instanceof MetaStoreError
-      ? { endpoint, isHealthy: false, tookMs, error: alarms, alarms: [] }
-      : { endpoint, isHealthy: alarms.length === 0, tookMs, error: undefined, alarms };
+      ? { ...result, isHealthy: false, error: alarms, alarms: [] }
+      : { ...result, isHealthy: alarms.length === 0, error: undefined, alarms };
   }
 
   /**

@@ -173,7 +173,7 @@ export class Namespace {
    * @param range - A range such as `prefix("jobs/")`. A plain string is rejected with a `TypeError`.
    * @param options - The revision, the page size, the timeout of each page, and cancellation.
    * @returns The key-value pairs, in ascending key order.
-   * @throws {@link MetaStoreError} from the iterator, with `etcdCode` `"compacted"`, if the revision is compacted
+   * @throws {@link CompactedError} from the iterator if the revision is compacted
    *   before the last page has been read.
    *
    * @example
@@ -198,6 +198,8 @@ export class Namespace {
    * @param options - Timeout and cancellation.
    * @returns The revision.
    * @throws {@link TimeCompactedError} if the time is before the retained history.
+   * @throws {@link MetaStoreError} with `code` `"FAILED_PRECONDITION"` if the time is ambiguous, because the cluster's clock
+   *   was set back. The message names the candidate revisions.
    * @throws {@link MetaStoreError} with `code` `"UNIMPLEMENTED"` if the server is etcd.
    */
   revisionAt(time: Date, options: CallOptions = {}): Promise<number> {
@@ -236,7 +238,7 @@ export class Namespace {
    * @param key - The key.
    * @param options - The revision to start from, the timeout of each request, and cancellation.
    * @returns The changes. If the store has been compacted, the last item has the type `"compacted"`.
-   * @throws {@link MetaStoreError} from the iterator, with `etcdCode` `"compacted"`, if `revision` is compacted.
+   * @throws {@link CompactedError} from the iterator if `revision` is compacted.
    *
    * @example Find the last value of a deleted key
    * ```ts
@@ -284,7 +286,7 @@ export class Namespace {
    * @param target - A range such as `prefix("config/")`, or a single key.
    * @param options - The two states, the timeout of each page, and cancellation.
    * @returns The differences, in ascending key order.
-   * @throws {@link MetaStoreError} from the iterator, with `etcdCode` `"compacted"`, if a state is compacted before
+   * @throws {@link CompactedError} from the iterator if a state is compacted before
    *   its last page has been read.
    *
    * @example
@@ -359,7 +361,7 @@ export class Namespace {
   /**
    * Runs a function as a serializable transaction. The function reads from one snapshot, and its writes are
    * committed together. The function runs again if it has written and a key or range that it read has changed
-   * in the meantime, or if a read finds the snapshot compacted. If the function throws, nothing is written.
+   * in the meantime, or if a read finds the snapshot compacted or restored. If the function throws, nothing is written.
    *
    * @typeParam T - The type of the function's result.
    * @param body - The function. It can run several times, so it should have no other side effects. If it writes,
@@ -438,8 +440,8 @@ export class Namespace {
 
   /**
    * Watches a key or a range of keys for changes. The watch resumes automatically after a lost connection,
-   * without missing or repeating events, unless the store was restored from a backup meanwhile. It fails with a
-   * {@link CompactedError} if the revisions that it needs have been compacted.
+   * without missing or repeating events. It fails with a {@link CompactedError} if the revisions that it needs have
+   * been compacted, or if the cluster has begun a new history. With etcd, it cannot detect every restore.
    *
    * @param target - A key, or a range such as `prefix("config/")`.
    * @param options - The start revision, filters and cancellation.

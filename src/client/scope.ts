@@ -11,8 +11,9 @@ import { type Bytes, KeyRange, type KeyTarget, toByteString } from "./kv/key.ts"
 import { KeyPrefix } from "./kv/key-prefix.ts";
 import { KvClient } from "./kv/kv.ts";
 import type { LeaseClient } from "./lease/lease.ts";
+import { HistoryPin } from "./transport/history-pin.ts";
 import type { InFlightCalls } from "./transport/in-flight.ts";
-import type { UnaryCaller } from "./transport/unary-caller.ts";
+import type { Caller } from "./transport/unary-caller.ts";
 import type { WatchStream } from "./watch/watch-stream.ts";
 import type { Watcher, WatchOptions } from "./watch/watcher.ts";
 
@@ -27,12 +28,12 @@ export interface ClientParts {
    * Sends the RPCs that the application makes directly, such as `kv.put()`. It rejects new RPCs once the client
    * has begun to close.
    */
-  readonly caller: UnaryCaller;
+  readonly caller: Caller;
   /**
    * Sends the RPCs of operations that take several steps, such as releasing a lock. It still accepts RPCs while
    * the client is closing, so that those operations can finish.
    */
-  readonly innerCaller: UnaryCaller;
+  readonly innerCaller: Caller;
   readonly innerLeases: LeaseClient;
   readonly watchStream: WatchStream;
   readonly createWatchStream: () => WatchStream;
@@ -70,7 +71,22 @@ export class Scope {
   }
 
   watch(target: KeyTarget, options: WatchOptions = {}): Watcher {
-    return this.parts.watchStream.watch(target, options, this.prefix);
+    const { watchStream, innerCaller: pin } = this.parts;
+    if (!(pin instanceof HistoryPin)) return watchStream.watch(target, options, this.prefix);
+    const watcher = watchStream.watch(target, { ...options, historyId: pin.header?.historyId }, this.prefix);
+    return watcher.once("created", () => {
+      pin.header ??= watcher.header;
+    });
+  }
+
+  /**
+   * Returns a copy of this object for the reads and watches of one operation. They fail with a CompactedError unless
+   * they all belong to the same history.
+   */
+  inOneHistory(): Scope {
+    const { innerCaller } = this.parts;
+    if (innerCaller instanceof HistoryPin) return this;
+    return new Scope({ ...this.parts, innerCaller: new HistoryPin(innerCaller) }, this.prefix.bytes);
   }
 
   /** Returns an object that makes the same calls under a longer key prefix: the current prefix followed by `prefix`. */

@@ -99,6 +99,8 @@ export class Download<Message> implements AsyncIterable<Message> {
   readonly #request: Buffer;
   readonly #decode: (bytes: Buffer) => Message;
   readonly #options: DownloadOptions;
+  /** True unless the caller has chosen the member. */
+  readonly #movesOn: boolean;
   #metadata = new Metadata();
   #hasReceived = false;
 
@@ -107,6 +109,7 @@ export class Download<Message> implements AsyncIterable<Message> {
     this.#request = request;
     this.#decode = decode;
     this.#options = options;
+    this.#movesOn = options.connection === undefined || options.movesOnFailure === true;
     this.endpoint = (options.connection ?? options.pool.current()).endpoint.name;
   }
 
@@ -135,8 +138,7 @@ export class Download<Message> implements AsyncIterable<Message> {
         connection.release();
       }
       const isUnavailable = isMemberUnavailable(failure.grpc);
-      const movesOn = chosen === undefined || this.#options.movesOnFailure === true;
-      if (movesOn && isUnavailable && !failure.isAboutCredentials) pool.failOver(connection, failure);
+      if (this.#movesOn && isUnavailable && !failure.isAboutCredentials) pool.failOver(connection, failure);
       // A login that is pending when the member loses its leader fails with "leader changed".
       const isLeaderLost =
         failure.isNoLeader || (!failure.isSent && failure.message === errorTable.leaderChanged.text);
@@ -156,12 +158,12 @@ export class Download<Message> implements AsyncIterable<Message> {
   }
 
   async *#read(connection: Connection, isLocalLogin: boolean): AsyncGenerator<Message, void> {
-    const { authenticator, resolved, idleTimeoutMs, signal } = this.#options;
+    const { pool, authenticator, resolved, idleTimeoutMs, signal } = this.#options;
     if (signal?.aborted) throw abortedFailure(false);
-    await unlessAborted(
-      connection.waitForConnect(Math.min(idleTimeoutMs, resolved.connectTimeoutMs)),
-      signal,
-    );
+    const connectMs = Math.min(idleTimeoutMs, resolved.connectTimeoutMs);
+    await unlessAborted(connection.waitForConnect(connectMs), signal);
+    // The connection is established, so this only compares the endpoints.
+    if (this.#movesOn && connection.isReady) await pool.waitForConnect(connection, connectMs, signal);
     this.#metadata = isLocalLogin
       ? await authenticator.localMetadata(connection, resolved.timeoutMs, signal)
       : await authenticator.metadata(connection, resolved.timeoutMs, signal);
@@ -213,9 +215,8 @@ export class Download<Message> implements AsyncIterable<Message> {
     const deadlineMs = resolved.clock.nowMs() + idleTimeoutMs;
     const metadata = withLeaderRequired(this.#metadata);
     try {
-      return (
-        decode(await connection.unary(path, request, metadata, deadlineMs, signal)).header?.revision ?? 0
-      );
+      const { bytes } = await connection.unary(path, request, metadata, deadlineMs, signal);
+      return decode(bytes).header?.revision ?? 0;
     } catch (error) {
       const { message } = error as Error;
       const isDenied = isTokenRejection(message) || message === errorTable.permissionDenied.text;

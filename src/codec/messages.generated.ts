@@ -584,8 +584,7 @@ export const decodeFollowRequest = /* @__PURE__ */ decoder(readFollowRequest);
 
 /** Identifies one log entry of one cluster history. */
 export interface FollowPosition {
-  /** The value that distinguishes the cluster from others with the same id. */
-  readonly fingerprint: string;
+  readonly historyId: string;
   readonly index: number;
   readonly term: number;
   /** The SHA-256 of the entry's data, in hexadecimal. Empty if the member has received the entry only as part of a snapshot. */
@@ -596,23 +595,23 @@ export function writeFollowPosition(writer: Writer, message: FollowPosition): vo
   writer.text(34, message.entryHash);
   writer.int64(24, message.term);
   writer.int64(16, message.index);
-  writer.text(10, message.fingerprint);
+  writer.text(10, message.historyId);
 }
 
 export function readFollowPosition(reader: Reader): FollowPosition {
-  let fingerprint = "";
+  let historyId = "";
   let index = 0;
   let term = 0;
   let entryHash = "";
   while (reader.hasMore) {
     const tag = reader.tag();
-    if (tag === 10) fingerprint = reader.text();
+    if (tag === 10) historyId = reader.text();
     else if (tag === 16) index = reader.uint64();
     else if (tag === 24) term = reader.uint64();
     else if (tag === 34) entryHash = reader.text();
     else reader.skip(tag);
   }
-  return { fingerprint, index, term, entryHash };
+  return { historyId, index, term, entryHash };
 }
 
 export const encodeFollowPosition = /* @__PURE__ */ encoder(writeFollowPosition);
@@ -630,6 +629,8 @@ export type FollowResponse =
       readonly timeMs: number;
       /** An estimate, for showing progress. */
       readonly sizeBytes: number;
+      /** The history that the base and all later entries of this stream belong to. */
+      readonly history: HistoryRecord;
     }
   | {
       readonly kind: "baseData";
@@ -691,9 +692,12 @@ export interface BaseStart {
   readonly timeMs: number;
   /** An estimate, for showing progress. */
   readonly sizeBytes: number;
+  /** The history that the base and all later entries of this stream belong to. */
+  readonly history: HistoryRecord;
 }
 
 export function writeBaseStart(writer: Writer, message: BaseStart): void {
+  writer.message(50, message.history, writeHistoryRecord);
   writer.int64(40, message.sizeBytes);
   writer.int64(32, message.timeMs);
   writer.int64(24, message.revision);
@@ -707,6 +711,7 @@ export function readBaseStart(reader: Reader): BaseStart {
   let revision = 0;
   let timeMs = 0;
   let sizeBytes = 0;
+  let history: HistoryRecord | undefined;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 8) clusterId = reader.bigUint64();
@@ -714,14 +719,16 @@ export function readBaseStart(reader: Reader): BaseStart {
     else if (tag === 24) revision = reader.int64();
     else if (tag === 32) timeMs = reader.int64();
     else if (tag === 40) sizeBytes = reader.uint64();
+    else if (tag === 50) history = reader.message(readHistoryRecord);
     else reader.skip(tag);
   }
   return {
     clusterId,
-    position: position ?? { fingerprint: "", index: 0, term: 0, entryHash: "" },
+    position: position ?? { historyId: "", index: 0, term: 0, entryHash: "" },
     revision,
     timeMs,
     sizeBytes,
+    history: history ?? { id: "", reason: "", timeMs: 0, firstRevision: 0, parentId: "", forkRevision: 0 },
   };
 }
 
@@ -793,7 +800,7 @@ export function readArchivedEntries(reader: Reader): ArchivedEntries {
     else if (tag === 18) position = reader.message(readFollowPosition);
     else reader.skip(tag);
   }
-  return { entries, position: position ?? { fingerprint: "", index: 0, term: 0, entryHash: "" } };
+  return { entries, position: position ?? { historyId: "", index: 0, term: 0, entryHash: "" } };
 }
 
 export const encodeArchivedEntries = /* @__PURE__ */ encoder(writeArchivedEntries);
@@ -1036,6 +1043,88 @@ export function readQuotaStatus(reader: Reader): QuotaStatus {
 export const encodeQuotaStatus = /* @__PURE__ */ encoder(writeQuotaStatus);
 export const decodeQuotaStatus = /* @__PURE__ */ decoder(readQuotaStatus);
 
+/** How and when one history began. Every bootstrap, restore and forced recovery begins a new history. */
+export interface HistoryRecord {
+  /** 16 random hexadecimal digits. */
+  readonly id: string;
+  /** "bootstrap", "restore", "forced recovery" or "import from etcd". */
+  readonly reason: string;
+  /** Milliseconds since the Unix epoch. It is always later than the parent's time. */
+  readonly timeMs: number;
+  readonly firstRevision: number;
+  /** Empty after a bootstrap or an import from etcd. */
+  readonly parentId: string;
+  /** The revision up to which this history is known to contain its parent's changes, or 0 after a bootstrap. */
+  readonly forkRevision: number;
+}
+
+export function writeHistoryRecord(writer: Writer, message: HistoryRecord): void {
+  writer.int64(48, message.forkRevision);
+  writer.text(42, message.parentId);
+  writer.int64(32, message.firstRevision);
+  writer.int64(24, message.timeMs);
+  writer.text(18, message.reason);
+  writer.text(10, message.id);
+}
+
+export function readHistoryRecord(reader: Reader): HistoryRecord {
+  let id = "";
+  let reason = "";
+  let timeMs = 0;
+  let firstRevision = 0;
+  let parentId = "";
+  let forkRevision = 0;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) id = reader.text();
+    else if (tag === 18) reason = reader.text();
+    else if (tag === 24) timeMs = reader.int64();
+    else if (tag === 32) firstRevision = reader.int64();
+    else if (tag === 42) parentId = reader.text();
+    else if (tag === 48) forkRevision = reader.int64();
+    else throw new UnknownFieldError("a history", tag >>> 3);
+  }
+  return { id, reason, timeMs, firstRevision, parentId, forkRevision };
+}
+
+export const encodeHistoryRecord = /* @__PURE__ */ encoder(writeHistoryRecord);
+export const decodeHistoryRecord = /* @__PURE__ */ decoder(readHistoryRecord);
+
+export interface HistoriesResponse {
+  readonly header: ResponseHeader | undefined;
+  /** The current history and its most recent ancestors, newest first. */
+  readonly histories: readonly HistoryRecord[];
+  /** The term and the index of the last entry in this member's log, which need not be committed. */
+  readonly lastTerm: number;
+  readonly lastIndex: number;
+}
+
+export function writeHistoriesResponse(writer: Writer, message: HistoriesResponse): void {
+  writer.int64(32, message.lastIndex);
+  writer.int64(24, message.lastTerm);
+  writer.messages(18, message.histories, writeHistoryRecord);
+  writer.message(10, message.header, writeResponseHeader);
+}
+
+export function readHistoriesResponse(reader: Reader): HistoriesResponse {
+  let header: ResponseHeader | undefined;
+  const histories: HistoryRecord[] = [];
+  let lastTerm = 0;
+  let lastIndex = 0;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) header = reader.message(readResponseHeader);
+    else if (tag === 18) histories.push(reader.message(readHistoryRecord));
+    else if (tag === 24) lastTerm = reader.uint64();
+    else if (tag === 32) lastIndex = reader.uint64();
+    else reader.skip(tag);
+  }
+  return { header, histories, lastTerm, lastIndex };
+}
+
+export const encodeHistoriesResponse = /* @__PURE__ */ encoder(writeHistoriesResponse);
+export const decodeHistoriesResponse = /* @__PURE__ */ decoder(readHistoriesResponse);
+
 export interface StampsRequest {
   /** At most 1,000 versions. */
   readonly versions: readonly KeyVersion[];
@@ -1153,7 +1242,7 @@ export const decodeStamp = /* @__PURE__ */ decoder(readStamp);
 export interface CommitTimesRequest {
   /** The revisions whose commit times are requested, at most 10,000. */
   readonly revisions: readonly number[];
-  /** The time whose revision is requested. */
+  /** The time whose revision is requested, or 0. If a corrected clock has made it ambiguous, the call fails with FAILED_PRECONDITION. */
   readonly timeMs: number;
 }
 
@@ -1266,11 +1355,7 @@ export type Command =
       /** The transaction is rejected if the branches that it takes put a key under one of these prefixes. */
       readonly fullPrefixes: readonly ByteString[];
     }
-  | {
-      readonly kind: "revisionBump";
-      /** The number that is added to the revision. */
-      readonly amount: number;
-    };
+  | { readonly kind: "beginHistory"; readonly record: HistoryRecord };
 
 /**
  * The data of one log entry. A reader rejects unknown fields, here and in the embedded messages other than the
@@ -1326,7 +1411,8 @@ export function writeProposedCommand(writer: Writer, message: ProposedCommand): 
   else if (message.command.kind === "quotaRemove")
     writer.message(162, message.command.request, writeQuotaRemoveRequest);
   else if (message.command.kind === "restrictedTxn") writer.message(170, message.command, writeRestrictedTxn);
-  else if (message.command.kind === "revisionBump") writer.message(178, message.command, writeRevisionBump);
+  else if (message.command.kind === "beginHistory")
+    writer.message(178, message.command.record, writeHistoryRecord);
   writer.int64(24, message.id.sequence);
   writer.int64(16, message.id.incarnationId);
   writer.bigUint64(8, message.id.proposer);
@@ -1361,7 +1447,7 @@ export function readProposedCommand(reader: Reader): ProposedCommand {
     else if (tag === 154) command = { kind: "quotaSet", request: reader.message(readQuotaRule) };
     else if (tag === 162) command = { kind: "quotaRemove", request: reader.message(readQuotaRemoveRequest) };
     else if (tag === 170) command = { kind: "restrictedTxn", ...reader.message(readRestrictedTxn) };
-    else if (tag === 178) command = { kind: "revisionBump", ...reader.message(readRevisionBump) };
+    else if (tag === 178) command = { kind: "beginHistory", record: reader.message(readHistoryRecord) };
     else if (tag === 130) caller = reader.message(readCaller);
     else if (tag === 146) origin = reader.message(readOrigin);
     else if (tag === 184) writtenBytesMax = reader.bigUint64();
@@ -1409,7 +1495,7 @@ export const proposedCommandTags = {
   quotaSet: 154,
   quotaRemove: 162,
   restrictedTxn: 170,
-  revisionBump: 178,
+  beginHistory: 178,
   caller: 130,
   origin: 146,
   writtenBytesMax: 184,
@@ -1723,32 +1809,6 @@ export function readCommitTime(reader: Reader): CommitTime {
 export const encodeCommitTime = /* @__PURE__ */ encoder(writeCommitTime);
 export const decodeCommitTime = /* @__PURE__ */ decoder(readCommitTime);
 
-/**
- * Advances the revision without changing a key, and compacts all earlier revisions. Only a forced recovery writes it
- * to the log, without a command id.
- */
-export interface RevisionBump {
-  /** The number that is added to the revision. */
-  readonly amount: number;
-}
-
-export function writeRevisionBump(writer: Writer, message: RevisionBump): void {
-  writer.int64(8, message.amount);
-}
-
-export function readRevisionBump(reader: Reader): RevisionBump {
-  let amount = 0;
-  while (reader.hasMore) {
-    const tag = reader.tag();
-    if (tag === 8) amount = reader.uint64();
-    else throw new UnknownFieldError("a revision bump", tag >>> 3);
-  }
-  return { amount };
-}
-
-export const encodeRevisionBump = /* @__PURE__ */ encoder(writeRevisionBump);
-export const decodeRevisionBump = /* @__PURE__ */ decoder(readRevisionBump);
-
 /** A transaction of which only some branches fit in the quotas, as counted by the proposing member. */
 export interface RestrictedTxn {
   readonly request: TxnRequest;
@@ -1878,15 +1938,12 @@ export interface StateMeta {
   readonly removed: readonly bigint[];
   readonly clusterVersion: number;
   readonly appliedSequences: readonly AppliedSequences[];
-  /**
-   * A value that distinguishes this cluster from others with the same ids. It is derived from the first command in
-   * the log, and is empty before that.
-   */
-  readonly clusterFingerprint: string;
   /** Ids of learners that await automatic promotion. */
   readonly pendingVoters: readonly bigint[];
   /** An encoded AuthRecords. Empty if there have never been users or roles. */
   readonly auth: ByteString;
+  /** Not set before a bootstrapped cluster has begun its history. */
+  readonly history?: HistoryState | undefined;
   /**
    * The table of commit times, unless it is empty or is saved separately. Each row is a revision and a time, both
    * as little-endian 64-bit floats.
@@ -1904,7 +1961,7 @@ export function writeStateMeta(writer: Writer, message: StateMeta): void {
   writer.bytes(106, message.commitTimes ?? EMPTY);
   writer.bytes(98, message.auth);
   writer.packedBigUint64(90, message.pendingVoters);
-  writer.text(82, message.clusterFingerprint);
+  writer.message(82, message.history, writeHistoryState);
   writer.messages(74, message.appliedSequences, writeAppliedSequences);
   writer.int64(64, message.clusterVersion);
   writer.packedBigUint64(58, message.removed);
@@ -1926,9 +1983,9 @@ export function readStateMeta(reader: Reader): StateMeta {
   const removed: bigint[] = [];
   let clusterVersion = 0;
   const appliedSequences: AppliedSequences[] = [];
-  let clusterFingerprint = "";
   const pendingVoters: bigint[] = [];
   let auth = EMPTY;
+  let history: HistoryState | undefined;
   let commitTimes = EMPTY;
   let quotas: QuotaRules | undefined;
   let writtenBytes = 0n;
@@ -1944,150 +2001,336 @@ export function readStateMeta(reader: Reader): StateMeta {
     else if (tag === 56) removed.push(reader.bigUint64());
     else if (tag === 64) clusterVersion = reader.int64();
     else if (tag === 74) appliedSequences.push(reader.message(readAppliedSequences));
-    else if (tag === 82) clusterFingerprint = reader.text();
     else if (tag === 90) reader.packed(pendingVoters, (reader) => reader.bigUint64());
     else if (tag === 88) pendingVoters.push(reader.bigUint64());
     else if (tag === 98) auth = reader.bytes();
+    else if (tag === 82) history = reader.message(readHistoryState);
     else if (tag === 106) commitTimes = reader.bytes();
     else if (tag === 114) quotas = reader.message(readQuotaRules);
     else if (tag === 120) writtenBytes = reader.bigUint64();
     else reader.skip(tag);
   }
-  return commitTimes === EMPTY
-    ? quotas === undefined
-      ? writtenBytes === 0n
-        ? {
-            currentRevision,
-            compactRevision,
-            finishedCompactRevision,
-            leaseTimeMs,
-            alarms,
-            members,
-            removed,
-            clusterVersion,
-            appliedSequences,
-            clusterFingerprint,
-            pendingVoters,
-            auth,
-          }
-        : {
-            currentRevision,
-            compactRevision,
-            finishedCompactRevision,
-            leaseTimeMs,
-            alarms,
-            members,
-            removed,
-            clusterVersion,
-            appliedSequences,
-            clusterFingerprint,
-            pendingVoters,
-            auth,
-            writtenBytes,
-          }
-      : writtenBytes === 0n
-        ? {
-            currentRevision,
-            compactRevision,
-            finishedCompactRevision,
-            leaseTimeMs,
-            alarms,
-            members,
-            removed,
-            clusterVersion,
-            appliedSequences,
-            clusterFingerprint,
-            pendingVoters,
-            auth,
-            quotas,
-          }
-        : {
-            currentRevision,
-            compactRevision,
-            finishedCompactRevision,
-            leaseTimeMs,
-            alarms,
-            members,
-            removed,
-            clusterVersion,
-            appliedSequences,
-            clusterFingerprint,
-            pendingVoters,
-            auth,
-            quotas,
-            writtenBytes,
-          }
-    : quotas === undefined
-      ? writtenBytes === 0n
-        ? {
-            currentRevision,
-            compactRevision,
-            finishedCompactRevision,
-            leaseTimeMs,
-            alarms,
-            members,
-            removed,
-            clusterVersion,
-            appliedSequences,
-            clusterFingerprint,
-            pendingVoters,
-            auth,
-            commitTimes,
-          }
-        : {
-            currentRevision,
-            compactRevision,
-            finishedCompactRevision,
-            leaseTimeMs,
-            alarms,
-            members,
-            removed,
-            clusterVersion,
-            appliedSequences,
-            clusterFingerprint,
-            pendingVoters,
-            auth,
-            commitTimes,
-            writtenBytes,
-          }
-      : writtenBytes === 0n
-        ? {
-            currentRevision,
-            compactRevision,
-            finishedCompactRevision,
-            leaseTimeMs,
-            alarms,
-            members,
-            removed,
-            clusterVersion,
-            appliedSequences,
-            clusterFingerprint,
-            pendingVoters,
-            auth,
-            commitTimes,
-            quotas,
-          }
-        : {
-            currentRevision,
-            compactRevision,
-            finishedCompactRevision,
-            leaseTimeMs,
-            alarms,
-            members,
-            removed,
-            clusterVersion,
-            appliedSequences,
-            clusterFingerprint,
-            pendingVoters,
-            auth,
-            commitTimes,
-            quotas,
-            writtenBytes,
-          };
+  return history === undefined
+    ? commitTimes === EMPTY
+      ? quotas === undefined
+        ? writtenBytes === 0n
+          ? {
+              currentRevision,
+              compactRevision,
+              finishedCompactRevision,
+              leaseTimeMs,
+              alarms,
+              members,
+              removed,
+              clusterVersion,
+              appliedSequences,
+              pendingVoters,
+              auth,
+            }
+          : {
+              currentRevision,
+              compactRevision,
+              finishedCompactRevision,
+              leaseTimeMs,
+              alarms,
+              members,
+              removed,
+              clusterVersion,
+              appliedSequences,
+              pendingVoters,
+              auth,
+              writtenBytes,
+            }
+        : writtenBytes === 0n
+          ? {
+              currentRevision,
+              compactRevision,
+              finishedCompactRevision,
+              leaseTimeMs,
+              alarms,
+              members,
+              removed,
+              clusterVersion,
+              appliedSequences,
+              pendingVoters,
+              auth,
+              quotas,
+            }
+          : {
+              currentRevision,
+              compactRevision,
+              finishedCompactRevision,
+              leaseTimeMs,
+              alarms,
+              members,
+              removed,
+              clusterVersion,
+              appliedSequences,
+              pendingVoters,
+              auth,
+              quotas,
+              writtenBytes,
+            }
+      : quotas === undefined
+        ? writtenBytes === 0n
+          ? {
+              currentRevision,
+              compactRevision,
+              finishedCompactRevision,
+              leaseTimeMs,
+              alarms,
+              members,
+              removed,
+              clusterVersion,
+              appliedSequences,
+              pendingVoters,
+              auth,
+              commitTimes,
+            }
+          : {
+              currentRevision,
+              compactRevision,
+              finishedCompactRevision,
+              leaseTimeMs,
+              alarms,
+              members,
+              removed,
+              clusterVersion,
+              appliedSequences,
+              pendingVoters,
+              auth,
+              commitTimes,
+              writtenBytes,
+            }
+        : writtenBytes === 0n
+          ? {
+              currentRevision,
+              compactRevision,
+              finishedCompactRevision,
+              leaseTimeMs,
+              alarms,
+              members,
+              removed,
+              clusterVersion,
+              appliedSequences,
+              pendingVoters,
+              auth,
+              commitTimes,
+              quotas,
+            }
+          : {
+              currentRevision,
+              compactRevision,
+              finishedCompactRevision,
+              leaseTimeMs,
+              alarms,
+              members,
+              removed,
+              clusterVersion,
+              appliedSequences,
+              pendingVoters,
+              auth,
+              commitTimes,
+              quotas,
+              writtenBytes,
+            }
+    : commitTimes === EMPTY
+      ? quotas === undefined
+        ? writtenBytes === 0n
+          ? {
+              currentRevision,
+              compactRevision,
+              finishedCompactRevision,
+              leaseTimeMs,
+              alarms,
+              members,
+              removed,
+              clusterVersion,
+              appliedSequences,
+              pendingVoters,
+              auth,
+              history,
+            }
+          : {
+              currentRevision,
+              compactRevision,
+              finishedCompactRevision,
+              leaseTimeMs,
+              alarms,
+              members,
+              removed,
+              clusterVersion,
+              appliedSequences,
+              pendingVoters,
+              auth,
+              history,
+              writtenBytes,
+            }
+        : writtenBytes === 0n
+          ? {
+              currentRevision,
+              compactRevision,
+              finishedCompactRevision,
+              leaseTimeMs,
+              alarms,
+              members,
+              removed,
+              clusterVersion,
+              appliedSequences,
+              pendingVoters,
+              auth,
+              history,
+              quotas,
+            }
+          : {
+              currentRevision,
+              compactRevision,
+              finishedCompactRevision,
+              leaseTimeMs,
+              alarms,
+              members,
+              removed,
+              clusterVersion,
+              appliedSequences,
+              pendingVoters,
+              auth,
+              history,
+              quotas,
+              writtenBytes,
+            }
+      : quotas === undefined
+        ? writtenBytes === 0n
+          ? {
+              currentRevision,
+              compactRevision,
+              finishedCompactRevision,
+              leaseTimeMs,
+              alarms,
+              members,
+              removed,
+              clusterVersion,
+              appliedSequences,
+              pendingVoters,
+              auth,
+              history,
+              commitTimes,
+            }
+          : {
+              currentRevision,
+              compactRevision,
+              finishedCompactRevision,
+              leaseTimeMs,
+              alarms,
+              members,
+              removed,
+              clusterVersion,
+              appliedSequences,
+              pendingVoters,
+              auth,
+              history,
+              commitTimes,
+              writtenBytes,
+            }
+        : writtenBytes === 0n
+          ? {
+              currentRevision,
+              compactRevision,
+              finishedCompactRevision,
+              leaseTimeMs,
+              alarms,
+              members,
+              removed,
+              clusterVersion,
+              appliedSequences,
+              pendingVoters,
+              auth,
+              history,
+              commitTimes,
+              quotas,
+            }
+          : {
+              currentRevision,
+              compactRevision,
+              finishedCompactRevision,
+              leaseTimeMs,
+              alarms,
+              members,
+              removed,
+              clusterVersion,
+              appliedSequences,
+              pendingVoters,
+              auth,
+              history,
+              commitTimes,
+              quotas,
+              writtenBytes,
+            };
 }
 
 export const encodeStateMeta = /* @__PURE__ */ encoder(writeStateMeta);
 export const decodeStateMeta = /* @__PURE__ */ decoder(readStateMeta);
+
+export interface HistoryState {
+  /** Newest first. While a history is pending, these are its ancestors. */
+  readonly records: readonly HistoryRecord[];
+  readonly pending: PendingHistory | undefined;
+  /** The ID of the history that began this Raft log. Empty while that history is pending. */
+  readonly fingerprint: string;
+}
+
+export function writeHistoryState(writer: Writer, message: HistoryState): void {
+  writer.text(26, message.fingerprint);
+  writer.message(18, message.pending, writePendingHistory);
+  writer.messages(10, message.records, writeHistoryRecord);
+}
+
+export function readHistoryState(reader: Reader): HistoryState {
+  const records: HistoryRecord[] = [];
+  let pending: PendingHistory | undefined;
+  let fingerprint = "";
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) records.push(reader.message(readHistoryRecord));
+    else if (tag === 18) pending = reader.message(readPendingHistory);
+    else if (tag === 26) fingerprint = reader.text();
+    else reader.skip(tag);
+  }
+  return { records, pending, fingerprint };
+}
+
+export const encodeHistoryState = /* @__PURE__ */ encoder(writeHistoryState);
+export const decodeHistoryState = /* @__PURE__ */ decoder(readHistoryState);
+
+/** What a restore knows about the history that the first leader of the restored cluster begins. */
+export interface PendingHistory {
+  readonly reason: string;
+  readonly forkRevision: number;
+  /** The highest revision that is known to have been used, or 0 if the revisions continue without a jump. */
+  readonly revisionKnown: number;
+}
+
+export function writePendingHistory(writer: Writer, message: PendingHistory): void {
+  writer.int64(24, message.revisionKnown);
+  writer.int64(16, message.forkRevision);
+  writer.text(10, message.reason);
+}
+
+export function readPendingHistory(reader: Reader): PendingHistory {
+  let reason = "";
+  let forkRevision = 0;
+  let revisionKnown = 0;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 10) reason = reader.text();
+    else if (tag === 16) forkRevision = reader.int64();
+    else if (tag === 24) revisionKnown = reader.int64();
+    else reader.skip(tag);
+  }
+  return { reason, forkRevision, revisionKnown };
+}
+
+export const encodePendingHistory = /* @__PURE__ */ encoder(writePendingHistory);
+export const decodePendingHistory = /* @__PURE__ */ decoder(readPendingHistory);
 
 export interface QuotaRules {
   /** In ascending order of prefix. */
@@ -4685,6 +4928,12 @@ export const unaryMethods = {
     isRead: true,
     encode: encodeStampsRequest,
     decode: decodeStampsResponse,
+  },
+  histories: {
+    path: "/metastorepb.History/Histories",
+    isRead: true,
+    encode: encodeEmptyMessage,
+    decode: decodeHistoriesResponse,
   },
   quotaSet: {
     path: "/metastorepb.Quota/QuotaSet",

@@ -1,7 +1,24 @@
 /** Implements `metastore doctor`, which examines a cluster and prints each problem with its fix. */
 
-import { commandLines, diagnose, exitCodeOf, reportRecord, reportText } from "../cli/doctor/index.ts";
-import { ConnectedCommand, ExitWith, exitCode } from "../cli/index.ts";
+import { Flags } from "@oclif/core";
+import { identityFlags, openBackup, openStore } from "../archive/store/index.ts";
+import {
+  commandLines,
+  diagnose,
+  exitCodeOf,
+  reportRecord,
+  reportText,
+  type Source,
+} from "../cli/doctor/index.ts";
+import {
+  CommandError,
+  ConnectedCommand,
+  ExitWith,
+  exitCode,
+  type Output,
+  restartWithHeap,
+} from "../cli/index.ts";
+import { NodeFs } from "../lib/fs/fs.ts";
 
 /** Maximum line width of the `metastore doctor` report on a terminal, in columns. Longer lines are hard to read. */
 const columnsMax = 100;
@@ -9,27 +26,101 @@ const columnsMax = 100;
 export default class Doctor extends ConnectedCommand {
   static override summary = "Find problems in the cluster, and print how to fix them.";
   static override description =
-    `Checks the quorum and fault tolerance, members that are down or lagging, alarms, the storage quota, compaction, the heap, fsync latency, clocks, certificates, versions, the hashes of the members' data, and authentication. Prints the most severe finding first, and then the checks that could not run. Works with etcd too.
+    `Checks first that all endpoints belong to one cluster and history. Then checks the quorum and fault tolerance, members that are down or lagging, alarms, the storage quota, compaction, the heap, fsync latency, clocks, certificates, versions, the hashes of the members' data, and authentication. Prints the most severe finding first, and then the checks that could not run. Works with etcd too.
 
-It changes nothing, and --timeout limits the whole examination. To compare the hashes, each member reads all of its data, which needs a longer --timeout for a large database. Suggested commands repeat your connection flags, but never a password.
+Without a quorum, it compares the members that respond with --data-dir, --archive and --snapshot, names the newest data, and prints the commands that recover from it.
 
-Exits with code 4 if the cluster is unreachable or has no quorum, with code 9 if there is another critical finding or a warning, and with code 5 if the credentials are rejected. Notices and checks that could not run do not affect the exit code.`;
+It changes nothing, and --timeout limits the examination of the running members. To compare the hashes, each member reads all of its data, which needs a longer --timeout for a large database. Suggested commands repeat your connection flags, but never a password.
+
+Exits with code 4 if the cluster is unreachable or has no quorum, with code 9 if there is another critical finding or a warning or if the quorum could not be checked, and with code 5 if the credentials are rejected. Notices and other checks that could not run do not affect the exit code.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379 --timeout 1m",
     "<%= config.bin %> <%= command.id %> -o json | jq -e '.healthy and .complete'",
+    "<%= config.bin %> <%= command.id %> --data-dir n1.metastore --archive s3://bucket/prod",
   ];
+  static override flags = {
+    "data-dir": Flags.string({
+      description: "Data directory of a stopped member, or a copy of it. Can be repeated.",
+      helpValue: "<dir>",
+      multiple: true,
+    }),
+    archive: Flags.string({
+      description: "The cluster's archive: a directory or s3://BUCKET/PATH. Its secret key is not needed.",
+      helpValue: "<url>",
+    }),
+    snapshot: Flags.string({
+      description: "The cluster's newest backup: a file or an s3:// URL.",
+      helpValue: "<file>",
+    }),
+    ...identityFlags,
+  };
 
   protected override async execute(): Promise<void> {
     const { flags } = await this.parse(Doctor);
     const out = this.outputFor(flags);
+    const sources = await this.#readSources(flags, out);
     const connected = await this.connect(flags);
-    const report = await diagnose(connected, await commandLines(flags, process.env));
+    const report = await diagnose(connected, await commandLines(flags, process.env), sources);
     if (this.isOver) return;
     const columns = out.isTerminal ? Math.min(process.stdout.columns || columnsMax, columnsMax) : undefined;
     if (out.isJson) await out.json(reportRecord(report));
     else await out.bytes(reportText(report, out.isColored, columns));
     const code = exitCodeOf(report);
     if (code !== exitCode.ok) throw new ExitWith(code);
+  }
+
+  /** Throws if a source cannot be read, because a comparison without it could name older data as the newest. */
+  async #readSources(
+    flags: Record<"data-dir" | "identity", string[] | undefined> &
+      Record<"archive" | "snapshot", string | undefined>,
+    out: Output,
+  ): Promise<Source[]> {
+    const { archive, snapshot, identity } = flags;
+    const sources: Source[] = [];
+    for (const location of flags["data-dir"] ?? []) {
+      const server = await import("../server/index.ts");
+      restartWithHeap(this.config, server.largerHeapBytes());
+      const member = await server.describeStoppedMember(new NodeFs(), location);
+      // A restored member that has not started has a new log, whose positions say nothing about the old history.
+      const position = member.historyId === "" && { term: 0, index: 0 };
+      sources.push({ ...member, ...position, kind: "directory", location, history: member.histories[0] });
+    }
+    if (archive !== undefined) {
+      const { newestPoint, readCatalog } = await import("../archive/index.ts");
+      const catalog = await readCatalog(await openStore(archive, { access: "read" }));
+      const point = newestPoint(catalog);
+      if (point === undefined) {
+        const hint = "Correct --archive, or leave it out.";
+        throw new CommandError(
+          "NOT_FOUND",
+          exitCode.notFound,
+          `${archive} contains nothing to restore`,
+          hint,
+        );
+      }
+      // A restore includes the entries after the last checkpoint.
+      const index = catalog.chains.find(({ id }) => id === point.chainId)!.restorable!.lastIndex;
+      const keyFiles = identity ?? ["key.txt"];
+      sources.push({ ...point, index, kind: "archive", location: archive, members: [], keyFiles });
+    }
+    if (snapshot !== undefined) {
+      const server = await import("../server/index.ts");
+      const backup = await openBackup(server.BackupFile, snapshot, { identity, out });
+      const { histories, term, index, members } = await server
+        .inspectBackup(backup)
+        .finally(() => backup.close());
+      const history = histories[0];
+      sources.push({
+        kind: "snapshot",
+        location: snapshot,
+        history,
+        term,
+        index,
+        members,
+        keyFiles: identity,
+      });
+    }
+    return sources;
   }
 }

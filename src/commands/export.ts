@@ -21,7 +21,7 @@ import type { Output } from "../cli/output/output.ts";
 import { withProgress } from "../cli/terminal/progress.ts";
 import type { ExportedKey } from "../cli/transfer/formats/entry.ts";
 import { loadFormat, type TextFormat } from "../cli/transfer/formats/index.ts";
-import { BACKUP_ID, type ExportPoint, namespacedId } from "../cli/transfer/formats/source.ts";
+import { BACKUP_ID, type ExportPoint, namespacedPoint } from "../cli/transfer/formats/source.ts";
 import {
   BackupKeys,
   type BackupRecord,
@@ -41,7 +41,7 @@ export default class Export extends ConnectedCommand {
   static override description =
     `The default format, jsonl, has one record per key and can represent any bytes. json and yaml map each key to its value. env and --dir name each key by its part after the prefix. The export fails if its format cannot represent a key or value.
 
-All formats but json record the cluster and the revision, so that an import into the same cluster skips the keys that have changed since. Only jsonl records leases, so the other formats leave out the keys that have one.
+All formats but json record the cluster, its history and the revision, so that an import into the same cluster skips the keys that have changed since. Only jsonl records leases, so the other formats leave out the keys that have one.
 
 With --snapshot, the keys come from a backup of MetaStore or etcd, and no server is contacted. The whole backup is verified before anything is written, and the selected keys are sorted in TMPDIR. Importing the result creates the missing keys, and skips those that differ unless you add --force or the format is json.
 
@@ -110,8 +110,8 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     await withProgress(out, "exporting", async (progress) => {
       async function* kvs() {
         for await (const page of pages) {
-          point.clusterId = page.clusterId;
-          point.revision = page.revision;
+          const { clusterId, historyId, revision } = page;
+          Object.assign(point, { clusterId, historyId, revision });
           progress.total = page.count;
           const kept = page.kvs.filter((kv) => traits.recordsLeases || kv.lease === 0n);
           count += kept.length;
@@ -143,10 +143,8 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     const revision = (await resolveRevision(client, flags)) ?? 0;
     const namespace = Buffer.from(options.namespace ?? "").toString();
     async function* pages(): AsyncGenerator<Page> {
-      for await (const page of client.list(library.prefix(prefix), { revision }).pages()) {
-        const { revision, count, kvs } = page;
-        yield { clusterId: namespacedId(page.clusterId, namespace), revision, count, kvs };
-      }
+      for await (const page of client.list(library.prefix(prefix), { revision }).pages())
+        yield { ...page, ...namespacedPoint(page, namespace) };
     }
     return pages();
   }

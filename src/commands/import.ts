@@ -36,6 +36,12 @@ const exportConflicts = {
   hint: "export the keys again and repeat your edit; to overwrite the later changes on purpose, add --force",
 };
 
+const discontinuedConflicts = {
+  cause:
+    "may have changed after the export, because the cluster was restored, recovered or created again, or is another cluster with the same ID",
+  hint: "review the differences with --dry-run --force; to overwrite them, add --force",
+};
+
 const backupConflicts = {
   cause: "may have changed after the backup",
   hint: "to replace the later changes with the values from the backup, add --force",
@@ -46,7 +52,7 @@ export default class Import extends PlanCommand {
   static override description =
     `Reads every format of export, and the output of get -o json, get -o jsonl, etcdctl get -w json and consul kv export. The whole input is validated and compared with the store before the first write.
 
-If the input is an export of the same cluster, a key that was changed, deleted or created after the export is a conflict. To restore an old export on purpose, use --force. From export --snapshot in any format but json, missing keys are created, and any other difference from the backup is a conflict in any cluster. The command asks before it deletes keys.
+If the input is an export of the same cluster, a key that was changed, deleted or created after the export is a conflict. If the cluster was since created again, or restored to an earlier state, every existing key that differs is a conflict. To restore an old export on purpose, use --force. From export --snapshot in any format but json, missing keys are created, and any other difference from the backup is a conflict in any cluster. The command asks before it deletes keys.
 
 ${planHelp}`;
   static override examples = [
@@ -144,7 +150,8 @@ ${planHelp}`;
       });
     });
     if (flags.check) return check(out, planned);
-    const { plan, isExport, leasesDropped } = planned;
+    const { plan, isExport, isDiscontinued, leasesDropped } = planned;
+    const conflicts = isDiscontinued ? discontinuedConflicts : exportConflicts;
     if (leasesDropped > 0 && !out.isJson) {
       out.notice(
         `Warning: the lease of ${countText(leasesDropped, "new key")} is ignored, and keys without a lease never expire. See --leases.`,
@@ -159,7 +166,7 @@ ${planHelp}`;
         command: "import",
         note: flags.message ?? defaultNote(args.file ?? flags.dir!),
         fields: { leasesDropped },
-        ...(isExport && { conflicts: input.isFromBackup ? backupConflicts : exportConflicts }),
+        ...(isExport && { conflicts: input.isFromBackup ? backupConflicts : conflicts }),
       },
     );
   }

@@ -46,7 +46,7 @@ export default class Mirror extends BaseCommand {
   static override description =
     `Compares both clusters, writes what differs, and then applies the source's changes in order until it is stopped. Either cluster may be etcd. The command stores no state; to resume, run it again.
 
-The prefix at the destination becomes equal to the source. If that overwrites or deletes keys, the command asks first; --yes covers only this initial plan. Keys that have a lease in either cluster are skipped. If another client writes to the prefix at the destination, or if either cluster is replaced or restored, the command stops with exit code 6. Revisions, history, leases, users and roles are not copied.
+The prefix at the destination becomes equal to the source. If that overwrites or deletes keys, the command asks first; --yes covers only this initial plan. Keys that have a lease in either cluster are skipped. If another client writes to the prefix at the destination, or if either cluster is restored, recovered or created again, the command stops with exit code 6. Revisions, history, leases, users and roles are not copied.
 
 The TLS and user flags apply to clusters that are given as endpoints. A context uses its own settings.`;
   static override examples = [
@@ -76,7 +76,8 @@ The TLS and user flags apply to clusters that are given as endpoints. A context 
       dependsOn: ["verify"],
     }),
     force: Flags.boolean({
-      description: "Accept an empty source, which deletes the keys at the destination.",
+      description:
+        "Accept an empty source, which deletes the keys at the destination. With --yes, also accept a source that was restored, recovered or created again since the last copy.",
     }),
     yes: yesFlag,
     message: noteFlag,
@@ -106,7 +107,7 @@ The TLS and user flags apply to clusters that are given as endpoints. A context 
       once: flags.once,
       signal: this.#stopped.signal,
       note: flags.message ?? "mirror",
-      acceptsEmpty: flags.force,
+      isForced: flags.force,
       confirm: flags.yes ? undefined : (plan) => confirmPlan(out, plan),
       holdSignals: () =>
         new HeldSignals((isHeld) => {

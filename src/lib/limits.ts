@@ -225,11 +225,8 @@ export const limits = {
    * later revisions within JavaScript's safe integer range.
    */
   restoredRevisionMax: 4_503_599_627_370_496,
-  /**
-   * Amount that a forced recovery adds to the revision, and the default of --bump-revision for a restore. It should
-   * exceed the number of lost writes, so that clients do not see the revision go backwards.
-   */
-  revisionBumpDefault: 1_000_000_000,
+  /** Number of histories that a cluster remembers, including the current one. */
+  historyRecordsMax: 32,
   /** Maximum size of the headers (metadata) of one gRPC or HTTP request, in bytes. */
   headerBytesMax: 65_536,
   /**

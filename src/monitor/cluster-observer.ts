@@ -2,7 +2,7 @@
  * Polls all members of a cluster for their status, and combines the responses into one report on the cluster.
  */
 
-import { hexId } from "../cli/index.ts";
+import { findConflict, hexId, type Identity, isSameIdentity } from "../cli/index.ts";
 import type { ConnectOptions, Endpoint, Member, MetaStoreClient, TlsOptions } from "../client/index.ts";
 import type { ClusterSample, MemberSample } from "./cluster-sample.ts";
 import { failureText, lateText } from "./failure-text.ts";
@@ -36,7 +36,10 @@ export class ClusterObserver {
   readonly #discovered = new Map<string, MemberPoller>();
   #members: readonly Member[] = [];
   #listing: Promise<{ readonly failure: string | undefined }> | undefined;
-  #clusterId: string | undefined;
+  /** The cluster and the history to which `#members` belongs. */
+  #listed: Identity | undefined;
+  /** The last identity that a member of that cluster has reported. */
+  #identity: Identity | undefined;
   #leaderId: string | undefined;
 
   /**
@@ -56,15 +59,31 @@ export class ClusterObserver {
     const [results, listFailure] = await Promise.all([this.#pollAll(known), this.#list(known)]);
     const fresh = await this.#pollAll(this.#discover(results));
     const all: PollResults = new Map([...results, ...fresh]);
-    for (const { status, clusterId } of all.values()) {
-      this.#clusterId = clusterId ?? this.#clusterId;
+    for (const { status, identity } of all.values()) {
+      if (!isSameIdentity(identity, this.#listed)) continue;
+      this.#identity = identity ?? this.#identity;
       this.#leaderId = status?.leaderId ?? this.#leaderId;
     }
+    const members = this.#members.map((member) => this.#memberSample(member, all));
+    const given = this.#configured.map((poller) => ({
+      ...all.get(poller)!,
+      endpoint: poller.endpoints[0]!.name,
+    }));
+    const unlisted = given.flatMap(({ endpoint, identity, memberId, failure, isLate }) => {
+      const isShown = members.some(
+        (each) => each.endpoint === endpoint || (!failure && each.id === memberId),
+      );
+      if (isShown || members.length === 0 || !isSameIdentity(identity, this.#listed)) return [];
+      return [{ endpoint, failure: failure ?? `member ${memberId} is not in the member list`, isLate }];
+    });
     return {
       atMs: performance.now(),
       wallMs: Date.now(),
-      clusterId: this.#clusterId,
-      members: this.#members.map((member) => this.#memberSample(member, all)),
+      clusterId: this.#identity && hexId(this.#identity.clusterId),
+      history: this.#identity?.history,
+      members,
+      conflict: findConflict(given),
+      unlisted,
       failure: this.#members.length === 0 ? (listFailure ?? "the member list is empty") : undefined,
       isLate: [...all.values()].some(({ isLate }) => isLate),
     };
@@ -85,7 +104,13 @@ export class ClusterObserver {
    * responding.
    */
   #leader(): MemberPoller | undefined {
-    return this.#pollers().find((poller) => poller.memberId === this.#leaderId && poller.isResponding);
+    return this.#pollers().find(
+      (poller) => poller.memberId === this.#leaderId && poller.isResponding && this.#isInCluster(poller),
+    );
+  }
+
+  #isInCluster({ identity }: MemberPoller): boolean {
+    return isSameIdentity(identity, this.#listed);
   }
 
   /**
@@ -135,22 +160,21 @@ export class ClusterObserver {
   async #refreshMembers(pollers: readonly MemberPoller[]): Promise<{ readonly failure: string | undefined }> {
     const leader = this.#leader();
     try {
-      this.#members = await (leader === undefined ? this.#listFromAny(pollers) : this.#listFrom(leader));
+      // An advertised address can lead to another cluster, which must not replace the one that the user specified.
+      const asked = pollers.filter(
+        (poller) => this.#configured.includes(poller) || this.#isInCluster(poller),
+      );
+      const options = { serializable: true, timeoutMs: this.#options.timeoutMs };
+      const { members, header } = await Promise.any(
+        (leader === undefined ? asked : [leader]).map(({ client }) => client.cluster.memberList(options)),
+      );
+      [this.#members, this.#listed] = [members, header];
       return { failure: undefined };
     } catch (error) {
       const first = error instanceof AggregateError ? error.errors[0] : error;
       if (!(first instanceof Error)) throw error;
       return { failure: failureText(first) };
     }
-  }
-
-  #listFromAny(pollers: readonly MemberPoller[]): Promise<readonly Member[]> {
-    return Promise.any(pollers.map((poller) => this.#listFrom(poller)));
-  }
-
-  async #listFrom({ client }: MemberPoller): Promise<readonly Member[]> {
-    const { timeoutMs } = this.#options;
-    return (await client.cluster.memberList({ serializable: true, timeoutMs })).members;
   }
 
   /**
@@ -210,7 +234,8 @@ export class ClusterObserver {
     );
     const poller = own.find(({ memberId, isResponding }) => isResponding && memberId === id) ?? own[0];
     const result = poller === undefined ? undefined : results.get(poller);
-    const isOwn = result?.memberId === undefined || result.memberId === id;
+    const isForeign = !isSameIdentity(result?.identity, this.#listed);
+    const isOwn = !isForeign && (result?.memberId === undefined || result.memberId === id);
     const failure =
       result === undefined
         ? member.clientUrls.length === 0
@@ -218,7 +243,7 @@ export class ClusterObserver {
           : "no usable address"
         : isOwn
           ? result.failure
-          : "another member is at this address";
+          : `another ${isForeign ? "cluster or history" : "member"} is at this address`;
     return {
       id,
       name: plainText(member.name),

@@ -1,5 +1,6 @@
 /** The raw results of one poll of all cluster members. The dashboard's contents are computed from these. */
 
+import type { HistoryRecord } from "../lib/history.ts";
 import type { MemberSample } from "../lib/rest/member-sample.ts";
 
 export type { Histogram, MemberMetrics, MemberSample, MemberStatus } from "../lib/rest/member-sample.ts";
@@ -15,7 +16,14 @@ export interface ClusterSample {
   readonly wallMs: number;
   /** The cluster id in hexadecimal, or undefined until a member has responded. */
   readonly clusterId: string | undefined;
+  /** The cluster's history. Undefined with etcd, and until a member has reported it. */
+  readonly history?: HistoryRecord | undefined;
+  /** The members of one cluster. A response from another cluster or history counts as a failure. */
   readonly members: readonly MemberSample[];
+  /** A sentence that says which endpoint has which cluster and history, if the user's endpoints differ in them. */
+  readonly conflict?: string | undefined;
+  /** The user's endpoints that neither `members` nor `conflict` accounts for. */
+  readonly unlisted?: readonly Pick<MemberSample, "endpoint" | "failure" | "isLate">[];
   /** The reason why the member list could not be fetched. Undefined once a member list is known. */
   readonly failure: string | undefined;
   /**

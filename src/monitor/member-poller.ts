@@ -1,6 +1,6 @@
 /** Polls the status and metrics of one member. */
 
-import { hexId } from "../cli/index.ts";
+import { hexId, type Identity } from "../cli/index.ts";
 import type { ConnectOptions, Endpoint, MetaStoreClient, StatusResponse } from "../client/index.ts";
 import type { MemberMetrics, MemberStatus } from "./cluster-sample.ts";
 import { failureText, isLateText, lateText } from "./failure-text.ts";
@@ -13,7 +13,7 @@ type Library = Pick<typeof import("../client/index.ts"), "connect" | "parseEndpo
 /** The result of polling one member. */
 export interface PollResult {
   readonly memberId: string | undefined;
-  readonly clusterId: string | undefined;
+  readonly identity: Identity | undefined;
   readonly status: MemberStatus | undefined;
   readonly failure: string | undefined;
   /**
@@ -60,6 +60,8 @@ export class MemberPoller {
   readonly endpoints: readonly Endpoint[];
   /** Id of the member that last responded at this address. */
   memberId: string | undefined;
+  /** The cluster and the history of that member. */
+  identity: Identity | undefined;
   isResponding = false;
   readonly #requester: MetricsRequester;
   #pending: Promise<PollResult> | undefined;
@@ -138,7 +140,12 @@ export class MemberPoller {
     const { response, responseMs } = outcome;
     const { header } = response;
     this.memberId = header === undefined ? undefined : hexId(header.memberId);
-    const metrics = await this.#requestMetrics(timeoutMs);
+    const known = this.identity?.historyId === header?.historyId ? this.identity?.history : undefined;
+    const [metrics, history] = await Promise.all([
+      this.#requestMetrics(timeoutMs),
+      known ?? this.#requestHistory(header?.historyId, timeoutMs),
+    ]);
+    this.identity = header && { clusterId: header.clusterId, historyId: header.historyId, history };
     // If the metrics timed out, the member may have stopped since it sent its status, so ask again.
     const metricsMs = performance.now() - startedMs - responseMs;
     if (metrics === undefined && metricsMs > timeoutMs / 2 && !isRepeated)
@@ -146,7 +153,7 @@ export class MemberPoller {
     this.#respondedAtMs = performance.now();
     this.#lastResult = {
       memberId: this.memberId,
-      clusterId: header === undefined ? undefined : hexId(header.clusterId),
+      identity: this.identity,
       status: toStatus(response),
       failure: undefined,
       isLate: false,
@@ -160,13 +167,19 @@ export class MemberPoller {
   #failed(failure: string): PollResult {
     return {
       memberId: this.memberId,
-      clusterId: undefined,
+      identity: undefined,
       status: undefined,
       failure,
       isLate: false,
       responseMs: undefined,
       metrics: undefined,
     };
+  }
+
+  async #requestHistory(id: string | undefined, timeoutMs: number): Promise<Identity["history"]> {
+    if (id === undefined) return undefined;
+    const records = await this.client.maintenance.histories({ timeoutMs }).catch(() => []);
+    return records.find((record) => record.id === id);
   }
 
   async #requestMetrics(timeoutMs: number): Promise<MemberMetrics | undefined> {

@@ -55,6 +55,7 @@ function fsyncP99Ms({ id }: MemberModel, model: ClusterModel): number | undefine
 export function statusRecord(model: ClusterModel): Record<string, unknown> {
   return {
     ...(model.clusterId === undefined ? {} : { clusterId: model.clusterId }),
+    ...(model.history === undefined ? {} : { history: model.history }),
     health: model.health,
     leader: model.leaderId ?? null,
     term: model.term,
@@ -64,6 +65,7 @@ export function statusRecord(model: ClusterModel): Record<string, unknown> {
     learners: model.learners,
     alarms: model.alarms,
     ...(model.failure === undefined ? {} : { error: model.failure }),
+    ...(model.endpointErrors.length === 0 ? {} : { endpointErrors: model.endpointErrors }),
     members: model.members.map((member) => memberRecord(member, model)),
   };
 }

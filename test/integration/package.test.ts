@@ -34,7 +34,9 @@ describe("installed npm package", function () {
   before(async () => {
     folder = mkdtempSync(join(tmpdir(), "metastore-package-"));
     writeFileSync(join(folder, "package.json"), '{ "private": true }');
-    await run("npm", ["install", "--offline", "--no-audit", "--no-fund", await packInto(folder)], { cwd: folder });
+    await run("npm", ["install", "--offline", "--no-audit", "--no-fund", await packInto(folder)], {
+      cwd: folder,
+    });
     server = await startTestServer();
   });
   after(async () => {

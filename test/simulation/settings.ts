@@ -26,6 +26,7 @@ export const faultKinds = [
   "connection flood",
   "memory revert",
   "rolling replacement",
+  "forced recovery",
 ] as const;
 export type FaultKind = (typeof faultKinds)[number];
 
@@ -74,6 +75,7 @@ const GREEDY_SHARE = 0.2;
 const FLOOD_SHARE = 0.2;
 const MEMORY_REVERT_SHARE = 0.2;
 const REPLACEMENT_SHARE = 0.2;
+const FORCED_RECOVERY_SHARE = 0.3;
 const COMPARED_SHARE = 0.4;
 
 export function drawSimulationSettings(
@@ -92,6 +94,7 @@ export function drawSimulationSettings(
     "connection flood",
     "memory revert",
     "rolling replacement",
+    "forced recovery",
   ];
   const others = faultKinds.filter((kind) => !late.includes(kind));
   const enabled = random.shuffled(others).slice(0, random.between(2, others.length));
@@ -150,6 +153,7 @@ export function drawSimulationSettings(
   if (hasFlood) more.push("connection flood");
   if (faults === undefined && random.chance(MEMORY_REVERT_SHARE)) more.push("memory revert");
   if (faults === undefined && random.chance(REPLACEMENT_SHARE)) more.push("rolling replacement");
+  if (faults === undefined && random.chance(FORCED_RECOVERY_SHARE)) more.push("forced recovery");
   const all = [...settings.faults, ...more];
   const drawn = {
     ...settings,

@@ -4,6 +4,7 @@
  */
 
 import { RequestError, StorageFailure } from "../../src/lib/errors.ts";
+import { describeHistory } from "../../src/lib/history.ts";
 import { clusterVersionKnown } from "../../src/server/state/index.ts";
 import {
   checkLeases,
@@ -20,14 +21,17 @@ import { LATE_MS_MAX } from "./environment/latency.ts";
 import { SimNetwork } from "./environment/network.ts";
 import { VirtualTime } from "./environment/virtual-time.ts";
 import { FaultCounts } from "./fault-counts.ts";
+import { ForcedRecovery } from "./faults/forced-recovery.ts";
 import { Nemesis } from "./faults/nemesis.ts";
 import { flagsOf } from "./flags.ts";
+import { checkOldWatches, joinHistories, type ParentHistory } from "./invariants/forked-history.ts";
 import { GoldenHistory } from "./invariants/golden-history.ts";
 import { LivenessChecks } from "./invariants/liveness-checks.ts";
 import { RaftInvariants } from "./invariants/raft-invariants.ts";
 import { InvariantViolation, ViolationRecorder } from "./invariants/violation.ts";
 import { Cluster } from "./members/cluster.ts";
 import type { FullMember } from "./members/full-member.ts";
+import type { Observers } from "./members/observers.ts";
 import type { Seams } from "./members/seams.ts";
 import { digestOf } from "./members/state-member.ts";
 import { Random, TraceHash } from "./random.ts";
@@ -103,8 +107,8 @@ export class Simulation {
   readonly #run: SimulationOptions;
   readonly #trace = new TraceHash();
   readonly violationRecorder = new ViolationRecorder();
-  readonly #invariants: RaftInvariants;
-  readonly #golden = new GoldenHistory(this.violationRecorder);
+  /** What the clients saw before the forced recovery, if there was one. */
+  #parent: ParentHistory | undefined;
   readonly #recorder: Recorder = { operations: [], serializable: [] };
   readonly #clients: KvClient[] = [];
   readonly #watchers: WatchClient[] = [];
@@ -124,11 +128,10 @@ export class Simulation {
     this.time = new VirtualTime(this.#trace, run.onTrace);
     this.network = new SimNetwork(this.time, new Random(seed, "network"), this.settings.network, this.counts);
     const founders = Array.from({ length: this.settings.members }, (_, i) => BigInt(i + 1));
-    this.#invariants = new RaftInvariants(founders.length, this.violationRecorder);
     this.network.onSend = (from, message) => {
       // A member that bootstrapped a different cluster by mistake sends with an id that is unknown here.
-      if (this.cluster.host(from) !== undefined)
-        this.violationRecorder.guard(() => this.#invariants.sent(from, message));
+      const invariants = this.cluster.host(from)?.observers.invariants;
+      this.violationRecorder.guard(() => invariants?.sent(from, message));
     };
     this.transport = new ClientTransport(this.time, new Random(seed, "door"), () => this.cluster.members());
     this.#greedyClient = new GreedyClient({
@@ -148,8 +151,11 @@ export class Simulation {
       network: this.network,
       counts: this.counts,
       settings: this.settings,
-      invariants: this.#invariants,
-      golden: this.#golden,
+      observers: {
+        invariants: new RaftInvariants(founders.length, this.violationRecorder),
+        golden: new GoldenHistory(this.violationRecorder),
+        violationRecorder: this.violationRecorder,
+      },
       violationRecorder: this.violationRecorder,
       seams: run.seams ?? {},
       operatorHooks: this.operator,
@@ -157,6 +163,14 @@ export class Simulation {
     });
     const flags = founders.map((id) => flagsOf(id, founders, "new"));
     for (const each of flags) this.cluster.add(each);
+  }
+
+  get #invariants(): RaftInvariants {
+    return this.cluster.observers.invariants;
+  }
+
+  get #golden(): GoldenHistory {
+    return this.cluster.observers.golden;
   }
 
   /** Records that a member has lost data that it had written. */
@@ -179,12 +193,14 @@ export class Simulation {
     const nemesis = new Nemesis(this, new Random(seed, "nemesis"));
     nemesis.start();
     this.#compareHashesPeriodically();
+    if (this.settings.faults.includes("forced recovery"))
+      await new ForcedRecovery(this, nemesis, new Random(seed, "forced recovery")).run(safetyMs);
     await this.runUntil(safetyMs);
     await this.#heal();
     await this.#check();
     this.counts.add("operations checked", this.#recorder.operations.length);
     this.counts.add("serializable reads checked", this.#recorder.serializable.length);
-    this.counts.add("revisions", this.#golden.lastRevision - 1);
+    this.counts.add("revisions", this.#golden.log.length);
     this.counts.add("entries committed", this.#invariants.committedMax);
     this.counts.add("leaders", this.#invariants.leadersSeen);
     this.counts.add("hashes compared", this.#golden.hashesCompared);
@@ -237,15 +253,15 @@ export class Simulation {
   }
 
   /**
-   * Issues enough writes that a member that misses them needs a snapshot. `BURST_CLIENTS` clients write
-   * concurrently.
+   * Issues additional writes from concurrent clients, for example so that a member that misses them needs a
+   * snapshot.
    */
-  burst(writes: number): void {
+  burst(writes: number, clients = BURST_CLIENTS): void {
     const burst = ++this.#bursts;
     const random = new Random(this.#run.seed, `burst ${this.time.nowMs}`);
     const context = { transport: this.transport, time: this.time, recorder: this.#recorder };
     const write = async (client: number): Promise<void> => {
-      for (let i = 0; i < writes / BURST_CLIENTS && !this.#isHealed; i++) {
+      for (let i = 0; i < writes / clients && !this.#isHealed; i++) {
         const put = {
           kind: "put" as const,
           key: `b${random.below(4)}`,
@@ -256,7 +272,7 @@ export class Simulation {
         await this.transport.sleep(1);
       }
     };
-    for (let i = 0; i < BURST_CLIENTS; i++) this.#track(write(BURST_CLIENT_FIRST + i));
+    for (let i = 0; i < clients; i++) this.#track(write(BURST_CLIENT_FIRST + i));
   }
 
   sendGreedyRequest(): void {
@@ -514,7 +530,8 @@ export class Simulation {
   async #compareStates(members: readonly FullMember[]): Promise<void> {
     const works = members.map(async ({ state }) => {
       const list = state!.membership.list().map(({ id, isLearner }) => `${id}${isLearner ? "l" : ""}`);
-      return `${await digestOf(state!)} members ${list}`;
+      const histories = state!.histories.records.map(describeHistory);
+      return `${await digestOf(state!)} members ${list} histories ${histories}`;
     });
     let digests: readonly string[] | undefined;
     this.#track(
@@ -539,18 +556,48 @@ export class Simulation {
       this.#watchers.every((watcher) => watcher.nextRevision > this.#golden.lastRevision),
     );
     this.#isClosing = true;
-    const { lastRevision, log, deletedAtMs } = this.#golden;
-    for (const watcher of this.#watchers) watcher.finish(lastRevision);
-    const watches = this.#watchers.map((watcher) => watcher.history);
+    for (const watcher of this.#watchers) watcher.finish(this.#golden.lastRevision);
+    this.#checkClients(this.#healedAtMs);
+  }
+
+  /**
+   * Checks what the clients saw before a forced recovery, and continues with the checks of the new history. Call
+   * this before any client has reached the recovered member.
+   */
+  beginHistory(observers: Observers, forkRevision: number): void {
+    this.#checkClients(Number.POSITIVE_INFINITY);
+    const operations = this.#recorder.operations.splice(0);
+    this.counts.add("operations checked", operations.length);
+    this.counts.add("serializable reads checked", this.#recorder.serializable.splice(0).length);
+    for (const watcher of this.#watchers) watcher.restartHistory();
+    // A recovery can lose grants, renewals and revocations, so the guarantees of a lease end with its history.
+    for (const { leases } of this.#leaseholders) leases.length = 0;
+    this.#parent = { operations, forkRevision, endMs: this.time.nowMs };
+    this.cluster.observers = observers;
+  }
+
+  /** @param quietFromMs - The time from which there were no faults. */
+  #checkClients(quietFromMs: number): void {
+    const { deletedAtMs, jump } = this.#golden;
+    const seen = {
+      ...this.#recorder,
+      watches: this.#watchers.map((watcher) => watcher.history),
+      log: this.#golden.log,
+    };
+    const parent = this.#parent;
+    const history = parent === undefined ? seen : joinHistories(parent, jump!, seen);
+    const { watches, log } = history;
     const leases: LeaseHistory[] = this.#leaseholders.flatMap((client) => client.histories(deletedAtMs));
     const rateMax = 1 + 2 * this.settings.driftMax;
-    const verdict = checkStoreHistory({ ...this.#recorder, watches, log }, { rateMax });
+    // The search covers only the first operations, which the check of the parent history has searched.
+    const verdict = checkStoreHistory(history, { rateMax, ...(parent && { searchedMax: 0 }) });
     const violations: Violation[] = [
+      ...(parent === undefined ? [] : checkOldWatches(seen.watches, jump!)),
       ...verdict.violations,
       ...checkWatches(watches, verdict.replay ?? new Replay(log)),
       ...checkLeases(leases, {
         driftMax: rateMax - 1,
-        quietFromMs: this.#healedAtMs,
+        quietFromMs,
         boundMs: LEASE_BOUND_MS,
       }),
     ];

@@ -118,6 +118,12 @@ export async function filesIn(text: string, signal?: AbortSignal): Promise<strin
   return mayBeObject && urls.length === 0 ? undefined : urls;
 }
 
+/** Returns what {@link filesIn} finds in the directory or S3 path of the backup `text`, or nothing if that cannot be listed. */
+export async function filesBeside(text: string, signal?: AbortSignal): Promise<string[]> {
+  if (text === "-") return [];
+  return (await filesIn(`${dirname(text)}/`, signal).catch(() => undefined)) ?? [];
+}
+
 /** Lists the objects directly in a store. A listing also contains those in subfolders, which may be another cluster's. */
 async function namesIn(store: ObjectStore, prefix: string, signal?: AbortSignal): Promise<string[]> {
   const names = [];

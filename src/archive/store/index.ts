@@ -1,6 +1,6 @@
 /** Object stores (a directory or S3), and the compression and encryption of their objects. See DESIGN.md. */
 
-export { filesIn, openBackup, StoredBackups, splitLocation } from "./backups.ts";
+export { filesBeside, filesIn, openBackup, StoredBackups, splitLocation } from "./backups.ts";
 export { collect } from "./byte-streams.ts";
 export {
   type DecodeOptions,

@@ -6,13 +6,15 @@ import { once } from "node:events";
 import { mkdtemp, readFile, rm, truncate, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { KeyValue, MetaStoreError } from "../../client/index.ts";
+import type { Header, KeyValue, MetaStoreError } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Connected } from "../base-command.ts";
 import { callReport } from "../errors/error-report.ts";
 import { CommandError, type ExitCode, exitCode, exitSignals } from "../errors/exit-codes.ts";
 import { ExplainedError } from "../errors/explained-error.ts";
 import { keyText, quotedKey, shellWord } from "../output/escape.ts";
+import { describeDiscontinuity } from "../plan/discontinuity.ts";
+import { baseOf } from "../plan/reads.ts";
 
 export interface EditOptions {
   /** The shell command that starts the user's editor. `edit` appends the name of the file to open. */
@@ -33,7 +35,8 @@ export async function editKey(
   key: Buffer,
   options: EditOptions,
 ): Promise<number | undefined> {
-  const current = await connected.client.get(key);
+  const { header, kvs } = await connected.client.kv.range(key);
+  const [current] = kvs;
   const original = current?.value ?? Buffer.alloc(0);
   if (!isUtf8(original) || original.includes(0)) {
     throw new UsageError(
@@ -62,7 +65,9 @@ export async function editKey(
       const hint = `to store an empty value, run: metastore put ${shellWord(keyText(key))} ''`;
       throw new CommandError("CANCELLED", exitCode.runtime, "nothing was stored: the file is empty", hint);
     }
-    const revision = isChanged ? await save(connected, { key, current, edited, file }, signals) : undefined;
+    const revision = isChanged
+      ? await save(connected, { key, header, current, edited, file }, signals)
+      : undefined;
     // A failure to clean up must not turn a successful write into an error.
     await rm(folder, { recursive: true, force: true }).catch(() => undefined);
     return revision;
@@ -84,7 +89,8 @@ async function readEdited(file: string, keepsNewline: boolean): Promise<Buffer> 
 
 interface Edit {
   readonly key: Buffer;
-  /** The key as it was when the editor opened. */
+  /** The cluster and the key as they were when the editor opened. */
+  readonly header: Header;
   readonly current: KeyValue | undefined;
   readonly edited: Buffer;
   readonly file: string;
@@ -95,7 +101,16 @@ async function save({ client, library }: Connected, edit: Edit, signals: EditSig
   const { signal } = signals.stop;
   const commit = async () => {
     // The connection may have broken while the editor was open. This read reconnects, because it is safe to retry.
-    await client.get(key, { signal });
+    const now = await client.kv.range(key, { signal });
+    const change = describeDiscontinuity(baseOf(edit.header), baseOf(now.header));
+    if (change !== undefined) {
+      throw new CommandError(
+        "CONDITION_FAILED",
+        exitCode.conditionFailed,
+        `nothing was stored: the cluster ${change}; ${keptText(file)}`,
+        `compare your edited file with the key's current value, then run: ${storeCommand(key, file, now.kvs[0])}`,
+      );
+    }
     return client
       .txn({ signal })
       .if(library.compare.modRevision(key).equals(current?.modRevision ?? 0))
@@ -103,7 +118,8 @@ async function save({ client, library }: Connected, edit: Edit, signals: EditSig
       .else(library.op.range(key))
       .commit();
   };
-  const { succeeded, header, responses } = await commit().catch((error: MetaStoreError) => {
+  const { succeeded, header, responses } = await commit().catch((error: MetaStoreError | CommandError) => {
+    if (error instanceof CommandError) throw error;
     throw new ExplainedError(error, {
       why: [callReport(error).why, keptText(file)].filter(Boolean).join("; "),
       hint: storeCommand(key, file, current),

@@ -5,6 +5,7 @@ import { resolve } from "node:path";
 import { Flags } from "@oclif/core";
 import { clientFlagsAmong } from "../../lib/client-flags.ts";
 import { countText, hexId } from "../../lib/text/format.ts";
+import { formatAge } from "../../monitor/index.ts";
 import { shellFlag, shellWord } from "../output/escape.ts";
 import type { JsonRecord } from "../output/json-records.ts";
 import type { Output } from "../output/output.ts";
@@ -44,10 +45,12 @@ interface RestoreSummary {
   readonly members: readonly ListedMember[];
   readonly revision: number;
   readonly compactRevision: number;
+  readonly isJumpPending: boolean;
   readonly clearedAlarms: readonly AlarmSummary[];
   readonly backup: SnapshotSummary;
   readonly configFile: { readonly path: string; readonly dataDir: string } | undefined;
   readonly warnings: readonly string[];
+  findNewerMembers(): Promise<string[]>;
 }
 
 /** Returns the input of the server's configuration: the environment, and the values of the flags that `definitions` has. */
@@ -75,7 +78,8 @@ export async function printRestored(
 ): Promise<void> {
   const { self, members, memberId, clusterId, revision, compactRevision, backup, configFile } = restored;
   const command = startCommand(dataDir, restored);
-  for (const warning of restored.warnings) out.notice(warning);
+  const takenAt = backup.note && new Date(backup.note.takenAtMs);
+  for (const warning of [...restored.warnings, ...(await restored.findNewerMembers())]) out.notice(warning);
   if (configFile === undefined && command.includes("https://"))
     out.notice("the member uses TLS, so start it with the cluster's certificate flags");
   if (configFile !== undefined && resolve(configFile.dataDir) !== resolve(dataDir))
@@ -92,6 +96,8 @@ export async function printRestored(
       members,
       revision,
       compactRevision,
+      isJumpPending: restored.isJumpPending,
+      takenAt: takenAt?.toISOString() ?? null,
       keys: backup.keys,
       leases: backup.leases,
       clearedAlarms: restored.clearedAlarms.map(alarmRecord),
@@ -103,6 +109,12 @@ export async function printRestored(
     `Restored revision ${revision} with ${countText(backup.keys, "key")} into ${dataDir}: member ${self.name} ` +
       `(${hexId(memberId)}) of the new cluster ${hexId(clusterId)}`,
   );
+  if (takenAt !== undefined)
+    await out.line(
+      `The data is from ${takenAt.toISOString()}, ${formatAge(Date.now() - takenAt.getTime())} ago`,
+    );
+  if (restored.isJumpPending)
+    await out.line("The revision jumps ahead when the cluster starts, so clients must read their keys again");
   await out.line(`\nStart it with:\n${command}`);
 }
 

@@ -2,13 +2,10 @@
 
 import type { Member } from "../../client/index.ts";
 import { alarmType } from "../../codec/index.ts";
-import { limits } from "../../lib/limits.ts";
+import { describeHistory, type HistoryRecord } from "../../lib/history.ts";
 import { formatSize, hexId } from "../../lib/text/format.ts";
 import type { JsonRecord } from "../output/json-records.ts";
 import { toMemberRecord } from "./members.ts";
-
-/** Default for --bump-revision, the amount added to the revision when a backup is restored. */
-export const defaultRevisionBump = limits.revisionBumpDefault;
 
 /** Summary of a snapshot file, as returned by the server's snapshot reader. */
 export interface SnapshotSummary {
@@ -23,6 +20,8 @@ export interface SnapshotSummary {
   /** Id of the cluster that the snapshot was taken from. This and `memberId` are 0n if unknown. */
   readonly clusterId: bigint;
   readonly memberId: bigint;
+  /** The history of the snapshot and its ancestors, newest first. Empty for a snapshot of etcd. */
+  readonly histories: readonly HistoryRecord[];
   readonly index: number;
   readonly term: number;
   readonly members: readonly Member[];
@@ -49,6 +48,7 @@ export function snapshotLine(summary: SnapshotSummary): string {
     `member ${knownId(summary.memberId) ?? "-"}`,
     `log index ${summary.index}`,
     `log term ${summary.term}`,
+    `history ${historyText(summary)}`,
   ].join(", ");
 }
 
@@ -66,6 +66,7 @@ export function snapshotRows(summary: SnapshotSummary): string[][] {
     ["version", summary.storageVersion || "-"],
     ["taken", note === undefined ? "-" : toTime(note.takenAtMs)],
     ["cluster", knownId(summary.clusterId) ?? "-"],
+    ["history", historyText(summary)],
     ["member", knownId(summary.memberId) ?? "-"],
     ["log index, term", `${summary.index}, ${summary.term}`],
     ["members", members.map(({ id, name }) => name || hexId(id)).join(", ")],
@@ -91,6 +92,8 @@ export function snapshotRecord(summary: SnapshotSummary): JsonRecord {
     sha256: summary.sha256.toString("hex"),
     clusterId: knownId(summary.clusterId),
     memberId: knownId(summary.memberId),
+    historyId: summary.histories[0]?.id ?? null,
+    histories: summary.histories.map(({ timeMs, ...record }) => ({ ...record, time: toTime(timeMs) })),
     index: summary.index,
     term: summary.term,
     takenAt: note === undefined ? null : toTime(note.takenAtMs),
@@ -112,6 +115,10 @@ export function alarmText({ memberId, alarm }: AlarmSummary): string {
 function alarmName(alarm: number): string {
   if (alarm === alarmType.noSpace) return "NOSPACE";
   return alarm === alarmType.corrupt ? "CORRUPT" : String(alarm);
+}
+
+function historyText({ histories: [history] }: SnapshotSummary): string {
+  return history === undefined ? "-" : describeHistory(history);
 }
 
 function knownId(id: bigint): string | null {

@@ -11,7 +11,10 @@ export async function checkAuthentication(examination: Examination): Promise<Out
   const voter = (await examination.progress).find((each) => isInSync(each) && !each.member.isLearner);
   if (!(await examination.hasQuorum) || voter === undefined)
     return [
-      { notChecked: "reading the authentication status requires a quorum and an up-to-date voting member" },
+      {
+        notChecked:
+          "reading the authentication status requires a confirmed quorum and an up-to-date voting member",
+      },
     ];
   const { auth } = voter.member.client;
   let roles: readonly string[] | undefined;

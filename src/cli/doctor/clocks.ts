@@ -1,9 +1,10 @@
 /**
- * The check of `metastore doctor` for clock skew. It reads the Date header of HTTP responses, which both
+ * The check of `metastore doctor` for clock skew and for commit times in the future. It reads the Date header of HTTP responses, which both
  * MetaStore and etcd send.
  */
 
-import { formatAge } from "../../monitor/index.ts";
+import type { MetaStoreError } from "../../client/index.ts";
+import { failureText, formatAge } from "../../monitor/index.ts";
 import { type Examination, type LiveMember, silentMembers } from "./examination.ts";
 import type { Outcome } from "./finding.ts";
 
@@ -80,5 +81,36 @@ export async function checkClocks(examination: Examination): Promise<Outcome[]> 
     .map(({ label, endpoint }) => ({
       notChecked: `the time of ${label} could not be read over HTTP at ${endpoint}`,
     }));
-  return [...findings, ...unread, ...silentMembers(examination)];
+  // This host's clock may be behind, so a time is in the future only if it is so for every clock.
+  const aheadMs = Math.max(...clocks.map(({ maxMs }) => maxMs)) + skewMsMax;
+  return [
+    ...findings,
+    ...(await checkCommitTime(examination, aheadMs)),
+    ...unread,
+    ...silentMembers(examination),
+  ];
+}
+
+/** Reports the commit time of the current revision if it is more than `toleranceMs` ahead of this host's clock. */
+async function checkCommitTime(
+  { live, hasQuorum, deadline }: Examination,
+  toleranceMs: number,
+): Promise<Outcome[]> {
+  if (!(await hasQuorum)) return [{ notChecked: "commit times cannot be read without a confirmed quorum" }];
+  const revision = Math.max(...live.map(({ status }) => status.revision));
+  try {
+    const [time] = await Promise.any(
+      live.map(({ client }) => client.commitTimes([revision], { timeoutMs: deadline.timeoutMs })),
+    );
+    const aheadMs = (time?.getTime() ?? 0) - Date.now();
+    if (aheadMs <= toleranceMs) return [];
+    const message = `Revision ${revision} has the commit time ${time!.toISOString()}, which is ${formatAge(aheadMs)} in the future, because a clock was ahead. --at and --since reject the times that are ambiguous.`;
+    const text =
+      "Synchronize the clocks of all members with NTP. Meanwhile, select states by revision instead of by time.";
+    return [{ id: "commit-time-ahead", message, fix: [{ text }] }];
+  } catch (thrown) {
+    const errors = (thrown as AggregateError).errors as MetaStoreError[];
+    if (errors.some(({ code }) => code === "UNIMPLEMENTED")) return [];
+    return [{ notChecked: `the latest commit time could not be read (${failureText(errors[0]!)})` }];
+  }
 }

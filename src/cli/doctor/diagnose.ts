@@ -9,6 +9,7 @@ import {
   MetricsRequester,
 } from "../../monitor/index.ts";
 import type { Connected } from "../base-command.ts";
+import { conflictText } from "../cluster/identity.ts";
 import { causeText } from "../errors/connection-diagnosis.ts";
 import { checkAuthentication } from "./authentication.ts";
 import { checkCertificates } from "./certificates.ts";
@@ -26,8 +27,10 @@ import {
   type Tools,
 } from "./examination.ts";
 import { type Finding, listText, type Outcome } from "./finding.ts";
+import { checkIdentity } from "./identity.ts";
 import { checkLag, checkMembers, checkQuorum, noQuorumFix } from "./members.ts";
 import { checkPrefixQuotas } from "./prefix-quotas.ts";
+import { checkRecovery, newestData, type Source } from "./recovery.ts";
 import { type Report, toReport } from "./report.ts";
 import { checkFsync, checkHeap } from "./resources.ts";
 import { checkAlarms, checkCompaction, checkQuota } from "./storage.ts";
@@ -54,9 +57,14 @@ const pollsMax = 4;
 
 /**
  * Examines the cluster within the client's timeout, without changing anything.
+ * @param sources - The data directories, the archive and the snapshot to compare with the members if there is no quorum.
  * @throws MetaStoreError if no member reports its status and one of them rejects the credentials.
  */
-export async function diagnose(connected: Connected, commands: CommandLines): Promise<Report> {
+export async function diagnose(
+  connected: Connected,
+  commands: CommandLines,
+  sources: readonly Source[] = [],
+): Promise<Report> {
   const { client, library, options, timeoutMs } = connected;
   const deadline = new Deadline(timeoutMs * 0.95);
   const endpoints = library.parseEndpoints(options.endpoints ?? client.endpoints);
@@ -69,19 +77,37 @@ export async function diagnose(connected: Connected, commands: CommandLines): Pr
   });
   try {
     const sample = await poll(observer, deadline, timeoutMs);
+    const identity = checkIdentity(sample);
+    if (sample.conflict !== undefined) return reportOf({ identity }, conflictText);
     const members = listedMembers(sample, observer);
     const live = members.filter((member): member is LiveMember => !!member.status && !!member.client);
-    if (live.length === 0) return await diagnoseUnreachable(connected, tools);
+    if (live.length === 0) {
+      const outcomes = await diagnoseUnreachable(connected, tools);
+      return reportOf(
+        { ...outcomes, recovery: newestData(sources, commands) },
+        "no member reported its status",
+      );
+    }
     const [hasQuorum, progress] = [confirmQuorum(live, deadline), awaitProgress(live, deadline)];
     const examination = { ...tools, members, live, hasQuorum, progress };
     const results = Object.entries(checks).map(
       async ([name, check]) => [name, await check(examination)] as const,
     );
-    return toReport(await Promise.all(results));
+    const [outcomes, recovery] = await Promise.all([
+      Promise.all(results),
+      checkRecovery(examination, sources),
+    ]);
+    return reportOf({ identity, ...Object.fromEntries(outcomes), recovery }, "");
   } finally {
     observer.close();
     tools.http.close();
   }
+}
+
+/** Builds the report, in which the checks without outcomes have the reason `notChecked`. */
+function reportOf(outcomes: Record<string, Outcome[]>, notChecked: string): Report {
+  const names = ["identity", ...Object.keys(checks), ...(outcomes["recovery"]?.length ? ["recovery"] : [])];
+  return toReport(names.map((name) => [name, outcomes[name] ?? [{ notChecked }]]));
 }
 
 /**
@@ -95,7 +121,9 @@ async function poll(
 ): Promise<ClusterSample> {
   let sample = await observer.sample();
   for (let polls = 1; polls < pollsMax; polls++) {
-    const isLate = [sample, ...sample.members].some(({ failure }) => isLateText(failure));
+    const isLate = [sample, ...sample.members, ...(sample.unlisted ?? [])].some(({ failure }) =>
+      isLateText(failure),
+    );
     const reservedShare = sample.members.some(({ status }) => status !== undefined) ? 0.45 : 0.25;
     if (!isLate || deadline.timeoutMs < timeoutMs * reservedShare) break;
     sample = (await deadline.race(observer.sample())) ?? sample;
@@ -119,10 +147,10 @@ function listedMembers({ members }: ClusterSample, observer: ClusterObserver): L
 }
 
 /**
- * Builds the report of `doctor` when no member has responded. It looks for the reason and checks the
+ * Returns the outcomes of `doctor` if no member has responded. It looks for the reason and checks the
  * certificates; the other checks cannot run.
  */
-async function diagnoseUnreachable(connected: Connected, tools: Tools): Promise<Report> {
+async function diagnoseUnreachable(connected: Connected, tools: Tools): Promise<Record<string, Outcome[]>> {
   const { cluster, maintenance } = connected.client;
   const { endpoints, http, deadline } = tools;
   const { timeoutMs } = deadline;
@@ -147,9 +175,7 @@ async function diagnoseUnreachable(connected: Connected, tools: Tools): Promise<
           fix: noQuorumFix,
         }
       : await unreachable(statuses, connected, tools);
-  const outcomes: Record<string, Outcome[]> = { quorum: [finding], certificates };
-  const notChecked = "no member reported its status";
-  return toReport(Object.keys(checks).map((name) => [name, outcomes[name] ?? [{ notChecked }]]));
+  return { quorum: [finding], certificates };
 }
 
 async function unreachable(

@@ -38,8 +38,8 @@ export interface Tools {
 export interface Examination extends Tools {
   readonly members: readonly ListedMember[];
   readonly live: readonly LiveMember[];
-  /** Resolves to true if a member served a linearizable read, which shows that the cluster has a quorum. */
-  readonly hasQuorum: Promise<boolean>;
+  /** Resolves with the result of `confirmQuorum`. */
+  readonly hasQuorum: Promise<boolean | undefined>;
   /**
    * Resolves with the state of each responding member, after a short wait for it to apply the committed Raft
    * entries.
@@ -72,16 +72,33 @@ export class Deadline {
 }
 
 const retryMs = 100;
+const leaderPollMs = 250;
 /** Maximum wait for a member to catch up, in milliseconds. The wait is shorter if the deadline is near. */
 const lagMsMax = 2_000;
 
 /**
- * Returns whether a member serves a linearizable read before the deadline. A failed read is repeated, so that
- * an election is not mistaken for the loss of the quorum. A read that is rejected because of the credentials
- * or a CORRUPT alarm counts as served.
+ * Returns true if a member serves a linearizable read before the deadline. Otherwise returns false if no responding member knows a
+ * leader, and undefined if the time merely ran out. A failed read is repeated, so that an election is not mistaken for the loss of the
+ * quorum. A read that is rejected because of the credentials or a CORRUPT alarm counts as served.
  */
-export async function confirmQuorum(live: readonly LiveMember[], deadline: Deadline): Promise<boolean> {
+export async function confirmQuorum(
+  live: readonly LiveMember[],
+  deadline: Deadline,
+): Promise<boolean | undefined> {
   let isConfirmed = false;
+  const hasLeader = live.map(({ status }) => status.leaderId !== undefined);
+  // A member notices the loss of the quorum only after an election timeout, and a pending read does not show that.
+  const followLeader = async ({ client }: LiveMember, index: number): Promise<void> => {
+    while (deadline.timeoutMs > leaderPollMs) {
+      await sleep(leaderPollMs, undefined, { ref: false });
+      if (isConfirmed) return;
+      const status = await client.maintenance
+        .status({ timeoutMs: deadline.timeoutMs })
+        .catch(() => undefined);
+      if (status !== undefined) hasLeader[index] = status.leader !== 0n;
+    }
+  };
+  void Promise.all(live.map(followLeader));
   const read = async ({ client }: LiveMember): Promise<void> => {
     while (!isConfirmed) {
       const error = await client.kv.range("health", { countOnly: true, timeoutMs: deadline.timeoutMs }).then(
@@ -94,7 +111,7 @@ export async function confirmQuorum(live: readonly LiveMember[], deadline: Deadl
     }
   };
   await Promise.any(live.map(read)).catch(() => undefined);
-  return isConfirmed;
+  return isConfirmed || (hasLeader.includes(true) ? undefined : false);
 }
 
 /** Returns whether the server rejected a request because of its credentials. */

@@ -5,6 +5,7 @@
  * renamed. docs/reference/doctor.md lists them.
  */
 export const severities = {
+  "clusters-differ": "critical",
   "certificate-unusable": "critical",
   "cluster-unreachable": "critical",
   "no-quorum": "critical",
@@ -15,6 +16,7 @@ export const severities = {
   "member-down": "warning",
   "member-no-leader": "warning",
   "member-not-started": "warning",
+  "endpoint-unlisted": "warning",
   "no-fault-tolerance": "warning",
   "quota-high": "warning",
   "prefix-quota-high": "warning",
@@ -24,11 +26,13 @@ export const severities = {
   "slow-fsync": "warning",
   "certificate-expiring": "warning",
   "clock-skew": "warning",
+  "commit-time-ahead": "warning",
   "mixed-versions": "warning",
   "compaction-missing": "notice",
   "too-few-voters": "notice",
   "even-voters": "notice",
   "auth-disabled": "notice",
+  "newest-data": "notice",
 } as const;
 
 export type FindingId = keyof typeof severities;

@@ -2,4 +2,5 @@
 
 export { commandLines } from "./command-lines.ts";
 export { diagnose } from "./diagnose.ts";
+export type { Source } from "./recovery.ts";
 export { exitCodeOf, type Report, reportRecord, reportText } from "./report.ts";

@@ -24,13 +24,16 @@ export const noQuorumFix: readonly Step[] = [
 export async function checkQuorum(examination: Examination): Promise<Outcome[]> {
   const voters = examination.members.filter(({ isLearner }) => !isLearner);
   const quorum = Math.floor(voters.length / 2) + 1;
-  if (!(await examination.hasQuorum)) {
+  const hasQuorum = await examination.hasQuorum;
+  if (hasQuorum === undefined)
+    return [{ notChecked: "a leader is known, but no linearizable read completed in time; raise --timeout" }];
+  if (!hasQuorum) {
     const silent = voters.filter(({ status }) => status === undefined).map(({ label }) => label);
     const cause =
       silent.length === 0
         ? "All voting members respond to this host, so the likely cause is that they cannot reach each other."
         : `There is no response from ${listText(silent)}.`;
-    const message = `The cluster has no quorum: no member served a linearizable read in time, which needs ${quorum} of ${countText(voters.length, "voting member")}. ${cause}`;
+    const message = `The cluster has no quorum: no responding member knows a leader, whose election needs ${quorum} of ${countText(voters.length, "voting member")}. ${cause}`;
     return [{ id: "no-quorum", message, fix: noQuorumFix }];
   }
   const ready = (await examination.progress).filter(

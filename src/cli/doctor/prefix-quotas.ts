@@ -14,7 +14,8 @@ export async function checkPrefixQuotas({
   deadline,
   commands,
 }: Examination): Promise<Outcome[]> {
-  if (!(await hasQuorum)) return [{ notChecked: "the quotas per prefix cannot be read without a quorum" }];
+  if (!(await hasQuorum))
+    return [{ notChecked: "the quotas per prefix cannot be read without a confirmed quorum" }];
   try {
     const { quotas } = await Promise.any(
       live.map(({ client }) => client.quotas.list({ timeoutMs: deadline.timeoutMs })),

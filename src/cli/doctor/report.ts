@@ -47,12 +47,13 @@ export function toReport(results: readonly (readonly [string, readonly Outcome[]
 
 /**
  * Returns the exit code of `doctor`: 4 if the cluster is unreachable or has no quorum, 9 for any other
- * critical problem or warning, and otherwise 0.
+ * critical problem or warning or if the quorum could not be checked, and otherwise 0.
  */
-export function exitCodeOf({ findings }: Report): ExitCode {
+export function exitCodeOf({ findings, checks }: Report): ExitCode {
   if (findings.some(({ id }) => id === "cluster-unreachable" || id === "no-quorum"))
     return exitCode.unavailable;
-  return findings.some(({ id }) => severities[id] !== "notice") ? exitCode.partial : exitCode.ok;
+  const isUnknown = checks.some(({ name, result }) => name === "quorum" && result === "incomplete");
+  return isUnknown || findings.some(({ id }) => severities[id] !== "notice") ? exitCode.partial : exitCode.ok;
 }
 
 export function reportRecord(report: Report): JsonRecord {

@@ -33,7 +33,9 @@ export function checkHeap(examination: Examination): Promise<Outcome[]> {
     for (let i = 1; i < heapReadings && usedBytes > heapLimitBytes * heapRatioMax; i++) {
       await sleep(Math.min(heapIntervalMs, deadline.timeoutMs));
       const metrics = await http.metrics(address, deadline.timeoutMs);
-      usedBytes = Math.min(usedBytes, metrics?.heapUsedBytes ?? usedBytes);
+      if (metrics === undefined)
+        return [{ notChecked: `the heap of ${label} was high, and could not be read again` }];
+      usedBytes = Math.min(usedBytes, metrics.heapUsedBytes ?? usedBytes);
     }
     if (usedBytes <= heapLimitBytes * heapRatioMax) return [];
     const message = `Member ${label} uses ${formatSize(usedBytes)} of its JavaScript heap of ${formatSize(heapLimitBytes)} (${percentText(usedBytes / heapLimitBytes)}). It crashes if the heap fills up.`;

@@ -3,7 +3,7 @@
  * and formats the report as text or JSON.
  */
 
-import type { FailureReason, MetaStoreError } from "../../client/index.ts";
+import type { CompactedError, FailureReason, MetaStoreError } from "../../client/index.ts";
 import { type ErrorName, errorTable } from "../../lib/errors.ts";
 import { escapeControls, escapeJsonControls } from "../output/escape.ts";
 import { withProgramName } from "../program-name.ts";
@@ -163,6 +163,10 @@ export function isForbidden(error: MetaStoreError | undefined): boolean {
 
 function knownCallReport(error: MetaStoreError): CallText {
   const at = `${error.endpoint}`;
+  // The client's own messages name the histories and say what to do.
+  const own = { message: error.message, why: undefined, hint: undefined };
+  if ((error as CompactedError).isNewHistory) return { ...own, exitCode: exitCode.compacted };
+  if (error.reason === "mixedEndpoints") return { ...own, exitCode: exitCode.runtime };
   const code = isTooLarge(error) ? "requestTooLarge" : error.etcdCode;
   const text = code === undefined ? undefined : requestErrorTexts[code];
   // Known errors get the CLI's own wording. A gRPC size error is kept as the cause, because only it states

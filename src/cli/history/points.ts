@@ -142,7 +142,7 @@ export function revisionSince(store: Namespace, target: KeyTarget, time: Date): 
  * the oldest readable revision and its commit time, if they are known.
  */
 export async function explainCompacted(store: Namespace, error: MetaStoreError): Promise<never> {
-  if (error.etcdCode !== "compacted") throw error;
+  if (error.etcdCode !== "compacted" || ("isNewHistory" in error && error.isNewHistory)) throw error;
   if (error.name === "TimeCompactedError") {
     const { oldestRevision, oldestTime } = error as TimeCompactedError;
     const earliest = oldestTime

@@ -196,8 +196,9 @@ export class LogReader {
 
   /** Records where the history ends if `error` reports a compaction, and rethrows any other error. */
   #noteCompaction(error: unknown): undefined {
-    if ((error as Error).name !== "CompactedError") throw error;
-    this.#previousFrom = (error as CompactedError).compactRevision;
+    const { name, compactRevision } = error as CompactedError;
+    if (name !== "CompactedError" || compactRevision === 0) throw error;
+    this.#previousFrom = compactRevision;
   }
 
   /**

@@ -3,6 +3,7 @@
 import type { KeyRange, KeyValue, MetaStoreClient, MetaStoreError } from "../../client/index.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { findDiscontinuity } from "../../lib/history.ts";
 import type { KeyContent } from "../../lib/rest/key-action.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
 
@@ -40,15 +41,15 @@ export async function readHeader(client: MetaStoreClient, range: KeyRange) {
 }
 
 /**
- * Checks that the source and the destination are different clusters. Separate clusters have the same ID if they
- * were started with the same flags. In that case, this grants a lease at the destination and looks for it at the
- * source.
+ * Checks that the source and the destination are different clusters. Two etcd clusters that were started with the same
+ * flags look alike, and so do copies of a data directory. In that case, this grants a lease at the destination and looks
+ * for it at the source.
  *
  * @throws UsageError if they are the same cluster, or if their IDs are equal and granting the lease is not permitted.
  */
 export async function assertDistinct({ source, destination, range }: Clusters): Promise<void> {
   const [from, to] = await Promise.all([readHeader(source, range), readHeader(destination, range)]);
-  if (from.clusterId !== to.clusterId) return;
+  if (findDiscontinuity({ ...from, revision: 0 }, to) !== undefined) return;
   const id = (secretBytes(8).readBigUInt64BE() >> 1n) | 1n;
   await destination.leases.grant(MARKER_TTL_SECONDS, { id }).catch((error: MetaStoreError) => {
     if (error.code !== "PERMISSION_DENIED") throw error;

@@ -1,21 +1,22 @@
 /**
- * Detects that the source or destination cluster of a running mirror was replaced, recovered or restored from a backup.
- * The response headers can look normal afterwards, so it also checks that the source's history still has the changes
- * that the mirror saw last.
+ * Detects that the source or the destination of a mirror was restored, recovered or created again. An etcd source has no history ID,
+ * and following a restored one would delete the only copy of the lost keys. It must therefore still have the changes that the mirror saw last.
  */
 
 import type { KeyValue, MetaStoreError } from "../../client/index.ts";
-import { findDiscontinuity, type HistoryPoint, recoveryText } from "../../lib/identity/discontinuity.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { quotedKey } from "../output/escape.ts";
+import { describeDiscontinuity } from "../plan/discontinuity.ts";
+import type { PlanBase } from "../plan/plan.ts";
+import { baseOf } from "../plan/reads.ts";
 import { type Clusters, readHeader } from "./clusters.ts";
 
 type Side = "source" | "destination";
 
-/** Remembers the latest point of each cluster and the source's latest changes, and checks the clusters against them. */
+/** Remembers the latest point of each cluster, and checks the clusters against it. */
 export class Continuity {
   readonly #clusters: Clusters;
-  readonly #points: Partial<Record<Side, HistoryPoint>> = {};
+  readonly #points: Partial<Record<Side, PlanBase>> = {};
   readonly #revisions = { source: 0, destination: 0 };
   /** The newest put that the mirror has read from its source. An older one can survive the loss of later writes. */
   #put: KeyValue | undefined;
@@ -23,6 +24,11 @@ export class Continuity {
 
   constructor(clusters: Clusters) {
     this.#clusters = clusters;
+  }
+
+  /** The ID of the source's history. It is undefined for etcd, and before the first read. */
+  get sourceHistoryId(): string | undefined {
+    return this.#points.source?.historyId;
   }
 
   /** Records that a cluster has reached a revision. */
@@ -43,34 +49,25 @@ export class Continuity {
 
   /**
    * Returns the current revision of a cluster.
-   * @throws CommandError if the cluster's ID or era has changed, or if its revision has gone back.
+   * @throws CommandError if the cluster does not continue what the mirror has seen of it.
    */
   async readRevision(side: Side): Promise<number> {
     const known = this.#revisions[side];
-    const { clusterId, raftTerm, revision } = await readHeader(this.#clusters[side], this.#clusters.range);
-    const now = { clusterId, term: raftTerm, revision };
-    const earlier = { ...(this.#points[side] ?? now), revision: known };
-    const discontinuity = findDiscontinuity(earlier, now);
-    if (discontinuity !== undefined) {
-      const reasons = {
-        clusterId: `the cluster ID of the ${side} changed from ${earlier.clusterId.toString(16)} to ${clusterId.toString(16)}`,
-        era: `the ${side} cluster ${recoveryText(earlier, now)}`,
-        revision: `the revision of the ${side} cluster decreased from ${known} to ${revision}`,
-      };
-      throw discontinuityError(reasons[discontinuity]);
-    }
-    this.#points[side] = now;
-    this.noteRevision(side, revision);
-    return revision;
+    const now = baseOf(await readHeader(this.#clusters[side], this.#clusters.range));
+    this.#points[side] ??= now;
+    const change = describeDiscontinuity({ ...this.#points[side], revision: known }, now);
+    if (change !== undefined) throw discontinuityError(`the ${side} cluster ${change}`);
+    this.noteRevision(side, now.revision);
+    return now.revision;
   }
 
   /**
-   * Checks that neither cluster of the mirror was replaced or restored. Returns false if this is uncertain,
-   * because a compaction prevents finding the source's newest put in its history.
-   * @throws CommandError if the check shows that a cluster was replaced or restored.
+   * Returns false if a compaction prevents finding an etcd source's newest put in its history.
+   * @throws CommandError if either cluster does not continue what the mirror has seen of it.
    */
   async check(): Promise<boolean> {
     await Promise.all([this.readRevision("source"), this.readRevision("destination")]);
+    if (this.sourceHistoryId) return true;
     if (this.#deletion) await this.#findInHistory(this.#deletion);
     return this.#put === undefined || (await this.#findInHistory(this.#put));
   }
@@ -99,12 +96,12 @@ export class Continuity {
   }
 }
 
-/** Returns the error that stops a mirror whose source or destination may have been replaced or restored. */
+/** Returns the error that stops a mirror whose source or destination may have begun a new history. */
 export function discontinuityError(reason: string): CommandError {
   return new CommandError(
     "CONDITION_FAILED",
     exitCode.conditionFailed,
     `the mirror stopped, because ${reason}`,
-    "check whether the cluster was replaced, recovered or restored; if the destination should still follow the source, start the mirror again without --yes and review its plan",
+    'the destination may have the only copy of some keys, so save them with "metastore export"; if it should still follow the source, start the mirror again without --yes and review its plan',
   );
 }

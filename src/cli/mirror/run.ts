@@ -1,7 +1,7 @@
 /**
  * Runs a mirror, which stores no state. It compares both clusters, writes what differs, and then applies the
  * source's changes from a watch. After any interruption it compares again instead of resuming the watch, because
- * the source may have been compacted in the meantime. It stops if it detects a replaced or restored cluster.
+ * the source may have been compacted in the meantime. It stops if either cluster begins a new history.
  *
  * The client's `follow()` is not used, because it neither marks the end of a transaction nor reports progress.
  */
@@ -17,7 +17,7 @@ import { keysWith, stoppedError } from "../plan/report.ts";
 import { Spool } from "../plan/spool.ts";
 import type { Clusters } from "./clusters.ts";
 import { Continuity, discontinuityError } from "./continuity.ts";
-import { type CopyOptions, planCopy, writeCopy } from "./copy.ts";
+import { assertSameSource, type CopyOptions, noteFor, planCopy, writeCopy } from "./copy.ts";
 import { foreignWriteError, Guard } from "./guard.ts";
 import { applyChanges, type LiveEvent, type Mirror } from "./live.ts";
 import { Interruption } from "./revisions.ts";
@@ -66,7 +66,7 @@ interface Running extends Mirror {
 /**
  * Mirrors until the signal is aborted or, with `once`, until the first copy is complete. Temporary failures are
  * reported as events and retried, except with `once` and during the first read of each cluster.
- * @throws CommandError if another client writes to the destination, or if a replaced or restored cluster is detected.
+ * @throws CommandError if another client writes to the destination, or if either cluster begins a new history.
  * @throws MetaStoreError for a failed request that is not retried.
  */
 export async function runMirror(clusters: Clusters, options: MirrorOptions): Promise<void> {
@@ -81,7 +81,7 @@ export async function runMirror(clusters: Clusters, options: MirrorOptions): Pro
     clusters,
     continuity,
     guard,
-    note: options.note,
+    note: noteFor(options.note, continuity.sourceHistoryId),
     isConfirmed: false,
     isUncertain: false,
     unfinished: undefined,
@@ -174,10 +174,13 @@ async function mirrorUntilInterrupted(
 async function copy(mirror: Running, signal: AbortSignal, options: MirrorOptions): Promise<number> {
   const spool = new Spool();
   try {
-    const { plan, comparison } = await planCopy(mirror, spool, options);
+    const { plan, comparison, newest } = await planCopy(mirror, spool, options);
+    await mirror.continuity.check();
     const replaced = plan.counts.overwrite + plan.counts.delete;
-    if (replaced > 0 && !mirror.isConfirmed) await options.confirm?.(plan);
-    else if (replaced > 0 && mirror.isUncertain) {
+    if (replaced > 0 && !mirror.isConfirmed) {
+      if (options.confirm !== undefined) await options.confirm(plan);
+      else if (newest !== undefined && !options.isForced) await assertSameSource(mirror, newest, plan);
+    } else if (replaced > 0 && mirror.isUncertain) {
       throw discontinuityError(
         `continuing would overwrite or delete ${countText(replaced, "key")} at the destination. The source may have been replaced or restored; this cannot be checked, because its history has been compacted`,
       );

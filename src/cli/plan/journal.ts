@@ -46,8 +46,6 @@ export class Journal {
   revision: number | undefined;
   /** Number of confirmed transactions. */
   transactions = 0;
-  /** The position and the revision of the latest confirmed put. */
-  lastPut: { readonly index: number; readonly revision: number } | undefined;
   /** Called with each entry after it has taken effect. */
   onEntry: (entry: JournalEntry) => void = () => undefined;
   /** The outcome of each step that the plan would write, as a position in `outcomes`. */
@@ -67,10 +65,7 @@ export class Journal {
   record(entry: JournalEntry): void {
     const { sent, revision } = entry;
     this.sent = sent;
-    for (const [index, outcome] of entry.outcomes ?? []) {
-      this.#codes[index] = outcomes.indexOf(outcome);
-      if (revision !== undefined && outcome !== "delete") this.lastPut = { index, revision };
-    }
+    for (const [index, outcome] of entry.outcomes ?? []) this.#codes[index] = outcomes.indexOf(outcome);
     if (revision !== undefined) {
       this.revision = revision;
       this.transactions++;

@@ -23,7 +23,7 @@ import { secretBytes } from "../../lib/secure-random.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { stateDirectory } from "../state-directory.ts";
 import { Journal, type JournalEntry } from "./journal.ts";
-import { Plan, type PlanBase, type Witness } from "./plan.ts";
+import { Plan, type PlanBase } from "./plan.ts";
 import type { Spool } from "./spool.ts";
 
 const FORMAT = "metastore plan 1";
@@ -46,7 +46,6 @@ interface Header extends PlanPurpose, PlanBase {
   readonly time: string;
   readonly length: number;
   readonly unchanged: number;
-  readonly witness: Witness | undefined;
 }
 
 /** Names the process that writes the plan. The ID is 0 once that process has stopped. */
@@ -94,13 +93,9 @@ export class PlanFile {
   static async load(path: string, spool: Spool) {
     const lines = linesOf(path);
     const header = await headerOf(path, lines);
-    const plan = new Plan(spool, {
-      clusterId: header.clusterId,
-      term: header.term,
-      revision: header.revision,
-    });
+    const { clusterId, historyId, revision } = header;
+    const plan = new Plan(spool, { clusterId, historyId, revision });
     plan.counts.unchanged = header.unchanged;
-    plan.witness = header.witness;
     while (plan.length < header.length) {
       const step = parse((await lines.next()).value);
       if (step === undefined) {
@@ -139,17 +134,9 @@ export class PlanFile {
   }
 
   #save(plan: Plan, purpose: PlanPurpose): void {
-    const { length, witness, base, counts } = plan;
+    const { length, base, counts } = plan;
     const time = new Date().toISOString();
-    const header: Header = {
-      format: FORMAT,
-      ...purpose,
-      ...base,
-      time,
-      length,
-      unchanged: counts.unchanged,
-      witness,
-    };
+    const header: Header = { format: FORMAT, ...purpose, ...base, time, length, unchanged: counts.unchanged };
     let chunk = JSON.stringify(header);
     for (const { index: _, ...step } of plan) {
       chunk += `\n${JSON.stringify(step)}`;

@@ -5,7 +5,7 @@
 
 import type { KeyValue } from "../../client/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
-import type { HistoryPoint } from "../../lib/identity/discontinuity.ts";
+import type { HistoryPoint } from "../../lib/history.ts";
 import { limits } from "../../lib/limits.ts";
 import {
   decideKeyAction,
@@ -53,14 +53,7 @@ export interface NumberedStep extends Step {
   readonly index: number;
 }
 
-/** A version of a key. A cluster whose history lacks it is another cluster, or was restored from a backup. */
-export interface Witness {
-  readonly key: ByteString;
-  readonly value: ByteString;
-  readonly modRevision: number;
-}
-
-/** The cluster for which a plan is made, and its term and revision when the planning began. */
+/** The cluster for which a plan is made, and its history and revision when the planning began. */
 export type PlanBase = HistoryPoint<string>;
 
 export class Plan implements Iterable<NumberedStep> {
@@ -76,7 +69,6 @@ export class Plan implements Iterable<NumberedStep> {
   };
   /** Number of steps. Keys that already have their wanted state are only counted. */
   length = 0;
-  witness: Witness | undefined;
   readonly #puts: SpooledList<Step>;
   readonly #deletions: SpooledList<Step>;
   #writeBytes = 0;
@@ -101,7 +93,6 @@ export class Plan implements Iterable<NumberedStep> {
   add(candidate: Candidate): KeyAction {
     const { key, wanted, current, lease, origin } = candidate;
     const action = actionFor(candidate);
-    this.noteVersion(current);
     const [before, after] = [current?.message.value, wanted?.value as ByteString | undefined];
     if (action === "unchanged") this.counts.unchanged++;
     else this.addStep({ action, key, modRevision: current?.modRevision ?? 0, before, after, lease, origin });
@@ -113,12 +104,6 @@ export class Plan implements Iterable<NumberedStep> {
     this.counts[step.action]++;
     this.length++;
     if (isWrite(step.action)) this.#writeBytes += sizeBytesOf(step);
-  }
-
-  /** Makes the newest version that the planning has read the plan's witness. */
-  noteVersion(kv: KeyValue | undefined): void {
-    if (kv === undefined || kv.modRevision <= (this.witness?.modRevision ?? 0)) return;
-    this.witness = { key: kv.message.key, value: kv.message.value, modRevision: kv.modRevision };
   }
 
   /** Yields the puts and then the deletions, so that an interrupted move leaves two copies instead of none. */

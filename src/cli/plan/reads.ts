@@ -19,7 +19,7 @@ interface Keyed {
   readonly key: ByteString;
 }
 
-/** Returns the cluster's ID and its current term and revision. Read permission for `target` is sufficient. */
+/** Returns the cluster's ID, its history and its current revision. Read permission for `target` is sufficient. */
 export async function readBase(
   store: Namespace,
   target: KeyTarget,
@@ -28,8 +28,8 @@ export async function readBase(
   return baseOf((await store.kv.range(target, { ...options, countOnly: true })).header);
 }
 
-export function baseOf({ clusterId, raftTerm, revision }: Header): PlanBase {
-  return { clusterId: hexId(clusterId), term: raftTerm, revision };
+export function baseOf({ clusterId, historyId, revision }: Header): PlanBase {
+  return { clusterId: hexId(clusterId), historyId, revision };
 }
 
 /** Returns the state of each key, now or at `revision`. The result is undefined for a key that does not exist. */

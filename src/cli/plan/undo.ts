@@ -27,7 +27,6 @@ export async function planRollback(
   let { count: unchanged } = await store.kv.range(target, { revision: to, countOnly: true });
   for await (const { before, after } of store.diff(target, { from: plan.base.revision, to, onProgress })) {
     plan.add({ key: (before ?? after)!.message.key, wanted: contentOf(after), current: before });
-    plan.noteVersion(after);
     if (after !== undefined) unchanged--;
   }
   plan.counts.unchanged += unchanged;
@@ -55,7 +54,6 @@ export async function planRevert(
     const result = type === "put" ? contentOf(kv) : undefined;
     const valueBytes = kv.message.value.length + (previous?.message.value.length ?? 0);
     events.push({ key: kv.message.key, wanted: contentOf(previous), result, revision }, valueBytes);
-    plan.noteVersion(previous);
     onProgress?.(1);
   }
   const changes = new SpooledList<Change>(spool);

@@ -7,7 +7,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { compare, type MetaStoreClient, MetaStoreError, op, type TxnResult } from "../../client/index.ts";
 import { toBytes } from "../../lib/bytes.ts";
-import { findDiscontinuity } from "../../lib/identity/discontinuity.ts";
 import { isTooLarge } from "../errors/error-report.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { ExplainedError } from "../errors/explained-error.ts";
@@ -15,6 +14,7 @@ import { parseLeaseId } from "../input/lease-id.ts";
 import { quotedKey } from "../output/escape.ts";
 import { inputError } from "../transfer/formats/entry.ts";
 import { inBatches } from "./batches.ts";
+import { describeDiscontinuity } from "./discontinuity.ts";
 import type { Journal, Outcome } from "./journal.ts";
 import { findTransaction } from "./lost-response.ts";
 import { actionFor, type NumberedStep, type PlanBase, type Step, sizeBytesOf } from "./plan.ts";
@@ -177,10 +177,11 @@ class Writer {
 
   /** @throws CommandError (exit code 6) if the cluster may have lost what the writer has read or written. */
   #advanceTo(now: PlanBase): void {
-    if (findDiscontinuity({ ...this.#journal.plan.base, revision: this.#revision }, now)) {
-      const message =
-        "the cluster was replaced, recovered or restored after the plan was made, and may lack the keys that were written";
-      throw new CommandError("CONDITION_FAILED", exitCode.conditionFailed, message, "make a new plan");
+    const change = describeDiscontinuity({ ...this.#journal.plan.base, revision: this.#revision }, now);
+    if (change !== undefined) {
+      const message = `the cluster ${change}, and may lack the keys that were written`;
+      const hint = "check the keys, and run the original command again to make a new plan";
+      throw new CommandError("CONDITION_FAILED", exitCode.conditionFailed, message, hint);
     }
     this.#revision = now.revision;
   }
@@ -206,11 +207,11 @@ class Writer {
     }
   }
 
-  /** Skips the keys to create that another client has created and deleted again since the plan was made. */
+  /** Checks the cluster's history, and skips the keys to create that another client has created and deleted again. */
   async #skipStale(): Promise<void> {
     const { plan } = this.#journal;
     const creations = () => filter(this.#journal.openSteps(), ({ action }) => action === "create");
-    const [first] = creations();
+    const [first] = this.#journal.openSteps();
     if (first === undefined) return;
     const to = await this.#readRevision(first);
     const options = { ...this.#callOptions, from: plan.base.revision + 1, to };

@@ -3,7 +3,7 @@
 import { type KeyValue, type MetaStoreClient, type MetaStoreError, prefix } from "../../client/index.ts";
 import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { crc32 } from "../../lib/hash/crc32.ts";
+import { findDiscontinuity } from "../../lib/history.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { parseLeaseId } from "../input/lease-id.ts";
@@ -11,7 +11,13 @@ import { inBatches } from "../plan/batches.ts";
 import { type Candidate, contentOf, Plan, type PlanBase } from "../plan/plan.ts";
 import { findDeletions, readBase, readKeys } from "../plan/reads.ts";
 import { inputError } from "./formats/entry.ts";
-import { isBackup, isSameCluster, namespacedId } from "./formats/source.ts";
+import {
+  isBackup,
+  isSameCluster,
+  namespacedHistoryId,
+  namespacedPoint,
+  type Source,
+} from "./formats/source.ts";
 import type { InputKey, SortedInput } from "./sorted-input.ts";
 
 /**
@@ -45,6 +51,8 @@ export interface PlannedImport {
   readonly plan: Plan;
   /** True if the plan keeps the changes that were made after an export. */
   readonly isExport: boolean;
+  /** True if the cluster's revisions cannot be compared with those of that export. */
+  readonly isDiscontinued: boolean;
   /** Number of keys that have a lease in the input and get none. */
   readonly leasesDropped: number;
   /** Number of keys that have no lease in the input, but are skipped because they have one in the store. */
@@ -68,12 +76,13 @@ export async function planImport(
     input.spool,
     await readBase(client, first ? toBytes(first.key) : prefix(input.prefix)),
   );
-  const isGuarded = !options.overridesExport;
-  const ownId = hexId(namespacedId(BigInt(`0x${plan.base.clusterId}`), options.namespace));
-  const findNew = newKeyFinder(client, input, plan.base);
+  const relationTo = options.overridesExport
+    ? () => undefined
+    : await relationFinder(client, input, plan.base, options.namespace);
+  const findNew = newKeyFinder(client, input, plan.base, relationTo);
   // A backup is imported to bring deleted keys back, so only its existing keys can be conflicts.
-  const isExported = ({ clusterId }: InputKey, current: KeyValue | undefined): boolean =>
-    isGuarded && isSameCluster(clusterId, ownId) && !(current === undefined && isBackup(clusterId));
+  const isExported = (entry: InputKey, current: KeyValue | undefined): boolean =>
+    relationTo(entry) !== undefined && !(current === undefined && isBackup(entry.clusterId));
   const knownLeases = new Set(["0"]);
   let leasesDropped = 0;
   let blocked = 0;
@@ -98,7 +107,7 @@ export async function planImport(
       const lease = { skip: undefined, ignore: "current", keep: entry.lease ?? "current" }[options.leases];
       const seen =
         isExported(entry, current) && !added.has(entry)
-          ? exportedState(entry, current, plan.base)
+          ? exportedState(entry, current, relationTo)
           : undefined;
       const action = plan.add({ key, wanted, current, seen, lease, origin });
       if (action === "create" && wanted.hasLease && lease === "current") leasesDropped++;
@@ -107,9 +116,53 @@ export async function planImport(
     options.onProgress(batch.length);
   };
   await inBatches(input, ({ key, value }) => key.length + value[1], add);
-  const exportRevision = isGuarded ? input.exportRevisionOf(ownId) : undefined;
-  if (options.prunes) await planDeletions(client, plan, input, exportRevision);
-  return { plan, isExport: exportRevision !== undefined, leasesDropped, blocked };
+  const exports = input.exports.filter((source) => relationTo(source) !== undefined);
+  const discontinued = exports.find((source) => relationTo(source) === "discontinued");
+  const strictest =
+    discontinued ?? exports.sort((left, right) => left.exportRevision! - right.exportRevision!)[0];
+  if (options.prunes)
+    await planDeletions(
+      client,
+      plan,
+      input,
+      (current) => strictest && exportedState(strictest, current, relationTo),
+    );
+  return {
+    plan,
+    isExport: strictest !== undefined,
+    isDiscontinued: discontinued !== undefined,
+    leasesDropped,
+    blocked,
+  };
+}
+
+/**
+ * Returns whether the cluster continues an export, so that revisions show which keys have changed since. The result is
+ * undefined if the input is no export, or is from an unrelated cluster.
+ */
+type RelationTo = (source: Source) => "continued" | "discontinued" | undefined;
+
+async function relationFinder(
+  client: MetaStoreClient,
+  input: SortedInput,
+  base: PlanBase,
+  namespace: string,
+): Promise<RelationTo> {
+  const own = namespacedPoint({ ...base, clusterId: BigInt(`0x${base.clusterId}`) }, namespace);
+  const ownId = hexId(own.clusterId);
+  const needsAncestry = input.exports.some(({ historyId }) => historyId && historyId !== own.historyId);
+  const ancestry = (needsAncestry ? await client.maintenance.histories() : [])
+    .filter(({ parentId }) => parentId !== "")
+    .map((record) => ({ ...record, parentId: namespacedHistoryId(record.parentId, namespace) }));
+  return ({ clusterId, historyId, exportRevision }) => {
+    // The revisions of a backup may be those of an unrelated cluster, so they cannot show that a key is unchanged.
+    if (isBackup(clusterId)) return "discontinued";
+    // A restore can change the cluster ID.
+    if (!isSameCluster(clusterId, ownId) && !ancestry.some(({ parentId }) => parentId === historyId))
+      return undefined;
+    const exported = { clusterId: own.clusterId, historyId, revision: exportRevision! };
+    return findDiscontinuity(exported, own, ancestry) === undefined ? "continued" : "discontinued";
+  };
 }
 
 function assertUsable(input: SortedInput, { prunes, acceptsPartial, acceptsEmpty }: ImportOptions): void {
@@ -131,33 +184,28 @@ function assertUsable(input: SortedInput, { prunes, acceptsPartial, acceptsEmpty
 }
 
 /** Returns the state that the user saw of a key in an export of this cluster. */
-function exportedState(entry: InputKey, current: KeyValue | undefined, base: PlanBase): Candidate["seen"] {
-  const { modRevision, valueHash, exportRevision } = entry;
-  // The revisions of a backup may be those of an unrelated cluster, so they cannot show that a key is unchanged.
-  if (current === undefined || isBackup(entry.clusterId)) return superseded;
-  if (modRevision === undefined) return stateAt(exportRevision!, current, base);
-  // A cluster that was restored from a backup uses the same revisions again, for other values.
-  return valueHash === undefined || valueHash === crc32(current.value) ? { modRevision } : superseded;
-}
-
-/**
- * Returns the state that an existing key had at the exported revision. If the cluster has not reached that
- * revision, it was restored from a backup, and any of its keys may be newer than the export.
- */
-function stateAt(exportRevision: number, { modRevision }: KeyValue, base: PlanBase): Candidate["seen"] {
-  return modRevision <= exportRevision && exportRevision <= base.revision ? { modRevision } : superseded;
+function exportedState(
+  source: Source,
+  current: KeyValue | undefined,
+  relationTo: RelationTo,
+): Candidate["seen"] {
+  if (current === undefined || relationTo(source) !== "continued") return superseded;
+  const { modRevision = current.modRevision, exportRevision } = source;
+  return modRevision <= exportRevision! ? { modRevision } : superseded;
 }
 
 /**
  * Returns a function that selects, among absent keys of an export, those that no client has deleted since. Such a
- * key was added to the export by the user. It may also be from another cluster with the same ID, which clusters
- * share if they were started with the same flags. The function must be called with ascending keys.
+ * key was added to the export by the user. It may also be from another history, as after the cluster was created
+ * again. The function must be called with ascending keys.
  */
-function newKeyFinder(client: MetaStoreClient, input: SortedInput, base: PlanBase) {
+function newKeyFinder(client: MetaStoreClient, input: SortedInput, base: PlanBase, relationTo: RelationTo) {
   let deletions: Promise<(key: ByteString) => boolean> | undefined;
   return async (absent: readonly InputKey[]): Promise<Set<InputKey>> => {
     const added = new Set<InputKey>();
-    const unrecorded = absent.filter(({ modRevision }) => modRevision === undefined);
+    const unrecorded = absent.filter(
+      (entry) => entry.modRevision === undefined && relationTo(entry) === "continued",
+    );
     for (const revision of new Set(unrecorded.map(({ exportRevision }) => exportRevision!))) {
       const entries = unrecorded.filter(({ exportRevision }) => exportRevision === revision);
       for (const entry of await absentAt(client, entries, revision)) added.add(entry);
@@ -196,19 +244,15 @@ async function planDeletions(
   client: MetaStoreClient,
   plan: Plan,
   input: SortedInput,
-  exportRevision: number | undefined,
+  seenOf: (current: KeyValue) => Candidate["seen"],
 ): Promise<void> {
-  const { isFromBackup } = input;
   const wanted = input[Symbol.iterator]();
   let next = wanted.next();
   for await (const current of client.list(prefix(input.prefix))) {
     const { key } = current.message;
     while (!next.done && next.value.key < key) next = wanted.next();
     if (!next.done && next.value.key === key) continue;
-    let seen: Candidate["seen"];
-    if (exportRevision !== undefined)
-      seen = isFromBackup ? superseded : stateAt(exportRevision, current, plan.base);
-    plan.add({ key, wanted: undefined, current, seen });
+    plan.add({ key, wanted: undefined, current, seen: seenOf(current) });
   }
 }
 

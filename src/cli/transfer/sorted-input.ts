@@ -4,7 +4,7 @@ import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
 import { quotedKey } from "../output/escape.ts";
 import { type Extent, SortedList, type Spool } from "../plan/spool.ts";
 import { type Entry, type EntrySink, inputError, type Origin, originText } from "./formats/entry.ts";
-import { isBackup, isSameCluster, type Source } from "./formats/source.ts";
+import { isBackup, type Source } from "./formats/source.ts";
 
 /**
  * A key that `import` has read. Its value is kept in a temporary file, and `value` is the position in that
@@ -26,10 +26,10 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
   /** Number of keys that `import` has read from its input, including duplicates. */
   count = 0;
   /**
-   * The oldest revision at which a part of the input was exported, for each cluster ID. A key that is missing
-   * from the input may have been created after that revision.
+   * The oldest export in the input, for each cluster and history. A key that is missing from the input may have been
+   * created after that export.
    */
-  readonly #exportRevisions = new Map<string, number>();
+  readonly #exports = new Map<string, Source>();
   readonly #onEntry: () => void;
   readonly #keys: SortedList<InputKey>;
 
@@ -45,7 +45,7 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
    * @throws UsageError if the key is empty or does not start with `--prefix`.
    */
   add(entry: Entry): void {
-    const { key, origin, clusterId, exportRevision } = entry;
+    const { key, origin, clusterId, historyId, exportRevision } = entry;
     if (key.length === 0) throw inputError(origin, "the key is empty");
     if (!key.subarray(0, this.prefix.length).equals(this.prefix)) {
       throw inputError(
@@ -55,22 +55,22 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
     }
     this.#keys.push({ ...entry, key: fromBytes(key), value: this.spool.append(entry.value) });
     if (clusterId !== undefined && exportRevision !== undefined) {
-      const oldest = this.#exportRevisions.get(clusterId) ?? exportRevision;
-      this.#exportRevisions.set(clusterId, Math.min(oldest, exportRevision));
+      const name = `${clusterId} ${historyId}`;
+      const oldest = Math.min(this.#exports.get(name)?.exportRevision ?? exportRevision, exportRevision);
+      this.#exports.set(name, { clusterId, historyId, exportRevision: oldest });
     }
     this.count++;
     this.#onEntry();
   }
 
-  /** Returns the oldest revision at which a part of the input was exported from a cluster, if any part was. */
-  exportRevisionOf(clusterId: string): number | undefined {
-    const own = [...this.#exportRevisions].filter(([inputId]) => isSameCluster(inputId, clusterId));
-    return own.length === 0 ? undefined : Math.min(...own.map(([, revision]) => revision));
+  /** The oldest export of each cluster and history in the input. */
+  get exports(): Source[] {
+    return [...this.#exports.values()];
   }
 
   /** True if a part of the input was exported from a backup. */
   get isFromBackup(): boolean {
-    return [...this.#exportRevisions.keys()].some(isBackup);
+    return this.exports.some(({ clusterId }) => isBackup(clusterId));
   }
 
   /**

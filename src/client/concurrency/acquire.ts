@@ -1,7 +1,7 @@
 /** Waits in the queue of a lock or an election until the caller is first, or gives up and leaves the queue. */
 
 import type { ClientClock, Timer } from "../clock.ts";
-import { closedError, isRejection, MetaStoreError } from "../errors.ts";
+import { CompactedError, closedError, isRejection, MetaStoreError } from "../errors.ts";
 import { type Bytes, checkKey } from "../kv/key.ts";
 import { pause } from "../transport/abort.ts";
 import { backoffMs } from "../transport/backoff.ts";
@@ -172,7 +172,8 @@ class Waiter {
       if (shared?.lost.aborted) throw new LeaseLostError(operation, scope.fullKey(name), shared.loss!);
       if (lostError === undefined) throw error;
       // A new entry would be lost in the same way if the server rejects its watch or its renewals.
-      if (cause instanceof MetaStoreError && isRejection(cause) && !isLeaseNotFound(cause)) throw cause;
+      const isOwnLoss = isLeaseNotFound(cause) || cause instanceof CompactedError;
+      if (cause instanceof MetaStoreError && isRejection(cause) && !isOwnLoss) throw cause;
       if (!stop.aborted) onRetry(lostError);
       return undefined;
     }

@@ -6,7 +6,7 @@ import { closedError, isRejection, MetaStoreError } from "../errors.ts";
 import { ConflictError } from "../keys/errors.ts";
 import { commitIf } from "../keys/write.ts";
 import { type Bytes, checkBytes, prefix } from "../kv/key.ts";
-import type { KeyValue } from "../kv/key-value.ts";
+import type { Header, KeyValue } from "../kv/key-value.ts";
 import { op } from "../kv/txn.ts";
 import {
   type CallOptions,
@@ -252,7 +252,7 @@ export class Election extends Emitter<ElectionEvents> {
       await untilChanged(
         scope,
         kv?.key ?? prefix(`${name}/`),
-        { startRevision: state.revision + 1, signal },
+        { startRevision: state.header.revision + 1, historyId: state.header.historyId, signal },
         onRetry,
       );
     }
@@ -264,7 +264,7 @@ export class Election extends Emitter<ElectionEvents> {
     const [kv] = kvs;
     return {
       leader: kv && { value: kv.string(), revision: kv.createRevision, kv },
-      revision: header.revision,
+      header,
     };
   }
 }
@@ -283,7 +283,7 @@ function isAbortion(error: unknown): boolean {
 /** The leader of an election at a revision of the store. */
 interface ElectionState {
   readonly leader: Leader | undefined;
-  readonly revision: number;
+  readonly header: Header;
 }
 
 /**

@@ -7,6 +7,7 @@ import type { Timer } from "../clock.ts";
 import { closedError, closedText, inContext, type MetaStoreError } from "../errors.ts";
 import type { Written } from "../keys/write.ts";
 import { allKeys, type Bytes, checkBytes, checkKey } from "../kv/key.ts";
+import type { Header } from "../kv/key-value.ts";
 import type { LeaseKeepAlive } from "../lease/keep-alive.ts";
 import { type WriteCallOptions, writeCallOptionKinds } from "../options.ts";
 import { Scope } from "../scope.ts";
@@ -87,7 +88,7 @@ export async function grantLease(scope: Scope, options: LeaseOptions, cancel?: A
  * A lease that is renewed until it is revoked or lost. Create it with {@link Namespace.lease}. Closing the
  * client revokes it.
  *
- * A lost lease stays lost. To have keys written again with a new lease, use a {@link Session}.
+ * A lease is also lost when the cluster begins a new history, as after a restore. A lost lease stays lost. To have keys written again with a new lease, use a {@link Session}.
  */
 export class Lease implements AsyncDisposable {
   /** The id of the lease. */
@@ -205,9 +206,15 @@ export class Lease implements AsyncDisposable {
     throw new LeaseLostError(operation, key, this.loss!);
   }
 
+  /** @internal Returns `result`. If it is from a new history, first reports the lease as lost, before a renewal would. */
+  checkHistory<Result extends { readonly header: Header }>(result: Result): Result {
+    this.#keepAlive.checkHistory(result.header);
+    return result;
+  }
+
   /**
    * @internal Calls `repair` after the first successful renewal that follows a lost connection. This lets the
-   * caller correct its keys, in case the cluster was restored from a backup during the outage. Temporary
+   * caller correct its keys, in case etcd, which has no histories, was restored during the outage. Temporary
    * failures of `repair` are retried while the lease is held.
    */
   afterReconnection(repair: () => Promise<void>, onRetry?: (error: MetaStoreError) => void): void {
@@ -293,7 +300,7 @@ brand(Lease, "Lease");
 /**
  * Names and tracks the keys of the locks and elections that share a lease which the application supplied.
  *
- * A restore can bring back the key of a lock that was already released. That key would block other clients for as
+ * A restore of etcd can bring back the key of a lock that was already released. That key would block other clients for as
  * long as the lease is renewed. Each key therefore has the form `NAME/LEASE_ID-RANDOM-COUNTER`, which
  * distinguishes it from the application's own keys on the lease. After a reconnection, the client deletes the keys
  * of this form that it no longer uses.

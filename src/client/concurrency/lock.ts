@@ -77,8 +77,8 @@ export class Lock implements AsyncDisposable {
    * is also aborted when a shutdown begins. Fenced writes then keep working until the lock is released.
    *
    * It is aborted before another contender can acquire the lock, unless another client deletes the key or
-   * revokes the lease. In those cases it is aborted when a watch reports the deletion. If the store is
-   * restored from a backup that does not contain the key, it is aborted when the client has reconnected.
+   * revokes the lease. In those cases it is aborted when a watch reports the deletion. After a restore,
+   * it is aborted when the client has reconnected. With etcd, that happens only if the backup does not contain the key.
    *
    * `aborted` and `throwIfAborted()` check the clock, so they are accurate even while the event loop is
    * blocked. Listeners cannot run during that time.

@@ -83,8 +83,8 @@ export interface SessionEvents {
  * again if the lease is lost or a key is deleted. A key with another lease, or without a lease, belongs to another
  * owner. The session never overwrites or deletes such a key.
  *
- * The session also repeats the changes that a restore from a backup has undone. For that, it remembers the last
- * 10,000 unregistered keys.
+ * The session also repeats the changes that a restore from a backup has undone. With etcd, it deletes only the last
+ * 10,000 unregistered keys again.
  *
  * The object is an `EventEmitter` with the events in {@link SessionEvents}.
  */

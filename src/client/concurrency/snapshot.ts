@@ -1,7 +1,7 @@
 /** The reads of one attempt of `atomic()`, and the comparisons that hold for as long as their results are current. */
 
 import { type ByteString, EMPTY, keyAfter, OPEN_END } from "../../lib/bytes.ts";
-import { MetaStoreError } from "../errors.ts";
+import { CompactedError } from "../errors.ts";
 import { defaultPageSize, Pager } from "../keys/pager.ts";
 import { KeyRange } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
@@ -11,7 +11,7 @@ import type { Scope } from "../scope.ts";
 
 /** Reads keys and ranges at one revision, and remembers what the transaction has seen. */
 export class Snapshot {
-  /** True if a read has found the revision compacted. */
+  /** True if a read has found the revision compacted, or the cluster in another history. */
   isLost = false;
   readonly #scope: Scope;
   readonly #signal: AbortSignal;
@@ -26,7 +26,7 @@ export class Snapshot {
   #revision: Promise<number> | undefined;
 
   constructor(scope: Scope, signal: AbortSignal) {
-    this.#scope = scope;
+    this.#scope = scope.inOneHistory();
     this.#signal = signal;
   }
 
@@ -72,7 +72,7 @@ export class Snapshot {
       this.#revision.catch(() => undefined);
       return (await pending).kvs;
     } catch (error) {
-      if (error instanceof MetaStoreError && error.etcdCode === "compacted") this.isLost = true;
+      if (error instanceof CompactedError) this.isLost = true;
       throw error;
     }
   }

@@ -2,14 +2,13 @@
  * Combines range reads and a watch into one sequence of changes that survives compactions, outages and restores
  * from a backup. `follow()` and `mirror()` are built on it.
  *
- * Simply resuming a watch is not safe: if the store was restored meanwhile, the same revision numbers can stand
- * for different writes. After each lost connection, the client therefore starts a new watch and reads the range at
+ * A watch fails in a new history. A restored etcd has no history to compare, and can use the same revisions for
+ * different writes. After each lost connection, the client therefore starts a new watch and reads the range at
  * the last revision that it saw. If the result matches what it has delivered, it continues with the watch.
  * Otherwise it reads the current range and delivers the differences.
  */
 
-import { grpcCode } from "../../lib/errors.ts";
-import { inContext, isRejection, MetaStoreError, RevisionTooLargeError } from "../errors.ts";
+import { inContext, isRejection, MetaStoreError, RevisionTooLargeError, replacedError } from "../errors.ts";
 import { type Page, Pager } from "../keys/pager.ts";
 import type { KeyTarget } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
@@ -66,6 +65,8 @@ export class Feed {
    * range has to be read.
    */
   #revision: number | undefined;
+  /** The history that `#revision` belongs to. */
+  #historyId: string | undefined;
   /**
    * Number of consecutive times that the watch on the key range has failed or lost its connection. It determines
    * the retry delay.
@@ -121,9 +122,12 @@ export class Feed {
     const connected = new AbortController();
     const { signal } = connected;
     abortWith(connected, this.#signal);
-    const startRevision = this.#revision === undefined ? 0 : this.#revision + 1;
+    const start = this.#revision !== undefined && {
+      startRevision: this.#revision + 1,
+      historyId: this.#historyId,
+    };
     // The watch starts before the reads, so that it also reveals a restore between two pages.
-    const watcher = this.#scope.watch(this.#target, { startRevision, signal });
+    const watcher = this.#scope.watch(this.#target, { ...start, signal });
     let watchFailure: MetaStoreError | undefined;
     let denial: MetaStoreError | undefined;
     watcher.on("error", (error) => {
@@ -133,8 +137,10 @@ export class Feed {
     watcher.once("created", () => watcher.once("disconnected", () => connected.abort()));
     try {
       await watcher.created;
+      this.#historyId = watcher.header?.historyId;
       if (this.#revision === undefined) yield* this.#list(signal);
-      else if (!(await this.#isUnchangedAt(this.#revision, signal))) throw replacedError();
+      else if (!(await this.#isUnchangedAt(this.#revision, signal)))
+        throw replacedError(`its keys at revision ${this.#revision} differ from those that were read before`);
       if (this.#revision === undefined) return;
       this.#failures = 0;
       const onProbeFailure = (error: MetaStoreError): void => {
@@ -145,7 +151,7 @@ export class Feed {
         } else this.#onRetry(error);
       };
       this.#freshness?.monitor(watcher, signal, onProbeFailure, () => {
-        this.#onRetry(replacedError());
+        this.#onRetry(replacedError("its revision has decreased"));
         connected.abort();
       });
       yield* this.#watch(watcher, this.#revision);
@@ -225,16 +231,10 @@ export class Feed {
   }
 }
 
-function replacedError(): MetaStoreError {
-  const message =
-    "the store no longer has the history that was read before, as after a restore from a backup";
-  return new MetaStoreError({ grpc: grpcCode.dataLoss, message, endpoint: "" });
-}
-
 /**
  * Returns true if the error means that the store no longer has the revision from which `follow()` or
  * `mirror()` would continue.
  */
-function isHistoryLost({ etcdCode, code }: MetaStoreError): boolean {
-  return etcdCode === "compacted" || etcdCode === "futureRevision" || code === "DATA_LOSS";
+function isHistoryLost({ etcdCode }: MetaStoreError): boolean {
+  return etcdCode === "compacted" || etcdCode === "futureRevision";
 }

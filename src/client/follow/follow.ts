@@ -17,7 +17,7 @@ export interface FollowOptions {
   readonly signal?: AbortSignal;
   /**
    * Receives the reason whenever `follow()` has to try again, for example because the cluster cannot be reached or
-   * the history was compacted. The iteration continues.
+   * was compacted or restored. The iteration continues.
    */
   readonly onRetry?: (error: MetaStoreError) => void;
 }

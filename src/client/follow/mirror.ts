@@ -82,7 +82,7 @@ export interface MirrorEvents<T> {
    */
   invalid: [error: InvalidValueError];
   /**
-   * The mirror has to try again, for example because the cluster cannot be reached or the history was compacted. It
+   * The mirror has to try again, for example because the cluster cannot be reached or was compacted or restored. It
    * keeps its data and recovers by itself.
    */
   retry: [error: MetaStoreError];

@@ -68,7 +68,7 @@ export function changesOf(
   checkOptions("changes", options, changesOptionKinds);
   checkArgument("changes", "the option from", options.from, kinds.count);
   checkArgument("changes", "the option to", options.to, kinds.whole);
-  return { [Symbol.asyncIterator]: () => replay(scope, "changes", target, options) };
+  return { [Symbol.asyncIterator]: () => replay(scope.inOneHistory(), "changes", target, options) };
 }
 
 /**
@@ -219,8 +219,8 @@ async function* listRevision(
   }
 }
 
-/** Converts the error of a read of the state before `revision`, if that state is compacted. */
+/** Adds the compaction revision to the error of a read of the state before `revision`, if that state is compacted. */
 function asCompactedError(error: unknown, revision: number): unknown {
-  const isCompacted = error instanceof MetaStoreError && error.etcdCode === "compacted";
+  const isCompacted = error instanceof CompactedError && !error.isNewHistory;
   return isCompacted ? new CompactedError(revision + 1, error.endpoint) : error;
 }

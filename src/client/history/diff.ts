@@ -68,7 +68,7 @@ export function diffKeys(scope: Scope, target: KeyTarget, options: DiffOptions):
   checkTarget("diff", target);
   checkOptions("diff", options, diffOptionKinds);
   checkArgument("diff", "the option from", options?.from, revisionOrTime);
-  return { [Symbol.asyncIterator]: () => differences(scope, target, options) };
+  return { [Symbol.asyncIterator]: () => differences(scope.inOneHistory(), target, options) };
 }
 
 async function* differences(

@@ -66,7 +66,8 @@ export function keyHistory(
   checkKey("history", key);
   checkOptions("history", options, historyOptionKinds);
   const { revision = 0, ...callOptions } = options;
-  return { [Symbol.asyncIterator]: () => new HistoryReader(scope, key, callOptions).changes(revision) };
+  const read = () => new HistoryReader(scope.inOneHistory(), key, callOptions).changes(revision);
+  return { [Symbol.asyncIterator]: read };
 }
 
 class HistoryReader {
@@ -110,7 +111,7 @@ class HistoryReader {
     try {
       return await this.#latestChange((await this.#read(revision - 1)).kvs[0], revision - 1);
     } catch (error) {
-      if (!(error instanceof MetaStoreError) || error.etcdCode !== "compacted") throw error;
+      if (!(error instanceof CompactedError) || error.isNewHistory) throw error;
       // The error of a read does not name the oldest revision, but the error of a watch does.
       await this.#replay(revision - 1);
       this.#oldestRevision = Math.max(this.#oldestRevision, revision);

@@ -88,7 +88,7 @@ export function listKeys(scope: Scope, target: KeyRange, options: ListOptions): 
 /**
  * Reads a range in pages at one revision. The next page is requested only when the caller asks for it.
  *
- * @throws MetaStoreError with `etcdCode` `"compacted"` if the revision is compacted before the last page.
+ * @throws CompactedError if the revision is compacted, or its history ends, before the last page.
  */
 export async function* readPages(
   scope: Scope,
@@ -96,6 +96,7 @@ export async function* readPages(
   target: KeyTarget,
   { revision = 0, at, ...options }: ListOptions,
 ): AsyncGenerator<Page, void> {
+  scope = scope.inOneHistory();
   if (at !== undefined) {
     const callOptions = sharedDeadline(options, scope.parts);
     revision = await scope.run(operation, target, () => revisionAt(scope, operation, at, callOptions()));

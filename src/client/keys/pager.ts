@@ -31,6 +31,8 @@ export interface Page {
   readonly count: number;
   /** The ID of the cluster that the page was read from. */
   readonly clusterId: bigint;
+  /** The ID of the history that `revision` belongs to. It is undefined with etcd. */
+  readonly historyId: string | undefined;
 }
 
 export interface PagerOptions extends CallOptions {
@@ -63,7 +65,7 @@ export class Pager {
    *
    * @param revision - The revision to read, or 0 for the store's revision when the first page is read.
    * @param run - Makes the request for a page, for example as an operation that names itself in errors.
-   * @throws MetaStoreError with `etcdCode` `"compacted"` if the revision is compacted before the last page.
+   * @throws CompactedError if the revision is compacted before the last page.
    */
   async *pages(
     target: KeyTarget,
@@ -91,7 +93,8 @@ export class Pager {
       revision ||= result.header.revision;
       count ??= result.count;
       const last = result.kvs.at(-1);
-      yield { kvs: result.kvs, revision, count, clusterId: result.header.clusterId };
+      const { clusterId, historyId } = result.header;
+      yield { kvs: result.kvs, revision, count, clusterId, historyId };
       if (!result.more || last === undefined || rangeEnd === EMPTY) return;
       key = keyAfter(last.message.key);
       limit = Math.min(this.#pageSize, limit * pageGrowthMax, this.#fittingCount(result.kvs, durationMs));

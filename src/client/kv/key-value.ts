@@ -2,7 +2,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { type InspectOptions, inspect } from "node:util";
-import type { KeyValue as KeyValueMessage, ResponseHeader } from "../../codec/index.ts";
+import type { KeyValue as KeyValueMessage } from "../../codec/index.ts";
 import { toBytes, toUtf8 } from "../../lib/bytes.ts";
 import { brand } from "../../lib/identity/brand.ts";
 import { parseJson } from "../../lib/json.ts";
@@ -133,12 +133,17 @@ export interface Header {
   readonly revision: number;
   /** The member's current Raft term. */
   readonly raftTerm: number;
+  /**
+   * The id of the history that `revision` belongs to. Every bootstrap, restore and forced recovery begins a new
+   * history. It is undefined with etcd, and in the results of the operations inside a transaction.
+   */
+  readonly historyId?: string | undefined;
 }
 
 const absentHeader: Header = { clusterId: 0n, memberId: 0n, revision: 0, raftTerm: 0 };
 
 /** Converts a response header. If the response has no header, all fields of the result are zero. */
-export function toHeader(header: ResponseHeader | undefined): Header {
+export function toHeader(header: Header | undefined): Header {
   return jsonable(header ?? { ...absentHeader });
 }
 

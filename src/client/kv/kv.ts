@@ -8,7 +8,7 @@ import {
   writeCallOptionKinds,
 } from "../options.ts";
 import { methods } from "../transport/methods.ts";
-import type { UnaryCaller } from "../transport/unary-caller.ts";
+import type { Caller } from "../transport/unary-caller.ts";
 import { checkArgument, checkOptions, kinds } from "../validate.ts";
 import { type Bytes, KeyRange, type KeyTarget } from "./key.ts";
 import type { KeyPrefix } from "./key-prefix.ts";
@@ -42,11 +42,11 @@ import { isReadOnlyTxn, TxnBuilder } from "./txn.ts";
  * members. The client retries a write only if it is certain that the write was not applied.
  */
 export class KvClient {
-  readonly #caller: UnaryCaller;
+  readonly #caller: Caller;
   readonly #prefix: KeyPrefix;
 
   /** @internal Creates a KV client that adds `prefix` to every key. */
-  constructor(caller: UnaryCaller, prefix: KeyPrefix) {
+  constructor(caller: Caller, prefix: KeyPrefix) {
     this.#prefix = prefix;
     this.#caller = caller;
   }

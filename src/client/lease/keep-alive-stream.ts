@@ -10,8 +10,10 @@ import {
 } from "../../codec/index.ts";
 import { DecodeError, grpcCode } from "../../lib/errors.ts";
 import type { ClientClock, Timer } from "../clock.ts";
-import { MetaStoreError } from "../errors.ts";
+import { discontinuityError, MetaStoreError } from "../errors.ts";
+import type { Header } from "../kv/key-value.ts";
 import { CallFailure } from "../transport/call-failure.ts";
+import { withHistory } from "../transport/connection.ts";
 import type { ResumingStream, StreamHandlers } from "../transport/resuming-stream.ts";
 import { LeaseKeepAlive } from "./keep-alive.ts";
 
@@ -65,6 +67,8 @@ interface Lease {
    * keep-alive that was running before that time belongs to an older lease.
    */
   grantedMs: number;
+  /** The header of the grant or of the first renewal. The lease ends with that header's history. */
+  header: Header | undefined;
   timer: Timer | undefined;
 }
 
@@ -113,8 +117,9 @@ export class KeepAliveStream {
    * Records that this client was granted a lease with a TTL of `ttl` seconds. `sentMs` is the time at which
    * it sent the grant request.
    */
-  granted(id: bigint, ttl: number, sentMs: number): void {
+  granted(id: bigint, ttl: number, sentMs: number, header?: Header): void {
     const lease = this.#known(id) ?? unknownLease(id);
+    lease.header = header;
     lease.grantedMs = sentMs;
     lease.outdated = lease.renewalsSent;
     lease.ttlMs = ttl * 1_000;
@@ -155,6 +160,7 @@ export class KeepAliveStream {
       },
       isRenewalPending: () => lease.isRenewalPending,
       endpoint: () => this.#stream?.endpoint ?? "",
+      checkHistory: (header) => this.#checkHistory(lease, header),
     });
     if (lease.ttlMs !== undefined) keepAlive.confirmedSinceMs = this.#clock.nowMs();
     lease.keepAlives.add(keepAlive);
@@ -183,7 +189,7 @@ export class KeepAliveStream {
           if (lease !== undefined) this.#renew(lease);
         }
       },
-      onMessage: (message) => this.#receive(message, this.#pending),
+      onMessage: (message, historyId) => this.#receive(message, historyId, this.#pending),
       onLost: (error) => this.#forEach((each) => each.interrupted(error)),
       onHalt: (error) => {
         // Clear the stream first, because a "lost" listener that starts a new keep-alive needs a new call.
@@ -248,7 +254,7 @@ export class KeepAliveStream {
       "the server did not respond to a lease renewal in time",
       true,
     );
-    this.#stream.failOver(failure, (message) => this.#receive(message, pending));
+    this.#stream.failOver(failure, (message, historyId) => this.#receive(message, historyId, pending));
   }
 
   /**
@@ -257,10 +263,10 @@ export class KeepAliveStream {
    *
    * @param pending - The renewals that await a response on the gRPC call that delivered the message.
    */
-  #receive(message: Buffer, pending: Renewal[]): void {
+  #receive(message: Buffer, historyId: string | undefined, pending: Renewal[]): void {
     let response: LeaseKeepAliveResponse;
     try {
-      response = decodeLeaseKeepAliveResponse(message);
+      response = withHistory(decodeLeaseKeepAliveResponse(message), historyId);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       const failure = new MetaStoreError({
@@ -277,7 +283,7 @@ export class KeepAliveStream {
     // Every lease has been renewed on the current call, so the abandoned calls are no longer needed.
     if (pending === this.#pending && pending.length + this.#waiting.size === 0)
       this.#stream?.cancelAbandoned();
-    this.#handleResponse(renewal!, response.ttl);
+    this.#handleResponse(renewal!, response);
     this.#pendingMax *= 2;
     const waiting = [...this.#waiting];
     this.#waiting.clear();
@@ -286,13 +292,13 @@ export class KeepAliveStream {
 
   /**
    * Updates a lease and its keep-alives with the response to a renewal, and schedules the next renewal.
-   *
-   * @param ttl - The TTL in seconds. Zero or less means that the lease does not exist.
+   * A TTL of zero or less means that the lease does not exist.
    */
-  #handleResponse({ lease, number, sentMs }: Renewal, ttl: number): void {
+  #handleResponse({ lease, number, sentMs }: Renewal, { header, ttl }: LeaseKeepAliveResponse): void {
     const { id } = lease;
     if (lease !== this.#known(id) || number <= lease.outdated) return;
     lease.outdated = number;
+    if (!this.#checkHistory(lease, header)) return;
     if (ttl <= 0) {
       this.revoked(id);
       return;
@@ -310,6 +316,21 @@ export class KeepAliveStream {
       lease.timer = this.#clock.after(Math.max(waitMs, 0), () => this.#renew(lease));
     }
     for (const keepAlive of [...lease.keepAlives]) keepAlive.renewed(ttl, lease.expiresMs);
+  }
+
+  /**
+   * Returns true if a response is from the history of a lease. Otherwise reports the lease as lost, because its id may
+   * now belong to another lease, and its keys may be missing or may have been taken over in between.
+   */
+  #checkHistory(lease: Lease, header: Header | undefined): boolean {
+    lease.header ??= header;
+    const error = discontinuityError(lease.header, header, this.#stream?.endpoint);
+    if (error === undefined) return true;
+    // The application may start another keep-alive for the id, which then belongs to the new history.
+    lease.header = undefined;
+    lease.outdated = lease.renewalsSent;
+    for (const keepAlive of [...lease.keepAlives]) keepAlive.lose(error);
+    return false;
   }
 
   /**
@@ -370,6 +391,7 @@ function unknownLease(id: bigint): Lease {
     renewalsSent: 0,
     outdated: 0,
     grantedMs: 0,
+    header: undefined,
     timer: undefined,
   };
 }

@@ -4,6 +4,7 @@ import { errorTable, grpcCode } from "../../lib/errors.ts";
 import type { ClientClock, Timer } from "../clock.ts";
 import { Emitter } from "../emitter.ts";
 import { MetaStoreError, type Outcome } from "../errors.ts";
+import type { Header } from "../kv/key-value.ts";
 import { checkOnRead } from "../transport/abort.ts";
 
 /** The events of a {@link LeaseKeepAlive}, with the arguments of their listeners. */
@@ -17,7 +18,8 @@ export interface LeaseKeepAliveEvents {
   disconnected: [error: MetaStoreError];
   /**
    * The lease has expired or was revoked, its TTL passed without a confirmed renewal, or a renewal failed
-   * permanently, for example because the server rejected it.
+   * permanently, for example because the server rejected it. If the cluster has begun a new history, as after a
+   * restore, the error is a {@link CompactedError}.
    */
   lost: [error: MetaStoreError];
   /** Renewals have ended, because of `stop()`, `client.close()` or the loss of the lease. */
@@ -38,6 +40,7 @@ export interface LeaseKeepAliveFeed {
   /** Returns true if a renewal has been sent and its response has not arrived. */
   isRenewalPending(): boolean;
   endpoint(): string;
+  checkHistory(header: Header): void;
 }
 
 /**
@@ -179,6 +182,11 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
     if (!wasActive) return;
     this.emitSafely("lost", error);
     this.emitSafely("end");
+  }
+
+  /** @internal Reports the lease as lost if a response is from another history than the lease. */
+  checkHistory(header: Header): void {
+    if (!this.#isLost) this.#feed.checkHistory(header);
   }
 
   /** @internal Reports that the server has no such lease. */

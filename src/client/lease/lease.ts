@@ -126,7 +126,7 @@ export class LeaseClient {
           this.revoke(ownId).catch(() => undefined);
         throw error;
       });
-    this.#keepAliveStream.granted(response.id, response.ttl, sentMs);
+    this.#keepAliveStream.granted(response.id, response.ttl, sentMs, response.header);
     return jsonable({ header: toHeader(response.header), id: response.id, ttl: response.ttl });
   }
 

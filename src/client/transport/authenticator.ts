@@ -27,7 +27,7 @@ export class Authenticator {
   readonly #options: ResolvedOptions;
   /** The source of the password, if the application supplies the password through a function. */
   readonly #passwords: CredentialSource<string> | undefined;
-  /** The password from that source with which the client last authenticated. */
+  /** The password for which a server last issued a token. */
   #acceptedPassword: string | undefined;
   /**
    * The gRPC metadata that is sent with every call and carries the auth token. Undefined while the client
@@ -112,7 +112,11 @@ export class Authenticator {
    * @returns A temporary failure if the request should be repeated with a new token, and otherwise `failure`.
    */
   checkToken(metadata: Metadata, failure: CallFailure, renewals: number): CallFailure {
-    if (this.#options.user === undefined || !isTokenRejection(failure.message)) return failure;
+    // If authentication has been enabled since, the server takes the user of a request without a token from its certificate.
+    const needsToken =
+      failure.message === errorTable.permissionDenied.text && metadata.get("token").length === 0;
+    if (this.#options.user === undefined || !(needsToken || isTokenRejection(failure.message)))
+      return failure;
     if (this.#metadata === metadata) this.#metadata = undefined;
     // On etcd, every change to a user or a role outdates all JWT tokens, however new they are.
     const isTemporary = failure.message === errorTable.authRevisionOld.text || renewals < invalidTokensMax;
@@ -138,21 +142,22 @@ export class Authenticator {
 
   /**
    * Authenticates with the current password. The password of a function changes a little before or after the
-   * server's, so the previous password is tried too, and a rejection is only temporary.
+   * server's, so the previous password is tried too, and a rejection is only temporary. So is the rejection of a fixed
+   * password that has worked, because a restore can bring back an older one until the operator repeats the change.
    */
   async #authenticate(connection: Connection, deadlineMs: number, headers: Metadata): Promise<Metadata> {
-    if (this.#passwords === undefined)
-      return this.#requestToken(connection, deadlineMs, headers, this.#options.user!.password as string);
-    const { value, failure } = await this.#passwords.get();
+    const fixed = { value: this.#options.user!.password as string, failure: undefined };
+    const { value, failure } = this.#passwords === undefined ? fixed : await this.#passwords.get();
     if (failure !== undefined)
       publishRetry(methods.authenticate.path, 0, () => failure.toError(connection.endpoint.name));
     for (const password of new Set([value, this.#acceptedPassword ?? value])) {
       try {
         const metadata = await this.#requestToken(connection, deadlineMs, headers, password);
-        this.#acceptedPassword = password;
+        if (metadata.get("token").length > 0) this.#acceptedPassword = password;
         return metadata;
       } catch (error) {
-        if ((error as CallFailure).message !== errorTable.authFailed.text) throw error;
+        const mayWorkLater = this.#passwords !== undefined || this.#acceptedPassword !== undefined;
+        if (!mayWorkLater || (error as CallFailure).message !== errorTable.authFailed.text) throw error;
       }
     }
     throw CallFailure.ofCredentials(errorTable.authFailed.text, failure?.toError(connection.endpoint.name));
@@ -175,7 +180,7 @@ export class Authenticator {
         deadlineMs,
         undefined,
       );
-      metadata.set("token", decode(response).token);
+      metadata.set("token", decode(response.bytes).token);
     } catch (error) {
       if (!(error instanceof CallFailure)) {
         const text = `the response to ${path} is invalid: ${(error as Error).message}`;

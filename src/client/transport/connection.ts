@@ -10,6 +10,7 @@ import {
   type ServiceError,
 } from "@grpc/grpc-js";
 import { grpcCode } from "../../lib/errors.ts";
+import { historyHeader } from "../../lib/history.ts";
 import type { ClientClock, Timer } from "../clock.ts";
 import { connectionChannel } from "../diagnostics.ts";
 import { closedText } from "../errors.ts";
@@ -24,6 +25,23 @@ import type { ObservedCredentials } from "./observed-credentials.ts";
 
 export type ReadCall = ClientReadableStream<Buffer>;
 
+/** The encoded response to a unary call, and the history of the member that sent it. */
+export interface Reply {
+  readonly bytes: Buffer;
+  readonly historyId: string | undefined;
+}
+
+/** Returns the history in the initial metadata of a response, or undefined if the server is etcd. */
+const historyIn = (metadata: Metadata): string | undefined =>
+  metadata.get(historyHeader)[0] as string | undefined;
+
+/** Adds the history to the header of a decoded response, and returns the same object. */
+export function withHistory<Response>(response: Response, historyId: string | undefined): Response {
+  const { header } = response as { header?: { historyId?: string } };
+  if (header !== undefined && historyId !== undefined) header.historyId = historyId;
+  return response;
+}
+
 /** A bidirectional streaming call. */
 export interface DuplexCall {
   send(message: Buffer): void;
@@ -32,7 +50,7 @@ export interface DuplexCall {
 }
 
 export interface DuplexHandlers {
-  onMessage(message: Buffer): void;
+  onMessage(message: Buffer, historyId: string | undefined): void;
   /** Called once when the call ends, unless it was cancelled. */
   onEnd(failure: CallFailure): void;
 }
@@ -104,6 +122,8 @@ function wallMs(clock: ClientClock, timeMs: number): number {
 export class Connection {
   readonly endpoint: Endpoint;
   readonly destination: Destination;
+  /** The identity of the server as `EndpointCheck` has found it. It is forgotten when the channel disconnects. */
+  identity: string | undefined;
   /** For each unary or server-streaming call in flight, a function that fails the call. */
   readonly #calls = new Set<(failure: CallFailure) => void>();
   /** For each open bidirectional call, a function that fails the call. */
@@ -220,7 +240,7 @@ export class Connection {
     metadata: Metadata,
     deadlineMs: number,
     signal: AbortSignal | undefined,
-  ): Promise<Buffer> {
+  ): Promise<Reply> {
     if (signal?.aborted) throw abortedFailure(false);
     const client = this.#open();
     // A member that cannot commit still serves the other calls.
@@ -232,6 +252,7 @@ export class Connection {
         call.cancel();
       };
       const stopListening = onAbort(signal, () => end(abortedFailure(true)));
+      let historyId: string | undefined;
       const onResponse = (error: ServiceError | null, response?: Buffer): void => {
         this.#ended(end);
         stopListening();
@@ -243,9 +264,12 @@ export class Connection {
           this.#unansweredSinceMs = undefined;
           this.destination.replacementCount = 0;
         }
-        resolve(response!);
+        resolve({ bytes: response!, historyId });
       };
       const call = client.makeUnaryRequest(path, identity, identity, request, metadata, options, onResponse);
+      call.on("metadata", (headers: Metadata) => {
+        historyId = historyIn(headers);
+      });
       this.#calls.add(end);
       if (needsLeader) this.#unansweredSinceMs ??= this.#clock.nowMs();
       this.#livenessProbe.start();
@@ -263,8 +287,12 @@ export class Connection {
     };
     this.#duplexCalls.add(end);
     this.#livenessProbe.start();
+    let historyId: string | undefined;
+    call.on("metadata", (headers: Metadata) => {
+      historyId = historyIn(headers);
+    });
     call.on("data", (message: Buffer) => {
-      if (this.#duplexCalls.has(end)) handlers.onMessage(message);
+      if (this.#duplexCalls.has(end)) handlers.onMessage(message, historyId);
     });
     call.on("error", (error: ServiceError) => end(this.#toFailure(error)));
     call.on("end", () => end(new CallFailure(grpcCode.unavailable, "the server ended the stream", true)));
@@ -393,6 +421,7 @@ export class Connection {
     if (client !== this.#client) return;
     const channel = client.getChannel();
     const state = channel.getConnectivityState(false);
+    this.identity = undefined;
     this.#report(state === connectivityState.READY ? "connected" : "disconnected");
     if (state === connectivityState.TRANSIENT_FAILURE) this.#report("unreachable");
     channel.watchConnectivityState(state, Number.POSITIVE_INFINITY, () => this.#observe(client));
@@ -431,6 +460,7 @@ export class Connection {
     const client = this.#client;
     const sockets = this.#sockets;
     this.#client = undefined;
+    this.identity = undefined;
     this.#sockets = new Set();
     this.#unansweredSinceMs = undefined;
     this.#channelEnd?.abort();

@@ -14,6 +14,7 @@ import { CallFailure } from "./call-failure.ts";
 import { Connection } from "./connection.ts";
 import { afterSilence } from "./dialer.ts";
 import type { Endpoint } from "./endpoint.ts";
+import { EndpointCheck } from "./endpoint-check.ts";
 import { ObservedCredentials } from "./observed-credentials.ts";
 import { tlsCredentials } from "./tls-credentials.ts";
 
@@ -46,8 +47,9 @@ export class EndpointPool {
    * one in use.
    */
   #failoverOrder: Connection[];
-  /** Connections that were replaced or whose endpoints were removed. They may still have calls in flight. */
+  /** Connections that take no new calls, for example because they were replaced. They may still have calls in flight. */
   #retired: readonly Connection[] = [];
+  #check: EndpointCheck;
   readonly #closing = new AbortController();
 
   constructor(endpoints: readonly Endpoint[], options: ResolvedOptions) {
@@ -55,6 +57,7 @@ export class EndpointPool {
     setMaxListeners(0, this.#closing.signal);
     this.#connections = endpoints.map((endpoint) => this.#connect(endpoint));
     this.#failoverOrder = shuffled(this.#connections);
+    this.#check = new EndpointCheck(options, (used) => this.#connectOthers(used), true);
   }
 
   get size(): number {
@@ -109,10 +112,11 @@ export class EndpointPool {
    * continue.
    */
   failOver(connection: Connection, failure: CallFailure): void {
+    const reason = reasonOf(failure.grpc, failure.message);
+    if (reason === "mixedEndpoints") return;
     if (this.current() === connection) this.#rotate();
     // A firewall may have dropped the idle connections too, and detecting that would take seconds for each.
-    if (reasonOf(failure.grpc, failure.message) === "connectionSilent")
-      for (const other of this.#connections) other.disconnectIfIdle();
+    if (reason === "connectionSilent") for (const other of this.#connections) other.disconnectIfIdle();
     // A connection that is ready after a failed attempt to connect is newer than that failure.
     if (!this.#connections.includes(connection) || !connection.isReady || failure.isUnconnected) return;
     if (failure.grpc === grpcCode.deadlineExceeded && !connection.isStalled) return;
@@ -135,13 +139,41 @@ export class EndpointPool {
   }
 
   /**
+   * Waits until `connection` is established, and compares its server with the other endpoints if it is new.
+   *
+   * @throws CallFailure if there is no connection in time, or if the endpoints belong to different clusters or histories.
+   */
+  async waitForConnect(connection: Connection, timeoutMs: number, signal?: AbortSignal): Promise<void> {
+    if (this.size === 1 || this.#check.isPassedBy(connection))
+      return this.#dial(connection, timeoutMs, signal);
+    this.#check.assertNoRecentMismatch();
+    const deadlineMs = this.#options.clock.nowMs() + timeoutMs;
+    await this.#dial(connection, timeoutMs, signal);
+    if (connection.isReady)
+      await this.#check.compare(connection, (deadlineMs - this.#options.clock.nowMs()) / 2, signal);
+  }
+
+  /** Returns a temporary connection to each endpoint except that of `used`. */
+  #connectOthers(used: Connection): Connection[] {
+    const others = this.isClosed ? [] : this.#connections.filter((each) => each !== this.latest(used));
+    return others.map(({ destination }) => {
+      const connection = new Connection(destination, this.#options);
+      // A draining connection reports no events to the application.
+      connection.hold();
+      connection.drain();
+      this.#retired = [...this.#retired.filter(({ isInUse }) => isInUse), connection];
+      return connection;
+    });
+  }
+
+  /**
    * Waits until `connection` is established. If the server is silent, also tries the other endpoints in parallel. The
    * wait could otherwise be long, because a starting member accepts TCP connections but does not respond yet.
    *
    * @throws CallFailure on timeout, or if another endpoint responds first. The caller can then switch
    *   endpoints.
    */
-  async waitForConnect(connection: Connection, timeoutMs: number, signal?: AbortSignal): Promise<void> {
+  async #dial(connection: Connection, timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     if (this.size === 1 || connection.isReady)
       return unlessAborted(connection.waitForConnect(timeoutMs), signal);
     let timer: Timer | undefined;
@@ -203,6 +235,7 @@ export class EndpointPool {
       ...before.filter((connection) => !this.#connections.includes(connection)),
     ];
     for (const connection of this.#retired) if (this.latest(connection) === connection) connection.retire();
+    this.#check = new EndpointCheck(this.#options, (used) => this.#connectOthers(used), false);
     if (this.isClosed) this.close();
   }
 

@@ -37,7 +37,7 @@ export interface StreamHandlers {
    * connections, so the handler must send its requests again.
    */
   onOpen(): void;
-  onMessage(message: Buffer): void;
+  onMessage(message: Buffer, historyId?: string): void;
   /**
    * Called when the stream has lost its connection, failed to connect, or was told to reconnect. The stream
    * then connects again.
@@ -67,7 +67,7 @@ export class ResumingStream {
    * a handler for late responses. They stay open because the new member may respond just as slowly as the old
    * one.
    */
-  readonly #abandoned = new Map<DuplexCall, (message: Buffer) => void>();
+  readonly #abandoned = new Map<DuplexCall, StreamHandlers["onMessage"]>();
   /** The most recently abandoned call, which still carries the requests until the next call is open. */
   #interim: DuplexCall | undefined;
   #metadata: Metadata | undefined;
@@ -128,7 +128,7 @@ export class ResumingStream {
    * Moves the stream to the next endpoint or to a new connection, but leaves the old gRPC call open. Responses on
    * the old call are passed to `onLate` until that call is cancelled.
    */
-  failOver(failure: CallFailure, onLate: (message: Buffer) => void): void {
+  failOver(failure: CallFailure, onLate: StreamHandlers["onMessage"]): void {
     if (this.#call === undefined) return;
     this.#abandoned.set(this.#call, onLate);
     this.#interim = this.#call;
@@ -193,7 +193,7 @@ export class ResumingStream {
       const metadata = await this.#authenticator.metadata(connection, tokenTimeoutMs, signal);
       if (signal.aborted) return;
       const call = connection.duplex(this.#path, withLeaderRequired(metadata), {
-        onMessage: (message) => this.#receive(call, message),
+        onMessage: (message, historyId) => this.#receive(call, message, historyId),
         onEnd: (failure) => {
           if (call === this.#interim) this.#interim = undefined;
           // A stream has no deadline, so it obtains new tokens without a limit.
@@ -214,15 +214,15 @@ export class ResumingStream {
     this.#handlers.onOpen();
   }
 
-  #receive(call: DuplexCall, message: Buffer): void {
+  #receive(call: DuplexCall, message: Buffer, historyId: string | undefined): void {
     const onLate = this.#abandoned.get(call);
     if (onLate !== undefined) {
-      onLate(message);
+      onLate(message, historyId);
       return;
     }
     this.#failures = 0;
     this.#renewals = 0;
-    this.#handlers.onMessage(message);
+    this.#handlers.onMessage(message, historyId);
   }
 
   #broken(failure: CallFailure): void {

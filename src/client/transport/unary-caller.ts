@@ -11,7 +11,7 @@ import { abortedFailure, unlessAborted } from "./abort.ts";
 import type { Authenticator } from "./authenticator.ts";
 import { backoffMs } from "./backoff.ts";
 import { CallFailure, noResponseInTimeText } from "./call-failure.ts";
-import { type Connection, transferBytesMin } from "./connection.ts";
+import { type Connection, type Reply, transferBytesMin, withHistory } from "./connection.ts";
 import type { EndpointPool } from "./endpoint-pool.ts";
 import type { InFlightCalls } from "./in-flight.ts";
 import { acceptsLocalLogin, needsLeader, type UnaryMethod, withLeaderRequired } from "./methods.ts";
@@ -33,6 +33,9 @@ export interface CallTarget {
    */
   readonly onSend?: () => void;
 }
+
+/** Sends unary calls. */
+export type Caller = Pick<UnaryCaller, "callWithRetries">;
 
 const tooLateText = "the timeout expired before the request was sent";
 /**
@@ -141,7 +144,7 @@ export class UnaryCaller {
      * The attempts of this read, one promise each. A slow attempt keeps running while the next member is tried,
      * and the first response wins.
      */
-    const attempts: Promise<Buffer>[] = [];
+    const attempts: Promise<Reply>[] = [];
     const failures = new FailureLog(isRead);
     /** The numbers of attempts that have failed because of a member, and because of the credentials. */
     let [tries, renewals] = [0, 0];
@@ -190,8 +193,8 @@ export class UnaryCaller {
       if (!isSafe) throw failures.toError(signal);
       if (isOutOfRounds || clock.nowMs() + delayMs >= lastStartMs) {
         const late = await lateResponse(attempts);
-        if (Buffer.isBuffer(late)) return decodeResponse(method, late, connection, isRead);
-        if (late !== undefined) failures.add(late, name, false, false);
+        if (late instanceof CallFailure) failures.add(late, name, false, false);
+        else if (late !== undefined) return decodeResponse(method, late, connection, isRead);
         throw failures.toError(signal);
       }
       publishRetry(method.path, delayMs, () => failure.toError(name));
@@ -214,7 +217,7 @@ export class UnaryCaller {
     shareMs: number,
     renewals: number,
     hasTriedOthers: boolean,
-  ): Promise<Buffer> {
+  ): Promise<Reply> {
     const { deadlineMs, signal, isLeaderRequired } = call;
     if (signal?.aborted) throw abortedFailure(false);
     const { clock, connectTimeoutMs } = this.#options;
@@ -308,7 +311,8 @@ function isTimeout({ grpc, message }: CallFailure): boolean {
 }
 
 function isConnectionFailure({ grpc, message }: CallFailure): boolean {
-  return grpc === grpcCode.unavailable && reasonOf(grpc, message) !== undefined;
+  const reason = reasonOf(grpc, message);
+  return grpc === grpcCode.unavailable && reason !== undefined && reason !== "mixedEndpoints";
 }
 
 /**
@@ -320,10 +324,10 @@ function isConnectionFailure({ grpc, message }: CallFailure): boolean {
  */
 async function firstResponse(
   clock: ClientClock,
-  attempts: readonly Promise<Buffer>[],
+  attempts: readonly Promise<Reply>[],
   shareMs: number,
   link: Connection | undefined,
-): Promise<Buffer> {
+): Promise<Reply> {
   let timer: Timer | undefined;
   const bytesBefore = link?.bytesRead ?? 0;
   try {
@@ -346,7 +350,7 @@ async function firstResponse(
  * Returns the first response to an earlier attempt. Returns a failure if the call is aborted or the client is
  * closed during the wait, and undefined if the attempts fail for other reasons.
  */
-async function lateResponse(attempts: readonly Promise<Buffer>[]): Promise<Buffer | CallFailure | undefined> {
+async function lateResponse(attempts: readonly Promise<Reply>[]): Promise<Reply | CallFailure | undefined> {
   try {
     return await Promise.any(attempts);
   } catch (error) {
@@ -356,12 +360,12 @@ async function lateResponse(attempts: readonly Promise<Buffer>[]): Promise<Buffe
 
 function decodeResponse<Request, Response>(
   method: UnaryMethod<Request, Response>,
-  response: Buffer,
+  { bytes, historyId }: Reply,
   connection: Connection,
   isRead: boolean,
 ): Response {
   try {
-    return method.decode(response);
+    return withHistory(method.decode(bytes), historyId);
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
     throw createError({

@@ -3,8 +3,10 @@
  * is lost.
  */
 
-import type { Event, ResponseHeader, WatchCreateRequest, WatchId, WatchResponse } from "../../codec/index.ts";
+import type { Event, WatchCreateRequest, WatchId, WatchResponse } from "../../codec/index.ts";
+import { type CompactedError, discontinuityError } from "../errors.ts";
 import type { KeyPrefix } from "../kv/key-prefix.ts";
+import { type Header, toHeader } from "../kv/key-value.ts";
 import type { Watcher } from "./watcher.ts";
 
 /**
@@ -37,9 +39,11 @@ export class Subscription {
    * progress notification addressed to it.
    */
   #seenRevision = 0;
-  #clusterId: bigint | undefined;
+  /** The history that the application has named for the start revision, if any. */
+  readonly #historyId: string | undefined;
 
-  constructor(watcher: Watcher, request: WatchCreateRequest, prefix: KeyPrefix) {
+  constructor(watcher: Watcher, request: WatchCreateRequest, prefix: KeyPrefix, historyId?: string) {
+    this.#historyId = historyId;
     this.#prefix = prefix;
     this.watcher = watcher;
     this.#request = request;
@@ -64,19 +68,17 @@ export class Subscription {
     this.#partial = [];
   }
 
-  /**
-   * Returns true if the response header has a different cluster id than the cluster on which the watch was
-   * first created.
-   */
-  isOfOtherCluster(header: ResponseHeader | undefined): boolean {
-    return this.#clusterId !== undefined && header !== undefined && header.clusterId !== this.#clusterId;
+  /** Returns the error for a confirmation from another cluster or history than that of the resume revision, if it is one. */
+  discontinuityAt(header: Header | undefined, endpoint: string): CompactedError | undefined {
+    const start = this.watcher.header ?? (header && { ...header, historyId: this.#historyId });
+    return discontinuityError(start, header, endpoint);
   }
 
-  created(watchId: WatchId, header: ResponseHeader | undefined): void {
+  created(watchId: WatchId, header: Header | undefined): void {
     const revision = header?.revision ?? 0;
     this.watchId = watchId;
+    this.watcher.header ??= header && toHeader(header);
     this.tokenRenewals = 0;
-    this.#clusterId ??= header?.clusterId;
     this.#seenRevision = Math.max(this.#seenRevision, revision);
     if (this.#nextRevision === 0) this.#nextRevision = revision + 1;
     this.watcher.opened(revision);

@@ -11,13 +11,19 @@ import {
 import type { ByteString } from "../../lib/bytes.ts";
 import { DecodeError, errorTable, grpcCode } from "../../lib/errors.ts";
 import type { ClientClock, Timer } from "../clock.ts";
-import { CompactedError, isRejection, MetaStoreError, RevisionTooLargeError } from "../errors.ts";
+import {
+  CompactedError,
+  isRejection,
+  MetaStoreError,
+  RevisionTooLargeError,
+  replacedError,
+} from "../errors.ts";
 import { checkKey, KeyRange, type KeyTarget, toInterval } from "../kv/key.ts";
 import type { KeyPrefix } from "../kv/key-prefix.ts";
 import { onAbort } from "../transport/abort.ts";
 import { backoffMs } from "../transport/backoff.ts";
 import { CallFailure } from "../transport/call-failure.ts";
-import { transferBytesMin } from "../transport/connection.ts";
+import { transferBytesMin, withHistory } from "../transport/connection.ts";
 import type { ResumingStream, StreamHandlers } from "../transport/resuming-stream.ts";
 import { checkOptions, kinds, type OptionKinds, oneOf } from "../validate.ts";
 import { Subscription } from "./subscription.ts";
@@ -88,7 +94,7 @@ export class WatchStream {
       pause: () => this.#pause(subscription),
       resume: () => this.#create(subscription),
     });
-    const subscription = new Subscription(watcher, request, prefix);
+    const subscription = new Subscription(watcher, request, prefix, options.historyId);
     // Cancel on the next tick, so that the caller can still attach an "end" listener.
     if (options.signal?.aborted) process.nextTick(() => watcher.cancel());
     else {
@@ -110,7 +116,7 @@ export class WatchStream {
       onOpen: () => {
         for (const subscription of this.#subscriptions) this.#create(subscription);
       },
-      onMessage: (message) => this.#receive(message),
+      onMessage: (message, historyId) => this.#receive(message, historyId),
       onLost: (error) => {
         // If no endpoint has a trusted certificate, fail the watches. Retrying forever would hide a wrong CA
         // from the application.
@@ -156,10 +162,10 @@ export class WatchStream {
     for (const subscription of this.#subscriptions) subscription.detach();
   }
 
-  #receive(message: Buffer): void {
+  #receive(message: Buffer, historyId: string | undefined): void {
     let response: WatchResponse;
     try {
-      response = decodeWatchResponse(message);
+      response = withHistory(decodeWatchResponse(message), historyId);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       this.#failAll(this.#error(grpcCode.internal, `cannot decode a watch response: ${error.message}`));
@@ -196,8 +202,10 @@ export class WatchStream {
       this.#handleRejection(subscription, this.#cancellation(response));
       return;
     }
-    if (subscription.isOfOtherCluster(response.header)) {
-      this.#remove(subscription, this.#replaced("the endpoint now belongs to a different cluster"));
+    const discontinuity = subscription.discontinuityAt(response.header, this.#endpoint());
+    if (discontinuity !== undefined) {
+      this.#sendCancel(response.watchId);
+      this.#remove(subscription, discontinuity);
       return;
     }
     this.#byWatchId.set(response.watchId, subscription);
@@ -239,9 +247,9 @@ export class WatchStream {
   }
 
   /**
-   * Checks whether the store was replaced, for example by an old backup, when a server reports a lower
-   * revision than the watch has already seen. A linearizable read tells this apart from a lagging member. If
-   * the store was replaced, the watch fails instead of silently missing changes.
+   * Checks whether the store was replaced when a server reports a lower revision than the watch has already
+   * seen. Nothing else reveals a restored etcd, or old copies of the data directories. A linearizable read tells
+   * this apart from a lagging member.
    */
   async #checkStore(subscription: Subscription): Promise<void> {
     const { seenRevision, request, watcher } = subscription;
@@ -253,8 +261,8 @@ export class WatchStream {
     try {
       const revision = await this.#readRevision(request.key, ended.signal);
       if (revision >= seenRevision || !this.#subscriptions.has(subscription)) return;
-      const text = `the store was replaced: its revision is ${revision}, but this watch has already seen revision ${seenRevision}`;
-      this.#remove(subscription, this.#replaced(text));
+      const text = `its revision is ${revision}, but this watch has already seen revision ${seenRevision}`;
+      this.#remove(subscription, replacedError(text, this.#endpoint()));
     } catch (error) {
       if (!(error instanceof MetaStoreError)) throw error;
       if (isRejection(error)) this.#remove(subscription, error);
@@ -314,10 +322,6 @@ export class WatchStream {
     return this.#stream?.endpoint ?? "";
   }
 
-  #replaced(message: string): MetaStoreError {
-    return this.#error(grpcCode.dataLoss, message);
-  }
-
   #error(grpc: number, message: string): MetaStoreError {
     return new MetaStoreError({
       grpc,
@@ -329,6 +333,7 @@ export class WatchStream {
 
 const watchOptionKinds: OptionKinds<WatchOptions> = {
   startRevision: kinds.whole,
+  historyId: kinds.text,
   previous: kinds.flag,
   only: oneOf("put", "delete"),
   signal: kinds.signal,

@@ -9,7 +9,7 @@ import { createDeferred, type Deferred } from "../../lib/async/deferred.ts";
 import { grpcCode } from "../../lib/errors.ts";
 import { Emitter } from "../emitter.ts";
 import { MetaStoreError } from "../errors.ts";
-import type { KeyValue } from "../kv/key-value.ts";
+import type { Header, KeyValue } from "../kv/key-value.ts";
 import { toWatchEvent, type WatchEvent } from "./watch-event.ts";
 
 /** Options of {@link Namespace.watch}. */
@@ -20,6 +20,13 @@ export interface WatchOptions {
    * @defaultValue The first revision after the server has created the watch
    */
   readonly startRevision?: number;
+  /**
+   * The history that `startRevision` belongs to, from the same read's `header.historyId`. The watch fails with a
+   * {@link CompactedError} if the cluster has another history.
+   *
+   * @defaultValue The history in which the server creates the watch
+   */
+  readonly historyId?: string | undefined;
   /**
    * Whether each watch event includes the key-value pair as it was before the change, in
    * {@link WatchEvent.previous}.
@@ -81,16 +88,15 @@ export interface WatcherFeed {
  * A watch on a key or a range. Create it with {@link Namespace.watch}.
  *
  * Consume the events with `for await`, or listen to `event` (see {@link WatcherEvents}). Events arrive in
- * revision order, without gaps or duplicates, even across reconnections, unless the store was restored from a
- * backup meanwhile. If there are several iterators, each event goes to only one of them.
+ * revision order, without gaps or duplicates, even across reconnections. With etcd, that does not hold if the store
+ * was restored from a backup meanwhile. If there are several iterators, each event goes to only one of them.
  *
  * The watch ends when it is cancelled, when a `for await` loop over it is left, or with one of these errors:
  *
- * - {@link CompactedError} if the revisions that it needs have been compacted.
- * - {@link MetaStoreError} with the code `"DATA_LOSS"` if the store was replaced, for example by an older
- *   backup.
- * - {@link MetaStoreError} if the server rejects the watch or sends a malformed response, or if no
- *   endpoint has a trusted certificate.
+ * - {@link CompactedError} if the revisions that it needs have been compacted, or if the cluster has begun a new
+ *   history, for example after a restore.
+ * - {@link MetaStoreError} if the server rejects the watch or sends a malformed response, if no endpoint has a
+ *   trusted certificate, or if the endpoints have belonged to different clusters since the client's first call.
  */
 export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<WatchEvent> {
   /**
@@ -98,6 +104,8 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
    * the watch ends first. Callers do not have to await it.
    */
   readonly created: Promise<number>;
+  /** The header with which the server first confirmed the watch. All events belong to its cluster and history. */
+  header: Header | undefined;
   readonly #created = createDeferred<number>();
   readonly #feed: WatcherFeed;
   readonly #queue = new EventQueue();

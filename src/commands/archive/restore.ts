@@ -7,7 +7,8 @@ import { Args, Flags } from "@oclif/core";
 import {
   chainSource,
   chooseChain,
-  highestPoint,
+  highestRevision,
+  newerDataWarnings,
   pointText,
   readCatalog,
   type Target,
@@ -23,7 +24,6 @@ import {
 import { outputFlags } from "../../cli/flags.ts";
 import {
   BaseCommand,
-  defaultRevisionBump,
   localTimeFlag,
   programName,
   restartWithHeap,
@@ -38,36 +38,32 @@ import { byteProgress } from "../../cli/terminal/progress.ts";
 import { SystemClock } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
+import { formatAge } from "../../monitor/index.ts";
 import type { ReplayPoint } from "../../server/index.ts";
-
-/**
- * The revision of a restored cluster grows by this much for each second since the archive's last write. No cluster writes
- * faster, so a second restore of the same archive starts above every revision of the first, which that archive never sees.
- */
-const REVISIONS_PER_SECOND = 100_000;
 
 interface SourceFlags {
   readonly identity: string[] | undefined;
   readonly at: Date | undefined;
   readonly rev: number | undefined;
   readonly chain: string | undefined;
+  readonly "data-dir": string | undefined;
 }
 
 /** A point of an archive that has been replayed and stored. */
 interface Replayed<Stored> {
   readonly chain: string;
   readonly point: ReplayPoint;
-  /** The --bump-revision after which no revision of the archived cluster is used again. */
-  readonly bumpRevision: number;
+  /** The highest revision in the archive. It is determined only for a data directory, and is 0 otherwise. */
+  readonly revisionKnown: number;
   readonly stored: Stored;
 }
 
 export default class ArchiveRestore extends BaseCommand {
   static override summary = "Restore a point of an archive to a snapshot file or a data directory.";
   static override description =
-    `With --output, the result is an ordinary snapshot with keys, history, leases, users and quotas. Start a cluster from it with snapshot restore, or read keys from it with export --snapshot. Without --at or --rev, the latest point is restored.
+    `With --output, the result is an ordinary snapshot with keys, history, leases, users and quotas. Start a cluster from it with snapshot restore, or read keys from it with export --snapshot. Without --at or --rev, the latest point of the newest history is restored. A warning names any newer data in the archive.
 
-With --data-dir, the result is the data directory of a new cluster with one member, which others can join with serve --rejoin. The member flags and their environment variables are those of serve. The revision advances past every revision in the archive by at least ${defaultRevisionBump}, as described in snapshot restore, and also past those of an earlier restore from that archive. Temporary files are written to TMPDIR. If the restore is interrupted, run it again before you start the member.
+With --data-dir, the result is the data directory of a new cluster with one member, which others can join with serve --rejoin. The member flags and their environment variables are those of serve. When the member starts, its revision jumps past every earlier one, as described in snapshot restore. Temporary files are written to TMPDIR. If the restore is interrupted, run it again before you start the member.
 
 With --at, no write is included that reached the leader after that time. Writes from the last second before it can be missing. Leases and users change without a revision, so --rev gives them as they were directly after the write that created the revision, or at the start of the chain if that is later.
 
@@ -106,7 +102,7 @@ The file appears only once it is complete, verified and synced to disk; an exist
     rev: wholeNumberFlag("Restore the state at this revision.", "<revision>"),
     chain: Flags.string({
       description:
-        "Restore from this chain, as listed by archive status. Needed if several histories contain the point.",
+        "Restore from this chain, as listed by archive status. Needed if several histories can be meant.",
       helpValue: "<id>",
     }),
     // In this command --output names the file, so the format has only its other names.
@@ -152,9 +148,9 @@ The file appears only once it is complete, verified and synced to disk; an exist
     const replayed = await this.#replay(url, flags, out, tmpdir(), (blocks) =>
       server.BackupFile.ofPipe(destination.fs, tmpdir(), { name: url, blocks, signal }),
     );
-    const { chain, point, bumpRevision, stored: backup } = replayed;
+    const { chain, point, revisionKnown, stored: backup } = replayed;
     const restoring = server
-      .restoreSnapshot({ ...destination, backup, bumpRevision, skipsHashCheck: false })
+      .restoreSnapshot({ ...destination, backup, revisionKnown, skipsHashCheck: false })
       .finally(() => backup.close());
     this.#restoring = restoring.catch(() => undefined);
     const restored = await restoring;
@@ -173,20 +169,19 @@ The file appears only once it is complete, verified and synced to disk; an exist
     const replayed = await this.#replay(url, flags, out, dirname(file), (blocks) =>
       server.saveBackup(new NodeFs(), file, blocks, this.#abort.signal),
     );
-    const { chain, point, bumpRevision, stored: report } = replayed;
+    const { chain, point, stored: report } = replayed;
     if (out.isJson) {
       const time = new Date(point.timeMs).toISOString();
-      await out.json({ file, chain, time, bumpRevision, ...snapshotRecord(report) });
+      await out.json({ file, chain, time, ...snapshotRecord(report) });
       return;
     }
-    await out.line(`Restored ${pointText(point)} from chain ${chain} to ${file}`);
+    const age = formatAge(Date.now() - point.timeMs);
+    await out.line(`Restored ${pointText(point)} (${age} ago) from chain ${chain} to ${file}`);
     if (out.format === "table") await out.table(["SNAPSHOT", file], snapshotRows(report));
     else await out.line(snapshotLine(report));
     const path = shellWord(file);
     await out.line(`To read keys: ${programName()} export --snapshot ${path} PREFIX --prefix`);
-    await out.line(
-      `To start a cluster: ${programName()} snapshot restore ${path} --data-dir DIR --bump-revision ${bumpRevision}`,
-    );
+    await out.line(`To start a cluster: ${programName()} snapshot restore ${path} --data-dir DIR`);
   }
 
   /** Replays the archive up to the point that the flags select, and passes a backup of that state to `save`. */
@@ -202,12 +197,13 @@ The file appears only once it is complete, verified and synced to disk; an exist
     const identities = await identitiesOf(flags);
     const store = await openStore(url, { access: "read" });
     const catalog = await readCatalog(store, { signal });
-    const { chain, target, warnings } = chooseChain(catalog, targetOf(flags), flags.chain);
-    for (const warning of warnings) out.notice(`warning: ${warning}`);
-    let bumpWarning: string | undefined;
-    const highest = await highestPoint(catalog, { store, identities, signal }, (revision, reason) => {
-      bumpWarning = `warning: the suggested --bump-revision ignores revision ${revision}, which only the name of an object states: ${reason}`;
-    });
+    const { chain, target } = chooseChain(catalog, targetOf(flags), flags.chain);
+    const onIgnored = (revision: number, reason: string): void =>
+      out.notice(`warning: ignored revision ${revision}, which only the name of an object states: ${reason}`);
+    const revisionKnown =
+      flags["data-dir"] === undefined
+        ? 0
+        : await highestRevision(catalog, { store, identities, signal }, onIgnored);
     const onProgress = byteProgress(out, "replaying");
     const source = chainSource({ store, chain, identities, signal, onProgress });
     const options = { clock: new SystemClock(), scratchParent, signal, source, target };
@@ -218,13 +214,8 @@ The file appears only once it is complete, verified and synced to disk; an exist
     }));
     this.#restoring = replaying.catch(() => undefined);
     const { point, stored } = await replaying.finally(() => out.progress(undefined));
-    if (bumpWarning !== undefined) out.notice(bumpWarning);
-    const last = highest !== undefined && highest.revision >= point.revision ? highest : point;
-    const elapsedSeconds = Math.max(0, Math.ceil((Date.now() - last.timeMs) / 1_000));
-    // The default allows for the writes that the archive lacks.
-    const bumpRevision =
-      last.revision - point.revision + defaultRevisionBump + elapsedSeconds * REVISIONS_PER_SECOND;
-    return { chain: chain.id, point, bumpRevision, stored };
+    for (const warning of newerDataWarnings(catalog, chain, point)) out.notice(`warning: ${warning}`);
+    return { chain: chain.id, point, revisionKnown, stored };
   }
 
   /** Aborts a restore in progress and waits until its temporary files have been removed. */

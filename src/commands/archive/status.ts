@@ -6,7 +6,8 @@ import { openStore } from "../../archive/store/index.ts";
 import { BaseCommand, parseDuration } from "../../cli/index.ts";
 
 export default class ArchiveStatus extends BaseCommand {
-  static override summary = "Show the periods that can be restored, and check that the archive is current.";
+  static override summary =
+    "Show the histories and periods that can be restored, and check that the archive is current.";
   static override description =
     `Needs neither the cluster nor the secret key, because it reads only the names and sizes of the objects. To check their contents, use archive verify.
 

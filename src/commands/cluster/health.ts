@@ -6,11 +6,15 @@ import {
   type Connected,
   ConnectedCommand,
   checkMembers,
+  conflictText,
   ExitWith,
   exitCode,
+  findConflict,
+  identityText,
   isForbidden,
   type JsonRecord,
   memberLabel,
+  type Output,
   retryFor,
   waitFlag,
   withNewClient,
@@ -21,7 +25,7 @@ import { hexId } from "../../lib/text/format.ts";
 export default class ClusterHealth extends ConnectedCommand {
   static override summary = "Check the health of each endpoint.";
   static override description =
-    `An endpoint is healthy if it can serve a linearizable read, which requires a leader and a quorum, and no alarm is active. A learner cannot serve such reads; it is healthy while it follows a leader.
+    `An endpoint is healthy if it can serve a linearizable read, which requires a leader and a quorum, and no alarm is active. A learner cannot serve such reads; it is healthy while it follows a leader. If the endpoints belong to different clusters or histories, none is healthy.
 
 Exits with code 9 if some endpoints are unhealthy, with code 4 if none can serve the read or responds as a learner, and with code 5 if all reject the credentials.`;
   static override hiddenAliases = ["endpoint:health", "health"];
@@ -53,6 +57,7 @@ Exits with code 9 if some endpoints are unhealthy, with code 4 if none can serve
     const out = this.outputFor(flags);
     const connected = await this.connect(flags);
     const { members: count, wait: waitMs = 0 } = flags;
+    if (count !== undefined || flags.cluster) await assertOneCluster(connected, out);
     let results: ExplainedHealth[];
     if (count !== undefined) {
       results = await retryFor(waitMs, connected, () => requireMembers(count, connected));
@@ -62,7 +67,7 @@ Exits with code 9 if some endpoints are unhealthy, with code 4 if none can serve
     else results = await connected.client.maintenance.endpointHealth();
     if (this.isOver) return;
     const healths = await Promise.all(
-      results.map(async (health) => ({
+      withConflicts(results).map(async (health) => ({
         ...health,
         reason: health.reason ?? (await reasonOf(health, connected)),
       })),
@@ -94,6 +99,28 @@ Exits with code 9 if some endpoints are unhealthy, with code 4 if none can serve
 /** An endpoint's health, with the reason if it is unhealthy. */
 interface ExplainedHealth extends EndpointHealth {
   readonly reason?: string | undefined;
+}
+
+/** Marks every endpoint that has responded as unhealthy, if their clusters or histories differ. */
+function withConflicts(healths: readonly ExplainedHealth[]): readonly ExplainedHealth[] {
+  if (!findConflict(healths.map(({ endpoint, header }) => ({ endpoint, identity: header })))) return healths;
+  return healths.map((health) => {
+    const reason = health.header && `${conflictText}, and this one has ${identityText(health.header)}`;
+    return reason === undefined ? health : { ...health, isHealthy: false, reason };
+  });
+}
+
+/** Throws CommandError if the endpoints from which the member list is read differ in their cluster or history. */
+async function assertOneCluster({ client }: Connected, out: Output): Promise<void> {
+  if (client.endpoints.length === 1) return;
+  const statuses = await client.maintenance.endpointStatus();
+  for (const { endpoint, error } of statuses)
+    if (error !== undefined) out.notice(`the cluster of ${endpoint} was not checked: ${error.message}`);
+  const conflict = findConflict(
+    statuses.map(({ endpoint, status }) => ({ endpoint, identity: status?.header })),
+  );
+  if (conflict !== undefined)
+    throw new CommandError("FAILED_PRECONDITION", exitCode.partial, conflict, 'run "metastore doctor"');
 }
 
 /**

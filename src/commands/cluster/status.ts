@@ -8,6 +8,7 @@ import type { Connected, Output } from "../../cli/index.ts";
 import { ConnectedCommand, ExitWith, exitCode, parseDuration, wantsColor } from "../../cli/index.ts";
 import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { describeHistory, historyReason } from "../../lib/history.ts";
 import {
   type ClusterModel,
   ClusterObserver,
@@ -27,9 +28,9 @@ export default class ClusterStatus extends ConnectedCommand {
   static override description =
     `On a terminal, opens a live dashboard with members, throughput, latency, storage, alarms and events. Press Tab to browse the keys, ? for help and q to quit. In a pipe, or with --once or --output, prints the members once. With --watch, prints them at every interval.
 
-Members are discovered through --endpoints and then queried individually. LAG is the number of log entries that a member has yet to apply, compared with the most advanced member. METASTORE is the member's MetaStore release (- for etcd), ETCD API is the version of the API that it serves, and CLUSTER is the cluster version. FSYNC P99 and METASTORE require /metrics on the client address.
+Members are discovered through --endpoints and then queried individually. LAG is the number of log entries that a member has yet to apply, compared with the most advanced member. METASTORE is the member's MetaStore release (- for etcd), ETCD API is the version of the API that it serves, and CLUSTER is the cluster version. FSYNC P99 and METASTORE require /metrics on the client address. On a terminal, or after a recovery, a line on stderr shows the cluster's history, which every bootstrap, restore and forced recovery begins, and the revision at which it forked.
 
-Exits with code 9 if some members are unhealthy, and with code 4 if none responds. Quitting the dashboard with q exits with code 0.`;
+Exits with code 9 if some members are unhealthy, if the endpoints belong to different clusters or histories, or if one belongs to no member, and with code 4 if none responds. Quitting the dashboard with q exits with code 0.`;
   static override hiddenAliases = ["endpoint:status", "status", "top"];
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
@@ -81,14 +82,17 @@ Exits with code 9 if some members are unhealthy, and with code 4 if none respond
 
 /** Prints the members once, or repeatedly if `intervalMs` is set. */
 async function print(connected: Connected, out: Output, intervalMs: number | undefined): Promise<void> {
-  // If no endpoint responds, report a single error instead of a table of failures.
-  if (intervalMs === undefined) await connected.client.cluster.memberList({ serializable: true });
+  const listing =
+    intervalMs === undefined ? connected.client.cluster.memberList({ serializable: true }) : undefined;
+  listing?.catch(() => undefined);
   const { library, options, timeoutMs } = connected;
   const observer = new ClusterObserver({ library, connect: options, sampleWaitMs: timeoutMs, timeoutMs });
   try {
     for (let previous: ClusterModel | undefined; ; ) {
       const startedMs = performance.now();
       const model = updateModel(previous, await observer.sample());
+      // If no endpoint responds, report a single error instead of a table of failures.
+      if (model.members.length === 0) await listing;
       await printModel(model, out);
       if (intervalMs === undefined) return exitIfUnhealthy(model);
       previous = model;
@@ -106,7 +110,12 @@ async function printModel(model: ClusterModel, out: Output): Promise<void> {
       statusColumns,
       model.members.map((member) => statusRow(member, model)),
     );
+    // A script that polls a cluster which was never recovered expects nothing on stderr.
+    const { history } = model;
+    if (history !== undefined && (out.isTerminal || history.reason !== historyReason.bootstrap))
+      out.notice(`history ${describeHistory(history)}`);
   }
+  for (const error of model.endpointErrors) out.notice(error);
   for (const { name, endpoint, failure } of model.members) {
     if (failure !== undefined) out.notice(`${name} (${endpoint}): ${failure}`);
   }
@@ -115,7 +124,8 @@ async function printModel(model: ClusterModel, out: Output): Promise<void> {
 
 function exitIfUnhealthy(model: ClusterModel): void {
   if (model.health === "unreachable") throw new ExitWith(exitCode.unavailable);
-  if (!model.members.every(isHealthy)) throw new ExitWith(exitCode.partial);
+  if (!model.members.every(isHealthy) || model.endpointErrors.length > 0)
+    throw new ExitWith(exitCode.partial);
 }
 
 function pause(durationMs: number): Promise<void> {

@@ -4,7 +4,7 @@
  */
 
 import { Args, Flags } from "@oclif/core";
-import { filesIn, identityFlags, openBackup } from "../../archive/store/index.ts";
+import { filesBeside, filesIn, identityFlags, openBackup } from "../../archive/store/index.ts";
 import {
   ifEmptyFlag,
   printNotRestored,
@@ -12,9 +12,10 @@ import {
   restoredMemberFlags,
   serveInputOf,
 } from "../../cli/cluster/restored-member.ts";
-import { BaseCommand, defaultRevisionBump, wholeNumberFlag } from "../../cli/index.ts";
+import { BaseCommand, wholeNumberFlag } from "../../cli/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
+import { revisionFloorAt } from "../../lib/history.ts";
 
 const memberFlags = {
   ...restoredMemberFlags,
@@ -40,15 +41,15 @@ export default class SnapshotRestore extends BaseCommand {
   static override description =
     `The restored member belongs to a new cluster with new ids, and never joins the cluster that the snapshot came from. Keys and leases are restored; a lease from a MetaStore snapshot keeps the time that it had left when the snapshot was taken. Alarms are cleared.
 
-To restore a cluster of several members, restore the same file once per member with the same MetaStore version. Give each member its own --name and the same --initial-cluster and --bump-revision, then start them all. The member flags and their environment variables are those of serve. To recover a single member of a running cluster, use member remove and member add instead.
+To restore a cluster of several members, restore the same file once per member with the same MetaStore version. Give each member its own --name and the same --initial-cluster, then start them all. The member flags and their environment variables are those of serve. To recover a single member of a running cluster, use member remove and member add instead.
 
 Members that run with serve --rejoin need only one restore: restore one member without --initial-cluster, and the others join it.
 
-FILE is a snapshot from metastore snapshot save or etcdctl snapshot save. A directory or an S3 path that snapshot save --dir has written to stands for its newest snapshot. Snapshots of etcd are supported, including their users and roles. The whole file is verified before anything is created; a snapshot that is encrypted or comes from S3 or stdin is first copied to the temporary directory (TMPDIR). The data directory must be empty or not exist. If a restore is interrupted, no server will start from the incomplete directory; run the restore again.
+FILE is a snapshot from metastore snapshot save or etcdctl snapshot save. A directory or an S3 path that snapshot save --dir has written to stands for the last snapshot of its newest history. Snapshots of etcd are supported, including their users and roles. The whole file is verified before anything is created; a snapshot that is encrypted or comes from S3 or stdin is first copied to the temporary directory (TMPDIR). The data directory must not contain a member. If a restore is interrupted, no server will start from the incomplete directory; run the restore again.
 
-A key whose lease is missing from the snapshot is restored without a lease, with a warning. Another warning is printed if the data exceeds the storage quota that serve would use on this host.
+A key whose lease is missing from the snapshot is restored without a lease, with a warning. Further warnings report data that exceeds the storage quota that serve would use on this host, a newer snapshot next to FILE, and a stopped member with newer data next to --data-dir or in the config file's data-dir.
 
-Clients may have seen revisions newer than the snapshot. To avoid reusing those, a restore advances the revision by ${defaultRevisionBump} and marks all earlier revisions as compacted, so that old watches fail and clients list their keys again. If you replace a restored cluster that clients have used with a snapshot from before that restore, use a larger --bump-revision than last time. With --bump-revision 0, revisions continue from the snapshot's revision and its history stays readable.`;
+Clients may have seen revisions newer than the snapshot. When the restored cluster starts, its revision therefore jumps above those of all earlier clusters, and earlier revisions count as compacted. Old watches fail, and clients list their keys again. With --bump-revision 0, revisions continue from the snapshot's revision, and earlier ones stay readable.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> backup.snap --data-dir restored.metastore",
     "<%= config.bin %> <%= command.id %> backup.snap --data-dir n1.metastore --name n1 --initial-cluster n1=http://10.0.0.1:2380,n2=http://10.0.0.2:2380,n3=http://10.0.0.3:2380 --initial-advertise-peer-urls http://10.0.0.1:2380",
@@ -69,14 +70,14 @@ Clients may have seen revisions newer than the snapshot. To avoid reusing those,
   static override flags = {
     "data-dir": Flags.string({
       required: true,
-      description: "Data directory to create. It must be empty or not exist.",
+      description: "Data directory to create. It must not contain a member.",
       helpValue: "<dir>",
     }),
     "if-empty": ifEmptyFlag,
     ...identityFlags,
     ...memberFlags,
     "bump-revision": wholeNumberFlag(
-      `Advance the revision by this amount; 0 keeps the revision and the history. Default: ${defaultRevisionBump}.`,
+      "Advance the revision by exactly this amount, as etcdutl does; 0 keeps the revisions. Use the same amount for all members. By default, the cluster chooses a safe revision.",
       "<count>",
     ),
     "skip-hash-check": Flags.boolean({
@@ -95,7 +96,7 @@ Clients may have seen revisions newer than the snapshot. To avoid reusing those,
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(SnapshotRestore);
     const out = this.outputFor(flags);
-    const bumpRevision = flags["bump-revision"] ?? defaultRevisionBump;
+    const bumpRevision = flags["bump-revision"];
     if (bumpRevision === 0 && flags["mark-compacted"])
       throw new UsageError(
         "--mark-compacted cannot be used with --bump-revision 0",
@@ -118,7 +119,15 @@ Clients may have seen revisions newer than the snapshot. To avoid reusing those,
           .finally(() => backup.close()),
     );
     this.#restoring = restoring.catch(() => undefined);
-    await printRestored(out, dataDir, await restoring, { file });
+    const restored = await restoring;
+    if (bumpRevision && restored.revision < revisionFloorAt(Date.now()))
+      out.notice(
+        "warning: this --bump-revision may reuse revisions that clients have seen. Omit the flag to avoid that.",
+      );
+    const others = files ? [] : await filesBeside(file, signal);
+    const warning = await server.newerBackupWarning(destination.fs, others, restored.backup);
+    if (warning !== undefined) out.notice(warning);
+    await printRestored(out, dataDir, restored, { file });
   }
 
   /** Aborts a restore in progress and waits for its cleanup. */

@@ -37,9 +37,9 @@ export default class SnapshotSave extends ConnectedCommand {
 
 The --endpoints are tried in random order, and the snapshot is taken from the first that is up to date and has no CORRUPT alarm. If none can confirm that with a quorum, it is taken from one that responds, with a warning. --timeout limits the wait for each chunk of data. If FILE is -, the snapshot goes to stdout; verify it at the other end of the pipe with metastore snapshot status -.
 
-With --dir instead of FILE, the snapshot is saved in that directory as metastore-SEQUENCE-TIME.snap. --keep then removes the files with such a name that have the lowest sequence numbers, but only after the new snapshot is verified and synced to disk. If the cluster id changes, the revision goes back or a forced recovery happens between two snapshots, all earlier snapshots are kept, with a warning. Only one process at a time can save to a directory. Use a separate directory for each cluster, because etcd's snapshots contain no cluster id.
+With --dir instead of FILE, the snapshot is saved in that directory as metastore-SEQUENCE-TIME.snap. --keep then removes the files with such a name that have the lowest sequence numbers, but only after the new snapshot is verified and synced to disk. Snapshots with writes that the cluster has lost since, for example in a restore, are kept together with all earlier ones, with a warning. Only one process at a time can save to a directory. Use a separate directory for each cluster, because etcd's snapshots contain no cluster id.
 
-FILE and --dir can be s3:// URLs, which use the AWS_* variables and require --encrypt-to or --plaintext. With --encrypt-to, the snapshot is compressed with gzip and encrypted with age. In both cases it is first verified in a temporary file, which is next to a local destination and otherwise in TMPDIR, and names in --dir also contain the cluster id, revision, term and index.
+FILE and --dir can be s3:// URLs, which use the AWS_* variables and require --encrypt-to or --plaintext. With --encrypt-to, the snapshot is compressed with gzip and encrypted with age. In both cases it is first verified in a temporary file, which is next to a local destination and otherwise in TMPDIR, and names in --dir also contain the cluster id, the revision and the history.
 
 With --data-dir, the snapshot is made from the data directory of a stopped member, such as the last survivor of a cluster that has lost its quorum. It includes every entry in that member's log. The directory is not modified, and may be a copy or on a read-only file system. For RocksDB, unencrypted temporary files are written next to FILE or in --dir, but in TMPDIR for stdout, S3 and --encrypt-to.`;
   static override examples = [
@@ -174,7 +174,7 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
     }
     if (protectedFiles.length > 0) {
       out.notice(
-        `warning: --keep does not remove ${protectedFiles.at(-1)} or earlier snapshots (${protectedFiles.length} in total), because that file is unreadable, is from another cluster or from before a forced recovery, or has a higher revision, Raft term or Raft index than the next snapshot. Check that the cluster has not lost data, then move or delete those files.`,
+        `warning: --keep does not remove ${protectedFiles.at(-1)} or earlier snapshots (${protectedFiles.length} in total), because that file is unreadable or may have writes that the cluster no longer has. Once you do not need them, move or delete those files.`,
       );
     }
     const from = source.name();

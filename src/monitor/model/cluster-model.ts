@@ -3,6 +3,7 @@
  * the polls of the cluster.
  */
 
+import type { ClusterSample } from "../cluster-sample.ts";
 import type { ClusterEvent } from "./cluster-event.ts";
 import type { MemberHistory } from "./member-history.ts";
 import type { MemberModel } from "./member-model.ts";
@@ -38,6 +39,9 @@ export interface ClusterModel {
   readonly atMs: number;
   readonly wallMs: number;
   readonly clusterId: string | undefined;
+  readonly history: ClusterSample["history"];
+  /** Sentences about the user's endpoints that belong to another cluster or history, or to no member. */
+  readonly endpointErrors: readonly string[];
   readonly revision: number;
   readonly term: number;
   readonly health: ClusterHealth;

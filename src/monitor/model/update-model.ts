@@ -26,9 +26,9 @@ const eventsMax = 200;
  * respond keep their last status, marked as stale. The function is pure and does not read the clock.
  */
 export function updateModel(last: ClusterModel | undefined, sample: ClusterSample): ClusterModel {
-  // Discard the previous model if a different cluster now runs at the same addresses.
-  const isOther =
-    sample.clusterId !== undefined && last?.clusterId !== undefined && sample.clusterId !== last.clusterId;
+  // Discard the previous model if a different cluster or history now runs at the same addresses.
+  const differ = (one?: string, other?: string) => one !== undefined && other !== undefined && one !== other;
+  const isOther = differ(sample.clusterId, last?.clusterId) || differ(sample.history?.id, last?.history?.id);
   const previous = isOther ? undefined : last;
   const samples = sample.members.length > 0 ? sample.members : unresponsiveMembers(previous, sample);
   const view = survey(samples, previous);
@@ -46,16 +46,25 @@ export function updateModel(last: ClusterModel | undefined, sample: ClusterSampl
   const responding = members.filter(({ isCurrent }) => isCurrent);
   const hasResponse = responding.length > 0;
   const alarms = hasResponse ? alarmsOf(members) : (previous?.alarms ?? []);
+  const endpointErrors = [
+    ...(sample.conflict === undefined ? [] : [sample.conflict]),
+    ...(sample.unlisted ?? []).flatMap(({ endpoint, failure, isLate }) =>
+      isLate ? [] : `${endpoint}: ${failure}`,
+    ),
+  ];
+  const health = healthOf(members, view.leaderId, sample.isLate);
   const partial = {
     atMs: sample.atMs,
     wallMs: sample.wallMs,
     clusterId: sample.clusterId ?? previous?.clusterId,
+    history: sample.history ?? previous?.history,
+    endpointErrors,
     revision: Math.max(0, ...responding.map(({ status }) => status!.revision)) || (previous?.revision ?? 0),
     term: Math.max(0, ...responding.map(({ status }) => status!.term)) || (previous?.term ?? 0),
     leaderId: view.leaderId,
     lastLeaderId: view.leaderId ?? previous?.lastLeaderId,
     ...votersOf(members),
-    health: healthOf(members, view.leaderId, sample.isLate),
+    health: health === "healthy" && endpointErrors.length > 0 ? "degraded" : health,
     members,
     throughput: throughputOf(previous, [...histories.values()], entriesPerSecond),
     latency: latencyOf(previous, members, [...histories.values()]),

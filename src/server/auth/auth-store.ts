@@ -246,13 +246,6 @@ export class AuthStore {
     this.#changed();
   }
 
-  /** Does to this store what {@link advanceAuthRevision} does to an encoded one. */
-  advanceRevision(amount: number): void {
-    if (this.#revision === FIRST_REVISION) return;
-    this.#revision += amount;
-    this.#changed();
-  }
-
   #changed(): void {
     this.#clearGrants();
     this.#encoded = undefined;
@@ -414,16 +407,6 @@ export class AuthStore {
     this.#tokenKey = records?.tokenKey ?? EMPTY;
     this.#changed();
   }
-}
-
-/**
- * Returns an encoded auth state whose revision is higher by `amount`. A JWT contains the auth revision of its login,
- * and only a password change at a higher revision revokes it.
- */
-export function advanceAuthRevision(encoded: ByteString, amount: number): ByteString {
-  if (encoded === EMPTY || amount === 0) return encoded;
-  const records = decodeAuthRecords(toBytes(encoded));
-  return fromBytes(encodeAuthRecords({ ...records, revision: records.revision + amount }));
 }
 
 /** Returns whether the permission has a non-empty start key and covers at least one key. */

@@ -93,7 +93,7 @@ async function convert(
   for (const orphan of orphans) log.warn(orphanWarning(orphan));
   const { identity, members } = clusterOf(restored, digest);
   const reader = await BackupReader.ofDatabase(database);
-  const plan: NewMember = { identity, ...initialStateOf(reader, members, 0) };
+  const plan: NewMember = { identity, ...initialStateOf(reader, members, { bumpRevision: 0 }) };
   const populate = async (paths: MemberPaths): Promise<void> => {
     await writeSnapshot(fs, paths, plan, reader);
     await writeLog(fs, paths, plan);

@@ -1,9 +1,12 @@
-/** Creates a backup from the data directory of a stopped member. */
+/** Reads the data directory of a stopped member, to describe the member or to create a backup. */
 
+import { tmpdir } from "node:os";
+import type { Member } from "../../codec/index.ts";
 import { type Clock, SystemClock, yieldToEventLoop } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import type { ScratchDirectory } from "../../lib/fs/scratch-directory.ts";
+import type { HistoryRecord } from "../../lib/history.ts";
 import { limits } from "../../lib/limits.ts";
 import { silentLogger } from "../../lib/logger.ts";
 import { PRODUCT_VERSION } from "../api/index.ts";
@@ -22,14 +25,7 @@ import {
   WalDir,
 } from "../storage/index.ts";
 
-/**
- * Yields a backup of a stopped member. It includes the log entries that are not known to be committed, because they may have
- * been acknowledged. The data directory is neither changed nor locked. If a server starts on it meanwhile, the backup is
- * either consistent or fails.
- *
- * @throws {@link UsageError} if there is no member or a server is using it, StorageFailure if its data is corrupt.
- */
-export async function* readStoppedMember(options: {
+interface StoppedMemberOptions {
   readonly fs: Fs;
   readonly clock: Clock;
   readonly path: string;
@@ -43,7 +39,29 @@ export async function* readStoppedMember(options: {
    * member's database, which is at `path`.
    */
   readonly openState: (path: string, engine: EngineKind) => Promise<MemberState>;
-}): AsyncGenerator<Uint8Array> {
+}
+
+/**
+ * Yields a backup of a stopped member. It includes the log entries that are not known to be committed, because they may have
+ * been acknowledged. The data directory is neither changed nor locked. If a server starts on it meanwhile, the backup is
+ * either consistent or fails.
+ *
+ * @throws {@link UsageError} if there is no member or a server is using it, StorageFailure if its data is corrupt.
+ */
+export async function* readStoppedMember(options: StoppedMemberOptions): AsyncGenerator<Uint8Array> {
+  const { clock } = options;
+  const { state, identity, close } = await replayStoppedMember(options);
+  try {
+    yield* encodeStateBackup(state, identity, clock, Math.floor(clock.wallMs()));
+  } finally {
+    await close(false);
+  }
+}
+
+/** Returns the state of a stopped member after its whole log. The caller must close it. */
+async function replayStoppedMember(
+  options: StoppedMemberOptions,
+): Promise<Pick<MemberState, "state" | "close"> & { readonly identity: MemberIdentity }> {
   const { fs, clock, path, openState } = options;
   const member = await DataDir.describe(fs, path);
   if (member === undefined) throw (await DataDir.holdsEtcd(fs, path)) ? usedByEtcd(path) : noMember(path);
@@ -60,9 +78,10 @@ export async function* readStoppedMember(options: {
     await recover(state, durable, snapshots, { entries, snapshotRecord }, { log: silentLogger });
     await replayLog({ state, entries, clock, log: silentLogger });
     if (state.appliedIndex === 0) throw noMember(path);
-    yield* encodeStateBackup(state, identity, clock, Math.floor(clock.wallMs()));
-  } finally {
+    return { state, identity, close };
+  } catch (error) {
     await close(false);
+    throw error;
   }
 }
 
@@ -98,6 +117,65 @@ export async function* backupOfStopped(
   scratchParent: string,
   walDir?: string,
 ): AsyncGenerator<Uint8Array> {
+  const { release, assertIntact, ...access } = offlineAccess(fs, scratchParent);
+  try {
+    yield* readStoppedMember({ ...access, path, walDir });
+  } finally {
+    await release();
+  }
+  assertIntact();
+}
+
+/** What a stopped member contains, including the log entries that are not known to be committed. */
+export interface StoppedMember extends MemberIdentity {
+  /** The member's name, or "" if it has never served. */
+  readonly name: string;
+  readonly members: readonly Member[];
+  /** Empty if the member was restored or created, and its cluster has not started since. */
+  readonly historyId: string;
+  /** The member's history and its ancestors, newest first. If `historyId` is empty, these are only the ancestors. */
+  readonly histories: readonly HistoryRecord[];
+  /** The term and the index of the last log entry. */
+  readonly term: number;
+  readonly index: number;
+  readonly revision: number;
+}
+
+/**
+ * Describes the stopped member whose data directory is `path`, without changing it. This loads the member's data, like
+ * {@link backupOfStopped}.
+ *
+ * @throws {@link UsageError} if there is no member or a server is using it, StorageFailure if its data is corrupt.
+ */
+export async function describeStoppedMember(
+  fs: Fs,
+  path: string,
+  scratchParent = tmpdir(),
+): Promise<StoppedMember> {
+  const { release, assertIntact, ...access } = offlineAccess(fs, scratchParent);
+  try {
+    const { state, identity, close } = await replayStoppedMember({ ...access, path });
+    const { histories, membership, position, store } = state;
+    const member = {
+      ...identity,
+      name: membership.get(identity.memberId)?.name ?? "",
+      members: membership.list(),
+      historyId: histories.id,
+      histories: histories.records,
+      term: position.term,
+      index: position.index,
+      revision: store.currentRevision,
+    };
+    await close(false);
+    assertIntact();
+    return member;
+  } finally {
+    await release();
+  }
+}
+
+/** Returns the means to open a member's state outside a server. `assertIntact` throws if the storage engine has failed. */
+function offlineAccess(fs: Fs, scratchParent: string) {
   const clock = new SystemClock();
   const hold = clock.holdProcess();
   let failure: Error | undefined;
@@ -115,13 +193,14 @@ export async function* backupOfStopped(
       },
     });
   };
-  try {
-    yield* readStoppedMember({ fs, clock, path, walDir, openState });
-  } finally {
+  const release = async (): Promise<void> => {
     hold.cancel();
     await scratch?.remove();
-  }
-  if (failure !== undefined) throw failure;
+  };
+  const assertIntact = (): void => {
+    if (failure !== undefined) throw failure;
+  };
+  return { fs, clock, openState, release, assertIntact };
 }
 
 function noMember(path: string): UsageError {

@@ -6,6 +6,7 @@
 import type { AlarmMember, Member } from "../../codec/index.ts";
 import { toUtf8 } from "../../lib/bytes.ts";
 import { crc32c } from "../../lib/hash/crc32c.ts";
+import type { HistoryRecord } from "../../lib/history.ts";
 import { metaPageBytes } from "../backup-format/index.ts";
 import type { StateMeta } from "../state/index.ts";
 import type { SnapshotHeader, VersionedRecord } from "../storage/index.ts";
@@ -38,6 +39,8 @@ export interface BackupReport extends BackupEnd, Pick<ChunkSource, "sha256"> {
    */
   readonly clusterId: bigint;
   readonly memberId: bigint;
+  /** The history of the backup and its ancestors, newest first. Empty if etcd wrote the backup. */
+  readonly histories: readonly HistoryRecord[];
   /** Index of the last Raft log entry that was applied when the backup was taken. */
   readonly index: number;
   readonly term: number;
@@ -127,6 +130,7 @@ export class BackupReader {
       orphans: [...stats.orphans.values()],
       clusterId: header.clusterId,
       memberId: header.memberId,
+      histories: meta.history?.records ?? [],
       index: header.metadata.index,
       term: header.metadata.term,
       members: meta.members,

@@ -3,14 +3,15 @@
  * from a backup.
  */
 
+import { join } from "node:path";
 import type { AlarmMember, Member } from "../../codec/index.ts";
 import { assert } from "../../lib/assert.ts";
 import { SystemClock } from "../../lib/clock.ts";
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { errorCode, type Fs } from "../../lib/fs/fs.ts";
+import { historyReason } from "../../lib/history.ts";
 import { limits } from "../../lib/limits.ts";
 import { silentLogger } from "../../lib/logger.ts";
-import { advanceAuthRevision } from "../auth/index.ts";
 import { dataFormatOf, type MemberAddress, newClusterOf } from "../bootstrap/index.ts";
 import {
   availableMemory,
@@ -44,15 +45,13 @@ import {
 } from "../storage/index.ts";
 import type { BackupFile } from "./backup-file.ts";
 import type { OrphanedKey } from "./chunk-stats.ts";
+import { newerMemberWarnings } from "./newer-data.ts";
 import { BackupReader, type BackupReport, orphanWarning } from "./reader.ts";
 
 /** Where a restore creates a member, and with which settings. */
 export interface RestoreDestination {
   readonly fs: Fs;
-  /**
-   * The data directory to restore into. It must be missing or empty, apart from lock files and the remains of
-   * an interrupted restore.
-   */
+  /** The data directory to restore into. It must not contain a member. */
   readonly dataDir: string;
   /** The `serve` flags and the environment, which define the members of the new cluster. */
   readonly input: ConfigInput;
@@ -65,10 +64,12 @@ export interface RestoreOptions extends RestoreDestination {
    */
   readonly backup: BackupFile;
   /**
-   * Amount to add to the backup's revision during the restore (--bump-revision). If it is greater than 0, all
-   * revisions before the resulting one are marked as compacted.
+   * Amount to add to the backup's revision, as etcdutl does (--bump-revision). If it is greater than 0, all revisions before the
+   * resulting one are compacted. Without it, the cluster derives its first revision from the clock when it starts.
    */
-  readonly bumpRevision: number;
+  readonly bumpRevision?: number | undefined;
+  /** The highest revision that the old cluster is known to have used, if that is beyond the backup. */
+  readonly revisionKnown?: number | undefined;
   /**
    * If true, the restore accepts a backup file whose SHA-256 checksum is missing or wrong. The file's
    * structure is still validated.
@@ -82,8 +83,11 @@ export interface RestoredMember extends MemberIdentity {
   readonly self: InitialMember;
   /** All members of the new cluster as the flags list them, including this one. */
   readonly members: readonly InitialMember[];
+  /** The revision in the data directory. */
   readonly revision: number;
   readonly compactRevision: number;
+  /** Whether the revision jumps ahead when the cluster starts. */
+  readonly isJumpPending: boolean;
   /** Alarms that were active in the backup. The restore clears them. */
   readonly clearedAlarms: readonly AlarmMember[];
   readonly backup: BackupReport;
@@ -94,6 +98,8 @@ export interface RestoredMember extends MemberIdentity {
   readonly configFile: { readonly path: string; readonly dataDir: string } | undefined;
   /** Warnings about the flags, the environment and the backup. */
   readonly warnings: readonly string[];
+  /** Looks for stopped members on this host that have newer data than the backup, and returns a warning for each. */
+  findNewerMembers(): Promise<string[]>;
 }
 
 /**
@@ -103,14 +109,8 @@ export interface RestoredMember extends MemberIdentity {
 const SEGMENT_BYTES = 65_536;
 
 /**
- * A restore adds one term for this many bumped revisions. Operators choose among surviving copies by log term, so a
- * member that is left over from the old cluster must rank below the restored one. The default bump gives 100 eras.
- */
-const REVISIONS_PER_TERM = 1_000;
-
-/**
  * Creates the data directory for one member of a new cluster from a backup. Keys and leases are preserved.
- * The key history is preserved too, unless --bump-revision is used. The members and ids are new, and alarms
+ * Earlier revisions stay readable only with --bump-revision 0. The history, the members and ids are new, and alarms
  * are cleared.
  *
  * The backup's SHA-256 and metadata are checked before anything is created, and its records as they are
@@ -122,7 +122,7 @@ const REVISIONS_PER_TERM = 1_000;
  * @throws StorageFailure if the backup is corrupt or the disk fails.
  */
 export async function restoreSnapshot(options: RestoreOptions): Promise<RestoredMember> {
-  const { fs, dataDir, bumpRevision, skipsHashCheck } = options;
+  const { fs, dataDir, skipsHashCheck } = options;
   // Validate the flags before reading a potentially large file.
   const named = await membersToRestore(options);
   const values = new FlagValues(options.input);
@@ -134,7 +134,7 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
     heapBytes: largerHeapBytes(memory) ?? memory.heapBytes,
   });
   const reader = await BackupReader.open(options.backup, skipsHashCheck);
-  const plan = planOf(reader, values, named, bumpRevision);
+  const plan = planOf(reader, values, named, options);
   const backup = await makeDirectory(fs, dataDir, plan, reader);
   return {
     ...plan.identity,
@@ -143,9 +143,11 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
     members: plan.members,
     revision: plan.meta.currentRevision,
     compactRevision: plan.meta.compactRevision,
+    isJumpPending: options.bumpRevision === undefined,
     clearedAlarms: backup.alarms,
     backup,
     configFile,
+    findNewerMembers: () => newerMemberWarnings(fs, dataDir, configFile?.dataDir, backup),
     warnings: [
       ...values.warnings,
       ...backup.orphans.map(orphanWarning),
@@ -208,18 +210,18 @@ function planOf(
   { header, meta, sha256 }: BackupReader,
   values: FlagValues,
   named: InitialMembers,
-  bumpRevision: number,
+  { bumpRevision, revisionKnown }: RestoreOptions,
 ): RestorePlan {
   assertClusterVersionKnown(meta.clusterVersion);
-  const currentRevision = meta.currentRevision + bumpRevision;
+  const currentRevision = meta.currentRevision + (bumpRevision ?? 0);
   const ownToken = ["restored", sha256.toString("hex"), currentRevision];
   const givenToken = values.isSet(flags.initialClusterToken) ? [named.token] : [];
   const { identity, members } = newClusterOf({ ...named, token: [...ownToken, ...givenToken].join("-") });
   if (currentRevision > limits.restoredRevisionMax) {
     throw new UsageError(
-      `--bump-revision=${bumpRevision} results in revision ${currentRevision}, which exceeds the maximum of ` +
+      `the restore results in revision ${currentRevision}, which exceeds the maximum of ` +
         `${limits.restoredRevisionMax}`,
-      "Use a smaller --bump-revision, such as 1000000000. It only has to exceed the number of revisions written since the backup was taken.",
+      "Omit --bump-revision. The cluster then chooses a revision above all that clients have seen.",
     );
   }
   return {
@@ -227,36 +229,36 @@ function planOf(
     identity,
     self: named.self,
     members: named.members,
-    ...initialStateOf({ header, meta }, members, bumpRevision),
+    ...initialStateOf({ header, meta }, members, { bumpRevision, revisionKnown }),
   };
 }
 
 /**
  * Returns the initial state for a cluster that is restored from a backup: the backup's metadata, with
- * `members` as the membership and without alarms.
+ * `members` as the membership, without alarms, and with a pending history.
  */
 export function initialStateOf(
   { header: { metadata }, meta }: Pick<BackupReader, "header" | "meta">,
   members: readonly MemberAddress[],
-  bumpRevision: number,
+  { bumpRevision, revisionKnown = 0 }: Pick<RestoreOptions, "bumpRevision" | "revisionKnown">,
 ): Omit<NewMember, "identity"> {
-  const currentRevision = meta.currentRevision + bumpRevision;
+  const currentRevision = meta.currentRevision + (bumpRevision ?? 0);
+  const records = meta.history?.records ?? [];
+  const pending = {
+    reason: records.length > 0 ? historyReason.restore : historyReason.import,
+    forkRevision: meta.currentRevision,
+    revisionKnown: bumpRevision === undefined ? Math.max(currentRevision, revisionKnown) : 0,
+  };
   return {
-    metadata: {
-      ...metadata,
-      term: metadata.term + Math.floor(bumpRevision / REVISIONS_PER_TERM),
-      confState: { ...emptyConfState, voters: members.map(({ id }) => id) },
-    },
+    metadata: { ...metadata, confState: { ...emptyConfState, voters: members.map(({ id }) => id) } },
     meta: {
       ...meta,
       currentRevision,
-      compactRevision: bumpRevision > 0 ? currentRevision : meta.compactRevision,
-      // Clients may hold tokens that were issued after the backup was taken.
-      auth: advanceAuthRevision(meta.auth, bumpRevision),
+      compactRevision: bumpRevision ? currentRevision : meta.compactRevision,
+      history: { records, pending, fingerprint: "" },
       alarms: [],
       members: members.map(memberOf),
       removed: [],
-      clusterFingerprint: "",
       pendingVoters: [],
     },
   };
@@ -367,11 +369,15 @@ export async function writeLog(fs: Fs, { wal: directory }: MemberPaths, plan: Ne
   if (failure !== undefined) throw failure;
 }
 
+/** Accepts every directory in which `serve` would create a member. Other entries, such as `lost+found`, are left alone. */
 async function assertUnusedDirectory(fs: Fs, path: string): Promise<void> {
-  if (await DataDir.isUnused(fs, path)) return;
+  // `holdsMember` reports it if the path is not accessible.
+  const isDirectory = ((await fs.stat(path).catch(() => undefined))?.kind ?? "directory") === "directory";
+  if (isDirectory && !(await DataDir.holdsMember(fs, path))) return;
+  const reason = isDirectory ? `${join(path, "member")} contains a member's data` : "it is not a directory";
   throw new UsageError(
-    `data-dir ${JSON.stringify(path)} not empty or could not be read: a restore needs a new directory`,
-    "Set --data-dir to a directory that is empty or does not exist.",
+    `data-dir ${JSON.stringify(path)} not empty or could not be read: ${reason}`,
+    "Move it aside, or set --data-dir to another directory.",
   );
 }
 
@@ -385,7 +391,7 @@ async function cleanUp(fs: Fs, directory: DataDir | undefined, existed: boolean)
   const { path } = directory;
   await directory.discard().catch(() => undefined);
   // Another process may have put files into the directory in the meantime.
-  const isOurs = !existed && (await DataDir.isUnused(fs, path).catch(() => false));
+  const isOurs = !existed && (await DataDir.isEmpty(fs, path).catch(() => false));
   if (isOurs) await fs.removeTree(path).catch(() => undefined);
   await directory.close().catch(() => undefined);
 }

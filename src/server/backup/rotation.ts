@@ -8,7 +8,7 @@ import { basename, join } from "node:path";
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { createDirectoryDurably } from "../../lib/fs/file-operations.ts";
 import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs/fs.ts";
-import { findDiscontinuity } from "../../lib/identity/discontinuity.ts";
+import { findDiscontinuity, type HistoryPoint, type HistoryRecord } from "../../lib/history.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { BackupFile } from "./backup-file.ts";
 import { BackupReader, type BackupReport } from "./reader.ts";
@@ -17,10 +17,10 @@ import { cannotCreate, saveBackup, saveValidated } from "./save.ts";
 /**
  * Matches the file names that `snapshot save --dir` generates. The first group is the sequence number, which
  * alone determines the order of backups. A backup that is encrypted or in a bucket cannot be read by a later run, so
- * its name also has its cluster id, revision, Raft term and Raft index.
+ * its name also has its cluster id and revision, and the ID and start time of its history, unless it is from etcd.
  */
 const BACKUP_NAME =
-  /^metastore-(\d{6,})-\d{8}T\d{6}Z(?:\.snap|-c([0-9a-f]{1,16})-r(\d+)-t(\d+)-i(\d+)\.snap(?:\.gz\.age)?)$/;
+  /^metastore-(\d{6,})-\d{8}T\d{6}Z(?:\.snap|-c([0-9a-f]{1,16})-r(\d+)(?:-h([0-9a-f]{16})-(\d{1,15}))?\.snap(?:\.gz\.age)?)$/;
 /** Matches the suffix of the temporary file that `saveBackup` leaves behind if its process is killed. */
 const TEMPORARY_SUFFIX = /\.[0-9a-f]{8}\.part$/;
 
@@ -50,19 +50,22 @@ export interface RotationResult {
   /** Paths of the backups that were removed, oldest first. */
   readonly removed: readonly string[];
   /**
-   * Paths of old backups that are exempt from the `keep` limit, because they may belong to another cluster or
-   * precede a restore. Oldest first.
+   * Paths of old backups that are exempt from the `keep` limit, because they may have writes that the new
+   * backup lacks. Oldest first.
    */
   readonly protectedFiles: readonly string[];
 }
 
 /** The point in a cluster's history at which a backup was taken. */
-type Position = Pick<BackupReport, "clusterId" | "revision" | "term" | "index">;
+export interface Position extends Pick<BackupReport, "clusterId" | "revision"> {
+  /** The backup's history, followed by the ancestors that are known. Empty for a backup of etcd. */
+  readonly histories: readonly Pick<HistoryRecord, "id" | "timeMs">[];
+}
 
 /**
  * Saves a backup in a directory, which is created if necessary. Once the backup is verified and durable,
- * removes the oldest backups so that `keep` remain. More remain if some may belong to another cluster or
- * precede a restore, because those are kept. Unrelated files are never touched.
+ * removes the oldest backups so that `keep` remain. More remain if some may have writes that the new
+ * backup lacks, because those are kept. Unrelated files are never touched.
  *
  * @throws UsageError if the directory cannot be written or another process is saving to it, and
  *   StorageFailure if the disk fails or the backup is corrupt. Errors from the input stream are rethrown.
@@ -131,39 +134,35 @@ export async function uploadAndRotate(
 }
 
 /**
- * Returns the backup that was saved last among `paths`, the files of `directory`. An earlier backup with a higher revision
- * shows that the cluster lost data or that a member lagged, so the choice is then left to the operator. A forced recovery
- * raises the revision, so the Raft indexes are compared across it.
+ * Returns the backup of the newest history that was saved last among `paths`, the files of `directory`. A recovery raises the
+ * revision. Another backup with a higher revision therefore shows that the cluster was wiped or that a member lagged, and the
+ * choice is then left to the operator.
  *
- * @throws UsageError if there is no backup with a generated name, or if an earlier one is ahead of the newest.
+ * @throws UsageError if there is no backup with a generated name, or if another one has a higher revision than the newest.
  */
 export async function newestBackup(fs: Fs, directory: string, paths: readonly string[]): Promise<string> {
   const backups = backupsAmong(paths);
-  const newest = backups.pop();
-  if (newest === undefined) {
+  if (backups.length === 0) {
     throw new UsageError(
       `${directory} contains no snapshot from "metastore snapshot save --dir"`,
       "Check the location. To restore a snapshot with another name, pass that file.",
     );
   }
-  // The restore reports it if the newest backup is unreadable.
-  const read = (path: string) => positionOf(fs, path).catch(() => undefined);
-  const last = await read(newest);
-  if (last === undefined) return newest;
-  for (const path of backups.reverse()) {
-    const earlier = await read(path);
-    if (earlier === undefined) continue;
-    const isRecovered = findDiscontinuity(earlier, last) === "era" && earlier.revision <= last.revision;
-    const [field, name] = isRecovered
-      ? (["index", "Raft index"] as const)
-      : (["revision", "revision"] as const);
-    if (earlier[field] <= last[field]) continue;
-    throw new UsageError(
-      `the newest snapshot, ${newest}, has ${name} ${last[field]}, but the earlier ${path} has ${name} ${earlier[field]}`,
-      'The newest one may be from a cluster that had lost its data. Compare them with "metastore snapshot ls", and pass the file to restore.',
-    );
+  const readable = [];
+  for (const path of backups.toReversed()) {
+    const at = await positionOf(fs, path).catch(() => undefined);
+    if (at !== undefined)
+      readable.push({ path, revision: at.revision, timeMs: at.histories[0]?.timeMs ?? 0 });
+    // The restore reports it if the last backup is unreadable.
+    else if (readable.length === 0) return path;
   }
-  return newest;
+  const newest = readable.reduce((best, each) => (each.timeMs > best.timeMs ? each : best));
+  const ahead = readable.find(({ revision }) => revision > newest.revision);
+  if (ahead === undefined) return newest.path;
+  throw new UsageError(
+    `the newest snapshot, ${newest.path}, has revision ${newest.revision}, but the earlier ${ahead.path} has revision ${ahead.revision}`,
+    'The newest one may be from a cluster that had lost its data. Compare them with "metastore snapshot ls", and pass the file to restore.',
+  );
 }
 
 type SavedBackup = Pick<RotationResult, "file" | "report">;
@@ -186,8 +185,10 @@ async function saveInStore(
   options: { store: BackupStore; stem: string; scratchDirectory: string; signal: AbortSignal | undefined },
 ): Promise<SavedBackup> {
   const { store, stem, scratchDirectory, signal } = options;
-  const nameOf = ({ clusterId, revision, term, index }: Position): string =>
-    `${stem}-c${hexId(clusterId)}-r${revision}-t${term}-i${index}.snap${store.extension}`;
+  const nameOf = ({ clusterId, revision, histories: [history] }: Position): string => {
+    const historyPart = history === undefined ? "" : `-h${history.id}-${history.timeMs}`;
+    return `${stem}-c${hexId(clusterId)}-r${revision}${historyPart}.snap${store.extension}`;
+  };
   const report = await saveValidated(
     fs,
     scratchDirectory,
@@ -205,61 +206,59 @@ async function rotate(
   older: OlderBackups,
 ): Promise<RotationResult> {
   const count = Number.isFinite(keep) ? await countBeforeBreak(older, paths, report) : 0;
-  // The first backup after the protected ones stays too. Without it, later runs could not detect them once the new
-  // cluster's revision has passed that of the old one.
+  // The first backup after the protected ones stays too. Without it, later runs could not detect a revision that went
+  // back without a new history, as it does in etcd.
   const removed = paths.slice(count === 0 ? 0 : count + 1, Math.max(0, paths.length + 1 - keep));
   for (const path of removed) await removeBackup(older, path, file);
   return { file, report, removed, protectedFiles: paths.slice(0, count) };
 }
 
 /**
- * Returns how many of the oldest backups in `paths` may belong to another cluster or precede a restore.
- * Walking back from the newest backup, it finds the first one that is unreadable, has another cluster id or era,
- * or has a higher revision, term or index than its successor. That backup and all older ones are counted.
+ * Returns how many of the oldest backups in `paths` may have writes that `newest` lacks. Walking back from the newest backup,
+ * it finds the first one that is unreadable or that its successor does not continue. That backup and all older ones are counted.
+ * A backup from before a recovery is continued if it does not go beyond the fork.
  */
 async function countBeforeBreak(
   older: OlderBackups,
   paths: readonly string[],
-  newest: Position,
+  newest: BackupReport,
 ): Promise<number> {
-  let next = newest;
+  let next: Position = newest;
   for (const [i, path] of [...paths.entries()].reverse()) {
     const at = await older.positionOf(path).catch(() => undefined);
-    if (at === undefined || findDiscontinuity(at, next)) return i + 1;
-    // A cluster that is created again with the same flags has the same id, and its revision may have caught up.
-    if (at.term > next.term || at.index > next.index) return i + 1;
+    if (at === undefined || findDiscontinuity(pointOf(at), pointOf(next), newest.histories)) return i + 1;
     next = at;
   }
   return 0;
 }
 
-async function positionOf(fs: Fs, path: string): Promise<Position> {
-  return positionInName(path) ?? (await positionInFile(fs, path));
+function pointOf({ clusterId, revision, histories }: Position): HistoryPoint {
+  return { clusterId, revision, historyId: histories[0]?.id };
 }
 
-/**
- * Reads the cluster id, revision, Raft term and Raft index from a backup's metadata, without verifying the
- * rest of the file.
- */
-async function positionInFile(fs: Fs, path: string): Promise<Position> {
+/** Reads the position of a backup from its name or its metadata, without verifying the rest of the file. */
+export async function positionOf(fs: Fs, path: string): Promise<Position> {
+  const named = positionInName(path);
+  if (named !== undefined) return named;
+  // Opening a named pipe would wait for a writer.
+  if ((await fs.stat(path))?.kind !== "file") throw new Error(`${path} is not a file`);
   const file = await BackupFile.open(fs, path);
   try {
     const { header, meta } = await BackupReader.ofDatabase(file);
-    const { term, index } = header.metadata;
-    return { clusterId: header.clusterId, revision: meta.currentRevision, term, index };
+    const histories = meta.history?.records ?? [];
+    return { clusterId: header.clusterId, revision: meta.currentRevision, histories };
   } finally {
     await file.close();
   }
 }
 
 function positionInName(path: string): Position | undefined {
-  const [, , clusterId, revision, term, index] = BACKUP_NAME.exec(basename(path)) ?? [];
+  const [, , clusterId, revision, id, timeMs] = BACKUP_NAME.exec(basename(path)) ?? [];
   if (clusterId === undefined) return undefined;
   return {
     clusterId: BigInt(`0x${clusterId}`),
     revision: Number(revision),
-    term: Number(term),
-    index: Number(index),
+    histories: id === undefined ? [] : [{ id, timeMs: Number(timeMs) }],
   };
 }
 
@@ -268,8 +267,10 @@ function sequenceOf(path: string): bigint {
 }
 
 function isTemporary(name: string): boolean {
-  return TEMPORARY_SUFFIX.test(name) && BACKUP_NAME.test(name.replace(TEMPORARY_SUFFIX, ""));
+  return TEMPORARY_SUFFIX.test(name) && isGeneratedName(name.replace(TEMPORARY_SUFFIX, ""));
 }
+
+export const isGeneratedName = (name: string): boolean => BACKUP_NAME.test(name);
 
 /**
  * Returns the backups among the names or paths in `names`, oldest first. Only the file names that `snapshot save --dir` generates
@@ -277,7 +278,7 @@ function isTemporary(name: string): boolean {
  */
 function backupsAmong(names: readonly string[]): string[] {
   return names
-    .filter((name) => BACKUP_NAME.test(basename(name)))
+    .filter((name) => isGeneratedName(basename(name)))
     .sort((a, b) => Number(sequenceOf(a) - sequenceOf(b)));
 }
 

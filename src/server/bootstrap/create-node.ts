@@ -46,7 +46,7 @@ export function openNetwork(
     versionKnown: clusterVersionKnown,
     status: () => ({
       members,
-      isRemoved: (id) => node()?.state.membership.isRemoved(id) ?? false,
+      isRemoved: (id) => node()?.identityInfo.isRemoved(id) ?? false,
       clusterVersion: state.clusterVersion,
       identityInfo: node()?.identityInfo ?? unknownIdentityInfo,
       isHealthy: (node()?.leaderId ?? 0n) !== 0n,

@@ -5,9 +5,9 @@
 
 import type { Member } from "../../codec/index.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { comparableUrl, type InitialMember } from "../config/index.ts";
+import { comparableUrl, type InitialMember, type InitialMembers } from "../config/index.ts";
 import { type FetchMembers, findDuplicateProcess } from "../peer/index.ts";
-import type { recoverMembership } from "../state/index.ts";
+import type { Membership, recoverMembership } from "../state/index.ts";
 import type { MemberIdentity } from "../storage/index.ts";
 
 /**
@@ -66,6 +66,22 @@ export function assertFlagsMatchDataDir(
     `To start ${nameOf(intended)}, set --data-dir to its directory or move that directory back to this ` +
       `host. To start ${nameOf(owner)} here, use its --name and --initial-advertise-peer-urls.`,
   );
+}
+
+/**
+ * Returns whether the flags list other members, of which the data directory has never known any. That happens if a member
+ * was once started alone. A cluster that has removed members is exempt, because its flags may just be outdated.
+ */
+export function contradictsInitialCluster(
+  { self, members: listed }: Pick<InitialMembers, "self" | "members">,
+  memberId: bigint,
+  membership: Membership,
+): boolean {
+  const { members, removed } = membership.state();
+  const others = listed.filter(({ name }) => name !== self.name);
+  if (others.length === 0 || removed.length > 0 || membership.get(memberId) === undefined) return false;
+  const known = members.filter(({ id }) => id !== memberId);
+  return !others.some((other) => known.some((each) => each.name === other.name || shareUrl(each, other)));
 }
 
 /**

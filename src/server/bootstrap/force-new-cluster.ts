@@ -6,10 +6,10 @@
 import type { Member } from "../../codec/index.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { eraOf, termsPerEra } from "../../lib/identity/era.ts";
-import { limits } from "../../lib/limits.ts";
+import { type HistoryRecord, historyReason, newHistoryId } from "../../lib/history.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { replayLog } from "../node/index.ts";
+import type { Prng } from "../../lib/prng.ts";
+import { replayLog, warnIfClockIsUnusable } from "../node/index.ts";
 import { type ConfChange, confChangeType, type Entry, encodeConfChange, entryType } from "../raft/index.ts";
 import {
   encodeCommand,
@@ -43,10 +43,10 @@ export async function assertForceable(
  * member starts with. Entries that are not known to be committed are kept, because clients may have been told
  * that they succeeded.
  *
- * Other voters may have committed revisions that this member lacks. If there are any such voters, the revision is
- * bumped as in a restore, so that no revision that a client has seen is used for another write.
+ * The recovery begins a new history, because clients may have seen revisions that this member lacks. That is also true of a single
+ * member, whose directory may be an old copy.
  *
- * The bump and the removal are a single write to the WAL, so a crash leaves either the old cluster or the new one. As in
+ * The history and the removal are a single write to the WAL, so a crash leaves either the old cluster or the new one. As in
  * etcd, the removal happens on every start with the flag. Removed members are rejected if they come back.
  * The caller must have checked that no other member is running.
  */
@@ -58,16 +58,27 @@ export async function forceNewCluster(options: {
    */
   readonly failure: Promise<Error>;
   readonly clock: Clock;
+  readonly prng: Prng;
   readonly log: Logger;
 }): Promise<RecoveredLog> {
-  const { storage, log, clock } = options;
+  const { storage, log, clock, prng } = options;
   const { opened, state, durable } = storage;
   const members = membershipInLog(state, opened.entries);
   const changes = changesToSingleMember(members, storage.identity.memberId);
-  const hasOtherVoter = members
-    .list()
-    .some(({ id, isLearner }) => id !== storage.identity.memberId && !isLearner);
-  const recovered = await Promise.race([writeChanges(storage, changes, hasOtherVoter), options.failure]);
+  const { entries, hardState } = opened;
+  await replayLog({ state, entries: entries.filter(({ index }) => index <= hardState.commit), clock, log });
+  const { histories, store } = state;
+  // A flag that was left in place must not compact the history at every start. A pending history begins as usual.
+  const isRecovered = histories.isPending || histories.records[0]?.reason === historyReason.forced;
+  let record: HistoryRecord | undefined;
+  if (changes.length > 0 || !isRecovered) {
+    const timeMs = clock.wallMs();
+    // An entry creates at most one revision.
+    const revisionKnown = store.currentRevision + entries.length;
+    record = histories.forcedRecord(newHistoryId(prng), timeMs, store.currentRevision, revisionKnown);
+    warnIfClockIsUnusable(log, record, timeMs);
+  }
+  const recovered = await Promise.race([writeChanges(storage, changes, record), options.failure]);
   if (recovered instanceof Error) throw recovered;
   await replayLog({ state, entries: recovered.entries, clock, log });
   await durable?.sync();
@@ -123,25 +134,18 @@ function changesToSingleMember(members: Membership, memberId: bigint): ConfChang
   return self.isLearner ? [promotion, ...removals] : removals;
 }
 
-/**
- * Writes the membership changes of --force-new-cluster directly to the WAL, in a new era. Marks these
- * changes and all earlier entries as committed.
- *
- * @param bumpsRevision - Whether a `revisionBump` command precedes the changes.
- */
+/** Writes the new history and the membership changes to the WAL in a new term, and marks them and all earlier entries as committed. */
 async function writeChanges(
   { opened, identity }: Pick<MemberStorage, "opened" | "identity">,
   changes: readonly ConfChange[],
-  bumpsRevision: boolean,
+  record: HistoryRecord | undefined,
 ): Promise<RecoveredLog> {
   const { wal, hardState, entries, snapshotRecord } = opened;
   const last = entries.at(-1)?.index ?? snapshotRecord?.index ?? 0;
-  // The lost members may have just reached the next era. Another survivor that is forced later has another rank.
-  const rank = changes.filter(({ nodeId }) => nodeId < identity.memberId).length;
-  const term = (eraOf(hardState.term) + 2 + rank) * termsPerEra;
-  const bump = encodeCommand(noCommandId, { kind: "revisionBump", amount: limits.revisionBumpDefault });
+  const term = hardState.term + 1;
+  const begin = record && encodeCommand(noCommandId, { kind: "beginHistory", record });
   const added = [
-    ...(bumpsRevision ? [{ type: entryType.normal, data: bump }] : []),
+    ...(begin ? [{ type: entryType.normal, data: begin }] : []),
     ...changes.map((change) => ({ type: entryType.confChange, data: encodeConfChange(change) })),
   ].map((content, i): Entry => ({ term, index: last + 1 + i, ...content }));
   const next = { term, vote: identity.memberId, commit: last + added.length };

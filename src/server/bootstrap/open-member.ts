@@ -10,12 +10,12 @@ import type { Fs } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Config } from "../config/index.ts";
 import type { CompactionObserver } from "../mvcc/index.ts";
-import { recoverMembership } from "../state/index.ts";
+import { membershipInLog, recoverMembership } from "../state/index.ts";
 import { DataDir, holdsRocksDatabase, type MemberIdentity, wasTakenOver } from "../storage/index.ts";
 import { BootstrapCheck } from "./bootstrap-check.ts";
 import type { ClusterStart } from "./cluster-bootstrap.ts";
 import { assertEngineAvailable, createEmptyState, createMemberState } from "./create-state.ts";
-import { assertOwnDataDir } from "./data-dir-checks.ts";
+import { assertOwnDataDir, contradictsInitialCluster } from "./data-dir-checks.ts";
 import { assertNoDataLossMarker } from "./data-loss-marker.ts";
 import { type OpenedMember, openByFlags } from "./first-start.ts";
 import { assertForceable, forceNewCluster, type RecoveredLog } from "./force-new-cluster.ts";
@@ -164,7 +164,8 @@ export async function recoverLog(
   const { config, clock, fs, log, tls } = context;
   if (storage.isPristine) await assertOwnMember(context, storage, steps);
   await tls.saveGenerated();
-  const removeOthers = () => forceNewCluster({ storage, clock, log: log.forModule("storage"), failure });
+  const removeOthers = () =>
+    forceNewCluster({ storage, clock, prng: context.prng, log: log.forModule("storage"), failure });
   if (!config.forceNewCluster) {
     if (isRestoredForRejoin(config, storage)) await waitAfterRestore({ ...steps, context }, storage);
     return await recoverIfNamed({ ...steps, context }, storage, removeOthers);
@@ -185,7 +186,7 @@ export async function recoverLog(
  * --force-new-cluster is possible if it is set. Changes nothing.
  */
 async function assertOwnMember(
-  { config, fs, queryMembers }: StartContext,
+  { config, fs, log, queryMembers }: StartContext,
   found: InspectedMember,
   { assertRestoredMembers }: StartSteps,
 ): Promise<void> {
@@ -200,6 +201,16 @@ async function assertOwnMember(
   const probeMembers = (urls: readonly string[]) => queryMembers(urls, DUPLICATE_PROBE_TIMEOUT_MS);
   const recorded = recoverMembership(state, opened.entries, opened.hardState.commit);
   await assertOwnDataDir(config.dataDir, config.peers.self, identity, recorded, probeMembers);
+  // With --rejoin, the listed members are expected to join a member that is alone.
+  if (
+    !config.peers.isRejoining &&
+    contradictsInitialCluster(config.peers, identity.memberId, membershipInLog(state, opened.entries))
+  ) {
+    log.warn(
+      "--initial-cluster is ignored, because the data directory belongs to a cluster without the listed members; to join them, stop this member and move its data directory aside",
+      { path: config.dataDir, members: recorded.members.flatMap(({ peerUrls }) => peerUrls) },
+    );
+  }
   if (config.forceNewCluster) await assertForceable(found, (urls) => queryMembers(urls, FETCH_TIMEOUT_MS));
   else await assertNoDataLossMarker(fs, paths, { ...config.peers.self, id: identity.memberId });
 }
@@ -222,9 +233,9 @@ function isRestoredForRejoin({ peers }: Config, found: InspectedMember): boolean
 
 /**
  * Returns whether this is the member's first start after a restore from a backup. A new member that has stopped right after
- * receiving its first snapshot has no entries and no name either, but its cluster has applied commands.
+ * receiving its first snapshot has no entries and no name either, but its cluster has begun its history.
  */
 function isFirstStartOfRestored({ opened, identity, state }: InspectedMember): boolean {
   const isAtSnapshot = opened.snapshotRecord !== undefined && opened.entries.length === 0;
-  return isAtSnapshot && state.isBeforeFirstCommand && state.membership.get(identity.memberId)?.name === "";
+  return isAtSnapshot && state.histories.isPending && state.membership.get(identity.memberId)?.name === "";
 }

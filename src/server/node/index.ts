@@ -16,6 +16,6 @@ export type { MemberAdded } from "./membership/member-changes.ts";
 export { MemberNode } from "./node.ts";
 export * from "./peer-network.ts";
 export type { SnapshotLog, SnapshotStore } from "./snapshots/snapshotter.ts";
-export { isPristineRaftState } from "./startup.ts";
+export { isPristineRaftState, warnIfClockIsUnusable } from "./startup.ts";
 export { assertLoadable, type StoreCapacity, snapshotSizeCheck } from "./store-capacity.ts";
 export * from "./types.ts";

@@ -138,13 +138,13 @@ export interface IdentityInfo {
    * have the same ids. Empty if this member does not know the fingerprint yet.
    */
   readonly clusterFingerprint: string;
-  /**
-   * A fingerprint that distinguishes this cluster from others with the same cluster id. It is derived from the first
-   * command in this member's log, even if that command is uncommitted. Undefined if the member has stored no command
-   * since it was bootstrapped or restored.
-   */
+  /** The fingerprint according to this member's log, even if its entry is uncommitted. Undefined if the log has no such entry. */
   readonly fingerprintOnDisk: string | undefined;
-  /** True if this member's data was restored from a backup and no command has been applied since. */
+  /** The ID of the history that this member has applied, or empty while it is pending. */
+  readonly historyId: string;
+  /** Returns whether a recovery has replaced that history, even if this member has not replayed the recovery yet. */
+  isAncestor(historyId: string): boolean;
+  /** True if this member's data was restored from a backup and its history is still pending. */
   readonly isRestored: boolean;
   /** The index of the last Raft log entry that this member has stored on disk. */
   readonly lastIndex: number;
@@ -169,6 +169,8 @@ export interface IdentityInfo {
 export const unknownIdentityInfo: IdentityInfo = {
   clusterFingerprint: "",
   fingerprintOnDisk: "",
+  historyId: "",
+  isAncestor: () => false,
   isRestored: false,
   lastIndex: 0,
   isReplayed: false,

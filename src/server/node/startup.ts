@@ -1,13 +1,14 @@
 /**
- * The steps that bring a member from a recovered log to serving clients: replay the log, find or become the leader, and
- * publish the member's name and client URLs.
+ * The steps that bring a member from a recovered log to serving clients: replay the log, find or become the leader, begin
+ * the history of a new cluster, and publish the member's name and client URLs.
  */
 
 import { RequestError } from "../../lib/errors.ts";
+import { type HistoryRecord, newHistoryId, revisionFloorAt } from "../../lib/history.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { memberItself } from "../auth/index.ts";
 import { type HardState, RawNode, role } from "../raft/index.ts";
+import { encodeCommand, noCommandId } from "../state/index.ts";
 import type { MemberNode } from "./node.ts";
 
 const APPLY_BYTES_MAX = 1_048_576;
@@ -21,6 +22,7 @@ const BOOTSTRAP_TERM = 1;
  * existing leader time to contact the member.
  */
 const TICKS_LEFT_AT_START = 2;
+const HISTORY_POLL_MS = 2;
 
 /**
  * Returns whether a member has no snapshot and is still in the initial Raft term, before any election.
@@ -52,7 +54,7 @@ export function createRaft(node: MemberNode, hardState: HardState, log: Logger):
   });
 }
 
-/** Resolves once there is a leader and this member has applied everything that is committed. */
+/** Resolves once there is a leader, and this member has applied everything that is committed and knows its history. */
 export async function catchUp(node: MemberNode): Promise<void> {
   const { raft, raftLoop, state } = node;
   // A single voter need not wait for an election timeout. It applies its log before it campaigns, because the log may
@@ -67,18 +69,40 @@ export async function catchUp(node: MemberNode): Promise<void> {
     for (let i = TICKS_LEFT_AT_START; i < node.electionTicks; i++) raft.tick();
   }
   await retryWhileUnavailable(node, () => node.reads.waitForReadIndex());
+  await awaitHistory(node);
   node.snapshotter.started();
+}
+
+/** Waits until the history is no longer pending. Every member of a new cluster waits here, so the one that leads proposes the record. */
+async function awaitHistory(node: MemberNode): Promise<void> {
+  const { raft, raftLoop, state, prng, log } = node;
+  let proposedTerm = 0;
+  while (state.histories.isPending) {
+    if (node.isEnded) throw new RequestError("stopped");
+    if (raft.isLeader && raft.term !== proposedTerm) {
+      const timeMs = node.commitTimeProposer.clusterTimeMs();
+      const record = state.histories.pendingRecord(newHistoryId(prng), timeMs, state.store.currentRevision);
+      if (raft.propose(encodeCommand(noCommandId, { kind: "beginHistory", record })))
+        proposedTerm = raft.term;
+      raftLoop.wake();
+      if (record.firstRevision > state.store.currentRevision) warnIfClockIsUnusable(log, record, timeMs);
+    }
+    await delay(node, HISTORY_POLL_MS);
+  }
+}
+
+/** Warns if the first revision of a recovered cluster could not be derived from the clock. */
+export function warnIfClockIsUnusable(log: Logger, { firstRevision }: HistoryRecord, timeMs: number): void {
+  if (firstRevision === revisionFloorAt(timeMs)) return;
+  log.warn(
+    "the revision is ahead of the clock, so the recovered cluster may reuse revisions that clients have seen; check the clock, and restart the clients",
+    { firstRevision, time: new Date(timeMs).toISOString() },
+  );
 }
 
 /** Publishes this member's name and client URLs through the log (see `MemberNode.publish`). */
 export async function publishAttributes(node: MemberNode, clientUrls: readonly string[]): Promise<void> {
   const { memberId, name, clock, state, proposer } = node;
-  // The first command in the log determines the cluster's fingerprint, which a member needs on disk before it
-  // announces itself as started.
-  if (state.isBeforeFirstCommand) {
-    const request = { compare: [], success: [], failure: [] };
-    await retryWhileUnavailable(node, () => proposer.propose({ kind: "txn", request }, memberItself));
-  }
   await retryWhileUnavailable(node, () =>
     proposer.propose({ kind: "memberAttributes", memberId, name, clientUrls }),
   );

@@ -119,6 +119,10 @@ export class RawNode {
     return this.state.log.lastIndex();
   }
 
+  get lastTerm(): number {
+    return this.state.log.lastTerm();
+  }
+
   /** Returns the entries after `index` that the log still holds, whether or not they are durable or committed. */
   entriesAfter(index: number): Entry[] {
     const { log } = this.state;

@@ -232,10 +232,11 @@ function openAuditLog({ config, metrics, isEmbedded, clock, log }: ListenersOpti
  * closed.
  */
 function createTransport(
-  { methods, config, observer, metrics, tls, connectionLimiter, memory, clock, log }: HttpHandlersOptions,
+  shared: HttpHandlersOptions,
   sharedHttp: HttpServer | undefined,
   earlyPorts: EarlyPorts,
 ): Transport {
+  const { methods, config, observer, metrics, tls, connectionLimiter, memory, clock, log } = shared;
   return createGrpcServer(methods, {
     ...addressesOf(config, tls, earlyPorts),
     messageBytesMax: config.messageBytesMax,
@@ -243,6 +244,7 @@ function createTransport(
     config,
     onHead: config.isHeaderDebugged ? (head) => process.stderr.write(headerDebugText(head)) : undefined,
     onHttp1: sharedHttp === undefined ? undefined : (socket) => sharedHttp.serve(socket),
+    historyId: () => shared.operations.node.state.histories.id,
     observer,
     metrics,
     connectionLimiter,

@@ -4,6 +4,7 @@
  * `docs/internals/adr/0012-commit-times.md`.
  */
 
+import { grpcCode, StatusError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 
 /**
@@ -15,6 +16,12 @@ export const commitTimeRowBytes = 16;
  * pairs exceeds its limit, this many of the oldest are dropped at once.
  */
 const BLOCK_ROWS = 256;
+/** The largest step back that is ordinary. Two leaders can each be two seconds from the median of the clocks. */
+const STEP_MS_MAX = 5_000;
+/** The error of a clock beyond which its jumps can be distinguished from periods without writes. */
+const GROSS_ERROR_MS = 86_400_000;
+/** Maximum number of revisions that the error for an ambiguous time lists. */
+const CANDIDATES_MAX = 10;
 
 /**
  * Part of a member's list of (revision, commit time) pairs. The disk storage engine saves that list in blocks
@@ -41,8 +48,8 @@ export type CommitTimeReader = Pick<CommitTimes, "earliestTimeMs" | "timeOf" | "
  * A table that maps revisions to the wall-clock times at which they were committed. It is sparse: each row
  * gives the time for its own revision and all later ones, until the next row.
  *
- * The times come from the leader's clock, which can go backwards. Lookups therefore return the highest time
- * among a row and the earlier rows that are still in the table.
+ * The times come from the leader's clock, which can go backwards. `timeOf` therefore returns the highest time
+ * among a row and the earlier rows that are still in the table, and `revisionAt` rejects the times that are ambiguous.
  */
 export class CommitTimes {
   readonly #store: { readonly currentRevision: number; readonly compactRevision: number };
@@ -75,9 +82,12 @@ export class CommitTimes {
     return this.#timesMs[0];
   }
 
-  /** The commit time that the next revision gets, or undefined if no commit time is recorded. */
+  /**
+   * The time for the stamp of the next revision, or undefined if no commit time is recorded. It goes back if a clock
+   * is corrected, because a stamp would otherwise keep a time in the future for good.
+   */
   get latestTimeMs(): number | undefined {
-    return this.size === 0 ? undefined : this.#timesMs[this.size - 1];
+    return this.size === 0 ? undefined : ignoreSmallStep(this.#timesMs.at(-1)!, this.#reportedMs.at(-1)!);
   }
 
   /** Returns the commit time of a revision, or undefined if it is unknown or the revision is not readable. */
@@ -90,11 +100,23 @@ export class CommitTimes {
   /**
    * Returns the latest revision committed at or before a time, or undefined if no recorded commit time is
    * that early.
+   *
+   * @param nowMs - The cluster's current time. It reveals a correction that no write has followed yet.
+   * @throws StatusError if the time is ambiguous, because a clock was corrected.
    */
-  revisionAt(timeMs: number): number | undefined {
-    const count = countUpTo(this.#timesMs, timeMs);
-    if (count === 0) return undefined;
-    return count === this.size ? this.#store.currentRevision : this.#revisions[count]! - 1;
+  revisionAt(timeMs: number, nowMs?: number): number | undefined {
+    if (this.size === 0) return undefined;
+    const counts = findCandidates(this.#reportedMs.concat(nowMs ?? []), timeMs);
+    if (counts.length === 1 && counts[0] === 0) return undefined;
+    const { currentRevision } = this.#store;
+    const revisions = [
+      ...new Set(counts.map((count) => (count < this.size ? this.#revisions[count]! - 1 : currentRevision))),
+    ];
+    if (revisions.length === 1) return revisions[0];
+    throw new StatusError(
+      grpcCode.failedPrecondition,
+      `the time ${new Date(timeMs).toISOString()} is ambiguous, because the cluster's clock was set back: it may mean revision ${revisions.slice(0, CANDIDATES_MAX).join(" or ")}, or one in between; specify a revision instead`,
+    );
   }
 
   /** Records `timeMs` as the commit time of the revisions that follow the store's current revision. */
@@ -212,6 +234,48 @@ export class CommitTimes {
  */
 function nextBlock(position: number): number {
   return position - (position % BLOCK_ROWS) + BLOCK_ROWS;
+}
+
+/** Returns `timeMs`, or `previousMs` if that is only a little later. */
+function ignoreSmallStep(previousMs: number, timeMs: number): number {
+  return timeMs < previousMs - STEP_MS_MAX ? timeMs : Math.max(previousMs, timeMs);
+}
+
+/**
+ * Returns the numbers of rows that may have been recorded by `timeMs`, in ascending order. There is one, unless a clock
+ * was set back near that time. Decision record 12 explains the rules.
+ */
+function findCandidates(reportedMs: readonly number[], timeMs: number): number[] {
+  /** Each place between two rows at which the clock passed `timeMs`. */
+  const passes: { count: number; gapMs: number; countBeforeStep: number }[] = [];
+  let previousMs = Math.min(timeMs, reportedMs[0]!);
+  let highestMs = 0;
+  let errorMs = 0;
+  let countBeforeStep = 0;
+  for (let count = 0; count < reportedMs.length; count++) {
+    const rowMs = ignoreSmallStep(previousMs, reportedMs[count]!);
+    if (previousMs <= timeMs && timeMs < rowMs)
+      passes.push({ count, gapMs: rowMs - previousMs, countBeforeStep });
+    highestMs = Math.max(highestMs, rowMs);
+    errorMs = Math.max(errorMs, highestMs - rowMs);
+    if (rowMs >= highestMs - STEP_MS_MAX) countBeforeStep = count + 1;
+    previousMs = rowMs;
+  }
+  if (previousMs <= timeMs)
+    passes.push({ count: reportedMs.length, gapMs: timeMs - previousMs, countBeforeStep });
+  if (passes.length > 1) {
+    // A clock that is wrong by years passes many times in one jump, although they are far from the incident.
+    const gradual = passes.filter(({ gapMs }) => errorMs <= GROSS_ERROR_MS || gapMs < errorMs / 2);
+    return (gradual.length > 0 ? gradual : passes).map(({ count }) => count);
+  }
+  const pass = passes[0]!;
+  const { count } = pass;
+  if (count === 0) return [0];
+  // The rows just before the pass may be from a clock that was behind, and those after it from one that was ahead.
+  const corrected = reportedMs.findIndex(
+    (each, row) => row > count && each < reportedMs[count]! - STEP_MS_MAX,
+  );
+  return [...new Set([pass.countBeforeStep, count, Math.max(count, corrected)])];
 }
 
 /** Returns how many elements of an ascending array are less than or equal to `value`. */

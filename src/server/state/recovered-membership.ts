@@ -3,15 +3,11 @@
  * members are. The member needs this to check its identity before it replays the log.
  */
 
-import type { Member } from "../../codec/index.ts";
+import type { HistoryRecord, Member } from "../../codec/index.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { confChangeType, type Entry, entryType } from "../raft/index.ts";
-import { clusterFingerprintOf } from "./cluster-fingerprint.ts";
-import type { CommandId } from "./command.ts";
 import { hasCommandKind } from "./command-codec.ts";
-import { specOf } from "./commands/command-table.ts";
 import { decodeCommandEntry, decodeConfChangeEntry } from "./decode-entry.ts";
-import { decodeMemberChange } from "./member-change.ts";
 import { Membership } from "./membership.ts";
 import type { StateMachine } from "./state-machine.ts";
 
@@ -22,16 +18,12 @@ export interface RecoveredMembership {
    * the exception: they count only if they are known to be committed.
    */
   readonly members: readonly Member[];
-  /**
-   * An identifier that distinguishes this cluster from others with the same cluster id. It is derived from the
-   * first committed command in the Raft log, and is empty if there is none.
-   */
+  /** See `Histories.fingerprint`. It is empty unless the first history of the log is known to be committed. */
   readonly clusterFingerprint: string;
 }
 
 /**
- * Derives the member list and the cluster fingerprint from the log that was read at startup. The fingerprint
- * is a value that distinguishes clusters with the same ids.
+ * Derives the member list and the cluster fingerprint from the log that was read at startup.
  * @param entries - The log entries after the snapshot.
  * @param commit - The highest index that is known to be committed.
  */
@@ -48,21 +40,18 @@ export function recoverMembership(
     state,
     entries.filter((entry) => !isUncommittedRemoval(entry)),
   ).list();
-  if (!state.isBeforeFirstCommand) return { members, clusterFingerprint: state.clusterFingerprint };
+  if (!state.histories.isPending) return { members, clusterFingerprint: state.histories.fingerprint };
   const committed = entries.filter(({ index }) => index > state.appliedIndex && index <= commit);
-  return { members, clusterFingerprint: firstFingerprintIn(committed) ?? "" };
+  return { members, clusterFingerprint: historiesIn(committed)[0]?.id ?? "" };
 }
 
-/**
- * Derives the cluster fingerprint (a value that distinguishes clusters with the same ids) from the first
- * command among these log entries. Returns undefined if they contain no command.
- */
-export function firstFingerprintIn(entries: readonly Entry[]): string | undefined {
-  for (const entry of entries) {
-    const id = commandIdOf(entry);
-    if (id !== undefined) return clusterFingerprintOf(id);
-  }
-  return undefined;
+/** Returns the records with which these log entries begin histories, in log order. */
+export function historiesIn(entries: readonly Entry[]): HistoryRecord[] {
+  return entries.flatMap(({ type, data }) => {
+    if (type !== entryType.normal || !hasCommandKind(data, "beginHistory")) return [];
+    const command = decodeCommandEntry(data)?.command;
+    return command?.kind === "beginHistory" ? [command.record] : [];
+  });
 }
 
 /** Returns the membership as it will be once all of `entries` are applied. */
@@ -78,19 +67,6 @@ export function membershipInLog(
     else if (hasCommandKind(entry.data, "memberAttributes")) applyAttributes(membership, entry);
   }
   return membership;
-}
-
-/** Returns the command id of a log entry, or undefined if the entry has none or is malformed. */
-function commandIdOf({ type, data }: Entry): CommandId | undefined {
-  if (data.length === 0) return undefined;
-  if (type === entryType.normal) {
-    const proposed = decodeCommandEntry(data);
-    return proposed !== undefined && specOf(proposed.command).hasId ? proposed.id : undefined;
-  }
-  const change = type === entryType.confChange ? decodeConfChangeEntry(data) : undefined;
-  if (change === undefined) return undefined;
-  const { id } = decodeMemberChange(change.context);
-  return id.proposer === 0n ? undefined : id;
 }
 
 function applyChange(membership: Membership, { data }: Entry): void {

@@ -32,11 +32,11 @@ import {
 } from "../storage/index.ts";
 import { Alarms } from "./alarms.ts";
 import { Authorizer } from "./authorizer.ts";
-import { ClusterFingerprint } from "./cluster-fingerprint.ts";
 import type { Command, CommandId } from "./command.ts";
 import { CommandDedup, type DedupVerdict } from "./command-dedup.ts";
 import { specOf } from "./commands/command-table.ts";
 import { CommitTimes } from "./commit-times.ts";
+import { Histories } from "./histories.ts";
 import { Membership } from "./membership.ts";
 import { Quotas } from "./quotas.ts";
 import { type Origin, Stamper } from "./stamps.ts";
@@ -160,8 +160,8 @@ export class StateMachine {
   readonly quotas: Quotas;
   readonly alarms = new Alarms();
   readonly membership = new Membership();
+  readonly histories = new Histories();
   readonly #dedup = new CommandDedup();
-  readonly #fingerprint = new ClusterFingerprint();
   readonly #stamper = new Stamper();
   #clusterVersion = clusterVersionBaseline;
   /** The index and term of the log entry being applied, or of the last applied entry if there is none. */
@@ -276,19 +276,6 @@ export class StateMachine {
     return this.#clusterVersion;
   }
 
-  /**
-   * A string that distinguishes this cluster from other clusters, even if they have the same cluster id and
-   * member ids. Empty until the first command is applied.
-   */
-  get clusterFingerprint(): string {
-    return this.#fingerprint.text;
-  }
-
-  /** Whether no command has been applied since the cluster was bootstrapped or restored. */
-  get isBeforeFirstCommand(): boolean {
-    return this.#fingerprint.isUnset;
-  }
-
   /** Total size of the stored keys and values, including old versions, in bytes. */
   get contentBytes(): number {
     return contentBytesOf(this.store.stats());
@@ -332,7 +319,6 @@ export class StateMachine {
    * and a command from after the restart has already been applied.
    */
   recordCommandId(id: CommandId): DedupVerdict {
-    this.#fingerprint.setIfUnset(id);
     // A removed member has no deduplication entry any more, so its command might be a duplicate.
     if (this.membership.isRemoved(id.proposer)) return "outdated";
     this.#lastRecordedId = id;
@@ -442,7 +428,7 @@ export class StateMachine {
       ...this.membership.state(),
       clusterVersion: this.#clusterVersion,
       appliedSequences: this.#dedup.list(this.store.isWriting ? this.#lastRecordedId : undefined),
-      clusterFingerprint: this.#fingerprint.text,
+      history: this.histories.stored,
       auth: this.authorizer.users.encoded(),
       ...(this.quotas.stored && { quotas: this.quotas.stored }),
       ...(written.bytes > 0n && { writtenBytes: written.bytes }),
@@ -466,7 +452,7 @@ export class StateMachine {
     this.membership.restore(meta);
     this.#clusterVersion = meta.clusterVersion;
     this.#dedup.restore(meta.appliedSequences);
-    this.#fingerprint.restore(meta.clusterFingerprint);
+    this.histories.restore(meta.history);
     this.authorizer.users.restore(meta.auth);
     this.quotas.restore(meta.quotas);
     this.#lastEntry = position;
@@ -564,7 +550,7 @@ export class StateMachine {
         this.membership.restore(meta);
         this.#clusterVersion = meta.clusterVersion;
         this.#dedup.restore(meta.appliedSequences);
-        this.#fingerprint.restore(meta.clusterFingerprint);
+        this.histories.restore(meta.history);
         this.authorizer.users.restore(meta.auth);
         this.quotas.restore(meta.quotas);
         this.store.written.bytes = meta.writtenBytes ?? 0n;

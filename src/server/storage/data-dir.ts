@@ -116,18 +116,9 @@ export class DataDir {
     }
   }
 
-  /**
-   * Returns whether `path` is missing, empty, or holds only lock files and the remains of an interrupted
-   * restore. Changes nothing. Throws StorageFailure.
-   */
-  static async isUnused(fs: Fs, path: string): Promise<boolean> {
-    return await guard(path, async () => {
-      const found = await fs.stat(path);
-      if (found === undefined) return true;
-      if (found.kind !== "directory") return false;
-      const names = await fs.readDirectory(path);
-      return names.every((name) => isLockFile(name) || name === stagingNames.restore);
-    });
+  /** Returns whether `path` is a directory that holds nothing but lock files. Changes nothing. Throws StorageFailure. */
+  static async isEmpty(fs: Fs, path: string): Promise<boolean> {
+    return await guard(path, async () => (await fs.readDirectory(path)).every(isLockFile));
   }
 
   /** Returns whether `path` contains a member's data. Changes and locks nothing. Throws StorageFailure. */

@@ -49,14 +49,15 @@ export function clusterFooter(view: ScreenView): Footer {
   return { lines, isVisible: true };
 }
 
-/** Returns the message that says why no member responds, or that gives the outcome of the user's last action. */
+/** Returns the message that says why no member responds, what the user's last action did, or which endpoints are wrong. */
 function message({ model, state, now, nextSampleAtMs }: ScreenView): Segment | undefined {
   if (model?.failure !== undefined) {
     const left = nextSampleAtMs === undefined ? 0 : nextSampleAtMs - now.atMs;
     const next = left < 500 ? "retrying now" : `retrying in ${formatAge(left)}`;
     return { text: `${model.failure}; ${next}; q quits`, tone: "bad" };
   }
-  return state.notice === undefined ? undefined : { text: state.notice, tone: "accent" };
+  if (state.notice !== undefined) return { text: state.notice, tone: "accent" };
+  return model?.endpointErrors.length ? { text: model.endpointErrors.join("; "), tone: "bad" } : undefined;
 }
 
 /** Renders shortcuts such as "q quit". If they do not all fit, the first ones are left out. */

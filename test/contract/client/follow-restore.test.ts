@@ -10,10 +10,17 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { promisify } from "node:util";
-import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
+import {
+  type CompactedError,
+  connect,
+  type MetaStoreClient,
+  type MetaStoreError,
+  op,
+  prefix,
+} from "../../../src/client/index.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
 import { checkBuild, findProgram, repositoryRoot, ServerProcess } from "../../support/harness/index.ts";
-import { untilEqual } from "../../support/harness/polling.ts";
+import { until, untilEqual } from "../../support/harness/polling.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { compactAll, Follower, Gate, readAll } from "./follow-fixture.ts";
 
@@ -94,6 +101,9 @@ for (const kind of ["metastore", "etcd"] as const) {
         for (let count = 1; count < 5; count++) await writer.kv.put("elsewhere", "");
         const follower = new Follower(reader.namespace(name));
         const mirror = await reader.mirror(name);
+        const watcher = reader.watch(prefix(name));
+        const watchFailure = new Promise<MetaStoreError>((resolve) => watcher.on("error", resolve));
+        await watcher.created;
         await follower.expect("put kept=1", "put reused=old", "synced");
 
         gate.shut();
@@ -109,6 +119,11 @@ for (const kind of ["metastore", "etcd"] as const) {
         assert.equal(mirror.revision, after.revision + writes - 1);
         await put("later", "1");
         await follower.expect("put later=1");
+        const histories = await writer.maintenance.histories();
+        if (kind === "etcd") return assert.deepEqual([histories, after.historyId], [[], undefined]);
+        assert.equal(histories[0]?.id, after.historyId);
+        assert.notEqual(after.historyId, before.historyId);
+        assert.equal(((await watchFailure) as CompactedError).isNewHistory, true);
       });
     }
 
@@ -125,6 +140,10 @@ for (const kind of ["metastore", "etcd"] as const) {
           await client.lock("kept", { lease }),
           await client.lock("released", { lease }),
         ];
+        const waiter = client.lock("kept", { ttl: 600 });
+        waiter.catch(() => undefined);
+        await until(async () => (await writer.kv.range(prefix("kept/"))).count === 2);
+        const waiterRevision = (await writer.kv.range("kept")).header.revision;
         await lease.put(`attached/${lease.id.toString(16)}`, "");
         for (const key of ["changed", "removed", "taken"]) await session.register(`svc/${key}`, "old");
         await writer.put("svc/attached", "app", { lease: (await writer.get("svc/taken"))!.lease });
@@ -147,7 +166,7 @@ for (const kind of ["metastore", "etcd"] as const) {
         await writer.election("seat").campaign("after", { ttl: 600 });
         for (let count = 0; count < 10; count++) await writer.put("svc/taken", "other");
         gate.open();
-        return { client, lease, kept, forgotten, leaders, slowObserver };
+        return { client, lease, kept, waiter, waiterRevision, forgotten, leaders, slowObserver };
       }
 
       before(async () => {
@@ -155,15 +174,23 @@ for (const kind of ["metastore", "etcd"] as const) {
       });
       after(() => scene?.client.destroy());
 
-      it("deletes the key of a lock that was released after the backup, but keeps held locks and other keys on the lease", async () => {
-        await writer.lock("released", { waitMs: 30_000 });
-        await scene.kept.put("fenced", "");
-        assert.ok(await writer.get(`attached/${scene.lease.id.toString(16)}`));
-      });
+      if (kind === "etcd")
+        it("deletes the key of a lock that was released after the backup, but keeps held locks and other keys on the lease", async () => {
+          await writer.lock("released", { waitMs: 30_000 });
+          await scene.kept.put("fenced", "");
+          assert.ok(await writer.get(`attached/${scene.lease.id.toString(16)}`));
+        });
+      else
+        it("ends a lease and its lock although the backup contains them, and gives a waiter a new fencing token", async () => {
+          await untilEqual(() => [scene.lease.signal.aborted, scene.kept.signal.aborted], [true, true]);
+          await assert.rejects(scene.kept.put("fenced", ""), { name: "LockLostError" });
+          await scene.kept.release();
+          assert.ok((await scene.waiter).revision > scene.waiterRevision);
+        });
 
       it("aborts the AbortSignal of a lock that is missing from the backup", async () => {
         await untilEqual(() => scene.forgotten.signal.aborted, true);
-        assert.equal(scene.kept.signal.aborted, false);
+        if (kind === "etcd") assert.equal(scene.kept.signal.aborted, false);
       });
 
       it("reports an election's new leader, even to an observer that was not reading during the restore", async () => {
@@ -173,9 +200,27 @@ for (const kind of ["metastore", "etcd"] as const) {
 
       it("writes a session's keys again as they were before the restore, but does not overwrite keys that other clients wrote", async () => {
         const mirror = await reader.mirror("svc/");
-        const expected = { added: "new", attached: "app", changed: "new", taken: "other" };
+        // In a new history the session revokes its old lease, with the key that another client has attached to it.
+        const attached = kind === "etcd" && { attached: "app" };
+        const expected = { added: "new", ...attached, changed: "new", taken: "other" };
         await untilEqual(() => Object.fromEntries(mirror), expected);
       });
+    });
+
+    it("rejects a list with the endpoint of another cluster, even if the clusters require authentication", async () => {
+      const flags = ["--initial-cluster-token=separate"];
+      const other = await ServerProcess.start({ kind, folder: join(folder, "other"), flags });
+      const admin = connect({ endpoints: other.endpoint, timeoutMs: 30_000 });
+      const mixed = connect([server.endpoint, other.endpoint]);
+      try {
+        await admin.auth.userAdd("root", "secret");
+        await admin.auth.userGrantRole("root", "root");
+        await admin.auth.enable();
+        await assert.rejects(mixed.put("split", ""), { reason: "mixedEndpoints", outcome: "not-applied" });
+      } finally {
+        for (const client of [admin, mixed]) client.destroy();
+        await other.kill();
+      }
     });
 
     it(`keeps its local copy of a prefix correct through ${writeCount} random writes, compactions and reconnections (seed ${seed})`, async () => {

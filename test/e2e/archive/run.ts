@@ -92,6 +92,7 @@ class Scenario {
       this.#failMembers(),
     );
     await this.#step("the loss of all disks loses at most 10 s of writes", () => this.#loseAllDisks());
+    await this.#step("the same URL and spool serve the restored cluster", () => this.#archiveRestored());
   }
 
   async close(): Promise<void> {
@@ -319,6 +320,35 @@ class Scenario {
     return `${writes.length - kept - 1} of ${writes.length} writes lost, from the last ${lostMs} ms`;
   }
 
+  /** Restores twice, from the archive of the disaster. The second time, the archiver has the spool of the first. */
+  async #archiveRestored(): Promise<string> {
+    const url = this.#url("disaster");
+    const status = async () => JSON.parse(await this.#metastore("archive", "status", url, "--json"));
+    const revisions: number[] = [(await this.#restore("disaster")).revision];
+    for (const round of [1, 2]) {
+      const write = async (client: MetaStoreClient): Promise<number> => {
+        this.#startArchiver("disaster", "--endpoints", client.endpoints.join());
+        const { revision } = await client.put("round", String(round));
+        await untilSucceeds(
+          async () => assert.equal((await status()).newest.revision >= revision, true),
+          LIMIT_MS,
+        );
+        await this.#archiver!.kill();
+        return revision;
+      };
+      const written = await this.#serveRestored("metastore", write, []);
+      assert.ok(written > revisions.at(-1)!, `revision ${written} follows ${revisions.join(", ")}`);
+      const { revision } = await this.#restore("disaster");
+      assert.ok(revision >= written, `the latest point has revision ${revision} instead of ${written}`);
+      revisions.push(revision);
+    }
+    const { histories } = await status();
+    const field = (name: string) => histories.map((history: Record<string, string>) => history[name]);
+    assert.deepEqual(field("parentId"), ["", ...field("id").slice(0, 2)]);
+    assert.equal((await this.#restore("disaster", "--rev", String(revisions[0]))).revision, revisions[0]);
+    return `revisions ${revisions.join(", ")}`;
+  }
+
   async #restore(archive: string, ...args: string[]): Promise<{ readonly revision: number }> {
     const common = ["--identity", "key.txt", "--output", "backup.snap", "--json"];
     return JSON.parse(await this.#metastore("archive", "restore", this.#url(archive), ...common, ...args));
@@ -328,6 +358,7 @@ class Scenario {
   async #serveRestored<T>(
     server: "metastore" | "etcd",
     use: (client: MetaStoreClient) => Promise<T>,
+    restoreFlags = ["--bump-revision", "0"],
   ): Promise<T> {
     const folder = join(this.#folder, "restored");
     const peerUrl = `http://127.0.0.1:${(await freePorts(1))[0]}`;
@@ -338,7 +369,7 @@ class Scenario {
     await this.#succeed(
       server === "etcd"
         ? ["etcdutl", ...restore]
-        : metastoreCommand([...restore, "--bump-revision", "0", "--storage", this.#engine]),
+        : metastoreCommand([...restore, ...restoreFlags, "--storage", this.#engine]),
     );
     const serve = server === "etcd" ? ["etcd"] : metastoreCommand(["serve", "--storage", this.#engine]);
     const bareCommand = (port: number) => [
@@ -357,8 +388,7 @@ class Scenario {
 
   #startArchiver(archive: string, ...args: string[]): void {
     const connection = [
-      "--endpoints",
-      this.#client.endpoints.join(),
+      ...(args.includes("--endpoints") ? [] : ["--endpoints", this.#client.endpoints.join()]),
       "--user",
       `${root.name}:${root.password}`,
     ];

@@ -44,7 +44,8 @@ export async function changeOtherState(client: MetaStoreClient, prng: Prng): Pro
     () => auth.roleAdd(role),
     () => auth.roleGrantPermission(role, "read", prefix(`app/${prng.below(3)}/`)),
     () => auth.roleDelete(role),
-    async () => client.kv.compact((await client.put("compacted", KNOWN_VALUE)).revision - prng.below(50)),
+    async () =>
+      client.kv.compact(Math.max(1, (await client.put("compacted", KNOWN_VALUE)).revision - prng.below(50))),
   ];
   return await changes[prng.below(changes.length)]!();
 }

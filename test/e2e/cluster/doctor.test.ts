@@ -121,11 +121,18 @@ describe("The diagnostic command 'metastore doctor' on a real cluster", function
         assert.ok(performance.now() - startedMs < 13_000);
         assert.deepEqual(
           [exitCode, ...findings.map(({ id }) => id)],
-          [4, "no-quorum", "member-down", "member-down"],
+          [4, "no-quorum", "member-down", "member-down", ...(kind === "etcd" ? [] : ["newest-data"])],
         );
-        assert.deepEqual(findings.flatMap(commandsOf), []);
+        assert.deepEqual(findings.slice(0, 3).flatMap(commandsOf), []);
         await cluster.heal();
         await cleared(flags, "no-quorum", "member-down");
+      });
+
+      it("reports endpoints of two clusters", async () => {
+        const [one, other] = [await start({ kind, size: 1 }), await start({ kind, size: 1 })];
+        const endpoints = [one.last.endpoint, other.last.endpoint];
+        const { result } = await reported({ ...one.flags, endpoints }, "clusters-differ");
+        assert.equal(result.exitCode, 9);
       });
 
       it("reports that the history is not being compacted, and suggests a command that fixes this", async () => {
@@ -238,6 +245,14 @@ describe("The diagnostic command 'metastore doctor' on a real cluster", function
       await cleared(flags, id);
     });
   }
+
+  it("reports a commit time in the future after a member's clock was corrected", async () => {
+    const { client, flags, last } = await start({ size: 1 });
+    await restartWithFault(last, "fast-clock");
+    await untilSucceeds(() => client.kv.put("key", "value"), 60_000);
+    await restart(last);
+    assert.match((await reported(flags, "commit-time-ahead")).message, /^Revision \d+ .* in the future/);
+  });
 
   it("reports a peer certificate that expires soon", async () => {
     const folder = temporaryFolder();

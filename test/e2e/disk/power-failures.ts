@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
-import { limits } from "../../../src/lib/limits.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
 import { type Case, pick, randomFor } from "./case.ts";
 import type { Disk, PowerFailure } from "./fault-fs.ts";
@@ -117,7 +116,7 @@ async function assertFollowerRecovers(
     await startRestore(setup, restored, backup).succeed();
     await workload.verify((await start(setup, restored)).client);
     const { client } = await start(setup, disk, ["--force-new-cluster"]);
-    await workload.verifyBumped(client, limits.revisionBumpDefault);
+    await workload.verifyRecovered(client);
     await workload.write(client, 1);
   } finally {
     for (const member of members) await member.kill();

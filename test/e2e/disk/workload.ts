@@ -101,9 +101,12 @@ export class Workload {
     this.#acknowledge({ compactRevision });
   }
 
-  /** Checks the current keys and the lease after a recovery that has added `bump` to the revision and ended the history. */
-  verifyBumped(client: MetaStoreClient, bump: number): Promise<void> {
+  /** Checks the current keys and the lease after a forced recovery, which has raised the revision and compacted the store. */
+  verifyRecovered(client: MetaStoreClient): Promise<void> {
     return outlastStalls(async () => {
+      const { firstRevision } = (await client.maintenance.histories())[0]!;
+      const bump = firstRevision - revisionOf(this.acknowledged);
+      assert.ok(bump > 0, `the recovery did not raise the revision above ${firstRevision}`);
       const found = await readProgress(client, 0, bump);
       assert.deepEqual(found, { ...this.acknowledged, compactRevision: 0 });
       if (found.leased > 0) assert.ok(await client.leases.timeToLive(LEASE_ID), "lost the lease");

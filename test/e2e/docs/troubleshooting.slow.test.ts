@@ -42,7 +42,7 @@ const flows: Record<string, (situation: FlowContext) => Promise<void>> = {
     await hosts.loseDisk("n2");
     await hosts.kill("n3");
     await hosts.stop("n1");
-    await runNextBlock();
+    assert.match(await runNextBlock(), /The newest data is in member n1 at n1\.metastore/);
     await runNextBlock();
     const back = await hosts.serve(third);
     assert.match(back.output, /the member has been permanently removed from the cluster/);

@@ -50,7 +50,7 @@ const expectedOutput: Record<string, readonly RegExp[]> = {
     /"changes":\[\{"type":"delete",.*"time":".*"value":"hello","version":1\}\]/,
     /"succeeded":true,"results":\[\{"put":\{\}\},\{"put":\{\}\}\]/,
     /"keys":\[\{"key":"presence\/web-2"\}\],"keyCount":1/,
-    /"value":"green",.*"initial":true\}\n\nid: \d+\nevent: ready/,
+    /"value":"green",.*"initial":true\}\n\nid: \d+\.[\da-f]{16}\nevent: ready/,
     /"code":"key-not-found"/,
     /"status":\{"version":.*"metrics":\{"puts":/,
     /"command":"metastore serve --id 2 /,

@@ -169,7 +169,7 @@ describe("Encrypted backups and export --snapshot", function () {
 
   it("rotates encrypted backups without the key, together with plain ones, and keeps those of another cluster", async () => {
     mkdirSync(join(folder, "rotated"));
-    writeFileSync(join(folder, "rotated", "metastore-000001-20260101T000000Z-c1-r1-t1-i1.snap.gz.age"), "");
+    writeFileSync(join(folder, "rotated", "metastore-000001-20260101T000000Z-c1-r1.snap.gz.age"), "");
     const save = "snapshot save --dir @rotated --keep 2 LIVE";
     for (let i = 0; i < 3; i++) await ok(`${save} --encrypt-to ${recipient}`);
     await ok(save);

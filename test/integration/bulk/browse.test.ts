@@ -115,6 +115,22 @@ describe("The CLI commands for browsing and editing keys", function () {
     return [report.exitCode, text];
   }
 
+  const readingWith = (range: typeof client.kv.range): Connected => ({
+    ...connected,
+    client: { kv: { range }, txn: () => client.txn() } as library.MetaStoreClient,
+  });
+
+  it("edit stores nothing if the cluster has begun a new history meanwhile", async () => {
+    await client.put("e/history", "old");
+    let reads = 0;
+    const recreated = readingWith(async (key) => {
+      const result = await client.kv.range(key);
+      return { ...result, header: { ...result.header, historyId: String(++reads) } };
+    });
+    assert.deepEqual(await failureOf(edit("e/history", 'echo mine > "$1"', recreated)), [6, "mine"]);
+    assert.equal((await client.get("e/history"))?.string(), "old");
+  });
+
   it("edit keeps the key's lease, and removes its temporary file, which only the owner can read", async () => {
     const { id } = await client.leases.grant(600);
     await client.put("e/../app.yaml", "old", { lease: id });
@@ -147,8 +163,9 @@ describe("The CLI commands for browsing and editing keys", function () {
 
   it("edit saves the user's text in a file and leaves the key alone if another client changed the key meanwhile", async () => {
     await client.put("e/conflict", "old");
-    const get: typeof client.get = (key) => client.get(key).finally(() => client.put(key, "theirs"));
-    const racing = { ...connected, client: { get, txn: () => client.txn() } as library.MetaStoreClient };
+    const racing = readingWith((key) =>
+      client.kv.range(key).finally(() => client.put("e/conflict", "theirs")),
+    );
     assert.deepEqual(await failureOf(edit("e/conflict", 'echo mine > "$1"', racing)), [6, "mine"]);
     assert.equal((await client.get("e/conflict"))?.string(), "theirs");
   });

@@ -1,6 +1,7 @@
 /** Tests the plan and the writes of `import` against a server with low limits, in the test's own process. */
 
 import assert from "node:assert/strict";
+import { join } from "node:path";
 import { Readable } from "node:stream";
 import { formatErrorReport, toErrorReport } from "../../../src/cli/errors/error-report.ts";
 import { Journal } from "../../../src/cli/plan/journal.ts";
@@ -10,8 +11,9 @@ import { toSourceToken } from "../../../src/cli/transfer/formats/source.ts";
 import { planImport, readEntries, SortedInput, Spool } from "../../../src/cli/transfer/index.ts";
 import type { ImportOptions } from "../../../src/cli/transfer/plan.ts";
 import * as library from "../../../src/client/index.ts";
-import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
+import { startCluster, startServer, type TestCluster } from "../../../src/testing/index.ts";
 import { write } from "../history/fixture.ts";
+import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
 
 describe("metastore import (loads keys from a file)", function () {
   this.timeout(60_000);
@@ -28,6 +30,7 @@ describe("metastore import (loads keys from a file)", function () {
   after(async () => {
     spool.close();
     await cluster.close();
+    cleanUp();
   });
 
   async function plan(
@@ -157,8 +160,8 @@ describe("metastore import (loads keys from a file)", function () {
   });
 
   /** Returns the records of an export. Without `hasVersions`, they record as little as a YAML export does. */
-  async function exported(hasVersions: boolean) {
-    const { header, kvs } = await store.client.kv.range(library.allKeys);
+  async function exported(hasVersions: boolean, { client } = store) {
+    const { header, kvs } = await client.kv.range(library.allKeys);
     const sourceOf = (kv: library.KeyValue) => toSourceToken(header, hasVersions ? kv : undefined);
     return kvs.map((kv) => ({ key: kv.keyString(), value: kv.string(), source: sourceOf(kv) }));
   }
@@ -183,12 +186,37 @@ describe("metastore import (loads keys from a file)", function () {
     });
   }
 
-  it("keeps the keys of a restored cluster, which has reused the exported revisions or not reached them", async () => {
+  it("keeps the keys of a cluster that has another history, or has not reached the exported revision", async () => {
+    await store.client.put("p/b", "theirs");
     const { revision: modRevision } = await store.client.put("p/a", "theirs");
     const { header } = await store.client.kv.range("p/a");
-    const reused = toSourceToken(header, { key: Buffer.from("p/a"), value: Buffer.from("old"), modRevision });
-    for (const source of [reused, toSourceToken({ ...header, revision: modRevision + 1 })])
-      assert.deepEqual(await apply(await plan([{ key: "p/a", value: "old", source }])), ["conflict p/a"]);
+    const recreated = { ...header, historyId: "0000000000000001" };
+    for (const source of [
+      toSourceToken(recreated, { key: Buffer.from("p/a"), modRevision }),
+      toSourceToken(recreated),
+      toSourceToken({ ...header, revision: modRevision + 1 }),
+    ]) {
+      const planned = await plan([{ key: "p/a", value: "old", source }], { prunes: true });
+      assert.deepEqual(await apply(planned), ["conflict p/a", "conflict p/b"]);
+    }
+  });
+
+  it("still distinguishes changed from unchanged keys after a forced recovery that kept the exported revision", async () => {
+    const dataDir = join(temporaryFolder(), "data");
+    const original = await startServer({ dataDir });
+    const client = original.connect();
+    for (const key of ["p/changed", "p/kept"]) await client.put(key, "1");
+    const records = (await exported(true, { client })).map((record) => ({ ...record, value: "2" }));
+    await client.put("p/changed", "theirs");
+    await original.close();
+    const recovered = await startServer({ dataDir, flags: { "force-new-cluster": true } });
+    try {
+      const using = { client: recovered.connect() };
+      const outcomes = await write(using.client, await plan(records, {}, using));
+      assert.deepEqual(outcomes, ["conflict p/changed", "overwrite p/kept"]);
+    } finally {
+      await recovered.close();
+    }
   });
 
   it("creates the keys of another cluster with the same ID, unless they were deleted here", async () => {
@@ -196,8 +224,8 @@ describe("metastore import (loads keys from a file)", function () {
     await store.client.delete("p/deleted");
     const { header } = await store.client.kv.range("p/a");
     const records = ["p/deleted", "p/unheard-of"].map((key) => {
-      const kv = { key: Buffer.from(key), value: Buffer.from("v"), modRevision: 2 };
-      return { key, value: "v", source: toSourceToken(header, kv) };
+      const kv = { key: Buffer.from(key), modRevision: 2 };
+      return { key, value: "v", source: toSourceToken({ ...header, historyId: "0000000000000001" }, kv) };
     });
     assert.deepEqual(await apply(await plan(records)), ["conflict p/deleted", "create p/unheard-of"]);
   });

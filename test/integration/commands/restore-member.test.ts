@@ -1,10 +1,10 @@
 /** Tests the restores that create a data directory unattended, with data that has authentication enabled. */
 
 import assert from "node:assert/strict";
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { exitCode } from "../../../src/cli/errors/exit-codes.ts";
 import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
+import { revisionFloorAt } from "../../../src/lib/history.ts";
 import { rocksSkipReason } from "../../contract/rocks-module.ts";
 import { repositoryRoot } from "../../support/harness/index.ts";
 import { skipIf } from "../../support/harness/skip.ts";
@@ -13,7 +13,6 @@ import { cleanUp, metastore, startTestServer, temporaryFolder } from "../support
 
 const fixture = join(repositoryRoot, "test/support/fixtures/archive/0.1.0");
 const archive = ["archive", "restore", join(fixture, "objects"), "--identity", join(fixture, "identity.txt")];
-const archivedRevision = 30;
 const user = { name: "root", password: "root password" };
 
 describe("Restoring a data directory from an archive or a directory of backups", function () {
@@ -51,11 +50,12 @@ describe("Restoring a data directory from an archive or a directory of backups",
         engine,
         "--if-empty",
       ];
+      const floor = revisionFloorAt(Date.now());
       await succeeds(...archive, ...into(first));
       const { server, client } = await serve(first, engine);
       const config = await client.kv.range(prefix("config/"));
       assert.ok(config.count > 0);
-      assert.ok(config.header.revision >= archivedRevision + 1e9, String(config.header.revision));
+      assert.ok(config.header.revision >= floor, String(config.header.revision));
 
       const login = ["--endpoints", server.endpoint, "--user", `root:${user.password}`, "--timeout", "1m"];
       await succeeds("snapshot", "save", "--dir", backups, ...login);
@@ -64,7 +64,8 @@ describe("Restoring a data directory from an archive or a directory of backups",
       await server.stop();
       await succeeds("snapshot", "restore", backups, ...into(second));
       const { header, kvs } = await (await serve(second, engine)).client.kv.range("written");
-      assert.deepEqual([header.revision, String(kvs[0]?.value)], [revision + 1e9, "last"]);
+      assert.ok(header.revision > revision, String(header.revision));
+      assert.equal(String(kvs[0]?.value), "last");
     });
 
   it("leaves an existing member unchanged, and succeeds without reading the source only with --if-empty", async () => {
@@ -80,14 +81,12 @@ describe("Restoring a data directory from an archive or a directory of backups",
     assert.equal(metadata(), before);
   });
 
-  it("repeats an interrupted restore with --if-empty, but rejects a directory with other files", async () => {
+  it("repeats an interrupted restore with --if-empty, and keeps other files", async () => {
     const dataDir = join(temporaryFolder(), "data");
     const words = [...archive, "--data-dir", dataDir, "--if-empty"];
-    mkdirSync(join(dataDir, "other"), { recursive: true });
-    assert.equal((await run(words)).exitCode, exitCode.usage);
-    renameSync(join(dataDir, "other"), join(dataDir, "member.restore"));
+    for (const name of ["lost+found", "member.restore"]) mkdirSync(join(dataDir, name), { recursive: true });
     assert.match(await succeeds(...words), /Restored revision/);
-    assert.deepEqual(readdirSync(dataDir), ["member"]);
+    assert.deepEqual(readdirSync(dataDir), ["lost+found", "member"]);
   });
 
   it("prints a start command with the name, the address and TLS that a single member was restored with", async () => {

@@ -5,6 +5,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { join } from "node:path";
 import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { encodeSnapshotResponse } from "../../../src/codec/index.ts";
+import { revisionFloorAt } from "../../../src/lib/history.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
 import { findProgram } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
@@ -56,7 +57,8 @@ describe("snapshot commands", function () {
 
   before(async () => {
     folder = temporaryFolder();
-    backup = join(folder, "first.snap");
+    // A restore warns about newer snapshots in the same folder.
+    backup = join(temporaryFolder(), "first.snap");
     server = await startTestServer();
     const { kv, leases } = clientOf(server.endpoint);
     for (let i = 0; i < 40; i++) await kv.put(`key/${i % 25}`, `value ${i}`.padEnd(900, "."));
@@ -90,7 +92,7 @@ describe("snapshot commands", function () {
 
   it("save a snapshot and report the same summary as a line, a table and JSON", async () => {
     const { kv } = clientOf(server.endpoint);
-    const { revision } = (await kv.range("none")).header;
+    const { revision, historyId } = (await kv.range("none")).header;
     const path = join(folder, "summary.snap");
     const lines = (await succeeds(["snapshot", "save", path], server.endpoint)).split("\n");
     assert.equal(lines[0], `Snapshot saved at ${path}`);
@@ -98,6 +100,7 @@ describe("snapshot commands", function () {
     assert.match(hash!, /^hash [0-9a-f]{8}$/);
     assert.deepEqual(columns.slice(0, 2), [`revision ${revision}`, "keys 25"]);
     assert.equal(columns[3], "version 3.7.0");
+    assert.match(columns.at(-1)!, new RegExp(`^history ${historyId} \\(bootstrap at `));
     assert.equal(await succeeds(["snapshot", "status", path]), `${lines[1]}\n`);
     const record = JSON.parse(await succeeds(["snapshot", "status", path, "-o", "json"]));
     assert.equal(record.hash, Number.parseInt(hash!.slice("hash ".length), 16));
@@ -326,8 +329,7 @@ describe("snapshot commands", function () {
 
   it("exit with 2 for invalid arguments", async () => {
     const used = join(folder, "used");
-    mkdirSync(used);
-    writeFileSync(join(used, "mine"), "");
+    mkdirSync(join(used, "member"), { recursive: true });
     const target = join(folder, "never");
     const restore = ["snapshot", "restore", backup, "--data-dir"];
     const cases: [string[], RegExp][] = [
@@ -357,7 +359,7 @@ describe("snapshot commands", function () {
       assert.equal(exitCode, 2, `${args.join(" ")}: ${err}`);
       assert.match(err, pattern);
     }
-    assert.deepEqual(readdirSync(used), ["mine"]);
+    assert.deepEqual(readdirSync(used), ["member"]);
     assert.equal(existsSync(target), false);
   });
 
@@ -378,18 +380,39 @@ describe("snapshot commands", function () {
       return [record.revision, record.compactRevision];
     };
     const dataDir = temporaryFolder();
-    const first = revision + 1_000_000_000;
-    assert.deepEqual(await restore(dataDir), [first, first]);
+    assert.deepEqual(await restore(dataDir), [revision, -1]);
     const fewer = ["--bump-revision", "5", "--mark-compacted"];
     assert.deepEqual(await restore(temporaryFolder(), fewer), [revision + 5, revision + 5]);
     assert.deepEqual(await restore(temporaryFolder(), ["--bump-revision", "0"]), [revision, -1]);
+    const floor = revisionFloorAt(Date.now());
     const restored = await startTestServer({ dataDir });
-    const { kv } = clientOf(restored.endpoint);
-    assert.equal((await kv.put("k", "v")).header.revision, first + 1);
+    const { kv, maintenance } = clientOf(restored.endpoint);
+    const { firstRevision, forkRevision } = (await maintenance.histories())[0]!;
+    assert.ok(firstRevision >= floor, String(firstRevision));
+    assert.equal(forkRevision, revision);
+    assert.equal((await kv.put("k", "v")).header.revision, firstRevision + 1);
     await assert.rejects(kv.get("k", { revision }), /compacted/);
     const again = await run(["watch", "k", "--rev", String(revision)], restored.endpoint);
     assert.equal(again.exitCode, 8, again.err);
     await restored.stop();
+  });
+
+  it("say how old the restored data is, and warn about a newer snapshot, a newer member and a small bump", async () => {
+    const dataDir = temporaryFolder();
+    const member = await startTestServer({ dataDir });
+    for (const name of ["early.snap", "late.snap"]) {
+      await succeeds(["snapshot", "save", join(dataDir, name)], member.endpoint);
+      await clientOf(member.endpoint).kv.put("after", name);
+    }
+    await member.stop();
+    const restore = ["snapshot", "restore", join(dataDir, "early.snap"), "--data-dir"];
+    const { out, err } = await run([...restore, join(dataDir, "new")]);
+    assert.match(out, /\nThe data is from \S+, \d+ s ago\nThe revision jumps ahead when the cluster starts/);
+    assert.match(err, /the snapshot \S+late\.snap is newer\. It has revision 2,/);
+    assert.match(err, /the data directory \S+data is newer\. It has revision 3,/);
+    const bumped = await run([...restore, join(dataDir, "bumped"), "--bump-revision", "5"]);
+    assert.match(bumped.err, /--bump-revision may reuse revisions/);
+    assert.equal(bumped.err.match(/the data directory/g)?.length, 1, "the unstarted member is not newer");
   });
 
   it("keep the previous snapshot file and leave no temporary file if saving a new one is interrupted", async () => {

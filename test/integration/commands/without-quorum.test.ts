@@ -101,6 +101,19 @@ describe("The last member of a cluster with TLS and authentication", function ()
       assert.match(stdout, /^m1 .*no leader/m);
       assert.equal(stdout.match(/^m[23] .*unreachable/gm)?.length, 2, stdout);
     }
+    const { history } = JSON.parse((await cli("cluster status --once -o json", orders[0]!)).stdout);
+    assert.equal(history.reason, "bootstrap");
+  });
+
+  it("reports the end of its log to doctor, which prints the commands of a forced recovery", async () => {
+    const { exitCode: code, stdout } = await cli("doctor", orders[1], "root:old", "5s");
+    assert.equal(code, exitCode.unavailable, stdout);
+    assert.match(
+      stdout,
+      /The newest data is in member m1 at .* log term [1-9]\d*, index [1-9].* m[23] and m[23] was not/,
+    );
+    assert.match(stdout, /^ +metastore serve --force-new-cluster .* --listen-client-urls https:/m);
+    assert.match(stdout, /^ +metastore member add m3 --peer-urls \S+ --endpoints https:.* --user root/m);
   });
 });
 
@@ -171,7 +184,7 @@ describe("An isolated member of a cluster with authentication", function () {
     assert.deepEqual([stale.isCurrent, current.isCurrent, current.endpoint], [false, true, other.endpoint]);
   });
 
-  it("issues a token only on request, and accepts it only for the status, the member list and a backup", async () => {
+  it("issues a token only on request, and accepts it only for the status, the member list, the histories and a backup", async () => {
     const login = (headers: Record<string, string>) =>
       call(
         "/etcdserverpb.Auth/Authenticate",
@@ -181,7 +194,9 @@ describe("An isolated member of a cluster with authentication", function () {
     assert.equal(await login({}), errorTable.noLeader.text);
     const { token } = decodeAuthenticateResponse((await login({ [localLoginHeader]: "true" })) as Buffer);
     const closed = rpcTable.filter(({ access }) => access === "user" || access === "root");
-    const allowed = closed.filter(({ method }) => ["Status", "MemberList", "Snapshot"].includes(method));
+    const allowed = closed.filter(({ method }) =>
+      ["Status", "MemberList", "Histories", "Snapshot"].includes(method),
+    );
     for (const { path } of allowed) assert.ok(Buffer.isBuffer(await call(path, { token })), path);
     // Without a leader, the member would wait before it rejects a token.
     await isolated.heal();

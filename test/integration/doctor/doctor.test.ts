@@ -10,6 +10,7 @@ import { commandLines } from "../../../src/cli/doctor/index.ts";
 import { type ClusterOptions, startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { generateCertificate } from "../../../src/tls/index.ts";
 import { repositoryRoot } from "../../support/harness/index.ts";
+import { run } from "../grammar/in-process.ts";
 import { buildCli } from "../support/cli-build.ts";
 import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";
 import { cleared, commandsOf, doctor, reported, runFix } from "./doctor-run.ts";
@@ -98,6 +99,65 @@ describe("The diagnostic command 'metastore doctor'", function () {
     await cluster.connect().cluster.memberAdd(["http://127.0.0.1:1"], { learner: true });
     await runFix(await reported(flags, "member-not-started"));
     await cleared(flags, "member-not-started");
+  });
+
+  for (const sizes of [
+    [1, 1, 1],
+    [1, 2],
+  ]) {
+    it(`fails, like cluster health and cluster status, for the endpoints of clusters of ${sizes.join(", ")} members`, async () => {
+      const clusters = await Promise.all(sizes.map((members) => startCluster({ members })));
+      try {
+        const endpoints = clusters.flatMap((each) => each.endpoints);
+        for (const line of [
+          "doctor",
+          "cluster health",
+          "cluster health --cluster",
+          "cluster status --once",
+        ]) {
+          const { exitCode, stdout, stderr } = await run([
+            ...line.split(" "),
+            "--endpoints",
+            endpoints.join(),
+            "--timeout",
+            "30s",
+          ]);
+          assert.equal(exitCode, 9, `${line}: ${stderr}`);
+          assert.doesNotMatch(stdout, /Passed|is healthy/);
+          for (const endpoint of endpoints)
+            assert.match(
+              stdout + stderr,
+              new RegExp(`${endpoint} [^;\\n]*has cluster \\w+, history \\w{16}`),
+              line,
+            );
+        }
+      } finally {
+        for (const each of clusters) await each.close();
+      }
+    });
+  }
+
+  it("reports an endpoint that belongs to no member, like cluster status", async () => {
+    const { flags } = await start();
+    const endpoints = [...flags.endpoints, "127.0.0.1:1"];
+    const { message } = await reported({ ...flags, endpoints }, "endpoint-unlisted");
+    assert.match(message, /127\.0\.0\.1:1 .*connection refused/);
+    const { exitCode, stderr } = await run(["cluster", "status", "--once", "--endpoints", endpoints.join()]);
+    assert.equal(exitCode, 9);
+    assert.match(stderr, /^127\.0\.0\.1:1: connection refused$/m);
+  });
+
+  it("reports the quorum as not checked, and exits with 9, if the time runs out while a leader is known", async () => {
+    const { cluster, flags } = await start({ members: 2, flags: { "election-timeout": 5_000 } });
+    const leader = await cluster.leader();
+    await cluster.members.find((member) => member !== leader)!.isolate();
+    const { findings, checks, exitCode } = await doctor({ ...flags, timeout: "2s" });
+    assert.equal(
+      checks.find(({ name }) => name === "quorum")?.result,
+      "incomplete",
+      JSON.stringify(findings),
+    );
+    assert.equal(exitCode, 9);
   });
 
   describe("with TLS", () => {

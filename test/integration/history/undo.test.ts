@@ -7,7 +7,6 @@ import { Journal } from "../../../src/cli/plan/journal.ts";
 import { Plan } from "../../../src/cli/plan/plan.ts";
 import { Spool } from "../../../src/cli/transfer/index.ts";
 import { allKeys, type MetaStoreClient, op } from "../../../src/client/index.ts";
-import { termsPerEra } from "../../../src/lib/identity/era.ts";
 import { readAll } from "../../contract/client/follow-fixture.ts";
 import { forEachServer } from "../../contract/client/servers.ts";
 import { loseNextResponse, outcomesOf, write } from "./fixture.ts";
@@ -190,25 +189,31 @@ forEachServer("The plans of rollback and revert", (server) => {
     }
   });
 
-  it("stops if the response to a write is from another era than the plan", async () => {
+  it("neither writes nor resumes a plan of another cluster, another history or a later revision", async () => {
     const { plan } = await restoring("a");
-    const other = new Plan(spool, { ...plan.base, term: termsPerEra });
-    for (const step of plan) other.addStep(step);
-    await assert.rejects(write(store, other), { exitCode: 6, message: /may lack the keys/ });
-  });
-
-  it("does not resume in a cluster with another ID, another era, a lower revision or another history", async () => {
-    const { plan } = await restoring("a");
-    for (const [base, witness, message] of [
-      [{ clusterId: "1" }, {}, /it is for cluster 1,/],
-      [{ term: termsPerEra }, {}, /was probably recovered with --force-new-cluster/],
-      [{ revision: 1e9 }, {}, /had reached revision/],
-      [{}, { modRevision: plan.base.revision }, /history lacks the value that key "a" had/],
+    for (const [base, change] of [
+      [{ clusterId: "1" }, "ID changed from 1 to"],
+      [{ revision: plan.base.revision + 9 }, "revision decreased"],
+      ...(plan.base.historyId ? [[{ historyId: "1" }, "history changed from 1 to"] as const] : []),
     ] as const) {
       const other = new Plan(spool, { ...plan.base, ...base });
       for (const step of plan) other.addStep(step);
-      other.witness = { ...plan.witness!, ...witness };
-      await assert.rejects(assertSameCluster(store, new Journal(other)), message);
+      const file = PlanFile.create(new Journal(other), { command: "revert", note: "test", namespace: "" });
+      const { journal } = await PlanFile.load(file.path, spool).finally(() => file.remove());
+      const expected = {
+        exitCode: 6,
+        message: new RegExp(`restored, recovered or created again.*${change}`),
+      };
+      await assert.rejects(assertSameCluster(store, journal), expected);
+      await assert.rejects(write(store, journal, { isStale: true }), expected);
+      assert.deepEqual(await contents(), {});
     }
+  });
+
+  it("stops if the response to a write is from another cluster than the plan", async () => {
+    const { plan } = await restoring("a");
+    const other = new Plan(spool, { ...plan.base, clusterId: "1" });
+    for (const step of plan) other.addStep(step);
+    await assert.rejects(write(store, other), { exitCode: 6, message: /may lack the keys/ });
   });
 });

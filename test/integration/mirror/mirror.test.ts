@@ -1,7 +1,7 @@
 /** Tests `mirror` between two clusters in the test process. */
 
 import assert from "node:assert/strict";
-import { cpSync } from "node:fs";
+import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { ExitWith } from "../../../src/cli/errors/exit-codes.ts";
 import { Continuity } from "../../../src/cli/mirror/continuity.ts";
@@ -15,8 +15,10 @@ import {
 import type { HeldSignals } from "../../../src/cli/plan/index.ts";
 import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { startCluster, startServer, type TestCluster } from "../../../src/testing/index.ts";
+import { findProgram, ServerProcess } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { freePort } from "../../support/harness/ports.ts";
+import { skipIf } from "../../support/harness/skip.ts";
 import { loseNextResponse } from "../history/fixture.ts";
 import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";
 import { contents } from "./support.ts";
@@ -193,7 +195,7 @@ describe("metastore mirror (copies keys to another cluster)", function () {
     };
     await assert.rejects(runMirror(clusters(), options), { exitCode: 3 });
     assert.deepEqual(await contents(destination, ""), ["a=1"]);
-    await runMirror(clusters(), { ...options, acceptsEmpty: true });
+    await runMirror(clusters(), { ...options, isForced: true });
     assert.deepEqual(await contents(destination, ""), []);
   });
 
@@ -252,30 +254,28 @@ describe("metastore mirror (copies keys to another cluster)", function () {
   });
 
   const replacements = [
-    ["source", "comes back empty", 0, /source cluster decreased from 3 to 1/],
-    ["source", "has another ID", 3, /cluster ID of the source changed/],
-    ["source", "is restored and reuses its revisions", 3, /is now missing from the source's history/],
-    ["source", "is restored and compacted", 3, /would overwrite or delete 2 keys/],
-    ["source", "is forced to be a new cluster", 3, /source cluster was probably recovered/],
-    ["destination", "is forced to be a new cluster", 3, /destination cluster was probably recovered/],
-    ["destination", "is restored and compacted", 4, /destination has been compacted/],
-    ["destination", "comes back empty", 0, /destination cluster decreased from 2 to 1/],
-    ["destination", "has another ID", 0, /cluster ID of the destination changed/],
+    ["source", "comes back empty", 0, /source cluster .* revision decreased from 3 to 1/],
+    ["source", "is created again and reaches a higher revision", 3, /source cluster .* history changed/],
+    ["source", "is created again and compacted", 3, /source cluster .* history changed/],
+    ["source", "is forced to be a new cluster", 3, /source cluster .* history changed/],
+    ["destination", "is forced to be a new cluster", 3, /destination cluster .* history changed/],
+    ["destination", "is started from an old copy and compacted", 4, /destination has been compacted/],
+    ["destination", "comes back empty", 0, /destination cluster .* revision decreased from 2 to 1/],
+    ["destination", "is created again", 3, /destination cluster .* history changed/],
   ] as const;
   for (const [side, change, puts, message] of replacements) {
     it(`stops without writing when the ${side} ${change}`, async () => {
       const [dataDir, backup] = [join(temporaryFolder(), "data"), join(temporaryFolder(), "data")];
       const port = await freePort();
       await (await startServer({ dataDir, port })).close();
-      const flags = change === "has another ID" ? { "initial-cluster-token": "other" } : {};
-      if (change !== "has another ID") cpSync(dataDir, backup, { recursive: true });
+      if (!change.includes("created again")) cpSync(dataDir, backup, { recursive: true });
       const other = await startServer({
         dataDir: backup,
-        flags: { ...flags, "force-new-cluster": change.includes("forced") },
+        flags: { "force-new-cluster": change.includes("forced") },
       });
       for (let n = 0; n < puts; n++) await other.connect().put(`restored${n}`, "1");
       if (side === "destination" && puts > 0) await other.connect().delete(prefix(""));
-      if (/compacted|forced/.test(change)) await other.connect().kv.compact(puts + 1);
+      if (change.includes("compacted")) await other.connect().kv.compact(puts + 1);
       await other.close();
       const original = await startServer({ dataDir, port });
       const client = connect({ endpoints: original.endpoints, timeoutMs: 60_000 });
@@ -285,7 +285,7 @@ describe("metastore mirror (copies keys to another cluster)", function () {
       for (const key of "ab") await source.put(key, "1");
       const { ended } = await start();
       await original.close();
-      const replacement = await startServer({ dataDir: backup, port, flags });
+      const replacement = await startServer({ dataDir: backup, port });
       try {
         if (side === "destination" && puts === 0) await source.put("c", "1");
         assert.match(String(await ended), message);
@@ -296,24 +296,78 @@ describe("metastore mirror (copies keys to another cluster)", function () {
     });
   }
 
-  for (const [evidence, key] of [
-    ["an older put", "b"],
-    ["a later version of the key of the newest put", "a"],
-  ] as const) {
-    it(`does not take ${evidence} as proof that a compacted source still has the newest put`, async () => {
+  describe("from etcd, which has no history ID", () => {
+    let etcd: ServerProcess | undefined;
+    beforeEach(async function () {
+      skipIf(this, findProgram("etcd") === undefined && "etcd is not on the PATH");
+      etcd = await ServerProcess.start({ kind: "etcd", folder: temporaryFolder() });
+      source = connect({ endpoints: etcd.endpoint, timeoutMs: 60_000 });
+    });
+    afterEach(async () => {
+      if (etcd !== undefined) source.destroy();
+      await etcd?.kill();
+    });
+
+    it("stops if the source is created again with the same ID and reaches a higher revision", async () => {
       const continuity = new Continuity(clusters());
       await source.put("a", "1");
       continuity.noteChange((await source.get("a"))!);
-      await source.put(key, "2");
-      continuity.noteChange((await source.get(key))!);
-      const { revision } = await (key === "a" ? source.put(key, "3") : source.delete(key));
-      assert.equal(await continuity.check(), true);
-      await source.kv.compact(revision);
-      assert.equal(await continuity.check(), false);
+      await etcd!.kill();
+      rmSync(join(etcd!.folder, "data"), { recursive: true });
+      etcd!.spawn();
+      await etcd!.ready(60_000);
+      for (const key of "bc") await source.put(key, "1");
+      await assert.rejects(continuity.check(), /is now missing from the source's history/);
     });
-  }
 
-  it("continues when the source restarts after a compaction, and has the key that the newest put created", async () => {
+    for (const [evidence, key] of [
+      ["an older put", "b"],
+      ["a later version of the key of the newest put", "a"],
+    ] as const) {
+      it(`does not take ${evidence} as proof that a compacted source still has the newest put`, async () => {
+        const continuity = new Continuity(clusters());
+        await source.put("a", "1");
+        continuity.noteChange((await source.get("a"))!);
+        await source.put(key, "2");
+        continuity.noteChange((await source.get(key))!);
+        const { revision } = await (key === "a" ? source.put(key, "3") : source.delete(key));
+        assert.equal(await continuity.check(), true);
+        await source.kv.compact(revision);
+        assert.equal(await continuity.check(), false);
+      });
+    }
+  });
+
+  it("needs --force besides --yes to replace the copy of another history when it is started again", async () => {
+    const options = {
+      once: true,
+      note: "mirror",
+      signal: stopped.signal,
+      confirm: undefined,
+      onProgress() {},
+      onEvent() {},
+    };
+    await source.put("only copy", "1");
+    await runMirror(clusters(), options);
+    const recreated = await startCluster({ members: 1 });
+    try {
+      source = recreated.connect();
+      await source.put("a", "1");
+      await assert.rejects(runMirror(clusters(), options), {
+        exitCode: 6,
+        message: /created again.* delete 1 key/,
+      });
+      assert.deepEqual(await contents(destination, ""), ["only copy=1"]);
+      await runMirror(clusters(), { ...options, isForced: true });
+      await source.put("a", "2");
+      await runMirror(clusters(), options);
+      assert.deepEqual(await contents(destination, ""), ["a=2"]);
+    } finally {
+      await recreated.close();
+    }
+  });
+
+  it("continues when the source restarts after a compaction", async () => {
     const options = { dataDir: join(temporaryFolder(), "data"), port: await freePort() };
     let server = await startServer(options);
     const client = connect({ endpoints: server.endpoints, timeoutMs: 60_000 });

@@ -36,6 +36,8 @@ export interface SchedulingFaults {
   readonly workRate?: number;
 }
 
+/** The earliest wall-clock time. It is late enough that a recovery derives its first revision from the clock. */
+export const WALL_START_MS = Date.UTC(2027, 0, 1);
 /** Minimum delay of a timer in Node. */
 const TIMER_MS_MIN = 1;
 /** Maximum simulated computation time between two clock reads. */
@@ -123,7 +125,7 @@ export class SimProcess {
   }
 
   wallMs(): number {
-    return 1_700_000_000_000 + Math.floor(this.#time.nowMs + this.#clockOffsetMs);
+    return WALL_START_MS + Math.floor(this.#time.nowMs + this.#clockOffsetMs);
   }
 
   /** Makes the process's clock run `rate` times as fast as virtual time from now on. */

@@ -270,6 +270,18 @@ export const mutants: Readonly<Record<number, Mutant>> = {
     from: "if (creating === attempt) creating = undefined;",
     to: "",
   },
+  611: {
+    rule: "a forced recovery skips the revisions that the lost members may have used",
+    file: "src/server/state/histories.ts",
+    from: "firstRevisionAt(timeMs, Math.max(revisionKnown, pending?.revisionKnown ?? 0))",
+    to: "committedRevision + 1",
+  },
+  612: {
+    rule: "the fork revision of a forced recovery covers only entries that are known to be committed",
+    file: "src/server/bootstrap/force-new-cluster.ts",
+    from: "entries.filter(({ index }) => index <= hardState.commit)",
+    to: "entries",
+  },
   701: {
     rule: "a peer that is missing from a replayed membership is not treated as departed",
     file: "src/server/peer/admission/admission.ts",

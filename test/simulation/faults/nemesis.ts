@@ -14,6 +14,7 @@ import { discardedProposals } from "./memory-revert.ts";
 const CHANGE_TIMEOUT_MS = 9_000;
 const CHANGE_MS = 3_000;
 const REPLACEMENT_STEP_MS = 1_000;
+const GROWTH_STEP_MS = 300;
 const MISTAKE_MS = 1_500;
 const MEMBERS_MAX = 7;
 /**
@@ -34,6 +35,8 @@ export class Nemesis {
   readonly #simulation: Simulation;
   readonly #random: Random;
   #bursts = 0;
+  /** While this is set, no new fault begins. */
+  isSuspended = false;
 
   constructor(simulation: Simulation, random: Random) {
     this.#simulation = simulation;
@@ -69,6 +72,7 @@ export class Nemesis {
   }
 
   #inject(kind: FaultKind): void {
+    if (this.isSuspended) return;
     const running = this.#simulation.cluster.members().filter((member) => !member.process.isPaused);
     // Prefer the leader, where a fault has the largest effect.
     const leaders = running.filter((member) => member.node?.leaderId === member.id);
@@ -151,6 +155,9 @@ export class Nemesis {
         return;
       case "memory revert":
         this.#revertWithMemory(running, leaders[0]);
+        return;
+      case "forced recovery":
+        // It happens once per run. See forced-recovery.ts.
         return;
       case "leader move": {
         const others = running.filter((other) => other !== member);
@@ -306,6 +313,24 @@ export class Nemesis {
         if (!this.#simulation.isHealed) cluster.add(flagsOf(id, ids, "existing"));
       });
     }
+  }
+
+  /** Adds and promotes learners, one at a time, until the cluster has `voters` voters. */
+  growTo(voters: number): void {
+    const { operator, cluster, transport } = this.#simulation;
+    const member = transport.pick(this.#random);
+    if (member !== undefined && !operator.isBusy && operator.changesInFlight === 0) {
+      const members = member.state!.membership.list();
+      const learner = members.find(({ isLearner }) => isLearner);
+      if (learner !== undefined) {
+        cluster.startNamed();
+        void this.#request(member, "learners promoted", (node) => node.members.promote(learner.id));
+      } else if (members.length < voters) {
+        const urls = [peerUrlOf(cluster.takeId())];
+        void this.#request(member, "members added after a recovery", (node) => node.members.add(urls, true));
+      } else return;
+    }
+    this.#later(this.#random.around(GROWTH_STEP_MS), "growth", () => this.growTo(voters));
   }
 
   async #request(

@@ -256,4 +256,18 @@ export const regressions: readonly Regression[] = [
     faults: ["rolling replacement"],
     storage: "memory",
   },
+  {
+    name: "a forced recovery reuses revisions that clients have seen",
+    mutants: [611],
+    expectedFailure: /a new history begins above every earlier revision/,
+    faults: ["forced recovery"],
+    storage: "memory",
+  },
+  {
+    name: "a forced recovery claims to contain acknowledged writes that it has lost",
+    mutants: [612],
+    expectedFailure: /a new history contains its parent up to the fork/,
+    faults: ["forced recovery"],
+    storage: "memory",
+  },
 ];

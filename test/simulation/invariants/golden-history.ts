@@ -4,17 +4,25 @@ import type { EventSeen, KeyValueSeen, RevisionEvents } from "../../support/chec
 import { leaseText } from "../workload/requests.ts";
 import type { ViolationRecorder } from "./violation.ts";
 
+export interface RevisionJump {
+  readonly from: number;
+  readonly to: number;
+}
+
 /**
  * The reference history of the store. The first member to apply a revision defines its content, and all other
- * members must agree.
+ * members must agree. A forced recovery begins a new one with `fork()`.
  */
 export class GoldenHistory {
   readonly log: RevisionEvents[] = [];
-  readonly #records: string[] = [];
+  readonly #records = new Map<number, string>();
   readonly #hashes = new Map<string, { readonly hash: number; readonly memberId: bigint }>();
   /** For each key, the time at which its latest deletion was first applied. The lease checks use it. */
   readonly deletedAtMs = new Map<string, number>();
   hashesCompared = 0;
+  /** The revisions before and after the entry with which a forced recovery began this history. */
+  jump: RevisionJump | undefined;
+  historyId: string | undefined;
   readonly #violationRecorder: ViolationRecorder;
 
   constructor(violationRecorder: ViolationRecorder) {
@@ -22,12 +30,45 @@ export class GoldenHistory {
   }
 
   get lastRevision(): number {
-    return this.log.length + 1;
+    return Math.max(this.log.at(-1)?.revision ?? 1, this.jump?.to ?? 1);
+  }
+
+  /** Returns a new reference history that shares the revisions up to `revision` with this one. */
+  fork(revision: number): GoldenHistory {
+    const child = new GoldenHistory(this.#violationRecorder);
+    for (const each of this.log.slice(0, revision - 1)) {
+      child.log.push(each);
+      child.#records.set(each.revision, this.#records.get(each.revision)!);
+    }
+    return child;
+  }
+
+  /** Returns the first revision of this history that `other` lacks or has with other changes, if there is one. */
+  firstDifferenceFrom(other: GoldenHistory): number | undefined {
+    return this.log.find(({ revision }) => this.#records.get(revision) !== other.#records.get(revision))
+      ?.revision;
+  }
+
+  jumped(memberId: bigint, jump: RevisionJump): void {
+    const { from, to } = this.jump ?? { from: this.lastRevision, to: jump.to };
+    if (jump.from !== from || jump.to !== to) {
+      const detail = `member ${memberId} jumps from ${jump.from} to ${jump.to}, not from ${from} to ${to}`;
+      this.#violationRecorder.fail("a history has one first revision", detail);
+    }
+    this.jump = jump;
+  }
+
+  /** Checks that all members serve clients under the same history ID. */
+  serves(memberId: bigint, historyId: string): void {
+    this.historyId ??= historyId;
+    if (historyId !== "" && historyId === this.historyId) return;
+    const detail = `member ${memberId} serves history "${historyId}", not "${this.historyId}"`;
+    this.#violationRecorder.fail("members serve one history", detail);
   }
 
   committed(memberId: bigint, revision: number, records: readonly VersionedRecord[], nowMs: number): void {
     const text = records.map(recordText).join("\n");
-    const known = this.#records[revision];
+    const known = this.#records.get(revision);
     if (known !== undefined) {
       if (known !== text) {
         this.#violationRecorder.fail(
@@ -41,7 +82,7 @@ export class GoldenHistory {
       const detail = `member ${memberId} created revision ${revision} after ${this.lastRevision}`;
       this.#violationRecorder.fail("revisions go up by one", detail);
     }
-    this.#records[revision] = text;
+    this.#records.set(revision, text);
     const events = records.map((record) => eventOf(record, revision));
     for (const { type, kv } of events) if (type === "delete") this.deletedAtMs.set(kv.key, nowMs);
     this.log.push({ revision, events });
@@ -50,7 +91,7 @@ export class GoldenHistory {
   /** Returns the key-value pairs at a revision, sorted by key. */
   contentAt(revision: number): KeyValueSeen[] {
     const content = new Map<string, KeyValueSeen>();
-    for (const { events } of this.log.slice(0, revision - 1)) {
+    for (const { events } of this.log.filter((each) => each.revision <= revision)) {
       for (const { type, kv } of events) {
         if (type === "delete") content.delete(kv.key);
         else content.set(kv.key, kv);

@@ -81,6 +81,24 @@ export class RaftInvariants {
     this.#committedMax = index;
   }
 
+  /** Returns the checks for the cluster that a forced recovery forms. The survivor's whole log counts as committed. */
+  fork(id: bigint, entries: readonly Entry[], snapshot: SnapshotMetadata | undefined): RaftInvariants {
+    const log = new LogHashes();
+    if (snapshot !== undefined) this.#install(id, log, snapshot);
+    log.append(entries);
+    const child = new RaftInvariants(this.#bootstrapEntries, this.#violationRecorder);
+    for (let index = 1; index <= log.lastIndex; index++) {
+      const known = this.#committed[index]!;
+      const { term, hash } =
+        index <= log.baseIndex ? known : { term: log.termAt(index)!, hash: log.hashAt(index)! };
+      child.#committed[index] = { term, committedIn: term, hash };
+      const result = this.#results.get(index);
+      if (result !== undefined && hash === known.hash) child.#results.set(index, result);
+    }
+    child.#committedMax = log.lastIndex;
+    return child;
+  }
+
   get committedMax(): number {
     return this.#committedMax;
   }

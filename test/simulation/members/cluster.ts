@@ -16,12 +16,11 @@ import { SimProcess } from "../environment/process.ts";
 import type { VirtualTime } from "../environment/virtual-time.ts";
 import type { FaultCounts } from "../fault-counts.ts";
 import { CLUSTER_ID, FoundingMembers, flagsOf, idAt } from "../flags.ts";
-import type { GoldenHistory } from "../invariants/golden-history.ts";
-import type { RaftInvariants } from "../invariants/raft-invariants.ts";
 import { InvariantViolation, type ViolationRecorder } from "../invariants/violation.ts";
 import { Random } from "../random.ts";
 import type { SimulationSettings } from "../settings.ts";
-import { FullMember } from "./full-member.ts";
+import { type ForcedStart, FullMember } from "./full-member.ts";
+import type { Observers } from "./observers.ts";
 import type { Seams } from "./seams.ts";
 
 /** The storage that holds a member's data directory. */
@@ -53,6 +52,12 @@ export interface Host {
   isStray: boolean;
   /** A copy of the data directory, made by the operator. */
   backup: Disk | undefined;
+  /** The checks of the history to which the member's data belongs. */
+  observers: Observers;
+  /** Set while the member's flags include --force-new-cluster. */
+  forced: ForcedStart | undefined;
+  /** Whether a forced recovery has continued without the member. Clients no longer reach it. */
+  isLost: boolean;
 }
 
 /** Hooks through which the simulated operator follows and influences the lifecycle of members. */
@@ -73,8 +78,7 @@ export interface ClusterOptions {
   readonly network: SimNetwork;
   readonly counts: FaultCounts;
   readonly settings: SimulationSettings;
-  readonly invariants: RaftInvariants;
-  readonly golden: GoldenHistory;
+  readonly observers: Observers;
   readonly violationRecorder: ViolationRecorder;
   readonly seams: Seams;
   readonly onTrace: ((line: string) => void) | undefined;
@@ -89,6 +93,8 @@ export class Cluster {
   readonly #hosts = new Map<bigint, Host>();
   readonly #foundingMembers: FoundingMembers;
   #nextId: bigint;
+  /** The checks of the current history. */
+  observers: Observers;
   /** The time at which the last disk operation that began before the healing ends. */
   slowDisksUntilMs = 0;
   readonly #slowness = new WeakMap<SimFs | SimDiskDatabase, number>();
@@ -97,6 +103,7 @@ export class Cluster {
 
   constructor(options: ClusterOptions) {
     this.#options = options;
+    this.observers = options.observers;
     this.#foundingMembers = new FoundingMembers(options.founders);
     this.#nextId = BigInt(options.founders.length + 1);
   }
@@ -108,8 +115,8 @@ export class Cluster {
 
   /** Returns the members that have a live process and belong to this cluster. */
   members(): FullMember[] {
-    return [...this.#hosts.values()].flatMap(({ member, isStray }) =>
-      member === undefined || member.process.isKilled || isStray ? [] : [member],
+    return [...this.#hosts.values()].flatMap(({ member, isStray, isLost }) =>
+      member === undefined || member.process.isKilled || isStray || isLost ? [] : [member],
     );
   }
 
@@ -117,9 +124,14 @@ export class Cluster {
     return this.#hosts.get(id);
   }
 
+  /** Returns the hosts of all members that were ever started, except the removed ones. */
+  hosts(): Host[] {
+    return [...this.#hosts.values()].filter(({ isRemoved }) => !isRemoved);
+  }
+
   /** Returns the ids of all members that were ever started, except the removed ones. */
   ids(): bigint[] {
-    return [...this.#hosts.values()].filter(({ isRemoved }) => !isRemoved).map(({ id }) => id);
+    return this.hosts().map(({ id }) => id);
   }
 
   observe(): void {
@@ -146,9 +158,10 @@ export class Cluster {
     return newest?.node?.state.membership.list().map((member) => member.id) ?? [];
   }
 
-  /** Adds and starts a member with an empty disk. */
+  /** Adds and starts a member with an empty disk, unless `startNamed()` has already done so. */
   add(flags: InitialMembers): void {
     const id = idAt(flags.self.peerUrls);
+    if (this.#hosts.has(id)) return;
     const host: Host = {
       id,
       flags,
@@ -160,6 +173,9 @@ export class Cluster {
       isDiskFailing: false,
       isHeld: false,
       isStray: false,
+      observers: this.observers,
+      forced: undefined,
+      isLost: false,
       ...this.#emptyDisk(id, 0),
     };
     this.#hosts.set(id, host);
@@ -187,9 +203,9 @@ export class Cluster {
   }
 
   /** Starts a member that `hold()` stopped, on `disk` or on an empty disk. */
-  startOn(host: Host, disk: Disk | undefined, flags = host.flags): void {
+  startOn(host: Host, disk: Disk | undefined, flags = host.flags, mode: CrashMode = "clean"): void {
     const { id, runs } = host;
-    const found = disk === undefined ? this.#emptyDisk(id, runs) : this.#rebooted(host, disk, "clean");
+    const found = disk === undefined ? this.#emptyDisk(id, runs) : this.#rebooted(host, disk, mode);
     Object.assign(host, { ...found, isDiskFailing: found.fs.isShort, isHeld: false, isStray: false });
     this.#start(host, flags);
   }
@@ -358,8 +374,8 @@ export class Cluster {
     onOpened: (identity: MemberIdentity) => void,
     onFatal: (error: Error) => void,
   ): FullMember {
-    const { time, network, settings, invariants, golden, violationRecorder, seams, onTrace, seed } =
-      this.#options;
+    const { time, network, settings, seams, onTrace, seed } = this.#options;
+    const { observers, forced } = this.#hosts.get(id)!;
     const random = new Random(seed, `member ${name}`);
     const { driftMax, latencySpikes } = settings;
     const rate = this.#isHealed ? 1 : 1 + driftMax * (2 * random.fraction() - 1);
@@ -379,9 +395,8 @@ export class Cluster {
       network,
       flags,
       foundingMembers: this.#foundingMembers,
-      invariants,
-      golden,
-      violationRecorder,
+      ...observers,
+      forced,
       seams,
       versionKnown,
       onOpened,
@@ -418,6 +433,15 @@ export class Cluster {
       return;
     }
     if (error.name === "RequestError" && (error as { code?: string }).code === "stopped") return;
+    if (host.forced !== undefined && /this member is not part of the cluster/.test(error.message)) {
+      host.forced.rejected();
+      return;
+    }
+    if (host.isLost && error.name === "UsageError" && member.node === undefined) {
+      // The member had not joined yet, and the members in its flags are gone.
+      this.hold(host);
+      return;
+    }
     if (this.#options.operatorHooks.ended(host, error)) return;
     // A failed snapshot must not be fatal. The log holds the same data, so the snapshot can wait until
     // resources are available.

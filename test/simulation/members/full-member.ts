@@ -8,6 +8,7 @@ import { UsageError } from "../../../src/lib/errors.ts";
 import type { LogFields, Logger } from "../../../src/lib/logger.ts";
 import type { ClusterStart } from "../../../src/server/bootstrap/cluster-bootstrap.ts";
 import { assertOwnDataDir } from "../../../src/server/bootstrap/data-dir-checks.ts";
+import { assertForceable, forceNewCluster } from "../../../src/server/bootstrap/force-new-cluster.ts";
 import {
   type MemberState,
   type MemberStorage,
@@ -24,6 +25,7 @@ import {
   type IdentityInfo,
   type MemberNode,
   type NodeSettings,
+  type RecoveredState,
   unknownIdentityInfo,
 } from "../../../src/server/node/index.ts";
 import type { ClusterMembers } from "../../../src/server/peer/index.ts";
@@ -61,6 +63,16 @@ import { createSimNode, inMemory } from "./state-member.ts";
 /** Cache size of the disk engine. It is small so that most reads go to the database. */
 const DISK_CACHE_BYTES = 4_096;
 
+/** Follows a start with --force-new-cluster, and supplies the checks for the history that it begins. */
+export interface ForcedStart {
+  /** Called before the recovery changes anything, with the revision of the state that was found on disk. */
+  accepted(revision: number): GoldenHistory;
+  /** Called with the log that the recovery has written. */
+  written(log: RecoveredState): RaftInvariants;
+  /** Called if the member rejects the flag. */
+  rejected(): void;
+}
+
 export interface FullMemberOptions {
   readonly id: bigint;
   readonly process: SimProcess;
@@ -77,6 +89,8 @@ export interface FullMemberOptions {
   readonly violationRecorder: ViolationRecorder;
   readonly flags: InitialMembers;
   readonly foundingMembers: FoundingMembers;
+  /** Set if the member starts with --force-new-cluster. */
+  readonly forced: ForcedStart | undefined;
   /**
    * Called when the member has accepted its data directory and is about to contact its peers. May throw to
    * prevent the start.
@@ -220,7 +234,11 @@ export class FullMember {
     const state = storage.state as ObservedState;
     state.observers = this.#observers;
     const { store } = state;
-    const found = { hardState: opened.hardState, entries: opened.entries, snapshot: opened.snapshotRecord };
+    let found: RecoveredState = {
+      hardState: opened.hardState,
+      entries: opened.entries,
+      snapshot: opened.snapshotRecord,
+    };
     // As in the server, the bootstrap flags apply as long as the log is empty.
     const isEmpty = found.snapshot === undefined && found.entries.length === 0;
     if (isEmpty) begin ??= await decide();
@@ -234,7 +252,13 @@ export class FullMember {
       seams.fetchMembers?.(this.#fetchMembers) ?? this.#fetchMembers,
     );
     this.#options.onOpened(identity);
-    const { invariants, golden, violationRecorder } = this.#observers;
+    store.onCommit((revision) => {
+      const { golden, violationRecorder } = this.#observers;
+      violationRecorder.guard(() => golden.committed(id, revision, this.#appended, this.#options.nowMs()));
+      this.#appended = [];
+    });
+    if (this.#options.forced !== undefined) found = await this.#force(storage, this.#options.forced);
+    const { invariants, violationRecorder } = this.#observers;
     const recovered = seams.recovered?.(found) ?? found;
     const appliedIndex = state.appliedIndex;
     invariants.started(id, found, appliedIndex, {
@@ -251,11 +275,7 @@ export class FullMember {
       catchUp: { ...watchCatchUpLimits, ...settings.watchCatchUp },
     });
     const notify = seams.notify?.(watchHub.notify, () => store.compactRevision) ?? watchHub.notify;
-    store.onCommit((revision, records) => {
-      violationRecorder.guard(() => golden.committed(id, revision, this.#appended, this.#options.nowMs()));
-      this.#appended = [];
-      notify(revision, records);
-    });
+    store.onCommit(notify);
     const observedLog = new ObservedLog(opened.wal, id, this.#observers);
     const log2 = seams.log?.(observedLog) ?? observedLog;
     const { versionKnown, network } = this.#options;
@@ -266,7 +286,7 @@ export class FullMember {
     const plainNetwork = network.connect(
       identity.memberId,
       process,
-      (peer) => node?.state.membership.isRemoved(peer) ?? false,
+      (peer) => node?.identityInfo.isRemoved(peer) ?? false,
       { versionKnown, clusterVersion: () => state.clusterVersion },
       {
         url: flags.self.peerUrls[0]!,
@@ -307,6 +327,22 @@ export class FullMember {
     if (settings.isCompared) comparison.start();
     this.#isServing = true;
     await node.publish([`http://m${id}:2379`]);
+  }
+
+  /** Runs the steps of --force-new-cluster as the server does, and returns the log with which the member starts. */
+  async #force(storage: MemberStorage, forced: ForcedStart): Promise<RecoveredState> {
+    const { process, random, log } = this.#options;
+    const state = storage.state as ObservedState;
+    await assertForceable(storage, this.#fetchMembers);
+    this.#observers = { ...this.#observers, golden: forced.accepted(state.store.currentRevision) };
+    state.observers = this.#observers;
+    // A disk failure kills the process.
+    const failure = new Promise<Error>(() => {});
+    const written = await forceNewCluster({ storage, failure, clock: process.clock, prng: random, log });
+    const recovered = { ...written, snapshot: storage.opened.snapshotRecord };
+    this.#observers = { ...this.#observers, invariants: forced.written(recovered) };
+    state.observers = this.#observers;
+    return recovered;
   }
 
   #nodeSettings(): Partial<NodeSettings> {
@@ -420,7 +456,8 @@ export class FullMember {
   observe(): void {
     const node = this.node;
     if (node === undefined || this.process.isKilled || !this.process.takeHasRun()) return;
-    const { invariants } = this.#observers;
+    const { invariants, golden } = this.#observers;
+    if (this.#isServing) golden.serves(this.id, node.state.histories.id);
     invariants.knowsCommit(this.id, node.raftIndex);
     this.#checkBuild(node);
     if (node.leaderId === this.id) {

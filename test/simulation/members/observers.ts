@@ -69,7 +69,8 @@ export class ObservedState extends StateMachine {
   readonly #id: bigint;
   readonly #eventLoop: EventLoopMeter;
   observers: Observers;
-  #next = 1;
+  /** The index of the next entry to report. It is undefined during the offline replay of a forced recovery. */
+  #next: number | undefined;
 
   constructor(store: Store, lessor: Lessor, id: bigint, observers: Observers, eventLoop: EventLoopMeter) {
     super(store, lessor);
@@ -87,7 +88,7 @@ export class ObservedState extends StateMachine {
    * non-commands and duplicates.
    */
   reached(index: number): void {
-    while (this.#next <= index) this.#applied(0);
+    while (this.#next !== undefined && this.#next <= index) this.#applied(0);
   }
 
   override beginEntry(place: LogPosition): void {
@@ -111,8 +112,14 @@ export class ObservedState extends StateMachine {
     origin?: Origin,
   ): unknown {
     this.#eventLoop.commandBegins();
+    const from = this.store.currentRevision;
     try {
       const result = super.apply(command, true, isLoaded, caller, origin);
+      const to = this.store.currentRevision;
+      if (command.kind === "beginHistory" && to !== from) {
+        const { golden, violationRecorder } = this.observers;
+        violationRecorder.guard(() => golden.jumped(this.#id, { from, to }));
+      }
       if (result instanceof Promise) return result.then((value) => this.#recordResult(value));
       return this.#recordResult(result);
     } catch (error) {
@@ -143,6 +150,7 @@ export class ObservedState extends StateMachine {
   }
 
   #applied(result: number): void {
+    if (this.#next === undefined) return;
     const { invariants, violationRecorder } = this.observers;
     const index = this.#next++;
     violationRecorder.guard(() => invariants.applies(this.#id, index, result));

@@ -382,7 +382,7 @@ export class ScriptedCluster {
         const { node } = member;
         return {
           members: () => node.state.membership.list(),
-          isRemoved: (peer) => node.state.membership.isRemoved(peer),
+          isRemoved: (peer) => node.identityInfo.isRemoved(peer),
           identityInfo: node.identityInfo,
           clusterVersion: node.clusterVersion,
           isHealthy: true,

@@ -280,7 +280,7 @@ describe("An archive of a simulated cluster", function () {
     cluster.loseDisk(1n);
     await restart(cluster, cluster.member(1n));
     await putMany(cluster, 10);
-    await assert.rejects(catchUp(cluster, recording, cluster.leader), outOfRange(/another cluster/));
+    await assert.rejects(catchUp(cluster, recording, cluster.leader), outOfRange(/another history/));
   });
 
   it("restores the changes to roles and leases before a time, and no later ones, if it received them after a restart", async () => {
@@ -342,7 +342,6 @@ describe("An archive of a simulated cluster", function () {
     await cluster.pass(100);
     await cluster.settle(other.node.leaderTransfer.transferTo(leader.id));
     const recording = await catchUp(cluster, new Recording(), leader);
-    // Without a step in the term, the new log would reach the same term at this index.
     assert.equal(recording.position!.index, forkIndex + 4);
     for (const { id } of [leader, other]) cluster.kill(id, "clean");
     const { clock } = cluster;
@@ -362,14 +361,20 @@ describe("An archive of a simulated cluster", function () {
         identify: assert.fail,
         openState,
       });
-      await forceNewCluster({ storage, failure: new Promise(() => {}), clock, log: silentLogger });
+      await forceNewCluster({
+        storage,
+        failure: new Promise(() => {}),
+        clock,
+        prng: new Random(1, "force"),
+        log: silentLogger,
+      });
       await storage.close();
     };
     await cluster.settle(force());
     await restart(cluster, lagging);
     const { type, data } = lagging.node.archiveFeed.entryAt(forkIndex + 4)!;
     assert.deepEqual([type, data.length], [entryType.normal, 0]);
-    await assert.rejects(catchUp(cluster, recording, lagging), outOfRange(/different entry/));
+    await assert.rejects(catchUp(cluster, recording, lagging), outOfRange(/another history/));
   });
 
   it("keeps entries in memory for a stalled reader only up to the member's limit, and then serves it from the WAL", async () => {

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { EMPTY, fromUtf8 } from "../../../src/lib/bytes.ts";
+import { historyReason } from "../../../src/lib/history.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
-import { authChange, memberItself } from "../../../src/server/auth/index.ts";
+import { createPrng } from "../../../src/lib/prng.ts";
 import { inspectBackup } from "../../../src/server/backup/index.ts";
 import { forceNewCluster } from "../../../src/server/bootstrap/force-new-cluster.ts";
 import { openMemberStorage } from "../../../src/server/bootstrap/open-storage.ts";
@@ -12,7 +13,6 @@ import { memberStateOver } from "../members/state-member.ts";
 
 /** The survivor's last revision. The lost members have three more. */
 const SURVIVED = 4;
-const BUMPED = SURVIVED + 1e9;
 
 async function force({ clock }: ScriptedCluster, { fs, database }: ScriptedMember): Promise<void> {
   const storage = await openMemberStorage({
@@ -26,7 +26,13 @@ async function force({ clock }: ScriptedCluster, { fs, database }: ScriptedMembe
     segmentBytes: 16_384,
     onFailure: assert.fail,
   });
-  await forceNewCluster({ storage, failure: new Promise(() => {}), clock, log: silentLogger });
+  await forceNewCluster({
+    storage,
+    failure: new Promise(() => {}),
+    clock,
+    prng: createPrng(1),
+    log: silentLogger,
+  });
 }
 
 /** Watches the key that the test writes, and collects the compact revisions with which the watch is cancelled. */
@@ -43,19 +49,21 @@ function cancellationsOf({ node }: ScriptedMember, startRevision: number): numbe
 for (const hasDatabase of [false, true]) {
   describe(`A forced recovery of a member that lacks acknowledged writes (records ${hasDatabase ? "on disk" : "in memory"})`, function () {
     this.timeout(60_000);
+    const parentRecording = new Recording();
     const recording = new Recording();
     let cluster: ScriptedCluster;
     let survivor: ScriptedMember;
     let outageMs: number;
+    let firstRevision: number;
 
     async function write(member: ScriptedMember, count: number): Promise<void> {
       for (let i = 0; i < count; i++) await cluster.settle(put(member, "k", `${i}`));
     }
 
-    async function archive(): Promise<void> {
-      void recording.follow(survivor.node);
-      await cluster.until(() => recording.hasCaughtUpWith(survivor.node));
-      recording.disconnect();
+    async function archive(chain: Recording): Promise<void> {
+      void chain.follow(survivor.node);
+      await cluster.until(() => chain.hasCaughtUpWith(survivor.node));
+      chain.disconnect();
     }
 
     async function restartSurvivor(): Promise<void> {
@@ -69,12 +77,11 @@ for (const hasDatabase of [false, true]) {
       const { leader } = cluster;
       const [first, other] = cluster.followers as [ScriptedMember, ScriptedMember];
       survivor = first;
-      await archive();
-      const change = authChange("roleAdd", { role: "r" });
-      await cluster.settle(leader.node.proposer.propose({ kind: "auth", change }, memberItself));
       await write(leader, SURVIVED - 1);
       await cluster.until(() => survivor.node.kv.currentRevision === SURVIVED);
-      await archive();
+      await archive(parentRecording);
+      // The next write takes the survivor's commit index to its disk.
+      await cluster.settle(survivor.node.publish([]));
       cluster.kill(survivor.id, "clean");
       await write(leader, 3);
       for (const { id } of [leader, other]) cluster.kill(id, "clean");
@@ -83,66 +90,62 @@ for (const hasDatabase of [false, true]) {
       await cluster.pass(100);
       await cluster.settle(force(cluster, survivor));
       await restartSurvivor();
+      ({ firstRevision } = survivor.state.histories.records[0]!);
+      await archive(recording);
       await write(survivor, 3);
-      await archive();
+      await archive(recording);
     });
 
-    it("continues above every revision that clients have seen, and bumps it only once across restarts", async () => {
+    it("begins a history that forks from its parent at the survivor's last revision", () => {
+      const [record, ...ancestors] = survivor.state.histories.records;
+      const parent = parentRecording.start!.history!;
+      assert.deepEqual(ancestors, [parent]);
+      assert.deepEqual(
+        [record!.reason, record!.parentId, record!.forkRevision],
+        [historyReason.forced, parent.id, SURVIVED],
+      );
+    });
+
+    it("continues above every revision that clients have seen, and jumps only once across restarts", async () => {
+      assert.ok(firstRevision > SURVIVED + 3);
       await restartSurvivor();
       const { currentRevision, compactRevision } = survivor.node.kv;
-      assert.deepEqual([currentRevision, compactRevision], [BUMPED + 3, BUMPED]);
-    });
-
-    it("advances the auth revision too, so that a password change revokes the tokens of the lost members", () => {
-      assert.equal(survivor.node.authorizer.users.revision, 2 + 1e9);
+      assert.deepEqual([currentRevision, compactRevision], [firstRevision + 3, firstRevision]);
     });
 
     it("cancels a watch that resumes after a lost revision", async () => {
       const cancellations = cancellationsOf(survivor, SURVIVED + 4);
       await cluster.until(() => cancellations.length > 0);
-      assert.deepEqual(cancellations, [BUMPED]);
+      assert.deepEqual(cancellations, [firstRevision]);
     });
 
-    it("gives a new member the same state and hash, and cancels a watch that it had before the bump", async () => {
+    it("gives a new member the same state and hash, and cancels a watch that it had before the jump", async () => {
       await cluster.settle(survivor.node.members.add([urlOf(4n)], true));
       const added = await cluster.start(4n);
       const cancellations = cancellationsOf(added, SURVIVED + 4);
       await cluster.until(() => added.isServing && cancellations.length > 0);
-      assert.deepEqual(cancellations, [BUMPED]);
+      assert.deepEqual(cancellations, [firstRevision]);
       const summaryOf = ({ state }: ScriptedMember) =>
         cluster.settle(Promise.all([describeState(state), state.store.hashKv(0)]));
       assert.deepEqual(await summaryOf(added), await summaryOf(survivor));
     });
 
-    it("restores each revision before and after the bump from an archive that spans it", async () => {
-      for (const revision of [SURVIVED - 1, SURVIVED, BUMPED, BUMPED + 1, BUMPED + 3]) {
+    it("does not continue the archive chain of the parent history", async () => {
+      const error = await cluster.settle(parentRecording.follow(survivor.node));
+      assert.match(error.message, /belongs to another history/);
+    });
+
+    it("restores each revision of the new history from a new chain", async () => {
+      for (const revision of [firstRevision, firstRevision + 1, firstRevision + 3]) {
         const target = { kind: "revision", revision } as const;
         assert.equal(await replay(recording.source(), target, ({ point }) => point.revision), revision);
       }
     });
 
-    it("rejects the restore of a revision that the bump has skipped", async () => {
-      for (const revision of [SURVIVED + 1, BUMPED - 1]) {
-        await assert.rejects(
-          replay(recording.source(), { kind: "revision", revision }, () => {}),
-          { message: new RegExp(`^cannot restore revision ${revision}: .* from ${SURVIVED} to ${BUMPED}$`) },
-        );
-      }
-    });
-
-    it("restores a time during the outage with the history from before the bump", async () => {
-      const { currentRevision, compactRevision } = await replay(
-        recording.source(),
-        { kind: "time", timeMs: outageMs },
-        ({ state }) => state.meta(),
-      );
-      assert.deepEqual([currentRevision, compactRevision], [SURVIVED, -1]);
-    });
-
-    it("records the bumped revision in a backup, although no key has it", async () => {
+    it("records the first revision in a backup, although no key has it", async () => {
       const backup = await replay(
         recording.source(),
-        { kind: "revision", revision: BUMPED },
+        { kind: "revision", revision: firstRevision },
         async (replayed) => {
           const pieces: Buffer[] = [];
           for await (const piece of replayed.backup()) pieces.push(Buffer.from(piece));
@@ -150,18 +153,46 @@ for (const hasDatabase of [false, true]) {
         },
       );
       const { revision, keys } = await inspectBackup(fileOf(backup));
-      assert.deepEqual([revision, keys], [BUMPED, 1]);
+      assert.deepEqual([revision, keys], [firstRevision, 1]);
     });
 
-    it("gives the archive the member's hash, and the writes after the bump their own commit time", async () => {
+    it("gives the archive the member's hash, and the writes after the jump their own commit time", async () => {
       const { hash, compactRevision } = await cluster.settle(survivor.node.kv.hashKv(0));
       assert.equal(
         await replay(recording.source(), { kind: "latest" }, (each) => each.hashKv(compactRevision)),
         hash,
       );
       const { commitTimes } = survivor.state;
-      assert.ok(commitTimes.timeOf(BUMPED + 1)! > outageMs);
-      assert.deepEqual([commitTimes.revisionAt(outageMs), commitTimes.timeOf(SURVIVED)], [BUMPED, undefined]);
+      assert.ok(commitTimes.timeOf(firstRevision + 1)! > outageMs);
+      assert.deepEqual(
+        [commitTimes.revisionAt(outageMs), commitTimes.timeOf(SURVIVED)],
+        [firstRevision, undefined],
+      );
     });
   });
 }
+
+describe("A member that restarts after a forced recovery", () => {
+  it("rejects the removed members while it replays the log that precedes their removal", async () => {
+    const cluster = await startCluster(3);
+    const { leader } = cluster;
+    const [survivor, other] = cluster.followers as [ScriptedMember, ScriptedMember];
+    // The deletion of each key takes an event-loop iteration, which makes the replay slow.
+    await cluster.settle(Promise.all(Array.from({ length: 200 }, (_, i) => put(leader, `k${i}`))));
+    const request = { key: fromUtf8("k"), rangeEnd: fromUtf8("l"), prevKv: false };
+    await cluster.settle(leader.node.proposer.propose({ kind: "deleteRange", request }));
+    await cluster.until(() => survivor.node.appliedIndex === leader.node.appliedIndex);
+    cluster.kill(survivor.id, "clean");
+    await cluster.settle(force(cluster, survivor));
+    cluster.kill(survivor.id, "clean");
+    // The other members continue in the same term as the recovery, and their log becomes longer.
+    await cluster.settle(leader.node.leaderTransfer.transferTo(other.id));
+    await cluster.until(() => other.isLeader);
+    for (let i = 0; i < 10; i++) await cluster.settle(put(other, "lost"));
+    await cluster.start(survivor.id);
+    await cluster.until(() => survivor.isServing);
+    const { stableLog } = survivor.node;
+    const entries = stableLog.entries(stableLog.firstIndex(), stableLog.lastIndex() + 1, 1e9);
+    assert.equal(entries.filter(({ data }) => Buffer.from(data).includes("lost")).length, 0);
+  });
+});

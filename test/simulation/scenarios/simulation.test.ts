@@ -30,6 +30,12 @@ describe("A simulated cluster", function () {
     });
   }
 
+  it("violates no invariant in either history of a forced recovery", async () => {
+    const faults = ["forced recovery", "crash"] as const;
+    const { counts } = await run(SEED, { members: 3, safetyMs: 6_000, faults, storage: "mixed" });
+    assert.equal(counts.of("forced recoveries"), 1);
+  });
+
   for (const storage of ["rocksdb", "mixed"] as const) {
     it(`violates no invariant with ${storage} storage`, async () => {
       const { counts } = await run(SEED, { members: 3, safetyMs: 3_000, storage });

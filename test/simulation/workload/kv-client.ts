@@ -20,6 +20,8 @@ import { keyValueSeen, leaseId, rangeRequest, txnRequest, txnResponse } from "./
 
 export const CALL_TIMEOUT_MS = 9_000;
 const LARGE_KEYS = 30;
+/** How far back a historical read goes. After a recovery, nearly all lower revisions have never existed. */
+const OLD_REVISIONS = 500;
 
 /** The history that the clients observed, as input for the checkers. */
 export interface Recorder {
@@ -233,7 +235,8 @@ export class KvClient {
         revision: Math.max(1, this.#revisionSeen - random.below(random.pick([1, 30]))),
       };
     if (draw < 65) {
-      return { kind: "range", key: "k", rangeEnd: "l", revision: 1 + random.below(this.#revisionSeen + 1) };
+      const revision = this.#revisionSeen + 1 - random.below(Math.min(this.#revisionSeen + 1, OLD_REVISIONS));
+      return { kind: "range", key: "k", rangeEnd: "l", revision };
     }
     if (draw < 75) return { kind: "range", key: "k", rangeEnd: "l", revision: 0 };
     return { kind: "range", key, rangeEnd: "", revision: 0 };

@@ -22,8 +22,8 @@ export class WatchClient {
   readonly #key: string;
   readonly #rangeEnd: string;
   readonly #prevKv: boolean;
-  readonly #startRevision: number;
-  readonly #responses: WatchSeen[] = [];
+  #startRevision: number;
+  #responses: WatchSeen[] = [];
   /** The next revision to request, or 0 if it is not known yet. */
   #next: number;
   #stream: { readonly member: FullMember; readonly stream: WatchStream } | undefined;
@@ -72,6 +72,13 @@ export class WatchClient {
       prevKv: this.#prevKv,
       responses: this.#responses,
     };
+  }
+
+  /** Discards the recorded responses, while no stream is open. The client still resumes from its last revision. */
+  restartHistory(): void {
+    this.#responses = [];
+    this.#startRevision = this.#next;
+    this.#isOpened = false;
   }
 
   /** The next revision that the watch expects. All earlier revisions have been delivered. */

@@ -5,9 +5,9 @@ import { InvariantViolation } from "../../simulation/invariants/violation.ts";
 import { runSimulation, type SimulationOptions } from "../../simulation/simulation.ts";
 import { mistakes } from "../../simulation/workload/operator.ts";
 
-/** This seed covers the most kinds of mistakes. Further seeds run until every kind has occurred. */
-const FIRST_SEED = 4;
-const SEEDS_MAX = 12;
+/** In this seed, a member rejects an older copy, which is the rarest kind. Further seeds run until every kind has occurred. */
+const FIRST_SEED = 2;
+const SEEDS_MAX = 14;
 const SAFETY_MS = 30_000;
 /**
  * Injected bugs that are detected quickly. The others need many seeds (`npm test -- simulation

@@ -9,6 +9,7 @@ import { createDeferred } from "../../../src/lib/async/deferred.ts";
 import { MetricsRegistry } from "../../../src/server/index.ts";
 import { SimClock } from "../../simulation/environment/clock.ts";
 import { SimFs } from "../../simulation/environment/disk.ts";
+import { historyOf } from "../../support/archive/history.ts";
 import { MemoryStore } from "../../support/archive/memory-store.ts";
 import { settleIo, until, untilSucceeds } from "../../support/harness/polling.ts";
 import { sampleOf } from "../../support/metrics.ts";
@@ -24,7 +25,7 @@ export function clusterError(code: string): Error {
 /** Serves Archive.Follow from a log in which each entry creates a revision. */
 export class ScriptedCluster {
   readonly log: ArchivedEntry[] = [];
-  fingerprint = "first";
+  history = historyOf(1, 0);
   term = 2;
   /** Positions before this index are rejected. */
   compactedIndex = 0;
@@ -40,10 +41,7 @@ export class ScriptedCluster {
     this.write();
   }
 
-  write(
-    count = 1,
-    data = Buffer.from(`${SECRET} ${this.fingerprint} ${this.term} ${this.log.length}`),
-  ): void {
+  write(count = 1, data = Buffer.from(`${SECRET} ${this.history.id} ${this.term} ${this.log.length}`)): void {
     for (let i = 0; i < count; i++)
       this.log.push({
         index: this.log.length + 1,
@@ -56,7 +54,7 @@ export class ScriptedCluster {
   }
 
   baseAt(index: number): Buffer {
-    return Buffer.from(`${SECRET} ${this.fingerprint} at ${index} `.padEnd(5_000, "."));
+    return Buffer.from(`${SECRET} ${this.history.id} at ${index} `.padEnd(5_000, "."));
   }
 
   async *follow(
@@ -73,12 +71,13 @@ export class ScriptedCluster {
         position: this.#positionOf(index),
         revision: index,
         sizeBytes: base.length,
+        history: this.history,
       };
       yield { kind: "baseStart", ...start, timeMs: this.#clock.wallMs() };
       for (let at = 0; at < base.length; at += 1_000)
         yield { kind: "baseData", data: base.subarray(at, at + 1_000) };
       yield { kind: "baseEnd", sizeBytes: base.length };
-    } else if (position.fingerprint !== this.fingerprint || this.log[index - 1]?.term !== position.term) {
+    } else if (position.historyId !== this.history.id || this.log[index - 1]?.term !== position.term) {
       throw clusterError("OUT_OF_RANGE");
     }
     let isCheckpointDue = true;
@@ -109,7 +108,7 @@ export class ScriptedCluster {
   }
 
   #positionOf(index: number) {
-    return { fingerprint: this.fingerprint, index, term: this.log[index - 1]!.term, entryHash: "" };
+    return { historyId: this.history.id, index, term: this.log[index - 1]!.term, entryHash: "" };
   }
 
   #wake(): void {

@@ -2,11 +2,13 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { gunzipSync } from "node:zlib";
 import { periodsOf } from "../../../src/archive/catalog.ts";
-import { chooseChain, readCatalog } from "../../../src/archive/index.ts";
+import { chooseChain, historyEnds, readCatalog } from "../../../src/archive/index.ts";
 import { type Encryption, generateKeyPair, ObjectStoreError } from "../../../src/archive/store/index.ts";
 import { createDeferred } from "../../../src/lib/async/deferred.ts";
+import { historyReason } from "../../../src/lib/history.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
 import { SimFs } from "../../simulation/environment/disk.ts";
+import { historyOf } from "../../support/archive/history.ts";
 import { settleIo, until, untilSucceeds } from "../../support/harness/polling.ts";
 import { findProgram } from "../../support/harness/programs.ts";
 import { skipIf } from "../../support/harness/skip.ts";
@@ -160,6 +162,22 @@ describe("Archiver", () => {
       for (const [name, bytes] of [...fixture.store.objects, ...files]) {
         assert.ok(!name.includes("secret") && !bytes.includes("secret"), name);
         if (bytes.length > 0) assert.throws(() => gunzipSync(bytes), /header/, name);
+      }
+    });
+
+    it("starts the base and the log of each chain with a random secret that no name reveals", async () => {
+      await running();
+      await running();
+      const secretOf = (key: string) =>
+        gunzipSync(fixture.store.objects.get(key)!).toString().split("\n")[1]!;
+      const secrets = (await readCatalog(fixture.store)).chains.map(({ restorable }) => {
+        assert.equal(secretOf(restorable!.segments[0]!.key), secretOf(restorable!.parts[0]!.key));
+        return secretOf(restorable!.parts[0]!.key);
+      });
+      assert.notEqual(secrets[0], secrets[1]);
+      for (const secret of secrets) {
+        assert.match(secret, /^[\da-f]{64}$/);
+        assert.ok(![...fixture.store.objects.keys()].join().includes(secret.slice(0, 16)));
       }
     });
 
@@ -391,28 +409,51 @@ describe("Archiver", () => {
       });
     }
 
-    for (const [title, change] of [
-      ["is created again", () => Object.assign(fixture.cluster, { fingerprint: "second" })],
-      ["is forced to restart from a lagging member", () => Object.assign(fixture.cluster, { term: 3 })],
-    ] as const) {
-      it(`starts another history and keeps the old one if the cluster ${title}`, async () => {
+    /** Makes the cluster lose its last three entries, and begin a history whose log is longer than the old one. */
+    function beginHistory(reason: string): void {
+      const { cluster, clock } = fixture;
+      cluster.history = historyOf(2, clock.wallMs(), { reason });
+      cluster.log.length -= 3;
+      cluster.write(5);
+      cluster.error = undefined;
+    }
+
+    for (const reason of [historyReason.bootstrap, historyReason.forced]) {
+      const isKept = reason === historyReason.bootstrap;
+      it(`archives the history of a ${reason}, and later ${isKept ? "keeps the end of" : "removes"} the old one`, async () => {
         const process = await running({ keepMs: INTERVAL_MS, baseEveryMs: 10 * INTERVAL_MS });
         await writeAndArchive(5);
         await fixture.until(() => fixture.keys("head").some((key) => key.includes("-r8-")));
         fixture.cluster.error = clusterError("UNAVAILABLE");
         await fixture.until(async () => (await process.metric('errors_total{activity="follow"}')) > 0);
-        change();
-        fixture.cluster.log.length -= 3;
-        fixture.cluster.write();
-        fixture.cluster.error = undefined;
+        beginHistory(reason);
         await fixture.untilArchived();
-        const removals = () => process.lines.filter((line) => line.startsWith("removed")).length;
-        const before = removals();
-        while (removals() < before + 2) await writeAndArchive();
-        const catalog = await readCatalog(fixture.store);
-        assert.throws(() => chooseChain(catalog, { kind: "latest" }), /2 histories/);
+        const isRemoval = (line: string) => line.startsWith("removed") && line.includes("-h2222");
+        while (!process.lines.some(isRemoval)) await writeAndArchive();
+        const ends = historyEnds(await readCatalog(fixture.store)).slice(0, -1);
+        assert.deepEqual(
+          ends.map(({ revision }) => revision),
+          isKept ? [8] : [],
+        );
+        assert.equal(await process.metric("gaps_total"), 0);
       });
     }
+
+    it("uploads its spool to the old history, and archives the new one, if it restarts after a restore", async () => {
+      const first = await running();
+      await spoolDuringOutage(first);
+      const fs = reboot(first);
+      beginHistory(historyReason.restore);
+      endOutage();
+      await running({ fs });
+      await fixture.until(async () => (await fs.readDirectory("/spool")).length === 1);
+      const catalog = await readCatalog(fixture.store);
+      assert.deepEqual(
+        catalog.histories.map(([chain]) => chain!.restorable!.lastIndex),
+        [5, 9],
+      );
+      assert.deepEqual(chooseChain(catalog, { kind: "latest" }).chain.history, fixture.cluster.history);
+    });
   });
 
   describe("at startup", () => {

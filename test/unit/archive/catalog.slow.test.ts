@@ -7,11 +7,16 @@ import {
   newChainFolder,
   type ObjectName,
   type Point,
+  parseChainFolder,
   sealObject,
 } from "../../../src/archive/format.ts";
 import {
   ChainReader,
   chooseChain,
+  chooseNewest,
+  highestRevision,
+  newerDataWarnings,
+  newestPoint,
   printStatus,
   readCatalog,
   type Target,
@@ -19,6 +24,8 @@ import {
 import { expiredChains, removeChain } from "../../../src/archive/retention.ts";
 import { collect, type Encryption, generateKeyPair } from "../../../src/archive/store/index.ts";
 import { Output, type OutputFormat } from "../../../src/cli/output/output.ts";
+import { type HistoryRecord, historyReason } from "../../../src/lib/history.ts";
+import { historyOf } from "../../support/archive/history.ts";
 import { MemoryStore } from "../../support/archive/memory-store.ts";
 
 const HOUR_MS = 3_600_000;
@@ -28,7 +35,18 @@ const timeAt = (hours: number) => START_MS + hours * HOUR_MS;
 const atHour = (hours: number): Target => ({ kind: "time", timeMs: timeAt(hours) });
 const atRevision = (revision: number): Target => ({ kind: "revision", revision });
 
-/** A point whose revision equals its index. */
+const original = historyOf(1, timeAt(-100));
+const wipedAt = (hours: number) => historyOf(9, timeAt(hours));
+/** Returns a history whose revisions exceed its indexes by 1,000 times `digit`. */
+const restoredAt = (hours: number, digit: number, { id: parentId } = original, forkRevision = 20) =>
+  historyOf(digit, timeAt(hours), {
+    reason: historyReason.restore,
+    firstRevision: 1_000 * digit + 1,
+    parentId,
+    forkRevision,
+  });
+
+/** A point. In a history that starts at revision 1, its revision equals its index. */
 type Step = readonly [hours: number, index: number, term?: number];
 
 describe("An archive", () => {
@@ -51,16 +69,22 @@ describe("An archive", () => {
   }
 
   /** Stores a chain with a base at the first step and a segment up to each later index, and returns its id. */
-  async function addChain(steps: readonly Step[], fingerprint = "first"): Promise<string> {
+  async function addChain(steps: readonly Step[], history = original): Promise<string> {
     const points = steps.map(
-      ([hours, index, term = 2]): Point => ({ index, term, revision: index, timeMs: timeAt(hours) }),
+      ([hours, index, term = 2]): Point => ({
+        index,
+        term,
+        revision: history.firstRevision - 1 + index,
+        timeMs: timeAt(hours),
+      }),
     );
-    const folder = newChainFolder(fingerprint, points[0]!.timeMs);
-    let previous = "";
+    const folder = newChainFolder(history, points[0]!.timeMs);
+    const secret = `the secret of ${folder.slice(-16)}`;
+    let previous = secret;
     for (const number of [1, 2])
       previous = await put(folder, { kind: "part", number }, previous, [Buffer.from("base")]);
     await put(folder, { kind: "manifest", parts: 2, point: points[0]! }, previous);
-    previous = "";
+    previous = secret;
     for (const [at, point] of points.entries()) {
       const firstIndex = (points[at - 1] ?? point).index + 1;
       if (firstIndex > point.index) continue;
@@ -80,7 +104,7 @@ describe("An archive", () => {
     return folder.slice(-16);
   }
 
-  const addUsualChain = (fingerprint?: string) =>
+  const addUsualChain = (history?: HistoryRecord) =>
     addChain(
       [
         [0, 10],
@@ -88,13 +112,29 @@ describe("An archive", () => {
         [2, 30],
         [3, 40],
       ],
-      fingerprint,
+      history,
     );
   const keysOf = (id: string, kind: string) =>
     [...store.objects.keys()].filter((key) => key.includes(`${id}/${kind}`));
   const choose = async (target: Target, chainId?: string) =>
     chooseChain(await readCatalog(store), target, chainId);
+  /** Returns the warnings for a restore that has reached the end of the chosen chain, or `revision`. */
+  async function warningsFor(target: Target, chainId?: string): Promise<string[]> {
+    const { chain } = await choose(target, chainId);
+    const point = { ...chain.restorable.end, ...(target.kind === "revision" && target) };
+    return newerDataWarnings(await readCatalog(store), chain, point);
+  }
   const chosenId = async (target: Target, chainId?: string) => (await choose(target, chainId)).chain.id;
+
+  /** Stores a chain of one hour and ten entries. */
+  const addHour = (hours: number, index: number, history: HistoryRecord) =>
+    addChain(
+      [
+        [hours, index],
+        [hours + 1, index + 10],
+      ],
+      history,
+    );
 
   /** Reads a whole chain, and returns the number of its entries. */
   async function read(target = latest, identities: string[] = []): Promise<number> {
@@ -116,6 +156,37 @@ describe("An archive", () => {
     ])
       store.objects.set(key, store.objects.get(head)!);
     assert.deepEqual(await readCatalog(store), before);
+  });
+
+  it("has the record of a chain's history in the name of its folder", () => {
+    for (const reason of Object.values(historyReason))
+      for (const history of [
+        { ...original, reason },
+        { ...restoredAt(4, 2), reason },
+      ])
+        assert.deepEqual(parseChainFolder(newChainFolder(history, START_MS))?.history, history);
+  });
+
+  it("has a highest revision only among the names that the key confirms", async () => {
+    const [key, other] = [await generateKeyPair(), await generateKeyPair()];
+    encryption = { kind: "age", recipients: [key.recipient] };
+    const head = keysOf(await addUsualChain(), "head")[0]!;
+    store.objects.set(head.replace("-r40-", "-r77777-"), store.objects.get(head)!);
+    encryption = { kind: "age", recipients: [other.recipient] };
+    await addHour(4, 20, restoredAt(4, 2));
+    await addHour(6, 20, { ...wipedAt(6), firstRevision: 2 ** 52 });
+    for (const [identities, expected] of [
+      [[key.identity], 40],
+      [[key.identity, other.identity], 2_030],
+    ] as const) {
+      const ignored: number[] = [];
+      const onIgnored = (revision: number) => ignored.push(revision);
+      assert.equal(
+        await highestRevision(await readCatalog(store), { store, identities }, onIgnored),
+        expected,
+      );
+      assert.deepEqual(ignored, [77_777]);
+    }
   });
 
   describe("that is damaged", () => {
@@ -179,6 +250,32 @@ describe("An archive", () => {
       await assert.rejects(read(), /does not follow the object before it/);
     });
 
+    it("rejects a log that was written without the secret of its base", async () => {
+      const id = await addUsualChain();
+      const { folder, restorable } = (await choose(latest)).chain;
+      const segment = restorable.segments[0]!;
+      const entries = encodeEntries(Array(10).fill({ ...segment.point, type: 0, data: Buffer.alloc(1) }));
+      for (const guess of ["", "another secret"]) {
+        for (const key of [...keysOf(id, "segment"), ...keysOf(id, "head")]) store.objects.delete(key);
+        await put(folder, segment, guess, entries);
+        await assert.rejects(read(), {
+          name: "StorageFailure",
+          message: /does not follow the object before it/,
+        });
+      }
+    });
+
+    it("rejects a base that was written without the secret of its log", async () => {
+      const id = await addUsualChain();
+      const { folder, restorable } = (await choose(latest)).chain;
+      for (const key of [...keysOf(id, "part"), ...keysOf(id, "manifest")]) store.objects.delete(key);
+      let previous = "another secret";
+      for (const part of restorable.parts)
+        previous = await put(folder, part, previous, [Buffer.from("base")]);
+      await put(folder, restorable.manifest, previous);
+      await assert.rejects(read(), /segment-.* does not follow the object before it/);
+    });
+
     it("names the last intact point if the last segment is missing, and restores that point on request", async () => {
       store.objects.delete(keysOf(await addUsualChain(), "segment")[2]!);
       await assert.rejects(
@@ -230,7 +327,7 @@ describe("An archive", () => {
 
     it("rejects a later format version, unless another chain is chosen", async () => {
       const id = await addUsualChain();
-      store.objects.set(`${newChainFolder("first", timeAt(4)).replace("v1", "v2")}/new`, Buffer.alloc(1));
+      store.objects.set(`${newChainFolder(original, timeAt(4)).replace("v1", "v2")}/new`, Buffer.alloc(1));
       await assert.rejects(choose(latest), /format version 2/);
       assert.equal(await chosenId(latest, id), id);
     });
@@ -279,96 +376,8 @@ describe("An archive", () => {
 
     it("warns of a newer base that is incomplete", async () => {
       await addUsualChain();
-      await put(newChainFolder("first", timeAt(4)), { kind: "part", number: 1 }, "");
-      assert.match((await choose(latest)).warnings.join(), /04:00:00Z is newer, but incomplete/);
-    });
-
-    const otherHistories: Record<string, [readonly Step[], fingerprint?: string]> = {
-      "a cluster that was created again": [
-        [
-          [4, 25],
-          [5, 45],
-        ],
-        "second",
-      ],
-      "a fork with a higher term": [
-        [
-          [3, 25, 3],
-          [5, 45, 3],
-        ],
-      ],
-      "a fork with the same term": [
-        [
-          [4, 25],
-          [5, 45],
-        ],
-      ],
-    };
-    for (const [title, [steps, fingerprint]] of Object.entries(otherHistories)) {
-      it(`needs --chain only for the points that it shares with ${title}`, async () => {
-        const old = await addUsualChain();
-        const other = await addChain(steps, fingerprint);
-        for (const target of [latest, atRevision(30)]) {
-          await assert.rejects(choose(target), {
-            message: /2 histories/,
-            hint: new RegExp(`${old}.*${other}`),
-          });
-          assert.equal(await chosenId(target, old), old);
-        }
-        assert.deepEqual([await chosenId(atHour(1)), await chosenId(atRevision(45))], [old, other]);
-      });
-    }
-
-    describe("after --force-new-cluster", () => {
-      const forced = 50_001;
-      const addForcedChain = (hours: number, index: number, term = forced) =>
-        addChain([
-          [hours, index, term],
-          [hours + 1, index + 10, term],
-        ]);
-
-      it("keeps the old history, and needs --chain for its revisions, if the new chain starts beyond its end", async () => {
-        const old = await addUsualChain();
-        for (const hours of [4, 5, 6]) await addForcedChain(hours, 10 * hours + 10);
-        for (const target of [latest, atRevision(30)])
-          await assert.rejects(choose(target), { name: "UsageError", hint: new RegExp(`--chain ${old}`) });
-        assert.equal(await chosenId(atRevision(30), old), old);
-        assert.match((await choose(atHour(1))).warnings.join(), /earlier history/);
-        assert.deepEqual((await choose(atRevision(55))).warnings, []);
-        const catalog = await readCatalog(store);
-        const { folder } = catalog.chains.at(-1)!;
-        const expired = expiredChains(catalog, { folder, keepMs: 0, baseEveryMs: HOUR_MS, nowMs: timeAt(7) });
-        assert.ok(expired.every(({ id }) => id !== old));
-      });
-
-      for (const isSpanningFirst of [true, false]) {
-        it(`keeps a second archiver's chain apart if it is ahead of ${isSpanningFirst ? "an older" : "a newer"} chain that spans the change`, async () => {
-          const spanning = await addChain([
-            [isSpanningFirst ? 0 : 0.5, 10],
-            [1, 20],
-            [3, 25, forced],
-          ]);
-          const later = await addForcedChain(5, 50);
-          const ahead = await addChain([
-            [0.25, 10],
-            [2, 40],
-          ]);
-          await assert.rejects(choose(atRevision(30)), { name: "UsageError" });
-          const catalog = await readCatalog(store);
-          const histories = catalog.histories.map((history) => history.map(({ id }) => id).join());
-          assert.deepEqual(histories.sort(), [`${spanning},${later}`, ahead].sort());
-        });
-      }
-
-      it("remains one history if a chain has followed the log through it, or if only elections raised the term", async () => {
-        await addUsualChain();
-        await addChain([
-          [4, 50, 1_500],
-          [5, 60, forced],
-        ]);
-        const id = await addForcedChain(6, 70, forced + 1);
-        assert.equal(await chosenId(latest), id);
-      });
+      await put(newChainFolder(original, timeAt(4)), { kind: "part", number: 1 }, "");
+      assert.match((await warningsFor(latest)).join(), /04:00:00Z is newer, but incomplete/);
     });
 
     it("finds a time before a short period in which the clock was behind, and rejects one that the period hides", async () => {
@@ -428,16 +437,81 @@ describe("An archive", () => {
     });
   });
 
+  describe("with several histories", () => {
+    it("restores the latest point from the newest history, although its log is shorter", async () => {
+      await addUsualChain();
+      await addHour(4, 20, restoredAt(4, 2));
+      const history = restoredAt(6, 3, original, 10);
+      const chainId = await addHour(6, 10, history);
+      assert.equal(await chosenId(latest), chainId);
+      assert.deepEqual(await warningsFor(latest), []);
+      const point = { index: 20, term: 2, revision: 3_020, timeMs: timeAt(7) };
+      assert.deepEqual(newestPoint(await readCatalog(store)), { ...point, history, chainId });
+    });
+
+    it("does not fall back to an earlier history if the newest is damaged", async () => {
+      await addUsualChain();
+      store.objects.delete(keysOf(await addHour(4, 20, restoredAt(4, 2)), "manifest")[0]!);
+      await assert.rejects(choose(latest), /its manifest is missing/);
+    });
+
+    it("restores a time or a revision from the history that has it, and none between two histories", async () => {
+      const old = await addUsualChain();
+      const next = await addHour(4, 20, restoredAt(4, 2));
+      const targets = [atHour(2.5), atRevision(35), atHour(4.5), atRevision(2_025)];
+      assert.deepEqual(await Promise.all(targets.map((target) => chosenId(target))), [old, old, next, next]);
+      for (const target of [atHour(3.5), atRevision(50)])
+        await assert.rejects(choose(target), /in a gap .* revision 40 .* revision 2020/);
+    });
+
+    it("needs --chain for a revision only if two histories have used it after their fork", async () => {
+      const old = await addUsualChain();
+      const next = await addHour(4, 20, { ...restoredAt(4, 2), firstRevision: 1 });
+      await assert.rejects(choose(atRevision(21)), {
+        message: /revision 21 in 2 histories/,
+        hint: new RegExp(`--chain ${old}.*--chain ${next}`),
+      });
+      assert.deepEqual([await chosenId(atRevision(20)), await chosenId(atRevision(21), next)], [old, next]);
+    });
+
+    it("needs --chain for the latest point while the newest history descends from a later bootstrap", async () => {
+      const old = await addUsualChain();
+      const empty = await addHour(4, 1, wipedAt(4));
+      await assert.rejects(choose(latest), {
+        message: /the newest descends from an empty cluster/,
+        hint: new RegExp(`--chain ${old} .* revision 40 .*--chain ${empty} `),
+      });
+      assert.equal(await chosenId(latest, old), old);
+      assert.equal(chooseNewest(await readCatalog(store)).chain.id, empty);
+      await addHour(5, 1, { ...restoredAt(5, 7), parentId: wipedAt(4).id });
+      await assert.rejects(choose(latest), /the newest descends from an empty cluster/);
+      const restored = await addHour(6, 40, restoredAt(6, 2));
+      assert.equal(await chosenId(latest), restored);
+    });
+
+    it("warns of a later point, of a newer history, and of an older one that was written later", async () => {
+      const old = await addUsualChain();
+      assert.match((await warningsFor(atRevision(30))).join(), /up to revision 40 .* the same history$/);
+      await addHour(4, 20, restoredAt(4, 2));
+      assert.match((await warningsFor(latest, old)).join(), /^[^,]*, up to revision 2030 .* history 2{16} /);
+      await addHour(8, 40, original);
+      assert.match((await warningsFor(latest)).join(), /up to revision 50 .* history 1{16} /);
+    });
+  });
+
   describe("under retention", () => {
     /** Stores one chain that starts at each of the hours and lasts until the next, and returns their ids. */
-    async function addChains(hours: readonly number[]): Promise<string[]> {
+    async function addChains(hours: readonly number[], history = original): Promise<string[]> {
       const ids = [];
       for (const [at, start] of hours.entries())
         ids.push(
-          await addChain([
-            [start, 100 + 10 * at],
-            [hours[at + 1] ?? start + 1, 110 + 10 * at],
-          ]),
+          await addChain(
+            [
+              [start, 100 + 10 * at],
+              [hours[at + 1] ?? start + 1, 110 + 10 * at],
+            ],
+            history,
+          ),
         );
       return ids;
     }
@@ -474,24 +548,31 @@ describe("An archive", () => {
       assert.deepEqual(await expiredIds(ids[4]!, 25), []);
     });
 
-    it("keeps other histories, and the first chain after a fork as its evidence", async () => {
-      await addChain(
-        [
-          [-9, 1],
-          [-8, 5],
-        ],
-        "another",
-      );
-      await addChain([
-        [-7, 90, 1],
-        [-6, 105, 1],
-      ]);
-      const ids = await addChains([0, 6, 12, 18, 24]);
-      assert.deepEqual(await expiredIds(ids[4]!, 25), [ids[1]]);
+    it("loses the chains of an earlier history, but its end only once --keep has passed since it ended", async () => {
+      const old = [await addHour(-40, 200, original), await addHour(-34, 210, original)];
+      const ids = await addChains([0, 6, 12], restoredAt(0, 2));
+      assert.deepEqual(await expiredIds(ids[1]!, 11), []);
+      assert.deepEqual(await expiredIds(ids[1]!, 12, 12), old);
+    });
+
+    it("keeps the end of a history that a bootstrap follows, until that history is lost too", async () => {
+      const old = await addChains([-12, -6]);
+      const empty = await addChains([0, 6, 12, 18], wipedAt(0));
+      assert.deepEqual(await expiredIds(empty[3]!, 19), [old[0], empty[0]]);
+      const ids = await addChains([24, 30, 36], restoredAt(24, 2));
+      assert.deepEqual(await expiredIds(ids[2]!, 37), [old[0], ...empty]);
+      for (const id of empty) for (const key of keysOf(id, "")) store.objects.delete(key);
+      assert.deepEqual(await expiredIds(ids[2]!, 37), old);
+    });
+
+    it("loses no chain of a newer history to the archiver of an older one", async () => {
+      await addHour(-40, 20, restoredAt(-40, 2));
+      const ids = await addChains([0, 6, 12, 18]);
+      assert.deepEqual(await expiredIds(ids[3]!, 19), [ids[0]]);
     });
 
     it("loses an unfinished base after a day", async () => {
-      const folders = [-30, -1].map((hours) => newChainFolder("first", timeAt(hours)));
+      const folders = [-30, -1].map((hours) => newChainFolder(original, timeAt(hours)));
       for (const folder of folders) await put(folder, { kind: "part", number: 1 }, "");
       assert.deepEqual(await expiredIds((await addChains([0]))[0]!, 1), [folders[0]!.slice(-16)]);
     });
@@ -532,7 +613,8 @@ describe("An archive", () => {
         [9, 80],
       ]);
       const { text, exitCode } = await status(9);
-      assert.deepEqual(text.split("\n").slice(0, 4), [
+      assert.deepEqual(text.split("\n").slice(0, 5), [
+        "History 1111111111111111 (bootstrap at 2025-12-27T20:00:00Z)",
         `2026-01-01T00:00:00Z ${"█".repeat(12)}▒${"·".repeat(11)}▒${"█".repeat(11)} now`,
         "  2026-01-01T00:00:00Z to 2026-01-01T03:00:00Z  revisions 10 to 40",
         "  gap of 3h",
@@ -541,14 +623,15 @@ describe("An archive", () => {
       assert.equal(exitCode, 0);
     });
 
-    it("shows the log position of its end even if it is stale, for comparing it with a surviving member", async () => {
-      await addChain([
-        [0, 10, 2],
-        [1, 20, 3],
-      ]);
-      assert.match((await status(9)).text, /ends at log index 20, log term 3\./);
-      const { index, term } = JSON.parse((await status(9, "json")).text).newest;
-      assert.deepEqual([index, term], [20, 3]);
+    it("shows where each history forked, and judges its age by the newest", async () => {
+      await addUsualChain();
+      await addHour(4, 20, restoredAt(4, 2));
+      const { text, exitCode } = await status(5);
+      assert.match(text, /^History 2{16} \(restore at 2026-01-01T04:00:00Z, from 1{16} at revision 20\)$/m);
+      assert.equal(exitCode, 0);
+      const { newest, histories } = JSON.parse((await status(5, "json")).text);
+      assert.deepEqual([newest.revision, newest.index, newest.term], [2_030, 30, 2]);
+      assert.deepEqual([histories[1].parentId, histories[1].forkRevision], [original.id, 20]);
     });
 
     it("rounds a start up to a time that can be restored, as does the error for an earlier time", async () => {

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import {
   cpSync,
+  createReadStream,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -12,15 +13,27 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { newChainFolder, sealObject } from "../../../src/archive/format.ts";
-import { chainSource, chooseChain, readCatalog, type Target } from "../../../src/archive/index.ts";
+import {
+  type Chain,
+  chainSource,
+  chooseChain,
+  readCatalog,
+  type Target,
+} from "../../../src/archive/index.ts";
 import { generateKeyPair, identitiesOf, openStore } from "../../../src/archive/store/index.ts";
 import { exitCode } from "../../../src/cli/errors/exit-codes.ts";
 import { NodeFs } from "../../../src/lib/fs/fs.ts";
+import { historyReason } from "../../../src/lib/history.ts";
+import { inspectBackup } from "../../../src/server/backup/index.ts";
 import type { ReplayedState } from "../../../src/server/index.ts";
+import { decodeStateChunk } from "../../../src/server/state/index.ts";
+import { readSnapshot } from "../../../src/server/storage/index.ts";
 import { run } from "../../integration/grammar/in-process.ts";
+import { historyOf } from "../../support/archive/history.ts";
 import { replay } from "../../support/archive/recording.ts";
 import type { RecordedPoint } from "../../support/fixtures/archive/record.ts";
 import { repositoryRoot } from "../../support/harness/index.ts";
+import { fileOf } from "../server/backup/backup-fixture.ts";
 
 const fixtures = join(repositoryRoot, "test/support/fixtures/archive");
 const pointsOf = (name: string): RecordedPoint[] =>
@@ -115,37 +128,27 @@ describe("archive restore", function () {
     assert.equal(readFileSync(output, "utf8"), "an earlier backup");
   }
 
-  const bumpIn = (stdout: string): number => Number(/--bump-revision (\d+)\n$/.exec(stdout)![1]);
-
-  it("prints a bump that exceeds the revisions of an earlier restore, also for an earlier point", async () => {
-    const [early, late] = [pointsOf("0.1.0")[1]!, pointsOf("0.1.0").at(-1)!].map(
-      ({ revision }) => revision,
-    ) as [number, number];
-    const first = late + bumpIn((await restore([])).stdout);
-    const { now } = Date;
-    Date.now = () => now() + 60_000;
-    const { stdout } = await restore(["--rev", `${early}`]).finally(() => (Date.now = now));
-    assert.ok(early + bumpIn(stdout) >= first + 60 * 100_000, stdout);
-  });
-
-  it("replaces the file with a private backup, and prints a bump that exceeds every archived revision", async () => {
+  it("replaces the file with a private backup, and reports the age of its point and the newer data", async () => {
     const points = pointsOf("0.1.0");
     const { revision } = points[1]!;
     const { exitCode: code, stdout, stderr } = await restore(["--rev", `${revision}`]);
     assert.equal(code, 0, stderr);
-    assert.match(stdout, new RegExp(`^Restored revision ${revision} `));
-    assert.equal((revision + bumpIn(stdout) - 1e9) % 100_000, points.at(-1)!.revision);
+    assert.match(stdout, new RegExp(`^Restored revision ${revision} at \\S+ \\(\\d+ \\w+ ago\\)`));
+    assert.match(stdout, / snapshot restore \S+ --data-dir DIR\n$/);
+    assert.match(stderr, new RegExp(`warning: .* newer data, up to revision ${points.at(-1)!.revision} `));
+    const [{ history }] = (await readCatalog(await openStore(url, { access: "read" }))).chains as [Chain];
+    assert.deepEqual((await inspectBackup(fileOf(readFileSync(output)))).histories, [history]);
     assert.equal(statSync(output).mode & 0o777, 0o600);
     const exported = await run(["export", "--snapshot", output, "config/", "--prefix"]);
     assert.equal(exported.stdout.trim().split("\n").length, 14);
   });
 
-  it("takes the bump from another chain only if the key confirms the name of its object", async () => {
+  it("starts a member above the revisions of a history whose clock was ahead, but not above a forged name", async () => {
     const chain = readdirSync(url)[0]!.slice(-16);
-    const { identity: unknown, recipient } = await generateKeyPair();
-    writeFileSync(join(directory, "key.txt"), unknown);
-    const folder = newChainFolder("another cluster", 0);
-    const point = { index: 1, term: 1, revision: 5e9 + 77_777, timeMs: Date.now() };
+    const { identity: other, recipient } = await generateKeyPair();
+    writeFileSync(join(directory, "key.txt"), other);
+    const folder = newChainFolder(historyOf(2, Date.now(), { reason: historyReason.restore }), 0);
+    const point = { index: 1, term: 1, revision: 1e15, timeMs: Date.now() };
     const { key, bytes } = await sealObject(
       { folder, name: { kind: "head", lastIndex: 1, point }, previous: "" },
       [],
@@ -153,16 +156,26 @@ describe("archive restore", function () {
     );
     mkdirSync(join(url, folder));
     writeFileSync(join(url, key), bytes);
-    writeFileSync(join(url, key.replace("r5000077777", "r9007199254740000")), bytes);
-    for (const [flags, revision] of [
-      [[], pointsOf("0.1.0").at(-1)!.revision],
-      [["--identity", join(directory, "key.txt")], 77_777],
-    ] as const) {
-      const { stdout, stderr } = await restore(["--chain", chain, ...flags]);
-      // The other terms of the bump are multiples of 100,000.
-      assert.equal((pointsOf("0.1.0").at(-1)!.revision + bumpIn(stdout)) % 100_000, revision);
-      assert.match(stderr, /warning: .* ignores revision 9007199254740000/);
-    }
+    writeFileSync(join(url, key.replace(`r${1e15}`, `r${2e15}`)), bytes);
+    const dataDir = join(directory, "data");
+    const keys = [identity, join(directory, "key.txt")].flatMap((file) => ["--identity", file]);
+    const { stderr } = await run([
+      "archive",
+      "restore",
+      url,
+      ...keys,
+      "--chain",
+      chain,
+      "--data-dir",
+      dataDir,
+    ]);
+    assert.match(stderr, /warning: ignored revision 2000000000000000/);
+    const snapshots = join(dataDir, "member/snap");
+    const file = createReadStream(join(snapshots, readdirSync(snapshots)[0]!));
+    const { chunks } = await readSnapshot(file, "the snapshot");
+    const { meta } = decodeStateChunk((await chunks.next()).value!);
+    file.destroy();
+    assert.equal(meta?.history?.pending?.revisionKnown, 1e15);
   });
 
   it("writes nothing if a segment is corrupt or missing, and still restores a point before it", async () => {

@@ -38,13 +38,13 @@ describe("verifyArchive", () => {
   async function archive(): Promise<void> {
     const { node } = cluster.leader;
     await cluster.until(() => recording.hasCaughtUpWith(node));
-    const { position, revision, timeMs } = recording.start!;
+    const { position, revision, timeMs, history } = recording.start!;
     const end: Point = {
       ...recording.position!,
       revision: node.kv.currentRevision,
       timeMs: cluster.clock.wallMs(),
     };
-    const folder = newChainFolder(position.fingerprint, timeMs);
+    const folder = newChainFolder(history, timeMs);
     store.objects.clear();
     for (const name of [
       { kind: "manifest", parts: 0, point: { ...position, revision, timeMs } },
@@ -55,13 +55,20 @@ describe("verifyArchive", () => {
     }
   }
 
-  function verify(live = cluster, onPause = async (): Promise<void> => {}): ReturnType<typeof verifyArchive> {
+  function verify(
+    live = cluster,
+    onPause = async (): Promise<void> => {},
+    historyId = recording.start!.history.id,
+  ): ReturnType<typeof verifyArchive> {
     const hashKv: VerifyOptions["hashKv"] = async (revision) => {
       const { kv, clusterId } = live.leader.node;
       const hashed = await live.settle(kv.hashKv(revision)).catch((error: RequestError) => {
         throw Object.assign(error, { etcdCode: error.code });
       });
-      return { ...hashed, header: { clusterId, memberId: 1n, revision: kv.currentRevision, raftTerm: 1 } };
+      return {
+        ...hashed,
+        header: { clusterId, historyId, memberId: 1n, revision: kv.currentRevision, raftTerm: 1 },
+      };
     };
     return verifyArchive({
       store,
@@ -105,6 +112,13 @@ describe("verifyArchive", () => {
     await compact();
     await assert.rejects(verify(), { code: "COMPACTED", message: /cannot compare/ });
     assert.equal(pauses, PAUSES_MAX);
+  });
+
+  it("fails if the cluster has another history, although its data is the same", async () => {
+    await assert.rejects(verify(cluster, undefined, "f".repeat(16)), {
+      code: "MISMATCH",
+      message: /it is from history \w+, not from f{16}/,
+    });
   });
 
   it("fails if a cluster with the same id has not reached the revision or has other data there", async () => {

@@ -245,13 +245,10 @@ function startReplaced(
 describe("Failure of a client's watch", () => {
   afterEach(stopFakeServers);
 
-  it("reports DATA_LOSS if the store was replaced by an empty one or belongs to another cluster", async () => {
-    for (const [header, message] of [
-      [
-        { clusterId: 1n, revision: 3 },
-        "the store was replaced: its revision is 3, but this watch has already seen revision 100",
-      ],
-      [{ clusterId: 2n, revision: 500 }, "the endpoint now belongs to a different cluster"],
+  it("reports a CompactedError if the store was replaced by an empty one or belongs to another cluster", async () => {
+    for (const [header, evidence] of [
+      [{ clusterId: 1n, revision: 3 }, "its revision is 3, but this watch has already seen revision 100"],
+      [{ clusterId: 2n, revision: 500 }, "its ID is 2 instead of 1"],
     ] as const) {
       const server = await startReplaced(header);
       const client = connect(server.endpoint);
@@ -259,7 +256,11 @@ describe("Failure of a client's watch", () => {
         async () => {
           for await (const event of client.watch("a")) assert.fail(`unexpected ${event.type}`);
         },
-        { code: "DATA_LOSS", message },
+        {
+          name: "CompactedError",
+          isNewHistory: true,
+          message: `the cluster was restored or replaced: ${evidence}; read the current state again`,
+        },
       );
       client.destroy();
     }

@@ -35,7 +35,11 @@ const stateChunk = {
     removed: [largestId, 5n],
     clusterVersion: 4,
     appliedSequences: [{ proposer: 4n, incarnationId: 6, last: 300, missing: [7, 8] }],
-    clusterFingerprint: "f",
+    history: {
+      records: [{ id: "b", reason: "r", timeMs: 1, firstRevision: 2, parentId: "a", forkRevision: 3 }],
+      pending: { reason: "p", forkRevision: 4, revisionKnown: 5 },
+      fingerprint: "f",
+    },
     pendingVoters: [4n],
     auth: key,
     commitTimes: value,
@@ -72,8 +76,10 @@ describe("The codecs of stored messages", () => {
 
   it("write and read a snapshot chunk as earlier builds did", () => {
     const hex =
-      "0a4e080910ffffffffffffffffff01180220032a0408041001320d08041201611a017022016328013a0bffffffffffff" +
-      "ffffff010540044a0b0804100618ac02220207085201665a010462016b6a0176120f08ffffffffffffffffff01103c18" +
+      "0a6a080910ffffffffffffffffff01180220032a0408041001320d08041201611a017022016328013a0bffffffffffff" +
+      "ffffff010540044a0b0804100618ac0222020708" +
+      "521d0a0f0a0162120172180120022a0161300312070a0170100418051a0166" +
+      "5a010462016b6a0176120f08ffffffffffffffffff01103c18" +
       "001204080210051a120a016b100918012008280232017638024001";
     assertStoredAs(stateChunk, codec.encodeStateChunk, codec.decodeStateChunk, hex);
   });

@@ -15,6 +15,7 @@ const unavailable = 14;
 class FakeCluster {
   readonly servers: FakeServer[] = [];
   readonly behaviour: ("responds" | "silent" | "fails")[] = ["responds", "responds", "responds"];
+  readonly clusterIds = [clusterId, clusterId, clusterId];
   members: Member[] = [];
   leader = 1n;
   moved: bigint[] = [];
@@ -34,7 +35,12 @@ class FakeCluster {
   }
 
   #scripts(index: number) {
-    const header = { clusterId, memberId: BigInt(index + 1), revision: 42, raftTerm: 3 };
+    const header = () => ({
+      clusterId: this.clusterIds[index]!,
+      memberId: BigInt(index + 1),
+      revision: 42,
+      raftTerm: 3,
+    });
     const behave = (reply: () => Buffer): Buffer | Promise<Buffer> => {
       if (this.behaviour[index] === "fails") throw new Rejection(unavailable, "read ECONNRESET");
       return this.behaviour[index] === "silent" ? new Promise<Buffer>(() => {}) : reply();
@@ -43,7 +49,7 @@ class FakeCluster {
       "Maintenance/Status": () =>
         behave(() =>
           encodeStatusResponse({
-            header,
+            header: header(),
             version: "3.6.0",
             dbSize: 100,
             leader: this.leader,
@@ -58,7 +64,8 @@ class FakeCluster {
             downgradeInfo: undefined,
           }),
         ),
-      "Cluster/MemberList": () => behave(() => encodeMemberListResponse({ header, members: this.members })),
+      "Cluster/MemberList": () =>
+        behave(() => encodeMemberListResponse({ header: header(), members: this.members })),
       "Maintenance/MoveLeader": (request: Buffer) =>
         behave(() => {
           if (this.leader !== BigInt(index + 1)) throw new Rejection(9, "etcdserver: not leader");
@@ -190,6 +197,34 @@ describe("ClusterObserver (polls the members for the dashboard)", () => {
         ["n?[2J", "no usable address"],
       ],
     );
+  });
+
+  it("does not use the status of another cluster at a member's advertised address", async () => {
+    cluster.clusterIds[2] = 0xan;
+    const { clusterId, members, conflict } = await observe(cluster.servers[0]!.endpoint).sample();
+    assert.deepEqual(
+      [clusterId, conflict, members[2]!.status, members[2]!.failure],
+      ["7b89", undefined, undefined, "another cluster or history is at this address"],
+    );
+  });
+
+  it("names the cluster of each configured endpoint if their IDs differ", async () => {
+    cluster.clusterIds[1] = 0xan;
+    const [one, other] = cluster.servers.map(({ endpoint }) => endpoint);
+    const { conflict, members } = await observe(`${one},${other}`).sample();
+    assert.ok(conflict?.endsWith(`: ${one} has cluster 7b89; ${other} has cluster a`), conflict);
+    assert.equal(members.slice(0, 2).filter(({ status }) => status !== undefined).length, 1);
+  });
+
+  it("reports the configured endpoints that belong to no member", async () => {
+    cluster.members = cluster.members.slice(0, 1);
+    cluster.behaviour[2] = "fails";
+    const endpoints = cluster.servers.map(({ endpoint }) => endpoint);
+    const { unlisted } = await observe(endpoints.join()).sample();
+    assert.deepEqual(unlisted, [
+      { endpoint: endpoints[1], failure: "member 2 is not in the member list", isLate: false },
+      { endpoint: endpoints[2], failure: "connection closed", isLate: false },
+    ]);
   });
 
   it("sends a leadership transfer to the leader, whichever endpoint was configured", async () => {

@@ -1,24 +1,22 @@
 /**
- * The source token of an export. It tells `import` from which cluster and revision a key was read, so that the
+ * The source token of an export. It tells `import` from which cluster, history and revision a key was read, so that the
  * import can detect later changes. The token passes through the user's filters, such as `sed s/db1/db2/` or
  * `sed s/30/60/`, which would change a hexadecimal cluster ID or a decimal revision. It is therefore written
  * in rare letters, and ends with a checksum.
  */
 
 import { crc32 } from "../../../lib/hash/crc32.ts";
+import type { HistoryPoint } from "../../../lib/history.ts";
 import { hexId } from "../../../lib/text/format.ts";
 
-/** The cluster and the revision that an export reads. */
-export interface ExportPoint {
-  /** The result of {@link namespacedId}, or {@link BACKUP_ID}. */
-  readonly clusterId: bigint;
-  readonly revision: number;
-}
+/** The point that an export reads. It is a result of {@link namespacedPoint}, or has the cluster ID {@link BACKUP_ID}. */
+export type ExportPoint = HistoryPoint;
 
 /** What an export saw. Each field is undefined if the input does not record it. */
 export interface Source {
-  /** The {@link namespacedId} of the exported cluster, as `hexId` formats it. */
+  /** The cluster ID of the {@link ExportPoint}, as `hexId` formats it. */
   readonly clusterId?: string | undefined;
+  readonly historyId?: string | undefined;
   /** The revision at which the keys were read. */
   readonly exportRevision?: number | undefined;
   /**
@@ -27,8 +25,6 @@ export interface Source {
    * `exportRevision`, in which the key may be absent.
    */
   readonly modRevision?: number | undefined;
-  /** The CRC-32 of the exported value. It distinguishes two versions to which a restore gave the same revision. */
-  readonly valueHash?: number | undefined;
 }
 
 /**
@@ -50,19 +46,36 @@ export function isSameCluster(inputId: string | undefined, clusterId: string): b
 }
 
 /**
- * Returns the ID under which an export records a namespace of a cluster. Each namespace counts as a cluster of its
- * own, because the same name is another key there. For the namespace "", it is the cluster's ID.
+ * Returns the point under which an export records a namespace of a cluster. Each namespace counts as a cluster of its
+ * own, because the same name is another key there. For the namespace "", the IDs are unchanged.
  */
-export function namespacedId(clusterId: bigint, namespace: string): bigint {
+export function namespacedPoint(
+  { clusterId, historyId, revision }: HistoryPoint,
+  namespace: string,
+): ExportPoint {
+  return {
+    clusterId: namespacedId(clusterId, namespace),
+    historyId: historyId && namespacedHistoryId(historyId, namespace),
+    revision,
+  };
+}
+
+export function namespacedHistoryId(historyId: string, namespace: string): string {
+  return toHistoryId(namespacedId(BigInt(`0x${historyId}`), namespace));
+}
+
+const toHistoryId = (id: bigint): string => hexId(id).padStart(16, "0");
+
+function namespacedId(id: bigint, namespace: string): bigint {
   // The hash goes into the high bits, because `isSameCluster` rounds the low ones.
-  return BigInt.asUintN(64, clusterId) ^ (BigInt(crc32(Buffer.from(namespace))) << 32n);
+  return BigInt.asUintN(64, id) ^ (BigInt(crc32(Buffer.from(namespace))) << 32n);
 }
 
 /** The letters that stand for the hexadecimal digits 0 to f. */
 const LETTERS = "jkqvwxyzJKQVWXYZ";
 
 const tokenPattern = new RegExp(
-  `^[${LETTERS}]{1,16}(?:_[${LETTERS}]{1,16}){2}(?:(?:_[${LETTERS}]{1,16}){3})?$`,
+  `^[${LETTERS}]{1,16}(?:_[${LETTERS}]{1,16}){3}(?:(?:_[${LETTERS}]{1,16}){2})?$`,
 );
 
 /** Returns true if a value has the form of a token, whatever its checksum. A name such as `x_y_z` is too short. */
@@ -71,12 +84,9 @@ export function isTokenLike(value: unknown): boolean {
 }
 
 /** Returns the token of a whole export, or of one key if `kv` is given. */
-export function toSourceToken(
-  point: ExportPoint,
-  kv?: { key: Buffer; value: Buffer; modRevision: number },
-): string {
-  const numbers = [BigInt.asUintN(64, point.clusterId), point.revision];
-  if (kv !== undefined) numbers.push(kv.modRevision, crc32(kv.key), crc32(kv.value));
+export function toSourceToken(point: ExportPoint, kv?: { key: Buffer; modRevision: number }): string {
+  const numbers = [BigInt.asUintN(64, point.clusterId), BigInt(`0x${point.historyId ?? 0}`), point.revision];
+  if (kv !== undefined) numbers.push(kv.modRevision, crc32(kv.key));
   const body = numbers.map(toLetters).join("_");
   return `${body}_${checksumOf(body)}`;
 }
@@ -86,13 +96,13 @@ export function fromSourceToken(token: unknown, key?: Buffer): Source | undefine
   if (typeof token !== "string" || !tokenPattern.test(token)) return undefined;
   const parts = token.split("_");
   if (parts.pop() !== checksumOf(parts.join("_"))) return undefined;
-  const [clusterId, revision, modRevision, keyHash, valueHash] = parts.map(fromLetters);
+  const [clusterId, historyId, revision, modRevision, keyHash] = parts.map(fromLetters);
   const isSameKey = key !== undefined && Number(keyHash) === crc32(key);
   return {
     clusterId: hexId(clusterId!),
+    historyId: historyId ? toHistoryId(historyId) : undefined,
     exportRevision: Number(revision),
     modRevision: isSameKey ? Number(modRevision) : undefined,
-    valueHash: isSameKey ? Number(valueHash) : undefined,
   };
 }
 

@@ -22,7 +22,7 @@ const TOKEN_KEY_BYTES = 32;
 const QUEUED_NAME_LENGTH_MAX = 256;
 
 interface CredentialsOptions {
-  readonly node: Pick<MemberNode, "authorizer" | "reads" | "proposer" | "memberId" | "peerRpc">;
+  readonly node: Pick<MemberNode, "authorizer" | "reads" | "proposer" | "memberId" | "peerRpc" | "state">;
   readonly tokens: Tokens;
   readonly localTokens: LocalTokens;
   readonly passwords: Passwords;
@@ -53,7 +53,7 @@ export class Credentials {
     const tokens =
       jwt === undefined
         ? new SimpleTokens(users, memory, config.tokenTtlMs, node)
-        : new JwtTokens(jwt, memory);
+        : new JwtTokens(jwt, memory, node.state.histories);
     const passwords = new Passwords(config.bcryptCost, memory);
     return new Credentials({ node, tokens, localTokens: new LocalTokens(memory), passwords, config });
   }

@@ -10,9 +10,10 @@ import { RequestError } from "../../../lib/errors.ts";
 import type { AuthStore, Caller } from "../../auth/index.ts";
 import type { MemberNode } from "../../node/index.ts";
 import type { ClientMemory } from "../memory/client-memory.ts";
-import { TokenCache, type Tokens } from "./tokens.ts";
+import { TokenCache, type TokenHistory, type Tokens } from "./tokens.ts";
 
 type Users = Pick<AuthStore, "tokenKey" | "revision" | "user">;
+type Issuer = ClockPeers & { readonly state: { readonly histories: TokenHistory } };
 
 /**
  * Issues and verifies the default kind of auth token (--auth-token=simple). Tokens are signed with a key that
@@ -22,11 +23,13 @@ export class SimpleTokens implements Tokens {
   // Using a token on a member extends its lifetime there, until the member restarts or evicts it from the
   // cache. Disabling authentication deletes the key and so invalidates all tokens. The signature covers the
   // user's password hash, so a stolen key can forge a user's tokens only until the password changes.
+  // It also covers the ID of the history, so a recovery invalidates all tokens.
 
   readonly #users: Users;
   readonly #clock: Clock;
   readonly #ttlMs: number;
   readonly #memberId: bigint;
+  readonly #history: TokenHistory;
   readonly #memberClocks: MemberClocks;
   readonly #cache: TokenCache;
   /**
@@ -35,9 +38,10 @@ export class SimpleTokens implements Tokens {
    */
   #key = EMPTY;
 
-  constructor(users: Users, memory: ClientMemory, ttlMs: number, peers: ClockPeers) {
-    this.#memberId = peers.memberId;
-    this.#memberClocks = new MemberClocks(peers, memory.clock);
+  constructor(users: Users, memory: ClientMemory, ttlMs: number, node: Issuer) {
+    this.#memberId = node.memberId;
+    this.#history = node.state.histories;
+    this.#memberClocks = new MemberClocks(node, memory.clock);
     this.#users = users;
     this.#clock = memory.clock;
     this.#cache = new TokenCache(memory);
@@ -60,7 +64,7 @@ export class SimpleTokens implements Tokens {
     const passwordHash = this.#passwordHashOf(caller.user);
     const isSigned = isEqualInConstantTime(
       token.slice(end + 1),
-      signature(key, passwordHash, token.slice(0, end)),
+      signature(key, [this.#history.id, passwordHash, token.slice(0, end)]),
     );
     // A user without a password is never issued a token, and has no password that could be changed to revoke a forged one.
     if (!isSigned || key === EMPTY || passwordHash === "") return undefined;
@@ -96,14 +100,12 @@ export class SimpleTokens implements Tokens {
     if (key === EMPTY) throw new RequestError("authNotEnabled");
     const issuedSeconds = Math.floor(this.#clock.wallMs() / 1_000);
     const text = `${Buffer.from(user, "utf8").toString("base64url")}.${checkedAt}.${issuedSeconds}.${this.#memberId}`;
-    return `${text}.${signature(key, this.#passwordHashOf(user), text)}`;
+    return `${text}.${signature(key, [this.#history.id, this.#passwordHashOf(user), text])}`;
   }
 }
 
-function signature(key: ByteString, passwordHash: string, text: string): string {
-  return createHmac("sha256", toBytes(key))
-    .update(JSON.stringify([passwordHash, text]), "utf8")
-    .digest("base64url");
+function signature(key: ByteString, parts: readonly string[]): string {
+  return createHmac("sha256", toBytes(key)).update(JSON.stringify(parts), "utf8").digest("base64url");
 }
 
 function isEqualInConstantTime(given: string, right: string): boolean {

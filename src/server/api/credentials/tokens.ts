@@ -6,6 +6,14 @@ import type { Caller } from "../../auth/index.ts";
 import type { ClientMemory } from "../memory/client-memory.ts";
 
 /**
+ * The history that tokens are bound to. A recovery takes the auth revision back, so a password change after it might not revoke a
+ * token from before it.
+ */
+export interface TokenHistory {
+  readonly id: string;
+}
+
+/**
  * Issues and verifies authentication tokens. A client presents a token instead of its password, and can also
  * use it on other members than the one that issued it.
  */

@@ -114,6 +114,7 @@ const services = {
   "metastorepb.History": {
     CommitTimes: unary("user", codec.decodeCommitTimesRequest),
     Stamps: unary("user", codec.decodeStampsRequest),
+    Histories: withLocalLogin(unary("user", noFields, "members")),
   },
   "metastorepb.Quota": {
     QuotaSet: unary("root", codec.decodeQuotaRule),

@@ -8,6 +8,7 @@ import { createDeferred } from "../../../lib/async/deferred.ts";
 import type { Timer } from "../../../lib/clock.ts";
 import { IntMap } from "../../../lib/collections/int-map.ts";
 import { grpcCode } from "../../../lib/errors.ts";
+import { historyHeader } from "../../../lib/history.ts";
 import { limits } from "../../../lib/limits.ts";
 import { Listeners } from "../transport/listener.ts";
 import type {
@@ -18,6 +19,7 @@ import type {
 } from "../transport/transport.ts";
 import { unknownPathText } from "../transport/unknown-path.ts";
 import { invalidContentType } from "./grpc-status.ts";
+import { RepeatedField } from "./hpack/hpack-encoder.ts";
 import { HttpStream } from "./http-stream.ts";
 import { Connection, type ConnectionHooks } from "./http2/connection.ts";
 import { FairScheduler } from "./http2/fair-scheduler.ts";
@@ -49,6 +51,7 @@ export class GrpcServer implements Transport, ConnectionHooks {
   readonly #listeners: Listeners;
   /** The open HTTP/2 connections, by connection number. */
   readonly #connections = new IntMap<Connection>();
+  #historyField: RepeatedField | undefined;
   #lastNumber = 0;
   #toFlush: Connection[] = [];
   #toFlushLate: Connection[] = [];
@@ -71,6 +74,12 @@ export class GrpcServer implements Transport, ConnectionHooks {
 
   get ports(): readonly number[] {
     return this.#listeners.ports;
+  }
+
+  get historyField(): RepeatedField | undefined {
+    const id = this.#options.historyId?.();
+    if (id) this.#historyField ??= new RepeatedField(historyHeader, id);
+    return this.#historyField;
   }
 
   listen(): Promise<number> {

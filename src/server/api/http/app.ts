@@ -10,6 +10,7 @@ import type { RequestHandler } from "express";
 import express, { type NextFunction, type Request, type Response } from "express";
 import { grpcCode } from "../../../lib/errors.ts";
 import { descriptorsMax } from "../../../lib/fs/fd-limit.ts";
+import { historyHeader } from "../../../lib/history.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { Metrics } from "../../../lib/metrics/metrics.ts";
 import type { MemberNode } from "../../node/index.ts";
@@ -90,6 +91,9 @@ export function createHttpApp(options: HttpAppOptions): RequestListener {
   const app = createExpressApp(options);
   return async (req, res) => {
     try {
+      // The metrics ports open while the history may still be pending.
+      const historyId = options.operations.node.state.histories.id;
+      if (historyId !== "") res.setHeader(historyHeader, historyId);
       if (!normalizeTarget(req, res)) return;
       const { url = "" } = req;
       // The REST API and the console have stricter rules for the Host header and for CORS than etcd's endpoints.

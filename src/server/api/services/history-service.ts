@@ -1,8 +1,9 @@
-/** The server side of the `metastorepb.History` service, which reports commit times and stamps. */
+/** The server side of the `metastorepb.History` service, which reports commit times, stamps and histories. */
 
 import {
   type CommitTimesRequest,
   encodeCommitTimesResponse,
+  encodeHistoriesResponse,
   encodeStampsResponse,
   type KeyVersion,
   type Stamp,
@@ -43,13 +44,23 @@ export function createHistoryService(context: ServiceContext): Handlers<"metasto
     return encodeCommitTimesResponse({
       header: headerAt(kv.currentRevision, node),
       timesMs: revisions.map((revision) => table.timeOf(revision) ?? 0),
-      revision: table.revisionAt(timeMs) ?? 0,
+      revision: timeMs === 0 ? 0 : (table.revisionAt(timeMs, node.commitTimeProposer.clusterTimeMs()) ?? 0),
       oldestRevision,
       oldestTimeMs: table.timeOf(oldestRevision) ?? 0,
       earliestTimeMs: table.earliestTimeMs ?? 0,
     });
   };
-  return { CommitTimes: commitTimes, Stamps: (request, call) => respondToStamps(context, request, call) };
+  return {
+    CommitTimes: commitTimes,
+    Stamps: (request, call) => respondToStamps(context, request, call),
+    Histories: () =>
+      encodeHistoriesResponse({
+        header: headerAt(node.kv.currentRevision, node),
+        histories: [...node.state.histories.records],
+        lastTerm: node.raft.lastTerm,
+        lastIndex: node.raft.lastIndex,
+      }),
+  };
 }
 
 async function respondToStamps(

@@ -5,6 +5,8 @@
 
 import { decoder, encoder, type Member, type Reader, type Writer } from "../../../codec/index.ts";
 import { DecodeError } from "../../../lib/errors.ts";
+import { type HistoryRecord, isHistoryId } from "../../../lib/history.ts";
+import { limits } from "../../../lib/limits.ts";
 import type { LeaseRecord } from "../../lease/index.ts";
 import type { ConfState } from "../../raft/index.ts";
 
@@ -19,6 +21,8 @@ export interface Origin {
   readonly productVersion: string;
   readonly takenAtMs: number;
   readonly leaseTimeMs: number;
+  /** The history of the backup and its ancestors, newest first. */
+  readonly histories: readonly HistoryRecord[];
   /**
    * Raft log index and revision at the time of the backup. If the database now has different values, it was
    * modified later and this metadata is outdated.
@@ -44,9 +48,27 @@ export function decodeOrigin(bytes: Buffer): Origin {
     productVersion: textOf(found["productVersion"]),
     takenAtMs: integerOf(found["takenAtMs"]),
     leaseTimeMs: integerOf(found["leaseTimeMs"]),
+    histories: historiesOf(found["histories"]),
     index: integerOf(found["index"]),
     revision: integerOf(found["revision"]),
   };
+}
+
+function historiesOf(value: unknown): HistoryRecord[] {
+  if (!Array.isArray(value) || value.length > limits.historyRecordsMax)
+    throw new DecodeError("the backup's list of histories is malformed");
+  return value.map((found: Record<string, unknown> | null) => {
+    const record = {
+      id: textOf(found?.["id"]),
+      reason: textOf(found?.["reason"]),
+      timeMs: integerOf(found?.["timeMs"]),
+      firstRevision: integerOf(found?.["firstRevision"]),
+      parentId: textOf(found?.["parentId"]),
+      forkRevision: integerOf(found?.["forkRevision"]),
+    };
+    if (!isHistoryId(record.id)) throw new DecodeError("a history in the backup has a malformed ID");
+    return record;
+  });
 }
 
 /**

@@ -133,6 +133,7 @@ function metaPairs(
         productVersion,
         takenAtMs,
         leaseTimeMs,
+        histories: meta.history?.records ?? [],
         index,
         revision,
       }),

@@ -6,8 +6,8 @@
 import { type ArchivedEntry, type Checkpoint, UnknownFieldError } from "../../../codec/index.ts";
 import { SystemClock } from "../../../lib/clock.ts";
 import { StorageFailure, UsageError } from "../../../lib/errors.ts";
-import { type Entry, entryType } from "../../raft/index.ts";
-import { hasCommandKind, type StateMachine } from "../../state/index.ts";
+import type { Entry } from "../../raft/index.ts";
+import type { StateMachine } from "../../state/index.ts";
 import { readSnapshot } from "../../storage/index.ts";
 import { encodeStateBackup } from "../offline-backup.ts";
 import { type ScratchOptions, ScratchState } from "./scratch-state.ts";
@@ -186,13 +186,9 @@ class Replay {
     }
     const selected = this.#cut?.select(entries) ?? entries;
     for (let at = 0; at < selected.length && this.#revision < this.#revisionMax; ) {
-      // Only a revision bump advances the revision by more than one, so nothing else in a batch can pass the target.
-      const before = this.#revision;
-      const batch = selected.slice(at, at + Math.min(BATCH_ENTRIES_MAX, this.#revisionMax - before));
-      const bumpAt = batch.findIndex(isRevisionBump);
-      if (bumpAt >= 0) batch.length = Math.max(1, bumpAt);
+      // Within one history an entry creates at most one revision, so a batch cannot pass the target.
+      const batch = selected.slice(at, at + Math.min(BATCH_ENTRIES_MAX, this.#revisionMax - this.#revision));
       await this.#scratch.apply(batch as readonly Entry[]);
-      if (this.#revision > this.#revisionMax) throw this.#skipped(before);
       at += batch.length;
       this.#timeMs = batch.at(-1)!.timeMs;
       this.#options.onProgress?.(this.#point);
@@ -252,23 +248,12 @@ class Replay {
     );
   }
 
-  #skipped(before: number): UsageError {
-    return new UsageError(
-      `cannot restore revision ${this.#revisionMax}: in ${this.#options.source.name}, a recovery from a lost majority advanced the revision from ${before} to ${this.#revision}`,
-      `Select revision ${before} for the state that was recovered. Only an earlier chain can contain writes that were lost.`,
-    );
-  }
-
   #corrupt(what: string): StorageFailure {
     return new StorageFailure(
       `${this.#options.source.name} is corrupt: ${what}`,
       `Restore an earlier point, or use another chain.`,
     );
   }
-}
-
-function isRevisionBump({ type, data }: ArchivedEntry): boolean {
-  return type === entryType.normal && hasCommandKind(data, "revisionBump");
 }
 
 function timeText(timeMs: number): string {

@@ -68,7 +68,7 @@ export const memberFlags = {
   }),
   recoverFrom: ruleInput("recover-from", "metastore", "CLUSTER", {
     parser: asOptionalText,
-    help: "Name of the only member that still has its data. Once all other members confirm that they are empty, it continues alone, and they join it. Writes that it had not received are lost, the revision advances by one billion, and the history is compacted. Needs --rejoin. It acts only once, and has no effect while a quorum has data.",
+    help: "Name of the only member that still has its data. Once all other members confirm that they are empty, it continues alone, and they join it. Writes that it had not received are lost, the revision jumps ahead, and earlier revisions are compacted. Needs --rejoin. It acts only once, and has no effect while a quorum has data.",
   }),
   name: ruleInput("name", "etcd", "MEMBER", {
     parser: asText,
@@ -141,7 +141,7 @@ export const memberFlags = {
   forceNewCluster: setting("force-new-cluster", "etcd", "CLUSTER", {
     parser: asBoolean,
     default: "false",
-    help: "Remove all other members from the cluster and continue with this member's data. Use this flag only after a majority of members is permanently lost. If another voter is removed, the revision advances by one billion and the history is compacted. It takes effect on every start, so unset it after the recovery.",
+    help: "Remove all other members from the cluster and continue with this member's data. Use this flag only after a majority of members is permanently lost. The revision jumps ahead, and earlier revisions are compacted. It takes effect on every start, so unset it after the recovery.",
   }),
   initialClusterToken: ruleInput("initial-cluster-token", "etcd", "CLUSTER", {
     parser: asText,

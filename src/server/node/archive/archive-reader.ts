@@ -175,6 +175,7 @@ export class ArchiveReader {
       revision: state.store.currentRevision,
       timeMs: commitTimeProposer.clusterTimeMs(),
       sizeBytes: state.sizeBytes,
+      history: state.histories.records[0]!,
     };
     return {
       start,
@@ -183,9 +184,9 @@ export class ArchiveReader {
     };
   }
 
-  async #resume({ fingerprint, index, term, entryHash }: FollowPosition): Promise<void> {
+  async #resume({ historyId, index, term, entryHash }: FollowPosition): Promise<void> {
     const { state, stableLog, archiveFeed } = this.#node;
-    if (fingerprint !== state.clusterFingerprint) throw outOfRange(index, "it belongs to another cluster");
+    if (historyId !== state.histories.id) throw outOfRange(index, "it belongs to another history");
     if (index > state.appliedIndex) throw outOfRange(index, `the log ends at entry ${state.appliedIndex}`);
     this.sentIndex = index;
     let entry = archiveFeed.entryAt(index);
@@ -249,8 +250,8 @@ export class ArchiveReader {
   }
 
   #positionOf({ index, term }: Pick<Entry, "index" | "term">, entry: Entry | undefined): FollowPosition {
-    const fingerprint = this.#node.state.clusterFingerprint;
-    return { fingerprint, index, term, entryHash: entry === undefined ? "" : hashOf(entry) };
+    const historyId = this.#node.state.histories.id;
+    return { historyId, index, term, entryHash: entry === undefined ? "" : hashOf(entry) };
   }
 }
 

@@ -63,8 +63,7 @@ export class CommitTimeProposer {
     if (!raft.isLeader) return;
     const wallMs = clock.wallMs();
     if (this.#isRecorded(wallMs + this.#correctionMs)) return;
-    // The cluster fingerprint is derived from the id of the first command, and a `commitTime` command has none.
-    if (state.isBeforeFirstCommand) return;
+    if (state.histories.isPending) return;
     const timeMs = Math.max(1, Math.floor(this.#agreedTimeMs(wallMs)));
     this.#correctionMs = timeMs - wallMs;
     if (

@@ -3,10 +3,10 @@
  * has forgotten its log or its votes.
  */
 
-import type { Member } from "../../../codec/index.ts";
+import type { HistoryRecord, Member } from "../../../codec/index.ts";
 import {
-  firstFingerprintIn,
   hasStarted,
+  historiesIn,
   type Membership,
   membershipInLog,
   recoverMembership,
@@ -25,12 +25,11 @@ import type { RecoveredState } from "../types.ts";
 export class IdentityChecks implements IdentityInfo {
   readonly #node: MemberNode;
   readonly #snapshotIndex: number;
-  /**
-   * The value that distinguishes this cluster from others with the same ids, as computed at startup from the first
-   * committed command in the log. It is used until the state machine has applied that command.
-   */
+  /** The fingerprint according to the committed log at startup. It is used until the state machine has applied that entry. */
   readonly #recoveredFingerprint: string;
   readonly #startedInLog: ReadonlySet<bigint>;
+  readonly #committedAtStart: Membership;
+  readonly #historiesAtStart: readonly HistoryRecord[];
   /**
    * The Raft commit index found on disk at startup. Until this member has replayed its log up to this index,
    * its member list may contain outdated peer URLs.
@@ -44,19 +43,39 @@ export class IdentityChecks implements IdentityInfo {
     this.#recoveredFingerprint = clusterFingerprint;
     this.#recoveredCommit = hardState.commit;
     this.#startedInLog = new Set(members.filter(hasStarted).map(({ id }) => id));
+    const committed = entries.filter(({ index }) => index <= hardState.commit);
+    this.#committedAtStart = membershipInLog(node.state, committed);
+    this.#historiesAtStart = historiesIn(committed);
+  }
+
+  /**
+   * Returns whether `peer` has been removed, even if this member has not replayed the removal yet. The members that a
+   * forced recovery has removed can have other entries with the same indexes and terms, so Raft must never hear from them.
+   */
+  isRemoved(peer: bigint): boolean {
+    return this.#committedAtStart.isRemoved(peer) || this.#node.state.membership.isRemoved(peer);
   }
 
   get clusterFingerprint(): string {
     const { state } = this.#node;
-    return state.isBeforeFirstCommand ? this.#recoveredFingerprint : state.clusterFingerprint;
+    return state.histories.isPending ? this.#recoveredFingerprint : state.histories.fingerprint;
   }
 
   get fingerprintOnDisk(): string | undefined {
     const { state, stableLog } = this.#node;
-    if (!state.isBeforeFirstCommand) return state.clusterFingerprint;
-    return firstFingerprintIn(
+    if (!state.histories.isPending) return state.histories.fingerprint;
+    return historiesIn(
       stableLog.entries(stableLog.firstIndex(), stableLog.lastIndex() + 1, Number.POSITIVE_INFINITY),
-    );
+    )[0]?.id;
+  }
+
+  get historyId(): string {
+    return this.#node.state.histories.id;
+  }
+
+  isAncestor(historyId: string): boolean {
+    const records = [...this.#historiesAtStart, ...this.#node.state.histories.records];
+    return historyId !== "" && records.some(({ parentId }) => parentId === historyId);
   }
 
   get lastIndex(): number {
@@ -64,7 +83,7 @@ export class IdentityChecks implements IdentityInfo {
   }
 
   get isRestored(): boolean {
-    return this.#node.state.isBeforeFirstCommand && this.#snapshotIndex > 0;
+    return this.#node.state.histories.isPending && this.#snapshotIndex > 0;
   }
 
   /**

@@ -208,8 +208,12 @@ export const admissionRules = [
   {
     name: "unknown-member",
     status: 404,
-    rejects: ({ isKnown, isSettled, provisionalPeers, options }) =>
-      !isKnown && (isSettled || provisionalPeers >= options.limits.provisionalPeersMax),
+    // A forced recovery cannot remove a member whose addition the survivor has missed. That member may lead the old history.
+    rejects: ({ peer, isKnown, isSettled, provisionalPeers, options, status }) =>
+      !isKnown &&
+      (isSettled ||
+        provisionalPeers >= options.limits.provisionalPeersMax ||
+        status.identityInfo.isAncestor(peer.historyId)),
     message: ({ peer }) => `the sender ${hexId(peer.from)} is not a known member`,
   },
   {
@@ -299,6 +303,7 @@ export class Admission {
       process,
       hasLeaderContact,
       fingerprint: identityInfo.clusterFingerprint,
+      historyId: identityInfo.historyId,
       lastIndex: identityInfo.lastIndex,
       hasReceiverStarted: rejection === undefined && identityInfo.hasStarted(peer),
       connectedProcess: live?.isVerified ? live.process : "",

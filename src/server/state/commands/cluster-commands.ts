@@ -1,6 +1,7 @@
 /** The rows of the command table that concern the cluster as a whole. */
 
 import { type AlarmMember, alarmAction, encodeAlarmRequest, toJson } from "../../../codec/index.ts";
+import { isHistoryId } from "../../../lib/history.ts";
 import { limits } from "../../../lib/limits.ts";
 import { clusterVersionKnown } from "../../storage/cluster-version.ts";
 import type { CommandSpec } from "./command-spec.ts";
@@ -87,10 +88,10 @@ export const commitTime: CommandSpec<"commitTime", undefined> = {
   describe: ({ timeMs }) => ({ timeMs }),
 };
 
-/** Skips the revisions that lost members may have given to clients. See bootstrap/force-new-cluster.ts. */
-export const revisionBump: CommandSpec<"revisionBump", undefined> = {
-  isWellFormed: ({ amount }) => amount > 0 && amount <= limits.restoredRevisionMax,
-  validateForwarded: () => "only a forced recovery may advance the revision without a write",
+/** Begins a history. If its first revision is ahead, the revisions in between are skipped and all earlier ones are compacted. */
+export const beginHistory: CommandSpec<"beginHistory", undefined> = {
+  isWellFormed: ({ record }) => isHistoryId(record.id) && record.firstRevision <= limits.restoredRevisionMax,
+  validateForwarded: () => "only the leader or a forced recovery may begin a history",
   authorize: "membersOnly",
   hasId: false,
   // The new revision has no records to stamp. It has the keys and the commit time that precede it.
@@ -104,10 +105,10 @@ export const revisionBump: CommandSpec<"revisionBump", undefined> = {
   isWithinKeyLimit: () => true,
   isRejectedIfCorrupt: false,
   needsSpace: () => false,
-  apply: ({ amount }, { store, commitTimes, authorizer }) => {
-    store.bumpRevision(amount);
-    authorizer.users.advanceRevision(amount);
+  apply: ({ record }, { histories, store, commitTimes }) => {
+    if (!histories.begin(record) || record.firstRevision <= store.currentRevision) return undefined;
+    store.bumpRevision(record.firstRevision - store.currentRevision);
     return void commitTimes.compact();
   },
-  describe: ({ amount }) => ({ amount }),
+  describe: ({ record }) => ({ ...record }),
 };

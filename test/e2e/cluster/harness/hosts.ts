@@ -51,7 +51,7 @@ export class Hosts {
 
   /**
    * Runs the lines of a command block in order and returns their output. Every line must succeed, except that
-   * `cluster status` and `cluster health` may report unhealthy members.
+   * `cluster status` and `cluster health` may report unhealthy members, and `doctor --data-dir` a lost quorum.
    */
   async runBlock(block: string): Promise<string> {
     const waiting: { readonly line: string; readonly result: Promise<CommandResult> }[] = [];
@@ -59,7 +59,8 @@ export class Hosts {
     const check = (line: string, result: CommandResult): void => {
       output += result.output;
       const isReport = /^metastore (doctor|cluster (status|health))/.test(line) && result.exitCode === 9;
-      if (result.exitCode !== 0 && !isReport)
+      const isRecovery = line.startsWith("metastore doctor --data-dir ") && result.exitCode === 4;
+      if (result.exitCode !== 0 && !isReport && !isRecovery)
         throw new Error(`${line}\nexited with code ${result.exitCode}: ${result.output.slice(-1_000)}`);
     };
     for (const line of block.trim().split("\n")) {

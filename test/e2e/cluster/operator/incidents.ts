@@ -7,6 +7,7 @@ import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { revisionFloorAt } from "../../../../src/lib/history.ts";
 import { until } from "../../../support/harness/polling.ts";
 import { type Hosts, runbook } from "../harness/index.ts";
 import type { Writers } from "./writers.ts";
@@ -140,10 +141,11 @@ async function loseMajority({ hosts, writers }: IncidentContext): Promise<void> 
     writers.acknowledged.size,
     "the backup of the surviving member must have every acknowledged write",
   );
+  const floor = revisionFloorAt(Date.now());
   await hosts.runBlock(blockOf(section, 1));
   await writers.waitForProgress();
   assert.ok(
-    [...writers.acknowledged.values()].some((revision) => revision > rescued + 1e9),
+    floor > rescued && [...writers.acknowledged.values()].some((revision) => revision > floor),
     "the recovery must skip the revisions that the lost members may have used",
   );
   await assertStartFails(hosts, third, /the member has been permanently removed from the cluster/);

@@ -435,11 +435,14 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
       await prometheus.untilFiring("MetaStoreNoLeader", "MetaStoreRejoinWaiting");
       const kept = await storedKeys(client, true).finally(() => client.destroy());
       note(`the survivor lacked ${acceptLoss(kept, performance.now()).length} acknowledged writes`);
-      assert.match(
-        await follow("save-survivor", { POD: survivor }),
-        /revision \d+.*log index \d+, log term \d+/,
-      );
-      const file = join(workFolder, `${survivor}.snap`);
+      const copy = join(workFolder, survivor);
+      rmSync(copy, { recursive: true, force: true });
+      await follow("save-survivor", { POD: survivor });
+      // doctor exits with code 4, because it reaches no member.
+      const report = await follow("find-newest", { ARCHIVE_URL: storage.url }).catch(String);
+      assert.match(report, /The newest data is in .*member metastore-1 at .* log term \d+, index \d+/);
+      const file = `${copy}.snap`;
+      await run(process.execPath, "bin/run.js", "snapshot", "save", file, "--data-dir", join(copy, "data"));
       const saved = await run(process.execPath, "bin/run.js", "snapshot", "ls", file);
       assert.ok(saved.includes(KEY_PREFIX), saved);
       for (const pod of others) await follow("replace-volume", { POD: pod });
@@ -454,21 +457,19 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
   );
 
   step(
-    "restores the chosen history of an archive that has several",
+    "restores the newest history of an archive that has several, after a failed attempt",
     async () => {
       await untilNoAlerts();
       await untilWritesSucceed();
       await follow("save-values");
       await follow("remove-release");
       const removalMs = performance.now();
-      const failure = await follow("restore-archive").then(
-        () => assert.fail("no history was chosen"),
-        String,
+      await assert.rejects(
+        follow("restore-archive", {}, ["restore.extraArgs={--chain,none}"]),
+        /no chain none/,
       );
-      const chains = [...failure.matchAll(/--chain (\w+) \(.*? to revision \d+ at (\S+?)\)/g)];
-      const [, latest] = chains.sort((a, b) => b[2]!.localeCompare(a[2]!))[0] ?? assert.fail(failure);
       await follow("remove-failed-restore");
-      await follow("restore-archive", {}, [`restore.extraArgs={--chain,${latest}}`]);
+      await follow("restore-archive");
       const lostMs = acceptLoss(await keysOf("metastore-0"), removalMs);
       assert.ok((lostMs.at(-1) ?? 0) - (lostMs[0] ?? 0) <= ARCHIVE_LOSS_MS_MAX);
     },

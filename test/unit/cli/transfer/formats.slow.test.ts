@@ -30,7 +30,7 @@ import type { ByteString } from "../../../../src/lib/bytes.ts";
 type Pairs = readonly (readonly [key: string, value: string])[];
 
 const prefix = Buffer.from("p/");
-const point = { clusterId: 0xdb1d_b130_3030_db11n, revision: 3_030 };
+const point = { clusterId: 0xdb1d_b130_3030_db11n, historyId: "00db130db130db13", revision: 3_030 };
 const sorted = (pairs: Pairs): Pairs => [...pairs].sort(([left], [right]) => (left < right ? -1 : 1));
 
 async function* kvsOf(pairs: Pairs, failure?: Error): AsyncGenerator<KeyValue> {
@@ -145,6 +145,11 @@ describe("The file formats of the CLI's export and import commands", function ()
         await sourcesOf(text.replaceAll("db1", "db2").replaceAll("30", "60").replaceAll("source", "replica")),
         [["db1db1303030db11", 3_030, format === "jsonl" ? 130 : undefined]],
       );
+    });
+
+    it(`${format} preserves the exported history`, async () => {
+      const [entry] = await entriesOf((await exported(format, [["p/A", ""]])).join(""));
+      assert.equal(entry?.historyId, point.historyId);
     });
 
     it(`import rejects ${format} input whose source token was edited`, async () => {

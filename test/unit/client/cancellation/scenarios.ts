@@ -290,6 +290,7 @@ const administration: Record<string, Run | Scenario> = {
   "QuotaClient.remove": denied(({ client, signal }) => client.quotas.remove("other/", { signal })),
   "QuotaClient.list": ({ client, signal }) => client.quotas.list({ signal }),
   "MaintenanceClient.status": asRoot(({ client, signal }) => client.maintenance.status({ signal })),
+  "MaintenanceClient.histories": ({ client, signal }) => client.maintenance.histories({ signal }),
   "MaintenanceClient.endpointStatus": ({ client, signal }) => client.maintenance.endpointStatus({ signal }),
   "MaintenanceClient.endpointHealth": ({ client, signal }) => client.maintenance.endpointHealth({ signal }),
   "MaintenanceClient.moveLeader": denied(({ client, signal }) =>

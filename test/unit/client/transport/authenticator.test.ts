@@ -81,6 +81,24 @@ describe("The client's Authenticator", () => {
     });
   });
 
+  it("continues streams, and reports the cause to calls, while a fixed password that has worked is rejected", async () => {
+    const client = await open("one");
+    await client.kv.put("a", "1");
+    Object.assign(server, { password: "older", outdated: 1 });
+    const failed = assert.rejects(client.kv.put("a", "2"), { etcdCode: "authFailed", retryable: true });
+    await until(() => retries.length >= 2);
+    clock.advance(600_000);
+    await failed;
+    const watcher = client.watch("a");
+    let isReported = false;
+    watcher.on("disconnected", ({ etcdCode }) => {
+      isReported ||= etcdCode === "authFailed";
+    });
+    await clock.advanceUntil(until(() => isReported));
+    server.password = "one";
+    await clock.advanceUntil(watcher.created);
+  });
+
   it("continues calls and streams if the server's password changes before the function returns the new one", async () => {
     let password = "one";
     const client = await open(() => password);

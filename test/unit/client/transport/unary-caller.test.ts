@@ -409,30 +409,35 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
     assert.equal(logins, 2);
   });
 
-  it("sends no token while authentication is disabled, and obtains one once it is enabled", async () => {
-    let isOn = false;
-    const tokens: unknown[] = [];
-    const server = await startFakeServer({
-      unary: {
-        "Auth/Authenticate": () => {
-          if (isOn) return Buffer.from([0x12, 1, 0x74]);
-          throw new Rejection(grpcCode.failedPrecondition, "etcdserver: authentication is not enabled");
+  // The second rejection is that of a client whose certificate names a user without permissions.
+  for (const [code, text] of [
+    [grpcCode.invalidArgument, "user name is empty"],
+    [grpcCode.permissionDenied, "permission denied"],
+  ] as const) {
+    it(`sends no token while authentication is disabled, and obtains one after "${text}"`, async () => {
+      let isOn = false;
+      const tokens: unknown[] = [];
+      const server = await startFakeServer({
+        unary: {
+          "Auth/Authenticate": () => {
+            if (isOn) return Buffer.from([0x12, 1, 0x74]);
+            throw new Rejection(grpcCode.failedPrecondition, "etcdserver: authentication is not enabled");
+          },
+          "KV/Range": (_request, call) => {
+            const [token] = call.metadata.get("token");
+            tokens.push(token);
+            if (isOn && token === undefined) throw new Rejection(code, `etcdserver: ${text}`);
+            return emptyRange;
+          },
         },
-        "KV/Range": (_request, call) => {
-          const [token] = call.metadata.get("token");
-          tokens.push(token);
-          if (isOn && token === undefined)
-            throw new Rejection(grpcCode.invalidArgument, "etcdserver: user name is empty");
-          return emptyRange;
-        },
-      },
+      });
+      const { kv } = open({ endpoints: server.endpoint, user: { name: "alice", password: "secret" } });
+      await kv.get("a");
+      isOn = true;
+      await kv.get("a");
+      assert.deepEqual(tokens, [undefined, undefined, "t"]);
     });
-    const { kv } = open({ endpoints: server.endpoint, user: { name: "alice", password: "secret" } });
-    await kv.get("a");
-    isOn = true;
-    await kv.get("a");
-    assert.deepEqual(tokens, [undefined, undefined, "t"]);
-  });
+  }
 
   it("obtains the token for calls and watches from another member if one is partitioned", async () => {
     const watch = scripted((_, call) => respond(call, 1, { created: true }));

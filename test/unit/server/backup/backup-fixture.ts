@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import type { Member } from "../../../../src/codec/index.ts";
+import { type HistoryRecord, historyReason } from "../../../../src/lib/history.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { BackupFile } from "../../../../src/server/backup/backup-file.ts";
 import { encodeBackup } from "../../../../src/server/backup-format/etcd/index.ts";
@@ -38,6 +39,19 @@ export function busyState(seed: number, commands = 300): StateMachine {
     context: encodePeerUrls(["http://127.0.0.1:2380"]),
   });
   for (const command of randomCommands(createPrng(seed), commands)) applyTo(state, command);
+  return state;
+}
+
+/** Returns the record of a history. Histories with a higher `serial` are newer. */
+export function historyOf(serial: number, parent?: HistoryRecord, forkRevision = 0): HistoryRecord {
+  const reason = parent === undefined ? historyReason.bootstrap : historyReason.restore;
+  const id = String(serial).padStart(16, "0");
+  return { id, reason, timeMs: serial, firstRevision: 1, parentId: parent?.id ?? "", forkRevision };
+}
+
+/** Gives a state a history and its ancestors, newest first. */
+export function withHistories(state: StateMachine, ...records: HistoryRecord[]): StateMachine {
+  state.histories.restore({ records, pending: undefined, fingerprint: records[0]!.id });
   return state;
 }
 

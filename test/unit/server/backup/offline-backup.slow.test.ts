@@ -3,7 +3,11 @@ import { lstatSync, mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { NodeFs } from "../../../../src/lib/fs/fs.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
-import { backupOfStopped, readStoppedMember } from "../../../../src/server/backup/offline-backup.ts";
+import {
+  backupOfStopped,
+  describeStoppedMember,
+  readStoppedMember,
+} from "../../../../src/server/backup/offline-backup.ts";
 import { inspectBackup } from "../../../../src/server/backup/reader.ts";
 import { replayLog } from "../../../../src/server/node/index.ts";
 import { rocksSkipReason } from "../../../contract/rocks-module.ts";
@@ -89,6 +93,12 @@ describe("Backup of a stopped member", () => {
           fileOf(await joined(backupOfStopped(new NodeFs(), dataDir, scratch))),
         );
         assert.equal(report.keys, 1);
+        const { clusterId, memberId, members, histories, term, index, revision } = report;
+        assert.deepEqual(await describeStoppedMember(new NodeFs(), dataDir, scratch), {
+          ...{ clusterId, memberId, members, histories, term, index, revision },
+          name: "default",
+          historyId: server.node.state.histories.id,
+        });
         assert.deepEqual(changeTimes(), before);
         assert.deepEqual(readdirSync(scratch), []);
       } finally {

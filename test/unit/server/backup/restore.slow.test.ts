@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { alarmAction, alarmType } from "../../../../src/codec/index.ts";
 import { type ByteString, fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { RequestError, StorageFailure, UsageError } from "../../../../src/lib/errors.ts";
-import { termsPerEra } from "../../../../src/lib/identity/era.ts";
+import { revisionFloorAt } from "../../../../src/lib/history.ts";
 import { limits } from "../../../../src/lib/limits.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
@@ -34,14 +34,15 @@ const cluster = urls.map((url, i) => `n${i + 1}=${url}`).join(",");
 interface Changes {
   readonly flags?: Record<string, string>;
   readonly env?: Record<string, string>;
-  readonly bumpRevision?: number;
+  readonly bumpRevision?: number | undefined;
   readonly file?: BackupFile;
   readonly memory?: ConfigInput["memory"];
   readonly skipsHashCheck?: boolean;
 }
 
 function restore(fs: SimFs, backup: Uint8Array, changes: Changes = {}): Promise<RestoredMember> {
-  const { flags = {}, env = {}, bumpRevision = 0, file = fileOf(backup) } = changes;
+  const { flags = {}, env = {}, file = fileOf(backup) } = changes;
+  const { bumpRevision } = { bumpRevision: 0, ...changes };
   return restoreSnapshot({
     fs,
     backup: file,
@@ -246,21 +247,6 @@ describe("Restoring a backup into a data directory", function () {
     assert.deepEqual([again.revision, again.backup.keys], [revision, source.store.stats().liveKeys]);
   });
 
-  it("lets a password change revoke a token that was issued after the backup, by advancing the auth revision too", async () => {
-    const original = createState();
-    const change = (state: StateMachine, ...args: Parameters<typeof authChange>) =>
-      state.apply({ kind: "auth", change: authChange(...args) });
-    change(original, "userAdd", { name: "alice", passwordHash: "$" });
-    const bytes = await backupOf(original);
-    for (const role of ["a", "b", "c"]) change(original, "roleAdd", { role });
-    const fs = new SimFs({ seed: 1 });
-    await restore(fs, bytes, { bumpRevision: 1_000 });
-    const { state, storage } = await opened(fs);
-    change(state, "userChangePassword", { name: "alice", passwordHash: "$$" });
-    assert.ok(state.authorizer.users.user("alice")!.since > original.authorizer.users.revision);
-    await storage.close();
-  });
-
   it("derives different cluster ids for different values of --bump-revision", async () => {
     const [bumped, unbumped] = await Promise.all(
       [1_000, 0].map((bumpRevision) => restore(new SimFs({ seed: 1 }), backup, { bumpRevision })),
@@ -358,18 +344,19 @@ describe("Restoring a backup into a data directory", function () {
     await storage.close();
   });
 
-  it("starts in a higher log term than a member left over from the old cluster, even after a forced recovery", async () => {
-    const termAfter = async (bumpRevision: number): Promise<number> => {
+  it("leaves a pending history that jumps only without --bump-revision", async () => {
+    const { currentRevision } = source.store;
+    for (const bumpRevision of [undefined, 0, 1_000]) {
       const fs = new SimFs({ seed: 1 });
       await restore(fs, backup, { bumpRevision });
       const { storage } = await opened(fs);
+      const { histories, store } = storage.state;
+      const nowMs = Date.UTC(2027, 0, 1);
+      const { firstRevision, forkRevision } = histories.pendingRecord("id", nowMs, store.currentRevision);
+      const expected = bumpRevision === undefined ? revisionFloorAt(nowMs) : currentRevision + bumpRevision;
+      assert.deepEqual([firstRevision, forkRevision], [expected, currentRevision]);
       await storage.close();
-      assert.equal(storage.opened.snapshotRecord?.term, storage.opened.hardState.term);
-      return storage.opened.hardState.term;
-    };
-    const first = await termAfter(limits.revisionBumpDefault);
-    assert.ok(first > 50 * termsPerEra, `term ${first}`);
-    assert.ok((await termAfter(2 * limits.revisionBumpDefault)) > first + 50 * termsPerEra);
+    }
   });
 
   it("uses the storage engine given by --storage, or the memory engine by default", async () => {
@@ -392,22 +379,28 @@ describe("Restoring a backup into a data directory", function () {
     assert.equal((await restore(fs, backup, { bumpRevision: bumpMax })).revision, limits.restoredRevisionMax);
   });
 
-  it("rejects a non-empty or locked directory without modifying it", async () => {
-    const content = Buffer.from("mine");
-    const full = new SimFs({ seed: 1 });
-    await full.createDirectory(path);
-    full.place(`${path}/notes`, content);
+  it("accepts a directory with other entries as serve does, and keeps them whether it fails or succeeds", async () => {
+    const fs = new SimFs({ seed: 1 });
+    await fs.createDirectory(`${path}/lost+found`);
+    fs.place(`${path}/notes`, Buffer.from("mine"));
+    fs.capacityBytes = fs.usedBytes + 1_000;
+    await assert.rejects(restore(fs, backup), /ENOSPC/);
+    assert.deepEqual(await fs.readDirectory(path), ["lost+found", "notes"]);
+    fs.capacityBytes = Number.POSITIVE_INFINITY;
+    await restore(fs, backup);
+    assert.deepEqual(await fs.readDirectory(path), ["lost+found", "member", "notes"]);
+  });
+
+  it("rejects a file, a directory with a member or a locked directory without modifying it", async () => {
     const file = new SimFs({ seed: 1 });
-    file.place(path, content);
-    for (const fs of [full, file]) {
-      const before = fs.operations;
-      await assert.rejects(restore(fs, backup), usage(/not empty/));
-      assert.equal(fs.operations, before);
-    }
+    file.place(path, Buffer.from("mine"));
+    const { operations } = file;
+    await assert.rejects(restore(file, backup), usage(/not empty.*it is not a directory/));
+    assert.equal(file.operations, operations);
     const served = new SimFs({ seed: 1 });
     await restore(served, backup);
     const before = served.operations;
-    await assert.rejects(restore(served, backup), usage(/not empty/));
+    await assert.rejects(restore(served, backup), usage(/not empty.*\/restored\/member contains/));
     assert.equal(served.operations, before);
     const locked = new SimFs({ seed: 1 });
     const directory = await DataDir.open(locked, path);

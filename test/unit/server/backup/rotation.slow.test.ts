@@ -7,7 +7,6 @@ import { Output } from "../../../../src/cli/output/output.ts";
 import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { StorageFailure } from "../../../../src/lib/errors.ts";
 import { type Fs, NodeFs } from "../../../../src/lib/fs/fs.ts";
-import { termsPerEra } from "../../../../src/lib/identity/era.ts";
 import {
   newestBackup,
   type RotationOptions,
@@ -16,13 +15,18 @@ import {
 } from "../../../../src/server/backup/rotation.ts";
 import { SimFs, SimFsError, type SimFsOptions } from "../../../simulation/environment/disk.ts";
 import { MemoryStore } from "../../../support/archive/memory-store.ts";
-import { backupOf, blocksOf, busyState, header } from "./backup-fixture.ts";
+import { backupOf, blocksOf, busyState, header, historyOf, withHistories } from "./backup-fixture.ts";
 
 const directory = "/var/backups";
 const now = new Date("2026-03-01T14:00:00.250Z");
 const nameOf = (sequence: number): string =>
   `metastore-${String(sequence).padStart(6, "0")}-20260301T140000Z.snap`;
 const pathOf = (sequence: number): string => join(directory, nameOf(sequence));
+const quiet = new Output(
+  { format: "simple", isColored: false, isQuiet: true },
+  process.stdout,
+  process.stderr,
+);
 
 describe("Saving a backup and removing old ones (saveAndRotate)", () => {
   let bytes: Buffer;
@@ -50,12 +54,7 @@ describe("Saving a backup and removing old ones (saveAndRotate)", () => {
 
   it("rotates in a bucket, where a corrupt backup or a failed upload stores and removes nothing", async () => {
     const bucket = new MemoryStore();
-    const out = new Output(
-      { format: "simple", isColored: false, isQuiet: true },
-      process.stdout,
-      process.stderr,
-    );
-    const store = new StoredBackups(bucket, { kind: "plaintext" }, out);
+    const store = new StoredBackups(bucket, { kind: "plaintext" }, quiet);
     const upload = (content: Buffer) =>
       uploadAndRotate(new NodeFs(), blocksOf(content), { store, now, keep: 1 });
     const { file } = await upload(bytes);
@@ -72,12 +71,7 @@ describe("Saving a backup and removing old ones (saveAndRotate)", () => {
   it("ignores the backups in a subfolder of a bucket, which may belong to another cluster", async () => {
     const bucket = new MemoryStore();
     for (const key of [nameOf(1), `metastore-staging/${nameOf(2)}`]) bucket.objects.set(key, bytes);
-    const out = new Output(
-      { format: "simple", isColored: false, isQuiet: true },
-      process.stdout,
-      process.stderr,
-    );
-    assert.deepEqual(await new StoredBackups(bucket, { kind: "plaintext" }, out).names("metastore-"), [
+    assert.deepEqual(await new StoredBackups(bucket, { kind: "plaintext" }, quiet).names("metastore-"), [
       nameOf(1),
     ]);
   });
@@ -116,22 +110,34 @@ describe("Saving a backup and removing old ones (saveAndRotate)", () => {
     assert.deepEqual(removed, [pathOf(3)]);
   });
 
-  it("removes no old backup that has another cluster id, or a higher Raft term or index than the new backup", async () => {
-    for (const other of [
-      { ...header, clusterId: 0xc2n },
-      { ...header, metadata: { ...header.metadata, term: 4 } },
-      { ...header, metadata: { ...header.metadata, index: 76 } },
-    ]) {
-      const blocks = blocksOf(await backupOf(busyState(1, 100), other));
-      assert.deepEqual((await save(await withTwoBackups(), {}, blocks)).removed, []);
-    }
+  it("removes no old backup that has another cluster id", async () => {
+    const blocks = blocksOf(await backupOf(busyState(1, 100), { ...header, clusterId: 0xc2n }));
+    assert.deepEqual((await save(await withTwoBackups(), {}, blocks)).removed, []);
   });
 
-  it("keeps the backups from before a forced recovery, although the revision, term and index have grown", async () => {
-    const recovered = { ...header, metadata: { ...header.metadata, term: 2 * termsPerEra, index: 1_000 } };
-    const blocks = blocksOf(await backupOf(busyState(1, 100), recovered));
-    const { removed, protectedFiles } = await save(await withTwoBackups(), {}, blocks);
-    assert.deepEqual([removed, protectedFiles], [[], [pathOf(1), pathOf(2)]]);
+  it("removes a backup of an earlier history only if the new history has all of its writes", async () => {
+    const parent = historyOf(1);
+    const old = withHistories(busyState(1, 30), parent);
+    const { currentRevision } = old.store;
+    for (const [histories, isRemoved] of [
+      [[historyOf(2, parent, currentRevision), parent], true],
+      [[historyOf(2, parent, currentRevision - 1), parent], false],
+      [[historyOf(2)], false],
+    ] as const) {
+      const recovered = await backupOf(withHistories(busyState(1, 100), ...histories));
+      // A store has the position of a backup in its name, and a directory has it in the file.
+      const [fs, store] = [
+        new SimFs({ seed: 1 }),
+        new StoredBackups(new MemoryStore(), { kind: "plaintext" }, quiet),
+      ];
+      const upload = (content: Buffer) =>
+        uploadAndRotate(new NodeFs(), blocksOf(content), { store, now, keep: 1 });
+      for (const rotate of [upload, (content: Buffer) => save(fs, {}, blocksOf(content))]) {
+        const { file } = await rotate(await backupOf(old));
+        const { removed, protectedFiles } = await rotate(recovered);
+        assert.deepEqual([removed, protectedFiles], isRemoved ? [[file], []] : [[], [file]]);
+      }
+    }
   });
 
   it("saves the backup but removes none if the previous one is unreadable", async () => {
@@ -257,8 +263,8 @@ describe("Saving a backup and removing old ones (saveAndRotate)", () => {
 
 describe("Choosing the backup to restore from a directory (newestBackup)", () => {
   const fs = new SimFs({ seed: 1 });
-  const urlOf = (sequence: number, revision: number, term = 1, index = 1): string =>
-    `s3://bucket/${nameOf(sequence).replace(".snap", `-c1-r${revision}-t${term}-i${index}.snap.gz.age`)}`;
+  const urlOf = (sequence: number, revision: number, history = 1): string =>
+    `s3://bucket/${nameOf(sequence).replace(".snap", `-c1-r${revision}-h${historyOf(history).id}-${history}.snap.gz.age`)}`;
 
   it("chooses the highest sequence number, and ignores incomplete and unrelated files", async () => {
     const others = [`${pathOf(1_000_001)}.0123abcd.part`, join(directory, "other.snap")];
@@ -269,16 +275,14 @@ describe("Choosing the backup to restore from a directory (newestBackup)", () =>
 
   it("rejects the choice if an earlier backup has a higher revision than the newest", async () => {
     await assert.rejects(
-      newestBackup(fs, directory, [urlOf(1, 900), urlOf(2, 1), urlOf(3, 5)]),
+      newestBackup(fs, directory, [urlOf(1, 900), urlOf(2, 1, 2), urlOf(3, 5, 2)]),
       /000003\S+ has revision 5, but the earlier \S+000001\S+ has revision 900/,
     );
   });
 
-  it("rejects the choice after a forced recovery, until the log has caught up with the earlier backups", async () => {
-    const recovered = (index: number) => urlOf(2, 1e9, 2 * termsPerEra, index);
-    const choose = (index: number) => newestBackup(fs, directory, [urlOf(1, 900, 1, 950), recovered(index)]);
-    await assert.rejects(choose(20), /has Raft index 20, but the earlier \S+000001\S+ has Raft index 950/);
-    assert.equal(await choose(950), recovered(950));
+  it("chooses the newest history, even if a backup of an older one was saved later", async () => {
+    const paths = [urlOf(1, 900), urlOf(2, 1e12, 2), urlOf(3, 1e12, 2), urlOf(4, 950)];
+    assert.equal(await newestBackup(fs, directory, paths), paths[2]);
   });
 
   it("does not fall back to an earlier backup if the newest is unreadable", async () => {

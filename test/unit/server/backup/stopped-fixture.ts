@@ -10,7 +10,7 @@ import {
   encodeConfChange,
   entryType,
 } from "../../../../src/server/raft/index.ts";
-import { encodeCommand, encodePeerUrls } from "../../../../src/server/state/index.ts";
+import { type Command, encodeCommand, encodePeerUrls } from "../../../../src/server/state/index.ts";
 import { SimFs } from "../../../simulation/environment/disk.ts";
 import { SimDiskDatabase } from "../../../simulation/environment/disk-database.ts";
 import { memberStateOver } from "../../../simulation/members/state-member.ts";
@@ -60,8 +60,12 @@ export class StoppedMemberFixture {
   }
 
   put(key: string, value = "v"): this {
+    return this.command({ kind: "put", request: putRequest(key, value) });
+  }
+
+  command(command: Command): this {
     const id = { proposer: self, incarnationId: 1, sequence: this.#entries.length + 1 };
-    return this.#add(entryType.normal, encodeCommand(id, { kind: "put", request: putRequest(key, value) }));
+    return this.#add(entryType.normal, encodeCommand(id, command));
   }
 
   #add(type: Entry["type"], data: Uint8Array): this {

@@ -4,8 +4,10 @@ import { UsageError } from "../../../../src/lib/errors.ts";
 import {
   alreadyRunningError,
   assertFlagsMatchDataDir,
+  contradictsInitialCluster,
 } from "../../../../src/server/bootstrap/data-dir-checks.ts";
 import type { InitialMember } from "../../../../src/server/config/sections/members.ts";
+import { Membership } from "../../../../src/server/state/membership.ts";
 
 const url = (host: number): string => `http://10.0.0.${host}:2380`;
 const members = (names: readonly string[]): Member[] =>
@@ -65,5 +67,25 @@ describe("Data directory checks on restart", () => {
     const { message, hint } = alreadyRunningError("/data", three[2]!, url(3));
     assert.match(message, /member m3 .* is already running at http:\/\/10\.0\.0\.3:2380: \/data is a copy/);
     assert.match(hint ?? "", /metastore member add/);
+  });
+});
+
+describe("contradictsInitialCluster", () => {
+  /** Checks the data directory of member 1 against flags that list `listed`. */
+  function contradicts(listed: readonly Member[], known: readonly Member[], removed: bigint[] = []): boolean {
+    const membership = new Membership();
+    membership.restore({ members: [...known], removed, pendingVoters: [] });
+    return contradictsInitialCluster({ self: listed[0]!, members: listed }, 1n, membership);
+  }
+
+  it("is true for a member that was started alone and now has the flags of a cluster of three", () => {
+    assert.equal(contradicts(three, members(["default"])), true);
+  });
+
+  it("is false if the cluster has grown, is growing or has removed members since the flags were written", () => {
+    assert.equal(contradicts(three, three), false);
+    assert.equal(contradicts(members(["m1"]), three), false);
+    assert.equal(contradicts(three, members(["m1", ""])), false);
+    assert.equal(contradicts(three, members(["m1"]), [2n, 3n]), false);
   });
 });

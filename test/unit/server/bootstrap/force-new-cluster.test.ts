@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
+import { revisionFloorAt } from "../../../../src/lib/history.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
+import { createPrng } from "../../../../src/lib/prng.ts";
 import type { FetchMembers } from "../../../../src/server/bootstrap/cluster-bootstrap.ts";
 import {
   assertForceable,
@@ -12,7 +14,11 @@ import { confChangeType, encodeConfChange, entryType } from "../../../../src/ser
 import { encodePeerUrls } from "../../../../src/server/state/index.ts";
 import { others, StoppedMemberFixture, self } from "../backup/stopped-fixture.ts";
 import { usageError } from "../config/config-fixture.ts";
+import { sampleHistory } from "../state/command-samples.ts";
 
+const NOW_MS = Date.UTC(2027, 0, 1);
+const jumped = [revisionFloorAt(NOW_MS), revisionFloorAt(NOW_MS)];
+const prng = createPrng(1);
 const unreachable: FetchMembers = () => Promise.reject(new Error("connection refused"));
 
 async function force(
@@ -22,14 +28,14 @@ async function force(
 ): Promise<RecoveredLog> {
   const { fetchMembers = unreachable } = options;
   const { clock } = fixture;
+  clock.wallMs = () => NOW_MS;
   const failure = fixture.failure.promise;
   await assertForceable(storage, fetchMembers);
-  return await forceNewCluster({ storage, failure, clock, log: silentLogger });
+  return await forceNewCluster({ storage, failure, clock, prng, log: silentLogger });
 }
 
 const membersOf = ({ state }: MemberStorage): bigint[] => state.membership.list().map(({ id }) => id);
 const revisionsOf = ({ state: { store } }: MemberStorage) => [store.currentRevision, store.compactRevision];
-const bumpedFrom = (revision: number) => [revision + 1e9, revision + 1e9];
 
 describe("Starting a member with --force-new-cluster", () => {
   for (const isOnDisk of [false, true]) {
@@ -44,8 +50,9 @@ describe("Starting a member with --force-new-cluster", () => {
         2,
         "the write that was not known to be committed is kept",
       );
-      assert.deepEqual(hardState, { term: 20_000, vote: self, commit: 8 });
+      assert.deepEqual(hardState, { term: 3, vote: self, commit: 8 });
       assert.equal(entries.length, 8);
+      assert.equal(storage.state.histories.records[0]?.reason, "forced recovery");
       for (const id of others) assert.ok(storage.state.membership.isRemoved(id));
       await storage.close();
       const again = await fixture.open();
@@ -53,6 +60,20 @@ describe("Starting a member with --force-new-cluster", () => {
       await again.close();
     });
   }
+
+  it("records a fork before the writes that are not known to be committed", async () => {
+    const record = { ...sampleHistory, firstRevision: 1 };
+    const fixture = await new StoppedMemberFixture()
+      .ofThree()
+      .command({ kind: "beginHistory", record })
+      .put("tail")
+      .write(1);
+    const storage = await fixture.open();
+    await force(fixture, storage);
+    const { parentId, forkRevision } = storage.state.histories.records[0]!;
+    assert.deepEqual([parentId, forkRevision], [record.id, 2]);
+    await storage.close();
+  });
 
   it("fails instead of hanging if the disk fails", async () => {
     const fixture = await new StoppedMemberFixture().ofThree().put("tail").write(1);
@@ -75,7 +96,7 @@ describe("Starting a member with --force-new-cluster", () => {
       found.add(`${entries.length} ${hardState.commit}`);
       await replayLog({ state: storage.state, entries, clock: fixture.clock, log: silentLogger });
       assert.deepEqual(membersOf(storage), entries.length === 8 ? [self] : [self, ...others]);
-      assert.deepEqual(revisionsOf(storage), entries.length === 8 ? bumpedFrom(3) : [3, -1]);
+      assert.deepEqual(revisionsOf(storage), entries.length === 8 ? jumped : [3, -1]);
       await storage.close();
     }
     assert.deepEqual([...found].sort(), ["5 4", "8 8"]);
@@ -108,12 +129,12 @@ describe("Starting a member with --force-new-cluster", () => {
     for (let start = 1; start <= 2; start++) {
       const storage = await fixture.open();
       await force(fixture, storage);
-      assert.deepEqual([membersOf(storage), revisionsOf(storage)], [[self], bumpedFrom(2)]);
+      assert.deepEqual([membersOf(storage), revisionsOf(storage)], [[self], jumped]);
       await storage.close();
     }
   });
 
-  it("keeps the revision and the history if the other members are learners, which cannot have committed more", async () => {
+  it("advances the revision of the only voter too, because its directory may be an old copy", async () => {
     const fixture = await new StoppedMemberFixture()
       .change({ type: confChangeType.addNode, nodeId: self }, "http://h:1")
       .change({ type: confChangeType.addLearnerNode, nodeId: 0x52n }, "http://h:2")
@@ -121,7 +142,7 @@ describe("Starting a member with --force-new-cluster", () => {
       .write(0);
     const storage = await fixture.open();
     await force(fixture, storage);
-    assert.deepEqual([membersOf(storage), revisionsOf(storage)], [[self], [2, -1]]);
+    assert.deepEqual([membersOf(storage), revisionsOf(storage)], [[self], jumped]);
     await storage.close();
   });
 
@@ -130,7 +151,7 @@ describe("Starting a member with --force-new-cluster", () => {
     const storage = await fixture.open();
     await force(fixture, storage);
     assert.deepEqual(storage.state.position.confState.voters, [self]);
-    assert.deepEqual(revisionsOf(storage), bumpedFrom(2));
+    assert.deepEqual(revisionsOf(storage), jumped);
     await storage.close();
   });
 

@@ -73,9 +73,28 @@ const ownCommands: fc.Arbitrary<Sample>[] = [
     command: { kind: "commitTime", timeMs },
     wire: { commit_time: { time_ms: String(timeMs) } },
   })),
-  fc.maxSafeNat().map((amount) => ({
-    command: { kind: "revisionBump", amount },
-    wire: { revision_bump: { amount: String(amount) } },
+  fc.maxSafeNat().map((revision) => ({
+    command: {
+      kind: "beginHistory",
+      record: {
+        id: "b",
+        reason: "restore",
+        timeMs: 5,
+        firstRevision: revision,
+        parentId: "a",
+        forkRevision: 3,
+      },
+    },
+    wire: {
+      begin_history: {
+        id: "b",
+        reason: "restore",
+        time_ms: "5",
+        first_revision: String(revision),
+        parent_id: "a",
+        fork_revision: "3",
+      },
+    },
   })),
   fc.nat().map((version) => ({
     command: { kind: "clusterVersion", version },

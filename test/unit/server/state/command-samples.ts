@@ -5,6 +5,15 @@ import { EMPTY, fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { authChange } from "../../../../src/server/auth/index.ts";
 import type { CommandKind, CommandOf } from "../../../../src/server/state/index.ts";
 
+export const sampleHistory = {
+  id: "0123456789abcdef",
+  reason: "bootstrap",
+  timeMs: 5,
+  firstRevision: 7,
+  parentId: "",
+  forkRevision: 0,
+};
+
 const key = fromUtf8("k");
 const put = { key, value: fromUtf8("v"), lease: 0n, prevKv: true, ignoreValue: false, ignoreLease: false };
 const txn: TxnRequest = { compare: [], success: [{ case: "put", request: put }], failure: [] };
@@ -26,5 +35,5 @@ export const commandSamples: { readonly [K in CommandKind]: CommandOf<K> } = {
   quotaSet: { kind: "quotaSet", request: { prefix: key, keysMax: 1, liveBytesMax: 2, historyBytesMax: 3 } },
   quotaRemove: { kind: "quotaRemove", request: { prefix: key } },
   restrictedTxn: { kind: "restrictedTxn", request: txn, fullPrefixes: [fromUtf8("p")] },
-  revisionBump: { kind: "revisionBump", amount: 5 },
+  beginHistory: { kind: "beginHistory", record: sampleHistory },
 };

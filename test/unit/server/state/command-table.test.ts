@@ -37,7 +37,8 @@ const encodings: Record<CommandKind, string> = {
   quotaSet: "0801100218039a01090a016b1001180220038201050a01751004",
   quotaRemove: "080110021803a201030a016b8201050a01751004",
   restrictedTxn: "080110021803aa01110a0c120a12080a016b12017620011201708201050a01751004",
-  revisionBump: "080110021803b2010208058201050a01751004",
+  beginHistory:
+    "080110021803b201210a10303132333435363738396162636465661209626f6f747374726170180520078201050a01751004",
 };
 
 function rejectionOf(run: () => unknown): string | undefined {
@@ -123,7 +124,7 @@ describe("The table of commands", () => {
     );
     assert.deepEqual(
       denied.map(({ kind }) => kind),
-      ["leaseTick", "leaseFloat", "memberAttributes", "clusterVersion", "commitTime", "revisionBump"],
+      ["leaseTick", "leaseFloat", "memberAttributes", "clusterVersion", "commitTime", "beginHistory"],
     );
     assert.deepEqual(
       samples.filter((command) => rejectionOf(() => state.apply(command)) === undefined),
@@ -165,8 +166,8 @@ describe("The table of commands", () => {
       const state = stateWithAuth();
       const before = state.store.currentRevision;
       state.apply(command, true, true, userNamed("root"));
-      // A bump changes no key, so its revision needs neither a stamp nor a time of its own.
-      const hasWritten = state.store.currentRevision > before && command.kind !== "revisionBump";
+      // A new history changes no key, so its revision needs neither a stamp nor a time of its own.
+      const hasWritten = state.store.currentRevision > before && command.kind !== "beginHistory";
       assert.equal(specOf(command).mayCreateRevision, hasWritten, command.kind);
       assert.ok(specOf(command).needsCommitTime || !specOf(command).mayCreateRevision, command.kind);
     }

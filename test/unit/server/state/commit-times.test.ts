@@ -53,7 +53,64 @@ describe("The table that maps revisions to their commit times", () => {
     const fixture = new Fixture();
     for (const timeMs of [5_000, 6_000, 1, 7_000]) fixture.write(timeMs);
     assert.deepEqual(fixture.timesOf(2, 3, 4, 5), [5_000, 6_000, 6_000, 7_000]);
-    assert.equal(fixture.table.revisionAt(5_500), 2);
+    assert.throws(() => fixture.table.revisionAt(5_500), /is ambiguous.* revision 2 or 4,/);
+  });
+
+  describe("after a clock was corrected", () => {
+    const [MINUTE_MS, YEAR] = [60_000, 525_600];
+    const msOf = (minute: number): number => Date.UTC(2026, 5, 1) + minute * MINUTE_MS;
+
+    /** Writes the revisions from 2 on at the given minutes. Returns the result of each lookup, or its candidates. */
+    function lookUp(written: number[], now: number, ...minutes: number[]): unknown[] {
+      const fixture = new Fixture();
+      for (const minute of written) fixture.write(msOf(minute));
+      return minutes.map((minute) => {
+        try {
+          return fixture.table.revisionAt(msOf(minute), msOf(now));
+        } catch (error) {
+          return /is ambiguous.* revision ([\d or]+),/.exec(String(error))![1];
+        }
+      });
+    }
+
+    it("rejects the times from the last good write to the time that a clock showed while it was ahead", () => {
+      const results = lookUp([0, 10, 71, 20, 30, 70.99, 80], 90, -1, 5, 15, 25, 75, 85);
+      assert.deepEqual(results, [undefined, 2, "3 or 4", "3 or 5", 7, 8]);
+    });
+
+    it("rejects the times from the time that a clock showed while it was behind to the next good write", () => {
+      const results = lookUp([0, 10, 70, 20, 21, 90], 100, 5, 20.5, 80, 95);
+      assert.deepEqual(results, [2, "3 or 5", "4 or 6", 7]);
+    });
+
+    it("rejects only the times of the incident if the clock was wrong by years", () => {
+      for (const error of [YEAR, -50 * YEAR]) {
+        const results = lookUp([0, 10, 11 + error, 12 + error, 20, 30], 40, -1, 5, 15, 25, 35);
+        assert.deepEqual(results, [undefined, 2, "3 or 5", 6, 7], String(error));
+      }
+    });
+
+    it("rejects a time although nothing has been written since the correction", () => {
+      assert.deepEqual(lookUp([0, 10, 71], 20, 5, 15, 20, 80), [2, "3 or 4", "3 or 4", 4]);
+    });
+
+    it("rejects a time if the clock was already ahead at the first write", () => {
+      assert.deepEqual(lookUp([60, 10, 20], 30, 15), ["1 or 3"]);
+    });
+
+    it("ignores the steps that leaders with slightly different clocks cause", () => {
+      const results = lookUp([0, 1, 0.94, 0.98, 2], 1.94, 0.5, 0.96, 1.5, 2);
+      assert.deepEqual(results, [2, 2, 5, 6]);
+    });
+
+    it("gives new stamps the corrected time, but does not follow a small step back", () => {
+      const { table } = new Fixture();
+      const timesMs = [100_000, 98_000, 50_000].map((timeMs) => {
+        table.record(timeMs);
+        return table.latestTimeMs;
+      });
+      assert.deepEqual(timesMs, [100_000, 100_000, 50_000]);
+    });
   });
 
   it("returns correct times again once a revision with a wrong, far-future timestamp has been compacted", () => {

@@ -5,7 +5,6 @@ import {
   encodeConfChange,
   entryType,
 } from "../../../../src/server/raft/index.ts";
-import { clusterFingerprintOf } from "../../../../src/server/state/cluster-fingerprint.ts";
 import {
   type Command,
   encodeCommand,
@@ -14,6 +13,7 @@ import {
   recoverMembership,
 } from "../../../../src/server/state/index.ts";
 import { createState } from "../../../simulation/members/state-member.ts";
+import { sampleHistory } from "./command-samples.ts";
 
 const id = { proposer: 1n, incarnationId: 50, sequence: 1 };
 const normal = (index: number, data: Uint8Array): Entry => ({ term: 2, index, type: entryType.normal, data });
@@ -37,7 +37,7 @@ const attributes = (memberId: bigint): Command => ({
 const entries = [
   founder(1n),
   founder(2n),
-  normal(3, new Uint8Array(0)),
+  normal(3, encodeCommand(noCommandId, { kind: "beginHistory", record: sampleHistory })),
   normal(4, encodeCommand(id, attributes(1n))),
   normal(5, encodeCommand({ ...id, proposer: 2n }, attributes(2n))),
 ];
@@ -52,13 +52,14 @@ describe("Recovering the cluster membership from stored state and the Raft log",
         ["m2", "http://m2:2380"],
       ],
     );
-    assert.equal(clusterFingerprint, clusterFingerprintOf(id));
+    assert.equal(clusterFingerprint, sampleHistory.id);
   });
 
-  it("takes no fingerprint from the revision bump of a recovery that precedes the first command", () => {
-    const bump = normal(3, encodeCommand(noCommandId, { kind: "revisionBump", amount: 1 }));
-    const { clusterFingerprint } = recoverMembership(createState(), entries.with(2, bump), 4);
-    assert.equal(clusterFingerprint, clusterFingerprintOf(id));
+  it("takes the fingerprint from the first history in the log, not from a later recovery", () => {
+    const record = { ...sampleHistory, id: "f".repeat(16), reason: "forced recovery" };
+    const forced = normal(6, encodeCommand(noCommandId, { kind: "beginHistory", record }));
+    const { clusterFingerprint } = recoverMembership(createState(), [...entries, forced], 6);
+    assert.equal(clusterFingerprint, sampleHistory.id);
   });
 
   it("keeps a member whose removal is not known to be committed", () => {
@@ -74,7 +75,7 @@ describe("Recovering the cluster membership from stored state and the Raft log",
   });
 
   it("leaves the cluster's unique identifier (fingerprint) empty if the log entry that determines it may be uncommitted", () => {
-    assert.equal(recoverMembership(createState(), entries, 3).clusterFingerprint, "");
+    assert.equal(recoverMembership(createState(), entries, 2).clusterFingerprint, "");
   });
 
   it("finds no members and no cluster identifier (fingerprint) if nothing is stored", () => {

@@ -42,7 +42,27 @@ const chunks = record<StateChunk>({
           { maxLength: 3 },
         ),
       }),
-      clusterFingerprint: fc.string(),
+      history: fc.record(
+        {
+          records: fc.array(
+            fc.record(
+              {
+                id: fc.string(),
+                reason: fc.string(),
+                timeMs: fc.nat(),
+                firstRevision: fc.maxSafeNat(),
+                parentId: fc.string(),
+                forkRevision: fc.maxSafeNat(),
+              },
+              { noNullPrototype: true },
+            ),
+            { maxLength: 3 },
+          ),
+          pending: fc.constant(undefined),
+          fingerprint: fc.string(),
+        },
+        { noNullPrototype: true },
+      ),
       writtenBytes: uint64.filter((value) => value > 0n),
       auth: bytes,
       appliedSequences: fc.array(
@@ -132,7 +152,18 @@ function toWire({ meta, leases, records }: StateChunk): object {
               last: String(session.last),
               missing: session.missing.map(String),
             })),
-            cluster_fingerprint: meta.clusterFingerprint,
+            history: {
+              records: meta.history?.records.map((each) => ({
+                id: each.id,
+                reason: each.reason,
+                time_ms: String(each.timeMs),
+                first_revision: String(each.firstRevision),
+                parent_id: each.parentId,
+                fork_revision: String(each.forkRevision),
+              })),
+              pending: null,
+              fingerprint: meta.history?.fingerprint,
+            },
             auth: toBytes(meta.auth),
             written_bytes: String(meta.writtenBytes),
             pending_voters: meta.pendingVoters.map(String),

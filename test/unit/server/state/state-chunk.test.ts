@@ -32,7 +32,27 @@ const chunks: fc.Arbitrary<StateChunk> = fc.record({
       removed: fc.array(fc.bigInt({ min: 0n, max: 2n ** 64n - 1n })),
       pendingVoters: fc.array(fc.bigInt({ min: 0n, max: 2n ** 64n - 1n })),
       clusterVersion: count,
-      clusterFingerprint: fc.string(),
+      history: fc.record(
+        {
+          records: fc.array(
+            fc.record(
+              {
+                id: fc.string(),
+                reason: fc.string(),
+                timeMs: fc.nat(),
+                firstRevision: fc.maxSafeNat(),
+                parentId: fc.string(),
+                forkRevision: fc.maxSafeNat(),
+              },
+              { noNullPrototype: true },
+            ),
+            { maxLength: 3 },
+          ),
+          pending: fc.constant(undefined),
+          fingerprint: fc.string(),
+        },
+        { noNullPrototype: true },
+      ),
       auth: bytes,
       appliedSequences: fc.array(
         fc.record({

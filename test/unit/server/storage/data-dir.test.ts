@@ -97,18 +97,13 @@ describe("DataDir", () => {
     await directory.close();
   });
 
-  it("counts as unused only if it is missing, is empty or holds only the remains of an interrupted backup restore", async () => {
+  it("counts as empty only if it holds nothing but lock files", async () => {
     const fs = new SimFs({ seed: 1 });
-    assert.equal(await DataDir.isUnused(fs, path), true);
     await fs.createDirectory(path);
-    assert.equal(await DataDir.isUnused(fs, path), true);
-    await fs.createDirectory(`${path}/member.restore`);
     fs.place(`${path}/lock`, Buffer.from("1"));
-    assert.equal(await DataDir.isUnused(fs, path), true);
-    await fs.createDirectory(`${path}/member.tmp`);
-    assert.equal(await DataDir.isUnused(fs, path), false);
-    fs.place("/file", Buffer.from("x"));
-    assert.equal(await DataDir.isUnused(fs, "/file"), false);
+    assert.equal(await DataDir.isEmpty(fs, path), true);
+    await fs.createDirectory(`${path}/lost+found`);
+    assert.equal(await DataDir.isEmpty(fs, path), false);
   });
 
   it("reports an unfinished restore after a power failure in the middle of it", async () => {

@@ -37,7 +37,7 @@ const statusIndexOf: ReadonlyMap<string, number> = new Map(
 const status200 = INDEXED | statusIndexOf.get("200")!;
 
 /** A header field that every successful gRPC response contains, with its precomputed HPACK encodings. */
-class RepeatedField {
+export class RepeatedField {
   /** Size of this header field as an entry of the HPACK dynamic table, in bytes. */
   readonly sizeBytes: number;
   readonly indexed: Buffer;
@@ -81,28 +81,34 @@ class TablePosition {
  * Encodes the response header blocks of one connection. Blocks must be sent in the order in which they are
  * encoded.
  *
- * The three fields of a successful gRPC response are added to the client's dynamic table when they are first
+ * The fields of a successful gRPC response are added to the client's dynamic table when they are first
  * sent, and take one byte each afterwards. No other field is added, so nothing displaces them. If the
- * client's table is too small for all three, they are sent in full each time.
+ * client's table is too small for all of them, they are sent in full each time.
  */
 export class ResponseHeaderEncoder {
   /**
    * Upper bound on the combined size of the HPACK-encoded headers and trailers of a successful gRPC response,
    * in bytes.
    */
-  static readonly fixedBytesMax = 64;
+  static readonly fixedBytesMax = 96;
 
   readonly #contentType = new TablePosition(contentType);
   readonly #grpcStatus = new TablePosition(grpcStatus);
   readonly #grpcMessage = new TablePosition(grpcMessage);
+  readonly #history: TablePosition | undefined;
   /**
    * Size limit of the client's HPACK dynamic table, in bytes. It starts at 4,096 and shrinks whenever the
-   * client advertises a smaller size. It becomes 0 if the table is too small to hold `content-type`,
-   * `grpc-status` and `grpc-message` together.
+   * client advertises a smaller size. It becomes 0 if the table is too small to hold all the fields of a
+   * successful gRPC response.
    */
   #tableBytesMax = TABLE_BYTES_MAX;
   #isUpdateDue = false;
   #isIndexing = true;
+
+  /** @param history - The field with the ID of the member's history, which is added to the headers. */
+  constructor(history?: RepeatedField) {
+    this.#history = history && new TablePosition(history);
+  }
 
   /** Returns an upper bound on the size of a list of header fields after HPACK encoding, in bytes. */
   static boundOf(fields: readonly string[]): number {
@@ -116,26 +122,28 @@ export class ResponseHeaderEncoder {
   setTableBytesMax(bytes: number): void {
     if (bytes >= this.#tableBytesMax) return;
     this.#isUpdateDue = true;
-    if (bytes >= REPEATED_BYTES) {
+    if (bytes >= REPEATED_BYTES + (this.#history?.field.sizeBytes ?? 0)) {
       this.#tableBytesMax = bytes;
       return;
     }
-    // A dynamic table that cannot hold all three fields of a successful gRPC response is not used at all.
+    // A dynamic table that cannot hold all the fields of a successful gRPC response is not used at all.
     this.#tableBytesMax = 0;
     this.#isIndexing = false;
     this.#contentType.byte = 0;
     this.#grpcStatus.byte = 0;
     this.#grpcMessage.byte = 0;
+    if (this.#history !== undefined) this.#history.byte = 0;
   }
 
   /**
-   * Writes the HPACK-encoded gRPC response headers (`:status` 200 and the content type) into a buffer.
+   * Writes the HPACK-encoded gRPC response headers (`:status` 200, the content type and the history) into a buffer.
    * Returns the offset just past the written bytes.
    */
   writeGrpcHeaders(target: Buffer, offset: number): number {
     let at = this.#isUpdateDue ? this.#writeUpdate(target, offset) : offset;
     target[at++] = status200;
-    return this.#writeRepeated(target, at, this.#contentType);
+    at = this.#writeRepeated(target, at, this.#contentType);
+    return this.#history === undefined ? at : this.#writeRepeated(target, at, this.#history);
   }
 
   /**
@@ -174,6 +182,7 @@ export class ResponseHeaderEncoder {
       this.#makeOlder(this.#contentType);
       this.#makeOlder(this.#grpcStatus);
       this.#makeOlder(this.#grpcMessage);
+      if (this.#history !== undefined) this.#makeOlder(this.#history);
       position.byte = INDEXED | (STATIC_COUNT + 1);
     }
     assert(

@@ -13,6 +13,7 @@ import { verifiedCommonName } from "../../../../tls/index.ts";
 import type { Config } from "../../../config/index.ts";
 import { type ClientAccount, type ConnectionProtocol, costBytes } from "../../memory/client-account.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
+import type { RepeatedField } from "../hpack/hpack-encoder.ts";
 import { HpackError } from "../hpack/hpack-error.ts";
 import { type ControlFrameHost, ControlFrames } from "./control-frames.ts";
 import { ConnectionShare, type FairScheduler } from "./fair-scheduler.ts";
@@ -57,6 +58,8 @@ const TINY_FRAME_BYTES_MAX = 64;
 
 /** The callbacks and shared services that the gRPC server provides to each HTTP/2 connection. */
 export interface ConnectionHooks extends StreamFactory {
+  /** The response header with the ID of the member's history, if there is one. */
+  readonly historyField: RepeatedField | undefined;
   /**
    * Limits the time that each connection spends on incoming frames per event-loop iteration, so that no
    * client starves the others.
@@ -138,7 +141,7 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
     this.#hooks = hooks;
     this.account = options.memory.accountOf(socket, peer.replace(/:\d+$/, ""));
     this.#output = new WriteBuffer(socket, this.account, () => this.#onDrain());
-    this.sender = new Sender(this.#output, () => this.requestFlush());
+    this.sender = new Sender(this.#output, () => this.requestFlush(), hooks.historyField);
     this.#reader = new FrameReader(this);
     this.share = new ConnectionShare(hooks.scheduler);
     this.#streams = new StreamTable(this.sender, this.account, () => this.#shutdown.endIfIdle());

@@ -5,7 +5,7 @@
 
 import { assert } from "../../../../lib/assert.ts";
 import { costBytes } from "../../memory/client-account.ts";
-import { ResponseHeaderEncoder } from "../hpack/hpack-encoder.ts";
+import { type RepeatedField, ResponseHeaderEncoder } from "../hpack/hpack-encoder.ts";
 import {
   FRAME_HEADER_BYTES,
   FRAME_PAYLOAD_BYTES_MAX,
@@ -102,7 +102,7 @@ export class Sender {
 
   readonly #output: WriteBuffer;
   readonly #requestFlush: () => void;
-  readonly #encoder = new ResponseHeaderEncoder();
+  readonly #encoder: ResponseHeaderEncoder;
   #windowBytes = WINDOW_BYTES_INITIAL;
   /**
    * The HTTP/2 streams that have queued data and flow-control credit to send it, in round-robin order. A Set
@@ -111,7 +111,8 @@ export class Sender {
    */
   readonly #readyStreams = new Set<SendState>();
 
-  constructor(output: WriteBuffer, requestFlush: () => void) {
+  constructor(output: WriteBuffer, requestFlush: () => void, history?: RepeatedField) {
+    this.#encoder = new ResponseHeaderEncoder(history);
     this.#output = output;
     this.#requestFlush = requestFlush;
   }

@@ -2,6 +2,7 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import cors from "cors";
+import { historyHeader } from "../../../../lib/history.ts";
 import { isCrossOrigin } from "../gateway/caller.ts";
 import { ProblemError } from "./problem.ts";
 import type { Route } from "./route.ts";
@@ -27,7 +28,7 @@ export function browserPolicy(origins: readonly string[], routes: readonly Route
     origin: isAnyAllowed ? "*" : [...origins],
     methods: ["GET", "HEAD", "PUT", "POST", "DELETE"],
     allowedHeaders: [...new Set(["Authorization", "Content-Type", "X-Requested-With", ...requestHeaders])],
-    exposedHeaders: [...new Set(["Retry-After", ...responseHeaders])],
+    exposedHeaders: [...new Set(["Retry-After", historyHeader, ...responseHeaders])],
     maxAge: PREFLIGHT_SECONDS,
   });
   return (req, res, next) => {

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { createHmac, generateKeyPairSync } from "node:crypto";
+import { SignJWT } from "jose";
 import { type ByteString, EMPTY } from "../../../../../src/lib/bytes.ts";
 import { type Clock, SystemClock } from "../../../../../src/lib/clock.ts";
 import { type JwtSettings, JwtTokens } from "../../../../../src/server/api/credentials/jwt-tokens.ts";
@@ -10,7 +11,12 @@ import { TestClock } from "../../../../support/harness/test-clock.ts";
 
 const TTL_MS = 60_000;
 const caller = { user: "älice", checkedAt: 7 };
-const alone = { memberId: 1n, peerRpc: { wallMsOf: () => Promise.reject(new Error("not connected")) } };
+const history = { id: "1111111111111111" };
+const alone = {
+  memberId: 1n,
+  state: { histories: history },
+  peerRpc: { wallMsOf: () => Promise.reject(new Error("not connected")) },
+};
 
 /** The part of the auth store that simple tokens depend on, with one user. */
 function usersWith(passwordHash = "hash") {
@@ -33,8 +39,12 @@ const pairOf = (pair: typeof rsa | typeof ec): Pick<JwtSettings, "publicKey" | "
   privateKey: pem(pair.privateKey, "pkcs8"),
 });
 const secret = { publicKey: undefined, privateKey: Buffer.from("a secret that is long enough for HS256") };
-const jwt = (signMethod: string, keys: Pick<JwtSettings, "publicKey" | "privateKey">, clock: Clock) =>
-  new JwtTokens({ signMethod, ...keys, ttlMs: TTL_MS }, createMemory(clock));
+const jwt = (
+  signMethod: string,
+  keys: Pick<JwtSettings, "publicKey" | "privateKey">,
+  clock: Clock,
+  of = history,
+) => new JwtTokens({ signMethod, ...keys, ttlMs: TTL_MS }, createMemory(clock), of);
 
 const kinds: Readonly<Record<string, (clock: Clock) => Tokens>> = {
   simple: (clock) => new SimpleTokens(usersWith(), createMemory(clock), TTL_MS, alone),
@@ -78,6 +88,18 @@ for (const [kind, create] of Object.entries(kinds)) {
 }
 
 describe("Simple tokens", () => {
+  it("are rejected in another history, although the key and the password are the same", async () => {
+    const tokensOf = (id: string) =>
+      new SimpleTokens(usersWith(), createMemory(new TestClock()), TTL_MS, {
+        ...alone,
+        state: { histories: { id } },
+      });
+    assert.equal(
+      await tokensOf("2222222222222222").verify(await tokensOf(history.id).issue(caller)),
+      undefined,
+    );
+  });
+
   it("stay valid while they are used, and become invalid when the signing key changes", async () => {
     const clock = new TestClock();
     const users = usersWith();
@@ -102,6 +124,7 @@ describe("Simple tokens", () => {
       const issuer = new SimpleTokens(usersWith(), createMemory(issuerClock), TTL_MS, alone);
       const asked: bigint[] = [];
       const tokens = new SimpleTokens(usersWith(), createMemory(clock), TTL_MS, {
+        ...alone,
         memberId: 2n,
         // The issuer responds only once.
         peerRpc: {
@@ -142,6 +165,16 @@ describe("Simple tokens", () => {
 });
 
 describe("JSON Web Tokens", () => {
+  it("are rejected in another history, unless they come from an issuer that names no history", async () => {
+    const clock = new SystemClock();
+    const recovered = jwt("HS256", secret, clock, { id: "2222222222222222" });
+    assert.equal(await recovered.verify(await jwt("HS256", secret, clock).issue(caller)), undefined);
+    const external = await new SignJWT({ username: caller.user, revision: caller.checkedAt })
+      .setProtectedHeader({ alg: "HS256" })
+      .sign(secret.privateKey);
+    assert.deepEqual(await recovered.verify(external), caller);
+  });
+
   it("are rejected if signed with another algorithm or key (JWT algorithm confusion)", async () => {
     const clock = new SystemClock();
     const ours = jwt("RS256", pairOf(rsa), clock);

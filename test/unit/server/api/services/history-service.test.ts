@@ -11,6 +11,7 @@ describe("The gRPC service that maps revisions to commit times (History)", () =>
 
   beforeEach(async () => {
     node = await startTestNode();
+    node.commitTimes.restore(Buffer.alloc(0));
   });
 
   afterEach(() => node.watchHub.close());

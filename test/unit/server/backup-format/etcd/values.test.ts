@@ -66,6 +66,16 @@ describe("Encoding of values in etcd's database file", () => {
       productVersion: "0.1.0",
       takenAtMs: 5,
       leaseTimeMs: 6,
+      histories: [
+        {
+          id: "0123456789abcdef",
+          reason: "bootstrap",
+          timeMs: 5,
+          firstRevision: 7,
+          parentId: "",
+          forkRevision: 0,
+        },
+      ],
       index: 7,
       revision: 8,
     };

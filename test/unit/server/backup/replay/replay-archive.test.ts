@@ -11,7 +11,12 @@ import type {
   ArchiveSource,
   ReplayTarget,
 } from "../../../../../src/server/backup/replay/replay-archive.ts";
-import { type Command, clusterVersionKnown, encodeCommand } from "../../../../../src/server/state/index.ts";
+import {
+  type Command,
+  clusterVersionKnown,
+  encodeCommand,
+  noCommandId,
+} from "../../../../../src/server/state/index.ts";
 import { put } from "../../../../simulation/members/scripted-cluster.ts";
 import { randomCommands } from "../../../../simulation/workload/commands.ts";
 import {
@@ -95,6 +100,15 @@ describe("replayArchive", function () {
       [41, 42, 43].map((revision) => restored(timely, { kind: "revision", revision })),
     );
     assert.deepEqual([...states, await restored(timely, latest)], ["0", "1", "2a", "2ab"]);
+  });
+
+  it("ignores a second proposal to begin the history", async () => {
+    const record = { ...recording.start!.history, id: "f".repeat(16), firstRevision: 1e12 };
+    const steps: Step[] = [
+      [encodeCommand(noCommandId, { kind: "beginHistory", record }) as Buffer, 0],
+      [write, 1],
+    ];
+    assert.equal(await restored(steps, { kind: "revision", revision: 42 }), "1");
   });
 
   it("separates writes and user changes within one second by the times at which they were applied", async () => {

@@ -88,7 +88,9 @@ for (const hasDatabase of [false, true]) {
       assert.equal(commitTimes.timeOf(third.revision), second.beforeMs);
       await cluster.settle(member.node.publish([]));
       member.clockSkewMs = 0;
+      const fourth = await write(member);
       await assertOnEveryMember([first, await write(member)]);
+      assert.throws(() => commitTimes.revisionAt(fourth.beforeMs - 5), /is ambiguous/);
     });
 
     it("add one Raft log entry for each second that has writes, and none while idle", async () => {

@@ -7,12 +7,13 @@ import {
   entryType,
   MemoryLog,
 } from "../../../../../src/server/raft/index.ts";
-import { clusterFingerprintOf } from "../../../../../src/server/state/cluster-fingerprint.ts";
-import { encodeCommand, encodePeerUrls } from "../../../../../src/server/state/index.ts";
+import { encodeCommand, encodePeerUrls, noCommandId } from "../../../../../src/server/state/index.ts";
 import { createState } from "../../../../simulation/members/state-member.ts";
 import { partialNode } from "../../../../support/partial-node.ts";
+import { sampleHistory } from "../../state/command-samples.ts";
 
 const id = { proposer: 1n, incarnationId: 50, sequence: 1 };
+const beginHistory = { kind: "beginHistory", record: sampleHistory } as const;
 const members = [1n, 2n, 3n].map(
   (each): Member => ({
     id: each,
@@ -39,29 +40,29 @@ function setUp(options: { readonly snapshotIndex?: number; readonly commit?: num
 }
 
 describe("A member's knowledge of its cluster's identity and history", () => {
-  it("includes a unique cluster fingerprint as soon as the log contains a command, even an uncommitted one", () => {
+  it("includes a unique cluster fingerprint as soon as the log contains a history, even an uncommitted one", () => {
     const { checks, log } = setUp();
     assert.equal(checks.fingerprintOnDisk, undefined);
     log.append([entry(1, 1), entry(2, 2)]);
     assert.equal(checks.fingerprintOnDisk, undefined);
-    log.append([{ ...entry(3, 2), data: encodeCommand(id, { kind: "clusterVersion", version: 1 }) }]);
-    assert.equal(checks.fingerprintOnDisk, clusterFingerprintOf(id));
+    log.append([{ ...entry(3, 2), data: encodeCommand(noCommandId, beginHistory) }]);
+    assert.equal(checks.fingerprintOnDisk, sampleHistory.id);
     assert.equal(checks.clusterFingerprint, "");
   });
 
-  it("includes no unique cluster fingerprint after a restore from a backup, until the first command is logged", () => {
+  it("includes no unique cluster fingerprint after a restore from a backup, until its history is logged", () => {
     const { checks, log } = setUp({ snapshotIndex: 9 });
     assert.ok(checks.isRestored && checks.fingerprintOnDisk === undefined);
-    log.append([{ ...entry(10, 5), data: encodeCommand(id, { kind: "clusterVersion", version: 1 }) }]);
-    assert.equal(checks.fingerprintOnDisk, clusterFingerprintOf(id));
+    log.append([{ ...entry(10, 5), data: encodeCommand(noCommandId, beginHistory) }]);
+    assert.equal(checks.fingerprintOnDisk, sampleHistory.id);
   });
 
-  it("takes the unique cluster fingerprint from the state machine once a command has been applied", () => {
+  it("takes the unique cluster fingerprint from the state machine once the history has begun", () => {
     const { checks, state } = setUp({ snapshotIndex: 9 });
-    state.recordCommandId(id);
+    state.apply(beginHistory);
     assert.ok(
       !checks.isRestored &&
-        checks.clusterFingerprint === clusterFingerprintOf(id) &&
+        checks.clusterFingerprint === sampleHistory.id &&
         checks.fingerprintOnDisk === checks.clusterFingerprint,
     );
   });

@@ -58,7 +58,20 @@ const invalid: readonly (readonly [string, Entry])[] = [
   ["a grant with a lease time", command({ kind: "leaseGrant", id: 5n, ttl: 9, leaseTimeMs: 7_200_000 })],
   ["a lease clock tick", command({ kind: "leaseTick", leaseTimeMs: 2 ** 52, fixed: [] })],
   ["a commit time", command({ kind: "commitTime", timeMs: 1 })],
-  ["a revision bump", command({ kind: "revisionBump", amount: 1 })],
+  [
+    "a new history",
+    command({
+      kind: "beginHistory",
+      record: {
+        id: "0123456789abcdef",
+        reason: "bootstrap",
+        timeMs: 5,
+        firstRevision: 7,
+        parentId: "",
+        forkRevision: 0,
+      },
+    }),
+  ],
   ["an unknown cluster version", command({ kind: "clusterVersion", version: 99 })],
   ["a change with member id 0", change(0n, encodeMemberChange(added))],
   ["a change without a proposer", change(5n, encodePeerUrls(["http://a:1"]))],

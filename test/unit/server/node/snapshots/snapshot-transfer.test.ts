@@ -220,7 +220,6 @@ describe("Transfer of Raft snapshots between members", () => {
       removed: [],
       clusterVersion: 0,
       appliedSequences: [],
-      clusterFingerprint: "",
       auth: EMPTY,
       pendingVoters: [],
     };

@@ -83,6 +83,7 @@ function handshake(fields: Partial<Handshake>): Handshake {
     versionKnown: 0,
     peerUrls: [],
     fingerprint: "x",
+    historyId: "x",
     hasReceiverStarted: true,
     lastIndex: 10,
     hasLeaderContact: false,
@@ -164,6 +165,13 @@ describe("Admission of peer connections", () => {
       silenceMs.set(UNKNOWN, 0);
       status.hasLeaderContact = true;
       assert.equal(outcome(request({ from: UNKNOWN }, "host")), "admitted");
+    });
+
+    it("rejects an unknown sender from a history that a forced recovery has replaced, but not a member that is replaying it", () => {
+      const { request } = fixture({ isAncestor: (id) => id === "old" });
+      assert.equal(outcome(request({ from: UNKNOWN, historyId: "old" })), "unknown-member");
+      assert.equal(outcome(request({ from: UNKNOWN })), "admitted");
+      assert.equal(outcome(request({ historyId: "old" })), "admitted");
     });
 
     it("accepts a member whose certificate names an unexpected host while this member has no leader, but not once it has one", () => {

@@ -112,7 +112,9 @@ describe("The Dialer of peer connections", () => {
         else {
           await until(() => a.log.count("rejected a peer connection") > 0, "rejected");
           assert.match(
-            String(a.log.lines.find(({ message }) => message === "rejected a peer connection")?.fields["reason"]),
+            String(
+              a.log.lines.find(({ message }) => message === "rejected a peer connection")?.fields["reason"],
+            ),
             /certificate/,
           );
           assert.ok(!isConnected(b, 1n));

@@ -2,6 +2,7 @@
 
 import { createRangeRequest, type KeyValue, type RangeRequest } from "../../../../../codec/index.ts";
 import { type ByteString, EMPTY, keyAfter, OPEN_END, prefixEnd } from "../../../../../lib/bytes.ts";
+import { StatusError } from "../../../../../lib/errors.ts";
 import { limits } from "../../../../../lib/limits.ts";
 import type { KeyList } from "../../../../../lib/rest/types.ts";
 import type { MemberNode } from "../../../../node/index.ts";
@@ -172,8 +173,13 @@ function rangeRequest(range: Pick<RangeRequest, "key" | "rangeEnd">, options: Re
 /** Returns the revision that `revision` or `at` selects, or 0 for the current one. */
 function selectedRevision(node: MemberNode, { revision = 0, at }: ReadOptions): number {
   if (at === undefined) return revision;
-  const found = node.commitTimes.revisionAt(Date.parse(at));
-  if (found !== undefined) return found;
+  try {
+    const found = node.commitTimes.revisionAt(Date.parse(at), node.commitTimeProposer.clusterTimeMs());
+    if (found !== undefined) return found;
+  } catch (error) {
+    if (!(error instanceof StatusError)) throw error;
+    throw new ProblemError(400, "ambiguous-time", error.message, "replace ?at= with ?revision=");
+  }
   const { earliestTimeMs } = node.commitTimes;
   const hint =
     earliestTimeMs === undefined

@@ -9,6 +9,7 @@ import {
 } from "../../../../../codec/index.ts";
 import { type ByteString, EMPTY, prefixEnd } from "../../../../../lib/bytes.ts";
 import { type GrpcCode, grpcCode, RequestError, StatusError } from "../../../../../lib/errors.ts";
+import { findDiscontinuity } from "../../../../../lib/history.ts";
 import { silentLogger } from "../../../../../lib/logger.ts";
 import type { WatchEvent } from "../../../../../lib/rest/types.ts";
 import type { KeyRange } from "../../../../auth/index.ts";
@@ -127,8 +128,13 @@ export class WatchSession {
     const position: Position =
       resumeAt ??
       (query.initial ? { phase: "initial", revision, count: 0, from: EMPTY } : afterRevision(revision));
-    // A position in the future comes from another history, for example from before the data directory was deleted.
-    const isForeign = position.revision > Math.max(currentRevision, revision);
+    const seen = { clusterId: 0, historyId: position.historyId, revision: position.revision };
+    const now = {
+      clusterId: 0,
+      historyId: node.state.histories.id,
+      revision: Math.max(currentRevision, revision),
+    };
+    const isForeign = findDiscontinuity(seen, now) !== undefined;
     // A count is reliable only in a revision from which no compaction has removed anything.
     const isCounted = position.phase === "initial" || position.count > 0;
     if (isForeign || position.revision + (isCounted ? 0 : 1) < compactRevision)
@@ -153,6 +159,7 @@ export class WatchSession {
     });
     let position = start;
     let skipCount = start.count;
+    const historyId = operations.node.state.histories.id;
     function* blocksOf(kvs: readonly KeyValue[]): Generator<EventBlock> {
       for (const kv of kvs) {
         if (skipCount-- > 0) continue;
@@ -162,7 +169,7 @@ export class WatchSession {
           ...jsonKeyValue(kv, query.keysOnly),
           initial: true,
         };
-        yield { id: formatEventId(position), event: "put", data };
+        yield { id: formatEventId(position, historyId), event: "put", data };
       }
     }
     const trySend = async ({ kvs }: RangeResponse): Promise<number | undefined> => {
@@ -233,8 +240,9 @@ export class WatchSession {
     }
     if (created) {
       const data = { revision: start.revision };
-      await this.#send(watchRpc, 0, [{ id: formatEventId(start), event: "ready", data }]);
-    } else if (events.length === 0) await this.#send(watchRpc, 0, [{ id: String(revision) }]);
+      await this.#send(watchRpc, 0, [{ id: this.#idOf(start), event: "ready", data }]);
+    } else if (events.length === 0)
+      await this.#send(watchRpc, 0, [{ id: this.#idOf(afterRevision(revision)) }]);
     for (let from = 0; from < events.length; ) {
       const end = batchEnd(events, from);
       await this.#send(watchRpc, sizeOf(events.slice(from, end)), this.#blocksOf(delivery, from, end, start));
@@ -278,6 +286,10 @@ export class WatchSession {
     if (res.destroyed) throw new RequestError("watchCanceled");
   }
 
+  #idOf(position: Position): string {
+    return formatEventId(position, this.#request.operations.node.state.histories.id);
+  }
+
   #assertOpen(): void {
     if (this.#failure !== undefined) throw this.#failure;
   }
@@ -299,7 +311,7 @@ export class WatchSession {
       const position = isLast
         ? afterRevision(revision)
         : { ...afterRevision(revision - 1), count: this.#count };
-      yield changeBlock(formatEventId(position), event, this.#request.query.keysOnly);
+      yield changeBlock(this.#idOf(position), event, this.#request.query.keysOnly);
     }
   }
 

@@ -3,11 +3,15 @@ import type { IncomingHttpHeaders } from "node:http2";
 import fc from "fast-check";
 import { AssertionError } from "../../../../../../src/lib/assert.ts";
 import { HpackDecoder } from "../../../../../../src/server/api/grpc/hpack/hpack-decoder.ts";
-import { ResponseHeaderEncoder } from "../../../../../../src/server/api/grpc/hpack/hpack-encoder.ts";
+import {
+  RepeatedField,
+  ResponseHeaderEncoder,
+} from "../../../../../../src/server/api/grpc/hpack/hpack-encoder.ts";
 import { connectNodeClient } from "../raw-server.ts";
 
 const grpcHeaders = [":status", "200", "content-type", "application/grpc"];
 const okTrailers = ["grpc-status", "0", "grpc-message", ""];
+const history = ["metastore-history", "0123456789abcdef"] as const;
 const contentTypeLiteral = `5f10${Buffer.from("application/grpc").toString("hex")}`;
 
 /** Returns the bytes that `write` produces, and asserts that they stay within `boundBytes`. */
@@ -57,6 +61,21 @@ describe("HPACK ResponseHeaderEncoder", () => {
     }
   });
 
+  it("adds the history to the headers, as one byte if the client's table holds all four fields", () => {
+    for (const tableBytes of [4_096, 213, 212, 0]) {
+      const encoder = new ResponseHeaderEncoder(new RepeatedField(...history));
+      const decoder = createDecoder();
+      encoder.setTableBytesMax(tableBytes);
+      for (let i = 0; i < 3; i++) {
+        const [headers, trailers] = [headersOf(encoder), trailersOf(encoder)];
+        assert.deepEqual(decoded(decoder, headers), [...grpcHeaders, ...history]);
+        assert.deepEqual(decoded(decoder, trailers), okTrailers);
+        assert.equal(headers.length === 3, i > 0 && tableBytes >= 213);
+        assert.ok(headers.length + trailers.length <= ResponseHeaderEncoder.fixedBytesMax);
+      }
+    }
+  });
+
   it("refers to the correct dynamic table entries if it encodes trailers before it has encoded any headers", () => {
     const encoder = new ResponseHeaderEncoder();
     const decoder = createDecoder();
@@ -93,17 +112,18 @@ describe("HPACK ResponseHeaderEncoder", () => {
   const step = fc.oneof(
     fc.constantFrom("headers" as const, "trailers" as const),
     fields,
-    fc.oneof(fc.nat(5_000), fc.constantFrom(0, 147, 148, 149, 4_096)),
+    fc.oneof(fc.nat(5_000), fc.constantFrom(0, 147, 148, 149, 212, 213, 4_096)),
   );
 
   it("produces decodable header blocks for random sequences of headers and dynamic table size changes", () => {
     fc.assert(
-      fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
-        const encoder = new ResponseHeaderEncoder();
+      fc.property(fc.array(step, { maxLength: 20 }), fc.boolean(), (steps, hasHistory) => {
+        const encoder = new ResponseHeaderEncoder(hasHistory ? new RepeatedField(...history) : undefined);
+        const headers = hasHistory ? [...grpcHeaders, ...history] : grpcHeaders;
         const decoder = createDecoder();
         for (const step of steps) {
           if (typeof step === "number") encoder.setTableBytesMax(step);
-          else if (step === "headers") assert.deepEqual(decoded(decoder, headersOf(encoder)), grpcHeaders);
+          else if (step === "headers") assert.deepEqual(decoded(decoder, headersOf(encoder)), headers);
           else if (step === "trailers") assert.deepEqual(decoded(decoder, trailersOf(encoder)), okTrailers);
           else assert.deepEqual(decoded(decoder, fieldsOf(encoder, step)), step);
         }

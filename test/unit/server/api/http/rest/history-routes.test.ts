@@ -11,7 +11,8 @@ describe("GET /v1/history/KEY", () => {
   before(async () => {
     fixture = await HttpFixture.start();
     const { node } = fixture;
-    // This put has no time, because the first commit time follows the first command.
+    // The next put has no time, because the table of commit times is empty.
+    node.commitTimes.restore(Buffer.alloc(0));
     node.kv.put({ ...putRequest("", "é"), key });
     await node.leases.grant(-1n, 60);
     node.commitTimes.record(Date.parse(time));

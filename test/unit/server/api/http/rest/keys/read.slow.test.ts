@@ -171,6 +171,8 @@ describe("Reading keys over REST", () => {
   it("returns the keys as they were at the time given in ?at", async () => {
     const { node } = fixture;
     const codeAt = async (time: string) => JSON.parse((await get(`k?at=${time}`)).text).code;
+    node.commitTimes.restore(Buffer.alloc(0));
+    node.commitTimeProposer.clusterTimeMs = () => Date.parse("2030-01-01T02:00:00Z");
     assert.equal(await codeAt("2030-01-01T00:30:00Z"), "revision-compacted");
     for (const hour of ["00", "01"]) {
       node.commitTimes.record(Date.parse(`2030-01-01T${hour}:00:00Z`));
@@ -182,6 +184,8 @@ describe("Reading keys over REST", () => {
     assert.equal(await codeAt("2020-01-01T00:00:00Z"), "revision-compacted");
     assert.equal(await codeAt("2030-02-30T00:00:00Z"), "invalid-request");
     assert.equal(await codeAt("2030-01-01T00:30:00Z&revision=2"), "invalid-request");
+    node.commitTimeProposer.clusterTimeMs = () => Date.parse("2030-01-01T00:40:00Z");
+    assert.equal(await codeAt("2030-01-01T00:30:00Z"), "ambiguous-time");
   });
 
   it("responds with 412 if If-Match does not list the key's ETag", async () => {

@@ -25,6 +25,7 @@ describe("GET /v1/watch", () => {
   const watch = (target: string, headers = {}) =>
     EventClient.open(fixture.port, `/v1/watch/${target}`, headers);
   const resume = (target: string, id = "") => watch(target, { "last-event-id": id });
+  const idAt = (position: string) => `${position}.${fixture.node.state.histories.id}`;
   const put = (...keys: string[]) => putAll(fixture.node, keys);
   const compact = (revision: number) =>
     fixture.node.proposer.propose({ kind: "compaction", request: { revision, physical: false } });
@@ -40,9 +41,9 @@ describe("GET /v1/watch", () => {
       assert.equal(client.response.headers["content-type"], "text/event-stream");
       assert.equal(
         client.text,
-        'retry: 1000\nid: 1\nevent: ready\ndata: {"revision":1}\n\n' +
-          'id: 3\nevent: put\ndata: {"revision":3,"key":"a","value":"v","createRevision":3,"modRevision":3,"version":1}\n\n' +
-          'id: 4\nevent: delete\ndata: {"revision":4,"key":"a"}\n\n',
+        `retry: 1000\nid: ${idAt("1")}\nevent: ready\ndata: {"revision":1}\n\n` +
+          `id: ${idAt("3")}\nevent: put\ndata: {"revision":3,"key":"a","value":"v","createRevision":3,"modRevision":3,"version":1}\n\n` +
+          `id: ${idAt("4")}\nevent: delete\ndata: {"revision":4,"key":"a"}\n\n`,
       );
     });
 
@@ -88,11 +89,19 @@ describe("GET /v1/watch", () => {
       assert.deepEqual((await (await resume("?prefix", "2")).received(1)).summary, ["ready 2"]);
     });
 
+    it("does not resume at an id from another history, although the cluster has reached its revision", async () => {
+      const { lastEventId } = await (await watch("a")).received(1);
+      await put("a");
+      assert.deepEqual((await (await resume("a", lastEventId)).received(2)).summary, ["ready 1", "put a"]);
+      stub(fixture.node.state.histories, { id: "00000000000000bb" });
+      assert.deepEqual((await (await resume("a", lastEventId)).closed()).summary, ["compacted 0"]);
+    });
+
     it("numbers the events of a revision across the fragments of a large response", async () => {
       const client = await watch("?prefix");
       await putAll(fixture.node, ["a", "b", "c"], "v".repeat(1_500_000));
       await client.received(4);
-      assert.deepEqual(client.text.match(/(?<=^id: ).*/gm), ["1", "1+1", "1+2", "2"]);
+      assert.deepEqual(client.text.match(/(?<=^id: ).*/gm), ["1", "1+1", "1+2", "2"].map(idAt));
     });
 
     it("ends permanently at a revision that exceeds watchRevisionBytesMax", async () => {
@@ -121,7 +130,7 @@ describe("GET /v1/watch", () => {
       const client = await watch("a");
       for (let i = 0; i < 3; i++) await put("other");
       tick();
-      await until(() => client.lastEventId === "4");
+      await until(() => client.lastEventId === idAt("4"));
       assert.match(client.text, /^: heartbeat$/m);
       await compact(4);
       await put("a");
@@ -243,7 +252,7 @@ describe("GET /v1/watch", () => {
       await put("other");
       await fixture.server.close(3_600_000);
       await client.closed();
-      assert.deepEqual([client.summary, client.lastEventId], [["ready 1", "problem stopped"], "2"]);
+      assert.deepEqual([client.summary, client.lastEventId], [["ready 1", "problem stopped"], idAt("2")]);
     });
   });
 

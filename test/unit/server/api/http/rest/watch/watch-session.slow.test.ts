@@ -110,7 +110,7 @@ async function follow(members: Members, { isInitial, connections }: Scenario): P
   const client = await open(0);
   await members.commit({ put: ["p/b"] });
   const end = members.changes.at(-1)?.revision ?? 0;
-  await until(() => Number(client.lastEventId) >= end);
+  await until(() => Number(client.lastEventId?.split(".")[0]) >= end);
   client.close();
   events.push(...client.events);
 
