@@ -199,6 +199,11 @@ export const suites = {
     command: tsx("test/e2e/undo/run.ts"),
     needs: ["etcd"],
   },
+  procedures: {
+    summary:
+      "Random restores, forced recoveries and other procedures under long-lived clients, against a model",
+    command: tsx("test/e2e/procedures/run.ts"),
+  },
   rotation: {
     summary: "A client's password and certificate change under a lock and a mirror, on MetaStore and etcd",
     ...tests(/e2e\/rotation\/.*/),

@@ -25,6 +25,7 @@ const table = {
     [0.6, "disk --sample"],
     [0.6, "robustness --sample --jobs 2"],
     [0.2, "kill --kills 5 --keys 20000 --seed 1 --ready-limit-ms none"],
+    [1.5, "procedures --seed 201 --steps 3"],
     [5.5, "commands"],
     [6, "unit-slow"],
     [1.5, "tools"],
@@ -119,6 +120,7 @@ const table = {
     [2, "capacity --quota 1024 --minutes 1 --restore"],
     [26, "deploy-kubernetes --engine memory"],
     [25, "deploy-kubernetes --engine rocksdb"],
+    [61, "procedures --minutes 60 --seed SEED"],
     [120, "soak --seed SEED"],
   ],
 } satisfies Record<string, readonly Row[]>;
