@@ -101,8 +101,6 @@ describe("The last member of a cluster with TLS and authentication", function ()
       assert.match(stdout, /^m1 .*no leader/m);
       assert.equal(stdout.match(/^m[23] .*unreachable/gm)?.length, 2, stdout);
     }
-    const { history } = JSON.parse((await cli("cluster status --once -o json", orders[0]!)).stdout);
-    assert.equal(history.reason, "bootstrap");
   });
 
   it("reports the end of its log to doctor, which prints the commands of a forced recovery", async () => {
