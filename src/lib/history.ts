@@ -58,7 +58,7 @@ export const revisionFloorAt = (timeMs: number): number =>
  * of every earlier history, including those of which the recovery knows nothing.
  *
  * @param revisionKnown - The highest revision that is known to have been used. It matters only if a clock is or was wrong. The maximum
- *   of both rules would accumulate over quick restores, and would then exceed the floor of a later one.
+ *   of both rules would accumulate over quick restores, and would then exceed the first revision of a later history.
  */
 export function firstRevisionAt(timeMs: number, revisionKnown: number): number {
   const floor = revisionFloorAt(timeMs);

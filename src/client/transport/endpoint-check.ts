@@ -1,6 +1,6 @@
 /**
  * Checks that a client's endpoints belong to one cluster and one history. Otherwise its calls would reach an arbitrary
- * store, and its locks would exclude nobody.
+ * store, and its locks would not exclude other clients.
  */
 
 import { Metadata } from "@grpc/grpc-js";

@@ -122,7 +122,7 @@ async function loseCluster(
   examine?: () => Promise<void>,
 ): Promise<void> {
   const { site, model, directories } = scenario;
-  // `--force-new-cluster` cannot tell an old copy of a recovered single member from a flag that was left in place.
+  // `--force-new-cluster` cannot distinguish an old copy of a recovered single member from a flag that was left in place.
   const isKept = site.running.length > 1;
   await Promise.all(site.hosts.map((host) => host.kill()));
   await scenario.applications.stopWriter();

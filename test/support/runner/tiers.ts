@@ -7,7 +7,7 @@ import { type Suite, suites } from "./suites.ts";
  *
  * Most durations were measured while other work shared the host, so they are upper bounds. Some of the nightly ones are estimates.
  *
- * A background step runs at the lowest priority beside the other steps of its tier, so it must have no timeouts.
+ * A background step runs at the lowest priority, concurrently with the other steps of its tier, so it must have no timeouts.
  */
 type Row = readonly [minutes: number, line: string, priority?: "background"];
 

@@ -1,5 +1,5 @@
 /**
- * The source token of an export. It tells `import` from which cluster, history and revision a key was read, so that the
+ * The source token of an export. It records from which cluster, history and revision a key was read, so that the
  * import can detect later changes. The token passes through the user's filters, such as `sed s/db1/db2/` or
  * `sed s/30/60/`, which would change a hexadecimal cluster ID or a decimal revision. It is therefore written
  * in rare letters, and ends with a checksum.
