@@ -95,6 +95,17 @@ export function newestPoint(catalog: Catalog): HistoryEnd | undefined {
   return historyEnds(catalog).at(-1);
 }
 
+/** Returns a history and those of its ancestors that the archive has, newest first. */
+export function ancestryOf(
+  { histories }: Pick<Catalog, "histories">,
+  history: HistoryRecord,
+): HistoryRecord[] {
+  const ancestry = [history];
+  for (const [first] of histories.toReversed())
+    if (first!.history.id === ancestry.at(-1)!.parentId) ancestry.push(first!.history);
+  return ancestry;
+}
+
 /** Returns the chain whose intact beginning reaches furthest in the log. */
 export function furthestChain(history: History): RestorableChain | undefined {
   return history

@@ -2,8 +2,9 @@
 
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { StorageFailure, UsageError } from "../lib/errors.ts";
-import { describeHistory, historyReason } from "../lib/history.ts";
+import { compareData, describeFork, describeHistory, historyReason, isMissedBy } from "../lib/history.ts";
 import {
+  ancestryOf,
   type Catalog,
   type Chain,
   furthestChain,
@@ -74,22 +75,25 @@ export function chooseNewest(catalog: Catalog): Choice {
   return chooseChain({ ...catalog, histories: catalog.histories.slice(-1) }, { kind: "latest" });
 }
 
-/** Returns a sentence for each history and each unfinished base that is newer than a point of `chain`. */
+/** Returns a sentence for each history and each unfinished base with writes that a point of `chain` lacks. */
 export function newerDataWarnings(
   catalog: Catalog,
   { history: own }: Chain,
   point: Pick<Point, "revision" | "timeMs">,
 ): string[] {
-  const ends = historyEnds(catalog).filter(({ history, revision, timeMs }) =>
-    history.id === own.id ? revision > point.revision : history.timeMs > own.timeMs || timeMs > point.timeMs,
-  );
+  const restored = { ...point, histories: ancestryOf(catalog, own) };
+  const ends = historyEnds(catalog)
+    .map((end) => ({ ...end, histories: ancestryOf(catalog, end.history) }))
+    .filter((end) => isMissedBy(end, restored));
   const lastMs = Math.max(point.timeMs, ...historyEnds(catalog).map(({ timeMs }) => timeMs));
   const bases = catalog.chains.filter(({ points, startMs }) => points.length === 0 && startMs > lastMs);
   return [
     ...ends.map((end) => {
       const where =
         end.history.id === own.id ? "the same history" : `history ${describeHistory(end.history)}`;
-      return `the archive has newer data, up to ${pointText(end)}, in chain ${end.chainId} of ${where}`;
+      const order = compareData(end, restored);
+      const fork = order === "diverged" ? `. ${describeFork(end, restored)}` : "";
+      return `the archive has ${order} data, up to ${pointText(end)}, in chain ${end.chainId} of ${where}${fork}`;
     }),
     ...bases.map(({ startMs }) => `the base from ${timeText(startMs)} is newer, but incomplete`),
   ];
@@ -125,9 +129,8 @@ function candidatesFor(target: Target, histories: readonly History[]): readonly 
  * start empty, and its archiver then stores a history without the data. Recovering that cluster does not bring the data back.
  */
 function hasStartedEmpty(histories: readonly History[]): boolean {
-  const records = histories.map(([first]) => first!.history);
-  const origin = records.reduceRight((child, record) => (record.id === child.parentId ? record : child));
-  return origin.reason === historyReason.bootstrap && origin !== records[0];
+  const origin = ancestryOf({ histories }, histories.at(-1)![0]!.history).at(-1)!;
+  return origin.reason === historyReason.bootstrap && origin.id !== histories[0]![0]!.history.id;
 }
 
 /** Returns whether the names in a chain span the target, even if the chain is damaged. */

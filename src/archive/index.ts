@@ -2,6 +2,7 @@
 
 export { Archiver } from "./archiver.ts";
 export {
+  ancestryOf,
   type Catalog,
   type Chain,
   type HistoryEnd,

@@ -194,10 +194,12 @@ export class MaintenanceClient {
     return [...((await this.#histories(options))?.histories ?? [])];
   }
 
-  /** @internal Returns a member's history and the position of its last log entry, or undefined with etcd. */
+  /** @internal Returns the end of a member's data and of its log, or undefined with etcd. */
   async logEnd(options: MemberCallOptions = {}) {
     const response = await this.#histories(options);
-    return response && { history: response.histories[0], term: response.lastTerm, index: response.lastIndex };
+    if (response === undefined) return undefined;
+    const { header, histories, lastTerm: term, lastIndex: index, lastWriteTimeMs: timeMs } = response;
+    return { histories, revision: header?.revision ?? 0, timeMs, term, index };
   }
 
   async #histories(options: MemberCallOptions) {

@@ -1097,9 +1097,12 @@ export interface HistoriesResponse {
   /** The term and the index of the last entry in this member's log, which need not be committed. */
   readonly lastTerm: number;
   readonly lastIndex: number;
+  /** The commit time of the last write that this member has applied, or 0. */
+  readonly lastWriteTimeMs: number;
 }
 
 export function writeHistoriesResponse(writer: Writer, message: HistoriesResponse): void {
+  writer.int64(40, message.lastWriteTimeMs);
   writer.int64(32, message.lastIndex);
   writer.int64(24, message.lastTerm);
   writer.messages(18, message.histories, writeHistoryRecord);
@@ -1111,15 +1114,17 @@ export function readHistoriesResponse(reader: Reader): HistoriesResponse {
   const histories: HistoryRecord[] = [];
   let lastTerm = 0;
   let lastIndex = 0;
+  let lastWriteTimeMs = 0;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 10) header = reader.message(readResponseHeader);
     else if (tag === 18) histories.push(reader.message(readHistoryRecord));
     else if (tag === 24) lastTerm = reader.uint64();
     else if (tag === 32) lastIndex = reader.uint64();
+    else if (tag === 40) lastWriteTimeMs = reader.int64();
     else reader.skip(tag);
   }
-  return { header, histories, lastTerm, lastIndex };
+  return { header, histories, lastTerm, lastIndex, lastWriteTimeMs };
 }
 
 export const encodeHistoriesResponse = /* @__PURE__ */ encoder(writeHistoriesResponse);

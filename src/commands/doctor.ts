@@ -84,10 +84,10 @@ Exits with code 4 if the cluster is unreachable or has no quorum, with code 9 if
       const member = await server.describeStoppedMember(new NodeFs(), location);
       // A restored member that has not started has a new log, whose positions say nothing about the old history.
       const position = member.historyId === "" && { term: 0, index: 0 };
-      sources.push({ ...member, ...position, kind: "directory", location, history: member.histories[0] });
+      sources.push({ ...member, ...position, kind: "directory", location });
     }
     if (archive !== undefined) {
-      const { newestPoint, readCatalog } = await import("../archive/index.ts");
+      const { ancestryOf, newestPoint, readCatalog } = await import("../archive/index.ts");
       const catalog = await readCatalog(await openStore(archive, { access: "read" }));
       const point = newestPoint(catalog);
       if (point === undefined) {
@@ -102,24 +102,17 @@ Exits with code 4 if the cluster is unreachable or has no quorum, with code 9 if
       // A restore includes the entries after the last checkpoint.
       const index = catalog.chains.find(({ id }) => id === point.chainId)!.restorable!.lastIndex;
       const keyFiles = identity ?? ["key.txt"];
-      sources.push({ ...point, index, kind: "archive", location: archive, members: [], keyFiles });
+      const histories = ancestryOf(catalog, point.history);
+      sources.push({ ...point, histories, index, kind: "archive", location: archive, members: [], keyFiles });
     }
     if (snapshot !== undefined) {
       const server = await import("../server/index.ts");
       const backup = await openBackup(server.BackupFile, snapshot, { identity, out });
-      const { histories, term, index, members } = await server
+      const { histories, revision, note, term, index, members } = await server
         .inspectBackup(backup)
         .finally(() => backup.close());
-      const history = histories[0];
-      sources.push({
-        kind: "snapshot",
-        location: snapshot,
-        history,
-        term,
-        index,
-        members,
-        keyFiles: identity,
-      });
+      const end = { histories, revision, timeMs: note?.takenAtMs, term, index };
+      sources.push({ ...end, kind: "snapshot", location: snapshot, members, keyFiles: identity });
     }
     return sources;
   }

@@ -95,6 +95,89 @@ export function findDiscontinuity<Id>(
   return later.revision < earlier.revision ? "revision" : undefined;
 }
 
+/** The end of a copy of a cluster's data, such as a data directory, a backup or a history in an archive. */
+export interface DataEnd {
+  /** The data's history and its known ancestors, newest first. Empty for etcd's data. A file name has only an ID and a time. */
+  readonly histories: readonly (Pick<HistoryRecord, "id" | "timeMs"> & Partial<HistoryRecord>)[];
+  readonly revision: number;
+  /** The last time at which the data is known to have been in use, which is that of the last write or of the copy. */
+  readonly timeMs?: number | undefined;
+}
+
+/**
+ * Compares the revisions that two copies contain. `left` is newer if it has all writes of `right` and more. The copies have diverged if
+ * each has writes that the other lacks, or if their records do not show how they are related.
+ */
+export function compareData(left: DataEnd, right: DataEnd): "older" | "same" | "newer" | "diverged" {
+  const common = findCommonHistory(left, right);
+  if (common === undefined) return "diverged";
+  const [own, other] = common;
+  const isAhead = own.hasLaterWrites || own.revision > other.revision;
+  const isBehind = other.hasLaterWrites || other.revision > own.revision;
+  if (isAhead) return isBehind ? "diverged" : "newer";
+  return isBehind ? "older" : "same";
+}
+
+/** The part of one history that a copy contains. */
+interface Share {
+  /** Empty for what precedes the first history, which is etcd's data or nothing. */
+  readonly id: string;
+  readonly revision: number;
+  /** Whether the copy also has writes from descendants of that history. */
+  readonly hasLaterWrites: boolean;
+}
+
+function sharesOf({ histories, revision }: DataEnd): Share[] {
+  const shares = [{ id: histories[0]?.id ?? "", revision, hasLaterWrites: false }];
+  for (const { parentId, forkRevision = 0, firstRevision = 0 } of histories) {
+    if (parentId === undefined) break;
+    const child = shares.at(-1)!;
+    const hasLaterWrites = child.hasLaterWrites || child.revision > firstRevision;
+    shares.push({ id: parentId, revision: forkRevision, hasLaterWrites });
+  }
+  return shares;
+}
+
+/** Returns the share that each copy has of the newest history that is common to both. */
+function findCommonHistory(left: DataEnd, right: DataEnd): [Share, Share] | undefined {
+  const others = sharesOf(right);
+  for (const own of sharesOf(left)) {
+    const other = others.find(({ id }) => id === own.id);
+    if (other !== undefined) return [own, other];
+  }
+  return undefined;
+}
+
+/** Returns the time at which the history of a copy began, or 0 for etcd's data. */
+export const historyStartMs = ({ histories }: DataEnd): number => histories[0]?.timeMs ?? 0;
+
+/** Returns whether `data` was last in use before the history of `other` began. That is true after a recovery, but not after cloning. */
+export const isReplacedBy = (data: DataEnd, other: DataEnd): boolean =>
+  Math.max(historyStartMs(data), data.timeMs ?? 0) < historyStartMs(other);
+
+/** Returns whether `left` is the better copy to recover from. Of diverged copies, the later history is better only if it replaced the other. */
+export function isPreferred(left: DataEnd, right: DataEnd): boolean {
+  const order = compareData(left, right);
+  if (order !== "diverged") return order === "newer";
+  return historyStartMs(left) > historyStartMs(right)
+    ? isReplacedBy(right, left)
+    : !isReplacedBy(left, right);
+}
+
+/** Returns whether a restore of `restored` should warn about `other`. Writes that an earlier recovery has discarded do not count. */
+export function isMissedBy(other: DataEnd, restored: DataEnd): boolean {
+  const order = compareData(other, restored);
+  return order === "newer" || (order === "diverged" && !isReplacedBy(other, restored));
+}
+
+/** Returns a sentence, without a full stop, that says where two diverged copies forked. */
+export function describeFork(left: DataEnd, right: DataEnd): string {
+  const [own, other] = findCommonHistory(left, right) ?? [];
+  if (!own?.id) return "They have no known history in common, so each may have writes that the other lacks";
+  const revision = Math.min(own.revision, other!.revision);
+  return `They forked at revision ${revision} of history ${own.id}, and each has writes that the other lacks`;
+}
+
 /** Returns a line such as "1f3a… (restore at 2026-03-01T04:05:06Z, from 9bc2… at revision 42)". */
 export function describeHistory({ id, reason, timeMs, parentId, forkRevision }: HistoryRecord): string {
   const time = new Date(timeMs).toISOString().replace(/\.\d+Z$/, "Z");

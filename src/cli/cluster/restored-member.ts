@@ -115,7 +115,11 @@ export async function printRestored(
     );
   if (restored.isJumpPending)
     await out.line("The revision jumps ahead when the cluster starts, so clients must read their keys again");
-  await out.line(`\nStart it with:\n${command}`);
+  const start =
+    members.length === 1 && self.name !== "default"
+      ? `Start all members, including ${self.name}, with their usual settings and --rejoin. The others need empty data directories.\nIf ${self.name} is the only member, start it with:`
+      : "Start it with:";
+  await out.line(`\n${start}\n${command}`);
 }
 
 /**

@@ -156,10 +156,6 @@ The file appears only once it is complete, verified and synced to disk; an exist
     const restored = await restoring;
     if (!out.isJson) await out.line(`Replayed chain ${chain} up to ${pointText(point)}`);
     await printRestored(out, dataDir, restored, { chain, time: new Date(point.timeMs).toISOString() });
-    if (!out.isJson && restored.self.name !== "default")
-      out.notice(
-        "if other members are to join it, start all members with their usual settings and --rejoin instead",
-      );
   }
 
   async #restoreFile(url: string, file: string, flags: SourceFlags, out: Output): Promise<void> {

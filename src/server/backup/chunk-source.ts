@@ -11,6 +11,8 @@ import type { SnapshotHeader } from "../storage/index.ts";
 export interface ChunkSource {
   readonly header: SnapshotHeader;
   readonly meta: StateMeta;
+  /** The time of the data. Undefined if etcd wrote the backup. */
+  readonly takenAtMs: number | undefined;
   /**
    * The SHA-256 hash of the database in the backup. It is empty if the source is an etcd data directory
    * instead of a backup file.

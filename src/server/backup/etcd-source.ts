@@ -60,8 +60,8 @@ async function sourceOf(
 ): Promise<ChunkSource> {
   try {
     const reader = await EtcdReader.open(file, databaseBytes, snapshotChunkBytesMax);
-    const { header, meta } = reader.metadata;
-    return { header, meta, sha256, chunks: chunksOf(reader, name, sizeBytes) };
+    const { header, meta, origin } = reader.metadata;
+    return { header, meta, takenAtMs: origin?.takenAtMs, sha256, chunks: chunksOf(reader, name, sizeBytes) };
   } catch (error) {
     throw asCorruptBackupError(name, error);
   }

@@ -1,11 +1,12 @@
 /**
- * Looks for data that is newer than a restored backup, so that the restore can warn about it. The search is best effort.
- * It skips whatever cannot be read, because a restore often follows a failure.
+ * Looks for data that is newer than a restored backup or has diverged from it, so that the restore can warn about it.
+ * The search is best effort. It skips whatever cannot be read, because a restore often follows a failure.
  */
 
 import { basename, dirname, join, resolve } from "node:path";
 import { getHeapStatistics } from "node:v8";
 import type { Fs } from "../../lib/fs/fs.ts";
+import { compareData, describeFork, isMissedBy, isPreferred } from "../../lib/history.ts";
 import { DataDir } from "../storage/index.ts";
 import { describeStoppedMember } from "./offline-backup.ts";
 import { isGeneratedName, type Position, positionOf } from "./rotation.ts";
@@ -15,7 +16,7 @@ const MEMBERS_MAX = 10;
 /** Maximum size of a member's snapshot files, as a fraction of the heap. A larger member might not fit in memory. */
 const HEAP_SHARE_MAX = 0.1;
 
-/** Returns a warning that names the newest backup among `paths`, if that is newer than `restored`. */
+/** Returns a warning that names the best backup among those in `paths` that have writes that `restored` lacks. */
 export async function newerBackupWarning(
   fs: Fs,
   paths: readonly string[],
@@ -27,14 +28,14 @@ export async function newerBackupWarning(
     if (!isGenerated && !/\.(?:snap|db)$/.test(path)) continue;
     const at = await positionOf(fs, path).catch(() => undefined);
     // A generated name has no ancestors, but each cluster has a directory of its own for such backups.
-    if (at !== undefined && (isGenerated || isRelated(at, restored)) && isNewer(at, newest?.at ?? restored))
-      newest = { path, at };
+    if (at === undefined || !(isGenerated || isRelated(at, restored)) || !isMissedBy(at, restored)) continue;
+    if (newest === undefined || isPreferred(at, newest.at)) newest = { path, at };
   }
   return newest && warningOf(`the snapshot ${newest.path}`, newest.at, restored, "restore that file instead");
 }
 
 /**
- * Returns a warning for each stopped member with newer data than `restored`. It looks in `configuredDir`, in and next to
+ * Returns a warning for each stopped member with writes that `restored` lacks. It looks in `configuredDir`, in and next to
  * `dataDir`, and in the directory `old`, to which the guides move data directories.
  */
 export async function newerMemberWarnings(
@@ -64,7 +65,7 @@ export async function newerMemberWarnings(
     }
     const member = await describeStoppedMember(fs, path).catch(() => undefined);
     // A member without a history was restored and has not started, so it only has what its backup has.
-    if (member?.historyId && isRelated(member, restored) && isNewer(member, restored))
+    if (member?.historyId && isRelated(member, restored) && isMissedBy(member, restored))
       warnings.push(warningOf(`the data directory ${path}`, member, restored, advice));
   }
   return warnings;
@@ -82,18 +83,8 @@ function isRelated(left: Position, right: Position): boolean {
   return left.histories.some(({ id }) => right.histories.some((other) => other.id === id));
 }
 
-function isNewer(left: Position, right: Position): boolean {
-  const [history, other] = [left.histories[0], right.histories[0]];
-  return history?.id === other?.id
-    ? left.revision > right.revision
-    : (history?.timeMs ?? 0) > (other?.timeMs ?? 0);
-}
-
 function warningOf(subject: string, at: Position, restored: Position, advice: string): string {
-  const [history] = at.histories;
-  const difference =
-    history === undefined || history.id === restored.histories[0]?.id
-      ? `has revision ${at.revision}, but the restored data ends at revision ${restored.revision}`
-      : `is from history ${history.id}, which began at ${new Date(history.timeMs).toISOString()}`;
-  return `warning: ${subject} is newer. It ${difference}. To keep its changes, ${advice}.`;
+  if (compareData(at, restored) === "diverged")
+    return `warning: ${subject} has diverged from the restored data. ${describeFork(at, restored)}. If it is from a test or a clone, ignore it. To use its data, ${advice}.`;
+  return `warning: ${subject} is newer. It has revision ${at.revision}, and writes that the restored data lacks. To keep them, ${advice}.`;
 }

@@ -43,8 +43,8 @@ interface StoppedMemberOptions {
 
 /**
  * Yields a backup of a stopped member. It includes the log entries that are not known to be committed, because they may have
- * been acknowledged. The data directory is neither changed nor locked. If a server starts on it meanwhile, the backup is
- * either consistent or fails.
+ * been acknowledged. Its time is that of the last write. The data directory is neither changed nor locked. If a server starts on it
+ * meanwhile, the backup is either consistent or fails.
  *
  * @throws {@link UsageError} if there is no member or a server is using it, StorageFailure if its data is corrupt.
  */
@@ -52,7 +52,12 @@ export async function* readStoppedMember(options: StoppedMemberOptions): AsyncGe
   const { clock } = options;
   const { state, identity, close } = await replayStoppedMember(options);
   try {
-    yield* encodeStateBackup(state, identity, clock, Math.floor(clock.wallMs()));
+    yield* encodeStateBackup(
+      state,
+      identity,
+      clock,
+      state.commitTimes.latestTimeMs ?? Math.floor(clock.wallMs()),
+    );
   } finally {
     await close(false);
   }
@@ -139,6 +144,8 @@ export interface StoppedMember extends MemberIdentity {
   readonly term: number;
   readonly index: number;
   readonly revision: number;
+  /** The time of the last write, if one is recorded. */
+  readonly timeMs: number | undefined;
 }
 
 /**
@@ -165,6 +172,7 @@ export async function describeStoppedMember(
       term: position.term,
       index: position.index,
       revision: store.currentRevision,
+      timeMs: state.commitTimes.latestTimeMs,
     };
     await close(false);
     assertIntact();

@@ -56,6 +56,7 @@ export interface BackupReport extends BackupEnd, Pick<ChunkSource, "sha256"> {
 export class BackupReader {
   readonly header: SnapshotHeader;
   readonly meta: StateMeta;
+  readonly takenAtMs: number | undefined;
   readonly sha256: Buffer;
   readonly #name: string;
   readonly #source: ChunkSource;
@@ -63,6 +64,7 @@ export class BackupReader {
   private constructor(name: string, source: ChunkSource) {
     this.header = source.header;
     this.meta = source.meta;
+    this.takenAtMs = source.takenAtMs;
     this.sha256 = source.sha256;
     this.#name = name;
     this.#source = source;

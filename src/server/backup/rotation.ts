@@ -8,7 +8,7 @@ import { basename, join } from "node:path";
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { createDirectoryDurably } from "../../lib/fs/file-operations.ts";
 import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs/fs.ts";
-import { findDiscontinuity, type HistoryPoint, type HistoryRecord } from "../../lib/history.ts";
+import { type DataEnd, findDiscontinuity, type HistoryPoint } from "../../lib/history.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { BackupFile } from "./backup-file.ts";
 import { BackupReader, type BackupReport } from "./reader.ts";
@@ -20,7 +20,7 @@ import { cannotCreate, saveBackup, saveValidated } from "./save.ts";
  * its name also has its cluster id and revision, and the ID and start time of its history, unless it is from etcd.
  */
 const BACKUP_NAME =
-  /^metastore-(\d{6,})-\d{8}T\d{6}Z(?:\.snap|-c([0-9a-f]{1,16})-r(\d+)(?:-h([0-9a-f]{16})-(\d{1,15}))?\.snap(?:\.gz\.age)?)$/;
+  /^metastore-(\d{6,})-(\d{8}T\d{6}Z)(?:\.snap|-c([0-9a-f]{1,16})-r(\d+)(?:-h([0-9a-f]{16})-(\d{1,15}))?\.snap(?:\.gz\.age)?)$/;
 /** Matches the suffix of the temporary file that `saveBackup` leaves behind if its process is killed. */
 const TEMPORARY_SUFFIX = /\.[0-9a-f]{8}\.part$/;
 
@@ -57,10 +57,7 @@ export interface RotationResult {
 }
 
 /** The point in a cluster's history at which a backup was taken. */
-export interface Position extends Pick<BackupReport, "clusterId" | "revision"> {
-  /** The backup's history, followed by the ancestors that are known. Empty for a backup of etcd. */
-  readonly histories: readonly Pick<HistoryRecord, "id" | "timeMs">[];
-}
+export type Position = DataEnd & Pick<BackupReport, "clusterId">;
 
 /**
  * Saves a backup in a directory, which is created if necessary. Once the backup is verified and durable,
@@ -244,21 +241,22 @@ export async function positionOf(fs: Fs, path: string): Promise<Position> {
   if ((await fs.stat(path))?.kind !== "file") throw new Error(`${path} is not a file`);
   const file = await BackupFile.open(fs, path);
   try {
-    const { header, meta } = await BackupReader.ofDatabase(file);
+    const { header, meta, takenAtMs } = await BackupReader.ofDatabase(file);
     const histories = meta.history?.records ?? [];
-    return { clusterId: header.clusterId, revision: meta.currentRevision, histories };
+    return { clusterId: header.clusterId, revision: meta.currentRevision, histories, timeMs: takenAtMs };
   } finally {
     await file.close();
   }
 }
 
 function positionInName(path: string): Position | undefined {
-  const [, , clusterId, revision, id, timeMs] = BACKUP_NAME.exec(basename(path)) ?? [];
+  const [, , savedAt, clusterId, revision, id, timeMs] = BACKUP_NAME.exec(basename(path)) ?? [];
   if (clusterId === undefined) return undefined;
   return {
     clusterId: BigInt(`0x${clusterId}`),
     revision: Number(revision),
     histories: id === undefined ? [] : [{ id, timeMs: Number(timeMs) }],
+    timeMs: Date.parse(savedAt!.replace(/(....)(..)(..T..)(..)/, "$1-$2-$3:$4:")),
   };
 }
 

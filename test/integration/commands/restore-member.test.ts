@@ -89,13 +89,13 @@ describe("Restoring a data directory from an archive or a directory of backups",
     assert.deepEqual(readdirSync(dataDir), ["lost+found", "member"]);
   });
 
-  it("prints a start command with the name, the address and TLS that a single member was restored with", async () => {
+  it("advises --rejoin for a single named member, and then prints a start command with its name, address and TLS", async () => {
     const restore = (...flags: string[]) =>
       succeeds(...archive, "--data-dir", join(temporaryFolder(), "data"), ...flags);
     assert.match(await restore(), / serve --data-dir \S+\n$/);
     assert.match(
       await restore("--name", "n1", "--initial-advertise-peer-urls", "https://10.0.0.1:2380"),
-      / --name n1 .* --listen-client-urls https:\/\/10\.0\.0\.1:2379\n$/,
+      /including n1, with their usual settings and --rejoin.*\n.*\n.* --name n1 .* --listen-client-urls https:\/\/10\.0\.0\.1:2379\n$/,
     );
   });
 

@@ -103,15 +103,14 @@ describe("The last member of a cluster with TLS and authentication", function ()
     }
   });
 
-  it("reports the end of its log to doctor, which prints the commands of a forced recovery", async () => {
+  it("reports the end of its log to doctor, which prints the steps of a forced recovery", async () => {
     const { exitCode: code, stdout } = await cli("doctor", orders[1], "root:old", "5s");
     assert.equal(code, exitCode.unavailable, stdout);
     assert.match(
       stdout,
       /The newest data is in member m1 at .* log term [1-9]\d*, index [1-9].* m[23] and m[23] was not/,
     );
-    assert.match(stdout, /^ +metastore serve --force-new-cluster .* --listen-client-urls https:/m);
-    assert.match(stdout, /^ +metastore member add m3 --peer-urls \S+ --endpoints https:.* --user root/m);
+    assert.match(stdout, /with their usual settings and --rejoin.* --recover-from=m1/);
   });
 });
 

@@ -489,6 +489,16 @@ describe("An archive", () => {
       assert.equal(await chosenId(latest), restored);
     });
 
+    it("calls another history newer only if it contains the restored point", async () => {
+      const old = await addUsualChain();
+      await addHour(4, 20, restoredAt(4, 2));
+      assert.match((await warningsFor(atRevision(20))).at(-1)!, /has newer data, .* history 2{16} /);
+      assert.match(
+        (await warningsFor(latest, old)).join(),
+        /has diverged data, .* revision 20 of history 1{16}, and each has writes that the other lacks/,
+      );
+    });
+
     it("warns of a later point, of a newer history, and of an older one that was written later", async () => {
       const old = await addUsualChain();
       assert.match((await warningsFor(atRevision(30))).join(), /up to revision 40 .* the same history$/);

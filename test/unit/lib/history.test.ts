@@ -1,8 +1,45 @@
 import assert from "node:assert/strict";
-import { findDiscontinuity, firstRevisionAt, isHistoryId, newHistoryId } from "../../../src/lib/history.ts";
+import {
+  compareData,
+  findDiscontinuity,
+  firstRevisionAt,
+  isHistoryId,
+  newHistoryId,
+} from "../../../src/lib/history.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
 
 const NOW_MS = Date.UTC(2027, 0, 1);
+
+describe("compareData", () => {
+  const root = { id: "a", timeMs: 1, firstRevision: 1, parentId: "", forkRevision: 0 };
+  const child = { id: "b", timeMs: 2, firstRevision: 100, parentId: "a", forkRevision: 5 };
+  const sibling = { id: "c", timeMs: 3, firstRevision: 200, parentId: "a", forkRevision: 7 };
+  const grandchild = { id: "d", timeMs: 4, firstRevision: 300, parentId: "b", forkRevision: 101 };
+  const at = (revision: number, ...histories: (typeof root)[]) => ({ revision, histories });
+  const opposite = { older: "newer", same: "same", newer: "older", diverged: "diverged" };
+
+  for (const [title, left, right, order] of [
+    ["a higher revision of one history", at(6, root), at(5, root), "newer"],
+    ["a child without writes and its fork", at(100, child), at(5, root), "same"],
+    ["a child with writes and its fork", at(101, child), at(5, root), "newer"],
+    ["a child without writes and a parent that went on", at(100, child), at(6, root), "older"],
+    ["a child with writes and a parent that went on", at(101, child), at(6, root), "diverged"],
+    ["siblings that both have writes", at(101, child), at(201, sibling), "diverged"],
+    ["siblings without writes", at(100, child), at(200, sibling), "older"],
+    [
+      "a grandchild with inherited writes and a root that went on",
+      at(300, grandchild, child),
+      at(6, root),
+      "diverged",
+    ],
+    ["histories whose relation is unknown", at(300, grandchild), at(5, root), "diverged"],
+    ["an empty cluster and an earlier one", at(1, { ...root, id: "e", timeMs: 5 }), at(5, root), "older"],
+    ["an import with writes and its source in etcd", at(101, { ...child, parentId: "" }), at(5), "newer"],
+  ] as const)
+    it(`returns "${order}" for ${title}`, () => {
+      assert.deepEqual([compareData(left, right), compareData(right, left)], [order, opposite[order]]);
+    });
+});
 
 describe("firstRevisionAt", () => {
   it("does not depend on the known revision while the clock is right", () => {

@@ -59,6 +59,7 @@ export function createHistoryService(context: ServiceContext): Handlers<"metasto
         histories: [...node.state.histories.records],
         lastTerm: node.raft.lastTerm,
         lastIndex: node.raft.lastIndex,
+        lastWriteTimeMs: node.state.commitTimes.latestTimeMs ?? 0,
       }),
   };
 }

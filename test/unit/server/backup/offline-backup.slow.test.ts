@@ -53,6 +53,11 @@ describe("Backup of a stopped member", () => {
     });
   }
 
+  it("records the time of the last write instead of the time of the save", async () => {
+    const fixture = new StoppedMemberFixture().ofThree().command({ kind: "commitTime", timeMs: 5_000 });
+    assert.equal((await save(await fixture.put("last").write(0))).note?.takenAtMs, 5_000);
+  });
+
   it("fails if a server is using the directory or it contains no member", async () => {
     const fixture = await new StoppedMemberFixture().ofThree().write(0);
     const running = await fixture.open();
@@ -97,6 +102,7 @@ describe("Backup of a stopped member", () => {
         assert.deepEqual(await describeStoppedMember(new NodeFs(), dataDir, scratch), {
           ...{ clusterId, memberId, members, histories, term, index, revision },
           name: "default",
+          timeMs: report.note!.takenAtMs,
           historyId: server.node.state.histories.id,
         });
         assert.deepEqual(changeTimes(), before);
