@@ -102,7 +102,8 @@ export class BackupFile {
       return new BackupFile(name, sizeBytes, decrypting(file, cipher), signal);
     } catch (error) {
       await file?.close();
-      if (errorCode(error) === undefined || signal?.aborted === true) throw error;
+      // The error of a server that sends the blocks has a code too, but not one of the operating system.
+      if (!/^E[A-Z]+$/.test(errorCode(error) ?? "") || signal?.aborted === true) throw error;
       throw cannotBuffer(name, directory, error as Error);
     }
   }

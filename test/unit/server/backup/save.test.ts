@@ -207,6 +207,15 @@ describe("BackupFile.ofPipe", () => {
     await assert.rejects(pipe(blocks(), controller.signal), { name: "AbortError" });
   });
 
+  it("passes on the error of a server that stops sending, instead of blaming the disk", async () => {
+    const failure = Object.assign(new Error("cannot reach the member"), { code: "UNAVAILABLE" });
+    async function* blocks(): AsyncGenerator<Uint8Array> {
+      yield Buffer.alloc(10);
+      throw failure;
+    }
+    await assert.rejects(pipe(blocks()), (error) => error === failure);
+  });
+
   it("names the temporary directory and suggests TMPDIR if the disk is full", async () => {
     const fs = new SimFs({ seed: 1, failAt: { operation: 3, code: "ENOSPC" } });
     await fs.createDirectory(tmpdir());
