@@ -98,7 +98,10 @@ export async function forceOldDirectory(scenario: Scenario, turn: Turn): Promise
   await force(scenario, turn, pick(turn.prng, scenario.directories));
 }
 
-/** Creates an empty cluster. The clients return only when its revision no longer reveals that. */
+/**
+ * Creates an empty cluster. The clients return only when its revision no longer reveals that. After a recovery, the revision is too high
+ * for that, so the step wipes twice.
+ */
 export async function wipe(scenario: Scenario, turn: Turn): Promise<void> {
   const { site, model, applications } = scenario;
   await loseCluster(scenario, turn);
@@ -110,7 +113,12 @@ export async function wipe(scenario: Scenario, turn: Turn): Promise<void> {
   model.log = model.history;
   model.wipes.add(model.history);
   await scenario.put(scenario.newName("data/first"), "after a wipe");
-  while (passed <= CATCH_UP_WRITES_MAX && model.revision < passed)
+  if (passed > CATCH_UP_WRITES_MAX) {
+    turn.say("again, because the old revision is out of reach");
+    await scenario.check();
+    return await wipe(scenario, turn);
+  }
+  while (model.revision < passed)
     await Promise.all(Array.from({ length: 20 }, () => scenario.put("data/padding", "")));
 }
 

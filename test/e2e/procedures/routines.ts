@@ -17,11 +17,11 @@ const PLAN_KEYS = 140;
 export async function saveBackup(
   scenario: Scenario,
   turn: Turn,
-  from?: Host[],
+  connection = scenario.site.connection(scenario.site.hosts),
   hasOtherPassword = false,
 ): Promise<void> {
   const { site, model, backups } = scenario;
-  const args = ["snapshot", "save", "--dir=backups", "--keep=1", ...site.connection(from ?? site.hosts)];
+  const args = ["snapshot", "save", "--dir=backups", "--keep=1", ...connection];
   const rotated = backups.filter(({ rotatedFile }) => existsSync(site.path(rotatedFile)));
   await scenario.interruptOnce(turn, args);
   const [point, seen] = [model.point(), model.revision];
@@ -58,8 +58,11 @@ export async function saveBesideIsolatedMember(scenario: Scenario, turn: Turn): 
   await site.replacePeerCa(scenario.newName("peer"));
   await Promise.all(others.map((other) => other.restart()));
   await scenario.applications.writeOnce();
+  // A login needs a quorum, so a command with a password would leave the isolated member before it requests the backup.
+  const asRoot = ["--cacert=ca.pem", "--cert=root.pem", "--key=root.key", "--timeout=30s"];
   // The command tries the endpoints in random order.
-  for (const other of others) await saveBackup(scenario, turn, [isolated, other]);
+  for (const { endpoint } of others)
+    await saveBackup(scenario, turn, [`--endpoints=${isolated.endpoint},${endpoint}`, ...asRoot]);
   await isolated.restart();
 }
 
@@ -69,7 +72,7 @@ export async function changePassword(scenario: Scenario, turn: Turn): Promise<vo
   const change = (password: string) =>
     site.expect(0, "user", "password", `app:${password}`, ...site.connection());
   await change("another-password");
-  await Promise.all([applications.meetWrongPassword(), saveBackup(scenario, turn, site.hosts, true)]);
+  await Promise.all([applications.meetWrongPassword(), saveBackup(scenario, turn, undefined, true)]);
   await change(appUser.password);
 }
 
@@ -161,7 +164,7 @@ export async function usePlansAndExport(scenario: Scenario, turn: Turn): Promise
   if (imported.status === 0) model.certain.set(key, "exported");
 }
 
-/** Restores a backup as a second cluster, and lists it among the endpoints. */
+/** Restores a backup as a second cluster, lists it among the endpoints, and lets it share a bucket. */
 export async function mixEndpoints(scenario: Scenario, { prng }: Turn): Promise<void> {
   const { site } = scenario;
   const { spare } = site;
@@ -183,7 +186,23 @@ export async function mixEndpoints(scenario: Scenario, { prng }: Turn): Promise<
     const client = site.connect(hosts.map(({ endpoint }) => endpoint));
     return assert.rejects(client.get("any")).finally(() => client.destroy());
   });
+  await shareBucket(scenario, spare);
   await spare.loseDisk();
+}
+
+/** Saves a backup to S3, and one of another cluster to a subfolder whose name begins like that of a backup. A restore must ignore it. */
+async function shareBucket(scenario: Scenario, foreign: Host): Promise<void> {
+  const { site } = scenario;
+  const url = `s3://bucket/${scenario.newName("backups")}`;
+  const save = (dir: string, hosts: Host[]) => {
+    const args = ["snapshot", "save", `--dir=${dir}`, "--plaintext", ...site.connection(hosts)];
+    return site.eventually("a backup is saved to S3", () => site.expect<{ file: string }>(0, ...args));
+  };
+  const own = await save(url, site.hosts);
+  await save(`${url}/metastore-staging`, [foreign]);
+  const dataDir = scenario.newName("kept/trial");
+  const { file } = await site.expect<{ file: string }>(0, "snapshot", "restore", url, "--data-dir", dataDir);
+  assert.ok(file === own.file, `the restore chose ${file}, which is a backup of another cluster`);
 }
 
 /** Starts a member on a data directory of another Raft log. The cluster must not admit it. */

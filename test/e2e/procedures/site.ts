@@ -16,9 +16,10 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type * as Library from "../../../src/client/index.ts";
 import type { CertifiedKey } from "../../../src/tls/index.ts";
-import { freePorts } from "../../support/harness/ports.ts";
+import { freePorts, listenOnLoopback } from "../../support/harness/ports.ts";
 import { metastoreCommand, Program } from "../../support/harness/program.ts";
 import { certificate, createCa } from "../../unit/tls/tls-fixture.ts";
+import { createBucketServer } from "./bucket.ts";
 
 /** Limit of every wait. It is far above what a busy host needs. */
 export const LIMIT_MS = 60_000;
@@ -142,6 +143,8 @@ export class Site {
   peerFiles = "";
   readonly #programs: Program[] = [];
   readonly #failure = new AbortController();
+  readonly #bucket = createBucketServer();
+  #bucketUrl = "";
   #ca!: CertifiedKey;
 
   constructor(options: SiteOptions) {
@@ -152,6 +155,7 @@ export class Site {
     const ports = await freePorts(8);
     for (let i = 0; i < 4; i++) this.hosts.push(new Host(this, i, ports[i]!, ports[4 + i]!));
     this.spare = this.hosts.pop()!;
+    this.#bucketUrl = `http://127.0.0.1:${await listenOnLoopback(this.#bucket)}`;
     mkdirSync(this.path("kept"));
     this.#ca = await createCa("ca");
     this.write("ca.pem", this.#ca.cert);
@@ -175,7 +179,8 @@ export class Site {
     const clientCa = await createCa("client-ca");
     const member = await certificate("member", { issuer: this.#ca });
     const client = await certificate("client", { issuer: clientCa });
-    for (const [name, { cert, key }] of Object.entries({ member, client })) {
+    const root = await certificate(rootUser.name, { issuer: clientCa });
+    for (const [name, { cert, key }] of Object.entries({ member, client, root })) {
       this.write(`${name}.pem`, cert);
       this.write(`${name}.key`, key);
     }
@@ -222,9 +227,10 @@ export class Site {
     const { folder, root } = this.options;
     this.note(`metastore ${args.join(" ")}`);
     const env = { PATH: process.env["PATH"], TMPDIR: folder, XDG_STATE_HOME: folder };
+    const s3 = { AWS_ENDPOINT_URL: this.#bucketUrl, AWS_ACCESS_KEY_ID: "any", AWS_SECRET_ACCESS_KEY: "any" };
     const program = new Program(metastoreCommand(args, root), {
       cwd: folder,
-      env: { ...env, METASTORE_CONFIG: this.path("contexts.yaml") },
+      env: { ...env, ...s3, METASTORE_CONFIG: this.path("contexts.yaml") },
       ...(logName !== undefined && { logPath: this.path(`${logName}.log`) }),
     });
     this.#programs.push(program);
@@ -280,6 +286,7 @@ export class Site {
 
   async close(): Promise<void> {
     this.fail("the run has ended");
+    this.#bucket.close();
     await Promise.all([...this.hosts, this.spare, ...this.#programs].map((each) => each?.kill()));
   }
 }

@@ -55,9 +55,9 @@ const steps: Record<string, Step> = {
     recovery: "discards",
   },
   wipe: { weight: 3, run: recoveries.wipe, disturbances: online, recovery: "discards" },
-  "save a backup": { weight: 6, run: routines.saveBackup, disturbances: [...online, killed, down, down] },
+  "save a backup": { weight: 4, run: routines.saveBackup, disturbances: [...online, killed, down, down] },
   "save beside an isolated member": {
-    weight: 2,
+    weight: 4,
     run: routines.saveBesideIsolatedMember,
     disturbances: online,
   },
@@ -77,7 +77,7 @@ const steps: Record<string, Step> = {
     disturbances: [...online, down],
     isPossible: ({ exports }) => exports.length > 0,
   },
-  "mix the endpoints of two clusters": { weight: 2, run: routines.mixEndpoints, disturbances: online },
+  "mix the endpoints of two clusters": { weight: 4, run: routines.mixEndpoints, disturbances: online },
   "bring back an old directory": {
     weight: 3,
     run: routines.bringBackDirectory,
