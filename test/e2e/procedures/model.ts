@@ -12,6 +12,8 @@ export interface Point {
   readonly certain: Keys;
   /** Keys of the writer that may exist too, in the order of their writes. */
   readonly possible: ReadonlySet<string>;
+  /** True if the data descends from the empty cluster of a wipe. */
+  readonly isFromWipe?: boolean | undefined;
 }
 
 export class Model {
@@ -26,6 +28,7 @@ export class Model {
   /** The highest revision that was seen in the current history, and in any. */
   revision = 0;
   revisionMax = 0;
+  #isFromWipe: boolean | undefined;
   readonly #acknowledged = new Set<string>();
 
   acknowledge(key: string, value: string, revision: number): void {
@@ -41,7 +44,8 @@ export class Model {
 
   /** Returns the bounds of a copy that begins now. They include later writes until `fixed` is applied to them. */
   point(): Point {
-    return { certain: new Map(this.certain), possible: this.possible };
+    const isFromWipe = this.#isFromWipe || this.wipes.has(this.history);
+    return { certain: new Map(this.certain), possible: this.possible, isFromWipe };
   }
 
   /** Begins a history. `found` is what the recovered cluster contains, and `source` is what it was recovered from. */
@@ -56,11 +60,12 @@ export class Model {
     this.certain = new Map(found);
     this.possible = new Set();
     this.history++;
+    this.#isFromWipe = source.isFromWipe;
     this.revision = 0;
   }
 }
 
-export const fixed = ({ certain, possible }: Point): Point => ({ certain, possible: new Set(possible) });
+export const fixed = (point: Point): Point => ({ ...point, possible: new Set(point.possible) });
 
 export function assertMatches(subject: string, { certain, possible }: Point, found: Keys): void {
   const differences = {

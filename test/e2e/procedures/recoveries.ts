@@ -48,9 +48,10 @@ export async function restoreArchive(scenario: Scenario, turn: Turn): Promise<vo
   await loseCluster(scenario, turn);
   const restore = ["archive", "restore", "archive", "--identity=key.txt", ...target];
   const last = archive.marks.at(-1)!;
-  if (target.length === 0 && model.wipes.has(last.history)) {
-    // The wipe may have been an accident, so the operator has to choose.
-    await site.expect(2, ...restore, "--output=kept/rejected");
+  if (target.length === 0 && last.point.isFromWipe) {
+    // The wipe may have been an accident, so the operator has to choose. The archive shows the descent only if it has every history.
+    const hasAll = new Set(archive.marks.map(({ history }) => history)).size === last.history + 1;
+    if (hasAll || model.wipes.has(last.history)) await site.expect(2, ...restore, "--output=kept/rejected");
     restore.push(`--at=${last.time}`);
   }
   if (prng.below(3) === 0) {
