@@ -24,7 +24,7 @@ const layers = [
 ];
 
 /** The modules above the server's layers: the client library and the command-line program. */
-const applications = "^src/(client|cli|archive|monitor|tui|playground|testing|commands|index\\.ts)";
+const applications = "^src/(client|cli|archive|undo|monitor|tui|playground|testing|commands|index\\.ts)";
 
 const layerRules = layers.map(([name, path], position) => ({
   name: `${name}-imports-lower-layers`,
@@ -35,7 +35,7 @@ const layerRules = layers.map(([name, path], position) => ({
 }));
 
 const modules = [
-  ...["tls", "codec", "client", "archive", "archive/store", "monitor", "tui", "playground", "testing"],
+  ...["tls", "codec", "client", "archive", "archive/store", "undo", "monitor", "tui", "playground", "testing"],
   ...[
     ...["raft", "storage", "storage/disk", "storage/snapshot", "storage/wal", "auth", "mvcc", "lease", "watch"],
     ...["state", "backup-format", "node", "peer", "api", "config", "failpoints", "logging", "metrics"],
@@ -47,6 +47,7 @@ const modules = [
 const additionalEntryPoints = {
   archive: ["store/index", "store/flags"],
   "archive/store": ["flags"],
+  undo: ["flags", "auth"],
   codec: ["json/txn-document"],
   monitor: ["model/index"],
   "server/storage": ["cluster-version"],
@@ -95,16 +96,22 @@ module.exports = {
       to: { path: "^src/server/", pathNot: "^src/server/index\\.ts$" },
     },
     {
-      name: "only-commands-import-server",
+      name: "only-commands-and-undo-import-server",
       severity: "error",
       from: { path: "^src/(client|cli|archive|monitor|tui|playground)/" },
       to: { path: "^src/server/" },
     },
     {
-      name: "only-commands-import-archive",
+      name: "only-commands-and-undo-import-archive",
       severity: "error",
-      from: { path: "^src/", pathNot: "^src/(archive|commands)/" },
+      from: { path: "^src/", pathNot: "^src/(archive|undo|commands)/" },
       to: { path: "^src/archive/" },
+    },
+    {
+      name: "only-commands-import-undo",
+      severity: "error",
+      from: { path: "^src/", pathNot: "^src/(undo|commands)/" },
+      to: { path: "^src/undo/" },
     },
     {
       name: "testing-is-a-separate-entry-point",
@@ -130,7 +137,7 @@ module.exports = {
     {
       name: "cli-below-commands",
       severity: "error",
-      from: { path: "^src/(cli|archive|monitor|tui|playground)/" },
+      from: { path: "^src/(cli|archive|undo|monitor|tui|playground)/" },
       to: { path: "^src/commands/" },
     },
     {
@@ -180,7 +187,10 @@ module.exports = {
       comment: "The libraries for age and S3 are imported when they are needed, not at startup.",
       severity: "error",
       from: { path: "^src/", pathNot: "^src/archive/store/libraries\\.ts$" },
-      to: { path: "^src/archive/store/libraries\\.ts$|age-encryption|aws4fetch", dynamic: false },
+      to: {
+        path: "^src/archive/store/libraries\\.ts$|age-encryption|aws4fetch|@aws-sdk/|@smithy/|agent-base|proxy-agent|proxy-from-env",
+        dynamic: false,
+      },
     },
     {
       name: "txn-document-on-demand",

@@ -9,6 +9,7 @@ const benchmarks = new Map([
   ["space", "./space.ts"],
   ["watchers", "./watcher-memory.ts"],
   ["authors", "./authors.ts"],
+  ["archive-log", "./archive-log.ts"],
   ["profile", "./profiling/profile.ts"],
 ]);
 

@@ -25,7 +25,7 @@ const externalX509 = {
     bundle.onResolve({ filter: /^\.\/x509\.ts$/ }, () => ({ path: "./x509.js", external: true })),
 };
 
-/** Does the same for the libraries that encrypt objects and sign S3 requests. */
+/** Does the same for the libraries that encrypt objects and connect to S3. */
 const externalArchiveLibraries = {
   name: "external-archive-libraries",
   setup: (bundle) =>

@@ -5,9 +5,15 @@ import { join } from "node:path";
 
 /**
  * Packages that are published without a license file, each with a package that has the same license and the
- * same copyright holder. The source files of yoga-layout name the MIT license and Meta Platforms, Inc.
+ * same copyright holder. The source files of yoga-layout name the MIT license and Meta Platforms, Inc. The
+ * packages of the AWS SDK come from one repository, and all declare the Apache License 2.0.
  */
-const sameLicenseAs = { "yoga-layout": "react" };
+const sameLicenseAs = {
+  "yoga-layout": "react",
+  "@aws-sdk/credential-provider-http": "@aws-sdk/credential-provider-node",
+  "@aws-sdk/credential-provider-login": "@aws-sdk/credential-provider-node",
+  "@aws-sdk/nested-clients": "@aws-sdk/credential-provider-node",
+};
 
 const readJson = (...path) => JSON.parse(readFileSync(join(...path), "utf8"));
 const packageUrlOf = ({ name, version }) => `pkg:npm/${name.replace("@", "%40")}@${version}`;

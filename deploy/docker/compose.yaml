@@ -59,7 +59,8 @@ services:
       - --endpoints=n1:2379,n2:2379,n3:2379
       - --spool=/var/lib/metastore/spool
       - --metrics-addr=0.0.0.0:2382
-    environment: [AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN, AWS_REGION, AWS_DEFAULT_REGION, AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_S3]
+    environment: [AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN, AWS_REGION, AWS_DEFAULT_REGION, AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_S3,
+      AWS_S3_ADDRESSING_STYLE, AWS_SERVER_SIDE_ENCRYPTION, AWS_SSE_KMS_KEY_ID, HTTPS_PROXY, NO_PROXY]
     # This replaces the image's check, which is for a member.
     healthcheck:
       test: [CMD, metastore, archive, status, "${ARCHIVE_URL:-/var/lib/metastore/archive}"]

@@ -95,7 +95,7 @@ archive:
   # The destination is either s3://BUCKET/PATH or a PersistentVolumeClaim, which the chart neither creates nor deletes.
   url: ""
   existingClaim: ""
-  # Name of a secret with the AWS_* variables.
+  # Name of a secret with the AWS_* variables and HTTPS_PROXY. With an IAM role (see serviceAccount), it needs no keys.
   envSecret: ""
   # Public keys from `metastore archive keygen`. To store the data unencrypted instead, set plaintext.
   encryptTo: []
@@ -140,6 +140,7 @@ networkPolicy:
   # Who can reach the metrics port. An empty list admits everyone.
   metrics: []
 
+# The account of all pods. To give it an IAM role that a restore can use too, create it yourself, and set create to false.
 serviceAccount:
   create: true
   # Defaults to NAME if the chart creates the account, and otherwise to the namespace's default account.

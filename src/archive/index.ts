@@ -1,5 +1,6 @@
 /** The continuous archive: its format, the archiver that writes it, and the reader that verifies it. See DESIGN.md. */
 
+export { ArchiveCheck } from "./archive-check.ts";
 export { Archiver } from "./archiver.ts";
 export {
   ancestryOf,
@@ -7,7 +8,9 @@ export {
   type Chain,
   type HistoryEnd,
   historyEnds,
+  isRestorable,
   newestPoint,
+  periodsOf,
   type RestorableChain,
   readCatalog,
 } from "./catalog.ts";

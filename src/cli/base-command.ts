@@ -219,7 +219,7 @@ export abstract class ConnectedCommand extends BaseCommand {
   protected override async explain(error: unknown): Promise<never> {
     if (!this.readsPastRevisions || this.#connected === undefined) throw error;
     if ((error as MetaStoreError).etcdCode !== "compacted") throw error;
-    const { explainCompacted } = await import("./history/points.ts");
+    const { explainCompacted } = await import("./input/points.ts");
     return explainCompacted(this.#connected.client, error as MetaStoreError);
   }
 

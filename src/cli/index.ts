@@ -45,14 +45,6 @@ export { tooLargeHint } from "./errors/request-errors.ts";
 export { noteFlag, toConnectOptions, toConnectOptionsFor, withTlsRenewal } from "./flags.ts";
 export { readFileOnce, restartWithHeap } from "./heap-limit.ts";
 export {
-  localTimeFlag,
-  parseTime,
-  pointFlags,
-  resolveRevision,
-  timeFlag,
-  timeHelp,
-} from "./history/points.ts";
-export {
   parseSize,
   parseWholeNumber,
   type TargetFlags,
@@ -71,6 +63,14 @@ export {
 } from "./input/keys.ts";
 export { parseLeaseId } from "./input/lease-id.ts";
 export { newPasswordFlags, newPasswordOf } from "./input/new-password.ts";
+export {
+  localTimeFlag,
+  parseTime,
+  pointFlags,
+  resolveRevision,
+  timeFlag,
+  timeHelp,
+} from "./input/points.ts";
 export { linesOfStdin, readInput, takeStdin } from "./input/stdin.ts";
 export { splitWords, withLineNumber } from "./input/txn-text.ts";
 export { MemberChangeCommand, memberArg } from "./member-command.ts";

@@ -114,6 +114,21 @@ export class AuthClient {
     return this.#change(methods.userAdd, request, options);
   }
 
+  /** @internal Creates a user with the bcrypt hash of a password, or without a password. etcd would set an empty password instead. */
+  async userAddWithHash(name: string, hash: string | undefined): Promise<Header> {
+    const options = { noPassword: hash === undefined };
+    return this.#change(
+      methods.userAdd,
+      { name, password: "", options, hashedPassword: btoa(hash ?? "") },
+      {},
+    );
+  }
+
+  /** @internal Replaces the bcrypt hash of a user's password. */
+  async userChangeHash(name: string, hash: string): Promise<Header> {
+    return this.#change(methods.userChangePassword, { name, password: "", hashedPassword: btoa(hash) }, {});
+  }
+
   /**
    * Deletes a user.
    *

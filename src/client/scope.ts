@@ -36,7 +36,7 @@ export interface ClientParts {
   readonly innerCaller: Caller;
   readonly innerLeases: LeaseClient;
   readonly watchStream: WatchStream;
-  readonly createWatchStream: () => WatchStream;
+  readonly createWatchStream: (header?: string) => WatchStream;
   readonly revisionReader: RevisionReader;
   readonly inFlight: InFlightCalls;
   /** A signal that is aborted when the client's connections are closed, so that no operation can finish any more. */
@@ -96,10 +96,10 @@ export class Scope {
 
   /**
    * Returns a copy of this object whose watches use a separate gRPC stream. Closing the client does not end those
-   * watches, so the caller must cancel them.
+   * watches, so the caller must cancel them. The stream sends `header` as a metadata field.
    */
-  withOwnWatchStream(): Scope {
-    return new Scope({ ...this.parts, watchStream: this.parts.createWatchStream() }, this.prefix.bytes);
+  withOwnWatchStream(header?: string): Scope {
+    return new Scope({ ...this.parts, watchStream: this.parts.createWatchStream(header) }, this.prefix.bytes);
   }
 
   /** Returns a copy of this object that makes its KV calls through `kv`. */

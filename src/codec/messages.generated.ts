@@ -1182,9 +1182,18 @@ export interface StampsResponse {
   readonly header: ResponseHeader | undefined;
   /** One stamp for each requested version. It is empty if the version does not exist or has no stamp. */
   readonly stamps: readonly Stamp[];
+  /**
+   * For each requested version, the revision of the key's latest put or deletion at or before it. It is 0 if the
+   * member has none. Unlike a range read, this finds a deletion.
+   */
+  readonly changeRevisions: readonly number[];
+  /** The oldest revision that can be read. */
+  readonly oldestRevision: number;
 }
 
 export function writeStampsResponse(writer: Writer, message: StampsResponse): void {
+  writer.int64(32, message.oldestRevision);
+  writer.packedInt64(26, message.changeRevisions);
   writer.messages(18, message.stamps, writeStamp);
   writer.message(10, message.header, writeResponseHeader);
 }
@@ -1192,13 +1201,18 @@ export function writeStampsResponse(writer: Writer, message: StampsResponse): vo
 export function readStampsResponse(reader: Reader): StampsResponse {
   let header: ResponseHeader | undefined;
   const stamps: Stamp[] = [];
+  const changeRevisions: number[] = [];
+  let oldestRevision = 0;
   while (reader.hasMore) {
     const tag = reader.tag();
     if (tag === 10) header = reader.message(readResponseHeader);
     else if (tag === 18) stamps.push(reader.message(readStamp));
+    else if (tag === 26) reader.packed(changeRevisions, (reader) => reader.int64());
+    else if (tag === 24) changeRevisions.push(reader.int64());
+    else if (tag === 32) oldestRevision = reader.int64();
     else reader.skip(tag);
   }
-  return { header, stamps };
+  return { header, stamps, changeRevisions, oldestRevision };
 }
 
 export const encodeStampsResponse = /* @__PURE__ */ encoder(writeStampsResponse);
@@ -1379,7 +1393,7 @@ export interface ProposedCommand {
   /** Not set if the client had no credentials, or if authentication was disabled on the proposing member. */
   readonly caller?: Caller | undefined;
   /**
-   * Set for a command that can change keys and has a note or no authenticated user. Unlike
+   * Set for a command that needs a stamp and has a note or no authenticated user. Unlike
    * the caller, it has no effect on authorization.
    */
   readonly origin?: Origin | undefined;

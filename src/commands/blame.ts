@@ -12,10 +12,10 @@ import {
   toJsonField,
   withProgramName,
 } from "../cli/index.ts";
-import { StampReader } from "../cli/log/stamp-reader.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
 import { authorText, noteText, timeText } from "../cli/output/stamp-text.ts";
 import { limits } from "../lib/limits.ts";
+import { StampReader } from "../undo/index.ts";
 
 const headers = ["KEY", "REV", "TIME", "AUTHOR", "NOTE"];
 /** Maximum width of a column. A longer cell shifts only the rest of its own row. */

@@ -3,11 +3,12 @@
 import { Args, Flags } from "@oclif/core";
 import { ConnectedCommand, parseWholeNumber } from "../cli/index.ts";
 import { confirm, optionalYesFlag, shouldAsk } from "../cli/terminal/confirm.ts";
+import { compactionWarning } from "../lib/key-history.ts";
 
 export default class Compact extends ConnectedCommand {
   static override summary = "Discard the key history before a revision.";
   static override description =
-    "Afterwards, reads and watches at older revisions fail with exit code 8. Current values are not affected. A compaction cannot be undone, so it asks first on a terminal.";
+    `Afterwards, reads and watches at older revisions fail with exit code 8. Current values are not affected. ${compactionWarning}. It cannot be reversed, so the command asks first on a terminal.`;
   static override hiddenAliases = ["compaction"];
   static override examples = [
     "<%= config.bin %> <%= command.id %> 1200",
@@ -36,7 +37,7 @@ export default class Compact extends ConnectedCommand {
     // The header of any read contains the current revision.
     const revision = given ?? (await client.kv.range("now", { countOnly: true })).header.revision;
     if (shouldAsk(connected, flags.yes)) {
-      const details = ["Afterwards, the changes up to that revision can no longer be shown or undone."];
+      const details = [`${compactionWarning}. Later changes can still be undone.`];
       await confirm({ action: `discard the history before revision ${revision}`, details, yes: false });
     }
     const header = await client.kv.compact(revision, { physical: flags.physical });

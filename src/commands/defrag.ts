@@ -9,7 +9,7 @@ import type { MetaStoreError } from "../client/index.ts";
 export default class Defrag extends ConnectedCommand {
   static override summary = "Return the disk space freed by compaction to the file system.";
   static override description =
-    "Defragments each of the --endpoints in turn. A member may respond slowly in the meantime. For a large --storage rocksdb database, increase --timeout. A member with --storage memory has no space to return. Defragmenting does not reduce quota usage; delete keys and compact for that. With --storage rocksdb, rewriting the database files requires free disk space of the database size plus 96 MiB.";
+    'Defragments each of the --endpoints in turn. A member may respond slowly in the meantime. For a large --storage rocksdb database, increase --timeout. A member with --storage memory has no space to return. Defragmenting does not reduce quota usage; see "compact --help" for that. With --storage rocksdb, rewriting the database files requires free disk space of the database size plus 96 MiB.';
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> --endpoints 10.0.0.1:2379,10.0.0.2:2379 --timeout 5m",

@@ -1,7 +1,9 @@
 /** Implements `metastore doctor`, which examines a cluster and prints each problem with its fix. */
 
 import { Flags } from "@oclif/core";
-import { identityFlags, openBackup, openStore } from "../archive/store/index.ts";
+import type { ArchiveCheck } from "../archive/index.ts";
+import { identityFlags, openBackup } from "../archive/store/index.ts";
+import { selectArchive } from "../cli/contexts/archive.ts";
 import {
   commandLines,
   diagnose,
@@ -28,6 +30,8 @@ export default class Doctor extends ConnectedCommand {
   static override description =
     `Checks first that all endpoints belong to one cluster and history. Then checks the quorum and fault tolerance, members that are down or lagging, alarms, the storage quota, compaction, the heap, fsync latency, clocks, certificates, versions, the hashes of the members' data, and authentication. Prints the most severe finding first, and then the checks that could not run. Works with etcd too.
 
+If the context or --archive names an archive, it checks that the archive is readable, intact and fresh, that it belongs to this cluster, and that the secret key decrypts it.
+
 Without a quorum, it compares the members that respond with --data-dir, --archive and --snapshot, names the newest data, and prints the commands that recover from it.
 
 It changes nothing, and --timeout limits the examination of the running members. To compare the hashes, each member reads all of its data, which needs a longer --timeout for a large database. Suggested commands repeat your connection flags, but never a password.
@@ -46,7 +50,7 @@ Exits with code 4 if the cluster is unreachable or has no quorum, with code 9 if
       multiple: true,
     }),
     archive: Flags.string({
-      description: "The cluster's archive: a directory or s3://BUCKET/PATH. Its secret key is not needed.",
+      description: "The cluster's archive: a directory or s3://BUCKET/PATH. Default: that of the context.",
       helpValue: "<url>",
     }),
     snapshot: Flags.string({
@@ -59,9 +63,11 @@ Exits with code 4 if the cluster is unreachable or has no quorum, with code 9 if
   protected override async execute(): Promise<void> {
     const { flags } = await this.parse(Doctor);
     const out = this.outputFor(flags);
-    const sources = await this.#readSources(flags, out);
+    const location = await selectArchive(flags, process.env);
+    const archive = location && new (await import("../archive/index.ts")).ArchiveCheck(location);
+    const sources = await this.#readSources(flags, out, archive);
     const connected = await this.connect(flags);
-    const report = await diagnose(connected, await commandLines(flags, process.env), sources);
+    const report = await diagnose(connected, await commandLines(flags, process.env), sources, archive);
     if (this.isOver) return;
     const columns = out.isTerminal ? Math.min(process.stdout.columns || columnsMax, columnsMax) : undefined;
     if (out.isJson) await out.json(reportRecord(report));
@@ -75,6 +81,7 @@ Exits with code 4 if the cluster is unreachable or has no quorum, with code 9 if
     flags: Record<"data-dir" | "identity", string[] | undefined> &
       Record<"archive" | "snapshot", string | undefined>,
     out: Output,
+    archiveCheck: ArchiveCheck | undefined,
   ): Promise<Source[]> {
     const { archive, snapshot, identity } = flags;
     const sources: Source[] = [];
@@ -87,8 +94,8 @@ Exits with code 4 if the cluster is unreachable or has no quorum, with code 9 if
       sources.push({ ...member, ...position, kind: "directory", location });
     }
     if (archive !== undefined) {
-      const { ancestryOf, newestPoint, readCatalog } = await import("../archive/index.ts");
-      const catalog = await readCatalog(await openStore(archive, { access: "read" }));
+      const { ancestryOf, newestPoint } = await import("../archive/index.ts");
+      const catalog = await archiveCheck!.catalog;
       const point = newestPoint(catalog);
       if (point === undefined) {
         const hint = "Correct --archive, or leave it out.";

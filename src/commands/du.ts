@@ -4,7 +4,6 @@ import { Flags } from "@oclif/core";
 import { type Levels, subPrefixesOf } from "../cli/browse/hierarchy.ts";
 import { historyUsage, quotaBytesOf } from "../cli/browse/history-usage.ts";
 import { depthFlag, separatorFlag } from "../cli/browse/index.ts";
-import { currentRevision } from "../cli/history/points.ts";
 import {
   type Connected,
   ConnectedCommand,
@@ -17,6 +16,7 @@ import {
   resolveRevision,
   toJsonField,
 } from "../cli/index.ts";
+import { currentRevision } from "../cli/input/points.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
 import { withProgress } from "../cli/terminal/progress.ts";
 import type { Page } from "../client/index.ts";

@@ -4,20 +4,12 @@ import { rmSync } from "node:fs";
 import { open, realpath, rename, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { Flags } from "@oclif/core";
-import { identityFlags } from "../archive/store/flags.ts";
 import { selectContext } from "../cli/contexts/selection.ts";
 import type { ConnectionFlagValues, OutputFlagValues } from "../cli/flags.ts";
-import {
-  CommandError,
-  ConnectedCommand,
-  countText,
-  exitCode,
-  pointFlags,
-  prefixFlag,
-  resolveRevision,
-} from "../cli/index.ts";
+import { CommandError, ConnectedCommand, countText, exitCode, pointFlags, prefixFlag } from "../cli/index.ts";
 import { escapeControls, quotedKey } from "../cli/output/escape.ts";
 import type { Output } from "../cli/output/output.ts";
+import { namespaceOf } from "../cli/plan/index.ts";
 import { withProgress } from "../cli/terminal/progress.ts";
 import type { ExportedKey } from "../cli/transfer/formats/entry.ts";
 import { loadFormat, type TextFormat } from "../cli/transfer/formats/index.ts";
@@ -35,6 +27,8 @@ import { UsageError } from "../lib/errors.ts";
 import { NodeFs } from "../lib/fs/fs.ts";
 import { limits } from "../lib/limits.ts";
 import { secretBytes } from "../lib/secure-random.ts";
+import { archiveFlags } from "../undo/flags.ts";
+import { Timeline } from "../undo/index.ts";
 
 export default class Export extends ConnectedCommand {
   static override summary = "Write the keys under a prefix, at one revision, in a form that import reads.";
@@ -43,7 +37,7 @@ export default class Export extends ConnectedCommand {
 
 All formats but json record the cluster, its history and the revision, so that an import into the same cluster skips the keys that have changed since. Only jsonl records leases, so the other formats leave out the keys that have one.
 
-With --snapshot, the keys come from a backup of MetaStore or etcd, and no server is contacted. The whole backup is verified before anything is written, and the selected keys are sorted in TMPDIR. Importing the result creates the missing keys, and skips those that differ unless you add --force or the format is json.
+With --rev or --at, a state that the cluster has compacted is read from the archive, and is imported like a backup. With --snapshot, the keys come from a backup of MetaStore or etcd, and no server is contacted. The whole backup is verified before anything is written, and the selected keys are sorted in TMPDIR. Importing the result creates the missing keys, and skips those that differ unless you add --force or the format is json.
 
 If there is no key to export, nothing is written and the exit code is 3. If the export fails, stdout is empty or ends with a syntax error, --file is left unchanged, and --dir is unchanged or contains a file named %incomplete. Import also detects an export that was cut off. An export has no history, leases or users; for a backup, use snapshot save.`;
   static override examples = [
@@ -76,8 +70,9 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     snapshot: Flags.string({
       description: "Read from this backup instead of a server: a file, an s3:// URL, or - for stdin.",
       helpValue: "<file>",
+      exclusive: ["archive"],
     }),
-    ...identityFlags,
+    ...archiveFlags,
     "skip-hash-check": Flags.boolean({
       description:
         "Accept a backup with a missing or wrong SHA-256 checksum, such as member/snap/db from a stopped etcd.",
@@ -98,11 +93,14 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     const format = formatFor(flags, file);
     const traits = flags.dir === undefined ? await loadFormat(format) : directoryTraits;
     const { snapshot } = flags;
-    if (snapshot === undefined && flags.identity !== undefined)
-      throw new UsageError("--identity requires --snapshot", "specify the backup to decrypt with --snapshot");
+    if (snapshot === undefined && flags.identity !== undefined && !flags.rev && flags.at === undefined)
+      throw new UsageError(
+        "--identity requires --snapshot, --rev or --at",
+        "specify the backup or the past state to read",
+      );
     const pages =
       snapshot === undefined
-        ? await this.#readServer(flags, prefix)
+        ? await this.#readServer(flags, prefix, out)
         : await this.#readBackup(snapshot, flags, prefix, out);
     const point = { clusterId: 0n, revision: 0 };
     let count = 0;
@@ -136,17 +134,21 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     out.remark(`exported ${countText(count, "key")} · rev ${point.revision}`);
   }
 
-  async #readServer(flags: SourceFlags, prefix: Buffer): Promise<AsyncIterable<Page>> {
-    const { client, library, options } = await this.connect(flags, {
-      responseBytesMax: limits.bulkResponseBytesMax,
-    });
-    const revision = (await resolveRevision(client, flags)) ?? 0;
-    const namespace = Buffer.from(options.namespace ?? "").toString();
-    async function* pages(): AsyncGenerator<Page> {
-      for await (const page of client.list(library.prefix(prefix), { revision }).pages())
-        yield { ...page, ...namespacedPoint(page, namespace) };
+  async #readServer(flags: SourceFlags, prefix: Buffer, out: Output): Promise<AsyncIterable<Page>> {
+    const connected = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
+    const needsCluster = !flags.rev && flags.at === undefined;
+    const timeline = await Timeline.of(connected, flags, { out, needsCluster, isSilent: true });
+    const { revision, count, origin, pages } = await timeline.readKeys(
+      connected.library.prefix(prefix),
+      flags,
+    );
+    const point = origin
+      ? namespacedPoint({ ...origin, revision }, namespaceOf(connected))
+      : { clusterId: BACKUP_ID, revision };
+    async function* exported(): AsyncGenerator<Page> {
+      for await (const kvs of pages) yield { ...point, count, kvs };
     }
-    return pages();
+    return exported();
   }
 
   /** Reads and verifies the whole backup before it returns, so that a damaged one causes no output. */
@@ -159,7 +161,7 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     if (flags.at !== undefined) {
       throw new UsageError(
         "--at cannot be used with --snapshot, because a backup has no commit times",
-        "use --rev, or make a backup of that time with metastore archive restore --at",
+        "use --rev, or read that time from the archive with --archive instead of --snapshot",
       );
     }
     const { namespace = "" } = (await selectContext(flags, process.env)).context;
@@ -193,6 +195,7 @@ interface SourceFlags extends ConnectionFlagValues {
   readonly rev: number | undefined;
   readonly at: Date | undefined;
   readonly identity: readonly string[] | undefined;
+  readonly archive: string | undefined;
   readonly "skip-hash-check": boolean;
 }
 

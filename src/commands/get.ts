@@ -21,18 +21,28 @@ import {
   toText,
   wholeNumberFlag,
 } from "../cli/index.ts";
-import type { KeyValue, RangeOptions, RangeResult } from "../client/index.ts";
+import type { KeyRange, KeyValue, RangeOptions, RangeResult } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
+import { archiveFlags } from "../undo/flags.ts";
+import type { PastKeys } from "../undo/index.ts";
 
-const sortKeys = ["key", "version", "create", "mod", "value"] as const;
-type SortKey = (typeof sortKeys)[number];
+const sortFields = {
+  key: "key",
+  version: "version",
+  create: "createRevision",
+  mod: "modRevision",
+  value: "value",
+} as const;
+const sortKeys = Object.keys(sortFields);
+type SortKey = keyof typeof sortFields;
+type Result = Omit<RangeResult, "header"> & { readonly header: { readonly revision: number } };
 
 export default class Get extends ConnectedCommand {
   static override summary = "Read a key or a range of keys.";
   static override description =
     `For a single key, prints the value. In a pipe, the default output is exactly the stored bytes. On a terminal, control characters are escaped unless --raw is set. For a range, prints a table on a terminal and otherwise one KEY<TAB>VALUE line per key. The key is printed as by ls. In the value, tabs, newlines, backslashes and control characters are escaped as in C.
 
-Exits with code 3 if a single key does not exist. An empty range is not an error.`;
+With --rev or --at, a state that the cluster has compacted is read from the archive. Exits with code 3 if a single key does not exist. An empty range is not an error.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> /config/color",
     "<%= config.bin %> <%= command.id %> /config/ --prefix",
@@ -53,6 +63,7 @@ Exits with code 3 if a single key does not exist. An empty range is not an error
       description: "Has no effect, because a second key is always the end of a range.",
     }),
     ...pointFlags("Read the keys as they were"),
+    ...archiveFlags,
     limit: wholeNumberFlag("Maximum number of keys to return. Default: 0 (no limit).", "<keys>"),
     keys: Flags.boolean({
       description: "Print only the keys, without values.",
@@ -91,17 +102,28 @@ Exits with code 3 if a single key does not exist. An empty range is not an error
       throw new UsageError("the key is empty", 'to read all keys, use get "" --prefix');
     }
     const sort = flags.sort === undefined ? undefined : toSort(flags.sort);
-    const { client, library } = await this.connect(flags);
+    const connected = await this.connect(flags);
+    const { client, library } = connected;
     const target = toTarget(library, args.key, args.rangeEnd, flags);
     const options = {
-      revision: (await resolveRevision(client, flags)) ?? 0,
       limit: flags.limit ?? 0,
       keysOnly: flags.keys,
       countOnly: flags.count,
       serializable: flags.serializable,
       ...(sort === undefined ? {} : { sort }),
     };
-    const result = await client.kv.range(target, options);
+    const read = async (): Promise<Result> =>
+      client.kv.range(target, { ...options, revision: (await resolveRevision(client, flags)) ?? 0 });
+    const readPast = async (): Promise<Result> => {
+      const { Timeline, rangeOfKey } = await import("../undo/index.ts");
+      const timeline = await Timeline.of(connected, flags, { out });
+      const range = isRange ? (target as KeyRange) : rangeOfKey(args.key);
+      return (
+        (await timeline.unlessCompacted(read)) ??
+        toResult(await (await timeline.archive()).readKeys(range, flags), options)
+      );
+    };
+    const result = await (flags.rev || flags.at ? readPast() : read());
     if (flags.count) {
       await (out.isJson
         ? out.json({ revision: result.header.revision, count: result.count })
@@ -117,9 +139,26 @@ Exits with code 3 if a single key does not exist. An empty range is not an error
   }
 }
 
+/** Sorts and limits keys from the archive as a server does. */
+async function toResult(
+  { revision, count, pages }: PastKeys,
+  { sort, limit }: RangeOptions,
+): Promise<Result> {
+  const kvs: KeyValue[] = [];
+  for await (const page of pages) kvs.push(...page);
+  const field = sortFields[sort?.by ?? "key"];
+  const sign = sort?.order === "descend" ? -1 : 1;
+  kvs.sort(
+    ({ message: left }, { message: right }) =>
+      sign * (Number(left[field] > right[field]) - Number(left[field] < right[field])),
+  );
+  const shown = limit ? kvs.slice(0, limit) : kvs;
+  return { header: { revision }, count, kvs: shown, more: shown.length < count };
+}
+
 function toSort(text: string): NonNullable<RangeOptions["sort"]> {
   const [name, order = "asc", ...rest] = text.toLowerCase().split(":");
-  const isKnown = (sortKeys as readonly string[]).includes(name ?? "");
+  const isKnown = sortKeys.includes(name ?? "");
   if (!isKnown || rest.length > 0 || (order !== "asc" && order !== "desc")) {
     throw new UsageError(
       `invalid --sort ${JSON.stringify(text)}`,
@@ -129,7 +168,7 @@ function toSort(text: string): NonNullable<RangeOptions["sort"]> {
   return { by: name as SortKey, order: order === "asc" ? "ascend" : "descend" };
 }
 
-async function printJson(out: Output, result: RangeResult, isKeysOnly: boolean): Promise<void> {
+async function printJson(out: Output, result: Result, isKeysOnly: boolean): Promise<void> {
   if (out.format === "jsonl") {
     for (const kv of result.kvs)
       await out.json(toPutRecord(kv, { isKeysOnly, hasMore: result.more || kv !== result.kvs.at(-1) }));
@@ -143,7 +182,7 @@ async function printJson(out: Output, result: RangeResult, isKeysOnly: boolean):
   });
 }
 
-async function printRange(out: Output, result: RangeResult, isKeysOnly: boolean): Promise<void> {
+async function printRange(out: Output, result: Result, isKeysOnly: boolean): Promise<void> {
   if (out.format === "table" && !isKeysOnly) {
     const rows = result.kvs.map((kv) => [
       keyText(kv.key),

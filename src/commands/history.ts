@@ -16,16 +16,17 @@ import {
 } from "../cli/index.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
 import { authorText, noteText, timeText } from "../cli/output/stamp-text.ts";
-import type { HistoryChange, KeyTarget, Namespace } from "../client/index.ts";
+import type { KeyTarget, Namespace } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
-import { type JsonStamp, toJsonStamp } from "../lib/rest/stamp.ts";
+import { archiveFlags } from "../undo/flags.ts";
+import { type Gap, type KeyChange, keyHistory, Timeline } from "../undo/index.ts";
 
 export default class History extends ConnectedCommand {
   static override summary = "List the changes of a key, newest first.";
   static override description =
     `Includes deletions and the values from before a deletion, also if the key does not exist now. In a pipe, prints one REVISION<TAB>TIME<TAB>PUT|DELETE<TAB>VALUE<TAB>AUTHOR<TAB>NOTE line per change. A missing time, author or note is "-", as it always is with etcd. For the keys under a prefix, use log.
 
-If the store has been compacted, a message on stderr says from which revision on the history is complete. With -o json, that revision is in the field compactRevision. Exits with code 3 if no change is found.`;
+What the cluster has compacted is read from the archive of the context, or from --archive. If still older changes may be missing, a message on stderr says from which revision on the history is complete. With -o json, that revision is in the field compactRevision. Exits with code 3 if no change is found, and with code 8 if the archive has a gap.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> /config/color",
     "<%= config.bin %> <%= command.id %> /config/color --limit 5 -o jsonl",
@@ -33,6 +34,7 @@ If the store has been compacted, a message on stderr says from which revision on
   static override args = { key: keyArg };
   static override flags = {
     limit: wholeNumberFlag("Maximum number of changes to list. Default: 0 (no limit).", "<changes>"),
+    ...archiveFlags,
   };
 
   protected override exitsOnBrokenPipe = true;
@@ -42,34 +44,37 @@ If the store has been compacted, a message on stderr says from which revision on
     const out = this.outputFor(flags);
     if (args.key.length === 0)
       throw new UsageError("the key is empty", "specify the key whose changes to list");
-    const { client, library } = await this.connect(flags);
+    const connected = await this.connect(flags);
+    const { client, library } = connected;
+    const timeline = await Timeline.of(connected, flags, { out });
     const printer = new ListPrinter(out, "changes");
     let count = 0;
-    let compactRevision: number | null = null;
+    const gaps: Gap[] = [];
     let more = false;
-    for await (const item of client.history(args.key)) {
-      if (item.type === "compacted") {
-        compactRevision = item.revision;
-        break;
-      }
+    for await (const item of keyHistory(timeline, args.key, (gap) => gaps.push(gap))) {
       more = count > 0 && count === flags.limit;
       if (more) break;
       if (count === 0 && out.format === "table")
         await out.line(toRow(["REV", "TIME", "AUTHOR", "CHANGE", "VALUE", "NOTE"]));
-      const stamp = { ...toJsonStamp(item.stamp), ...(item.time && { time: item.time.toISOString() }) };
-      const record = { ...toEventRecord({ ...item, previous: undefined }), ...stamp };
-      await printer.add(record, changeLine(out, item, stamp));
+      await printer.add(
+        { ...toEventRecord({ ...item, previous: undefined }), ...item.stamp },
+        changeLine(out, item),
+      );
       count += 1;
     }
-    if (count === 0) throw await notFound(client, library.prefix(args.key), args.key, compactRevision);
+    const start = gaps.find(({ isStart }) => isStart);
+    const compactRevision = start === undefined ? null : start.to + 1;
+    const hasGap = gaps.some((gap) => gap !== start);
+    if (start !== undefined && out.format !== "json") timeline.reportStart(start);
+    if (count === 0 && !hasGap)
+      throw await notFound(client, library.prefix(args.key), args.key, compactRevision);
     await printer.end({ more, compactRevision });
     if (more) out.remark("older changes exist; raise --limit to see them");
-    if (compactRevision !== null && out.format !== "json")
-      out.notice(`The store is compacted, so changes before revision ${compactRevision} may be missing.`);
+    if (hasGap) throw timeline.gapError(gaps);
   }
 }
 
-function changeLine(out: Output, { type, revision, kv }: HistoryChange, stamp: JsonStamp): string {
+function changeLine(out: Output, { type, revision, kv, stamp }: KeyChange): string {
   const change = [type.toUpperCase(), toLine(kv.value)];
   if (out.format === "table")
     return toRow([String(revision), timeText(stamp), authorText(stamp), ...change, noteText(stamp)]);

@@ -54,7 +54,7 @@ export default class Import extends PlanCommand {
 
 If the input is an export of the same cluster, a key that was changed, deleted or created after the export is a conflict. If the cluster was since created again, or restored to an earlier state, every existing key that differs is a conflict. To restore an old export on purpose, use --force. From export --snapshot in any format but json, missing keys are created, and any other difference from the backup is a conflict in any cluster. The command asks before it deletes keys.
 
-${planHelp}`;
+Keys with a lease, such as locks, are skipped and reported. ${planHelp}`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> config.yaml --dry-run",
     "<%= config.bin %> <%= command.id %> config.yaml --prefix /config/ --prune --check",

@@ -1,219 +1,169 @@
 /** Implements `metastore log`, which lists the revisions that changed the keys under a prefix. */
 
-import { Flags, type Interfaces } from "@oclif/core";
-import { currentRevision, parseRevisionRange } from "../cli/history/points.ts";
+import { Flags } from "@oclif/core";
 import {
-  CommandError,
   ConnectedCommand,
   countText,
-  exitCode,
-  impliedPrefixFlag,
   keyText,
   type Output,
   parseWholeNumber,
-  prefixArg,
   shellWord,
-  timeFlag,
-  timeHelp,
   withProgramName,
 } from "../cli/index.ts";
-import { LogPrinter, LogReader } from "../cli/log/index.ts";
-import { Progress } from "../cli/terminal/progress.ts";
-import type { KeyTarget, Namespace, TimeCompactedError } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
+import { prefixesArg, selectionFlags } from "../undo/flags.ts";
+import { keySetOf, LogPrinter, LogReader, Selection, Timeline, totalOf } from "../undo/index.ts";
 
 /** Number of past revisions that are listed on a terminal or with --follow, if no flag says how far back to go. */
 const defaultLimit = 20;
 
-type LogFlags = Interfaces.InferredFlags<typeof Log.flags>;
-
 export default class Log extends ConnectedCommand {
   static override summary = "List who changed the keys under a prefix, newest first.";
   static override description =
-    `Shows each revision with its time, author and note, and the keys under PREFIX that it created, changed or deleted. A revision that changed many keys is summarized. To undo a revision, use revert.
+    `Shows each revision with its time, author and note, and the selected keys that it created, changed or deleted. A revision that changed many keys is summarized. To undo the listed changes, run revert with the same arguments.
 
-Revisions that changed only keys with a lease, such as locks and heartbeats, are left out unless --leased is given. A message on stderr counts them. Another message says where the history ends if the store has been compacted.
+What the cluster has compacted is read from the archive of the context, or from --archive. The archive is read even if the cluster is down. A message on stderr says where the history starts. The exit code is 8 if the archive has a gap, or if nothing was found because the selected changes are compacted.
 
-In a pipe, prints one REVISION<TAB>TIME<TAB>AUTHOR<TAB>NOTE<TAB>CHANGES line per revision, or per key with --keys. A missing field is "-". etcd records no times, authors or notes, so select its revisions with --rev or --limit.
+In a pipe, prints one REVISION<TAB>TIME<TAB>AUTHOR<TAB>NOTE<TAB>CHANGES line per revision, or per key with --keys. With --auth, there is no REVISION. A missing field is "-". etcd records no times, authors or notes, so select its revisions with --rev or --limit.
 
 In JSON, the field omitted counts the keys that a record leaves out. With --keys or --patch, they follow in further records of the same revision.`;
   static override examples = [
-    "<%= config.bin %> <%= command.id %> config/ --since 1h",
+    "<%= config.bin %> <%= command.id %> config/ --since 2d --by deploy",
     "<%= config.bin %> <%= command.id %> config/ --deleted --by alice",
     "<%= config.bin %> <%= command.id %> config/ --rev 4711 --patch",
+    "<%= config.bin %> <%= command.id %> --match '*/db/password' --archive s3://bucket/prod --identity key.txt",
+    "<%= config.bin %> <%= command.id %> --auth --since 2d",
     "<%= config.bin %> <%= command.id %> --follow -o jsonl",
   ];
-  static override args = { prefix: prefixArg };
+  static override args = { prefix: prefixesArg };
   static override flags = {
-    prefix: impliedPrefixFlag,
-    since: timeFlag({ description: `List the revisions from this time on. ${timeHelp}`, exclusive: ["rev"] }),
-    at: timeFlag({
-      description: "List the revisions up to this time.",
-      aliases: ["until"],
-      exclusive: ["rev", "follow"],
-    }),
-    rev: Flags.string({
-      description: "List only revision A, the revisions from A to B inclusive, or with A.. those from A on.",
-      helpValue: "<A[..B]>",
-    }),
+    ...selectionFlags,
     limit: Flags.custom<number>({
       char: "n",
       description: `Maximum number of past revisions to list, or 0 for all. Default: ${defaultLimit} on a terminal and with --follow, unless --since or --rev is given.`,
       helpValue: "<revisions>",
       parse: async (text) => parseWholeNumber(text, "--limit"),
     })(),
-    by: Flags.string({
-      description: "List only the revisions of this user, certificate name or address.",
-      helpValue: "<author>",
-      aliases: ["author"],
-    }),
-    deleted: Flags.boolean({ description: "List only the revisions that deleted a key." }),
-    leased: Flags.boolean({ description: "Also list the revisions that changed only keys with a lease." }),
     keys: Flags.boolean({ description: "Print every changed key.", exclusive: ["patch"] }),
     patch: Flags.boolean({ char: "p", description: "Print a unified diff of every changed key." }),
     follow: Flags.boolean({
       char: "f",
       description: "List the revisions oldest first, and keep printing new ones.",
+      exclusive: ["at"],
     }),
   };
 
   protected override readsPastRevisions = true;
 
+  #reader: LogReader | undefined;
+
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Log);
     const out = this.outputFor(flags);
-    const range = parseRange(flags);
-    const { client, library } = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
+    const { follow, rev } = flags;
+    const prefixes = args.prefix ?? [];
+    const openRev = follow && rev !== undefined && !rev.includes("..") ? `${rev}..` : rev;
+    const selection = new Selection(keySetOf(prefixes, flags), { ...flags, rev: openRev });
+    if (follow) assertFollowable(selection);
+    const connected = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
     await this.exitWhenPipeCloses();
-    const target = library.prefix(args.prefix ?? "");
+    const timeline = await Timeline.of(connected, flags, { out, needsCluster: follow });
+    if (flags.auth) return (await import("../undo/auth.ts")).logAuth(timeline, selection, out, flags.limit);
+    const period = await timeline.periodOf(selection, { mayStartLater: follow });
     const detail = flags.patch ? "patch" : flags.keys ? "keys" : "summary";
-    const filters = { by: flags.by, isDeletionRequired: flags.deleted, hasLeased: flags.leased };
-    const openReader = (): LogReader => new LogReader(client, { target, detail, ...filters });
-    const reader = openReader();
-    const { from, to } = await selectRevisions(client, target, reader, flags, range);
-    const prefixWord = args.prefix?.length ? ` ${shellWord(keyText(args.prefix))}` : "";
-    const suggest = (words: string, more = ""): string =>
-      withProgramName(this.hintFor(`metastore ${words}${prefixWord}${more}`));
-    const leased = flags.leased ? " --leased" : "";
-    const keysCommand = (revision: number | string) => suggest("log", ` --rev ${revision} --keys${leased}`);
-    const printer = new LogPrinter(out, reader, { detail, isEndless: flags.follow === true, keysCommand });
-    const isPaged = (flags.follow || out.format === "table") && !flags.since && range === undefined;
-    const limit = flags.limit ?? (isPaged ? defaultLimit : 0);
+    const reader = new LogReader(timeline, { selection, period, detail });
+    this.#reader = reader;
+    const repeat = (flag: string, values: readonly string[] = []) => values.flatMap((value) => [flag, value]);
+    const words = [
+      ...prefixes.filter(({ length }) => length > 0).map(keyText),
+      ...repeat("--match", flags.match?.map(keyText)),
+      ...repeat("--exclude", flags.exclude?.map(keyText)),
+      ...repeat("--archive", flags.archive === undefined ? [] : [flags.archive]),
+      ...repeat("--identity", flags.identity),
+    ].map(shellWord);
+    const suggest = (command: string, ...more: string[]): string =>
+      withProgramName(this.hintFor(["metastore", command, ...words, ...more].join(" ")));
+    const keysCommand = (revision: number | string) => suggest("log", `--rev ${revision} --keys`);
+    const printer = new LogPrinter(out, reader, { detail, isEndless: follow === true, keysCommand });
+    const limit =
+      flags.limit ?? ((follow || out.format === "table") && !selection.hasStart ? defaultLimit : 0);
 
-    if (flags.follow) {
-      const start = limit === 0 ? from : await startOfLast(openReader(), limit, from, to);
-      const entries = reader.follow(start, {
+    if (follow) {
+      const entries = reader.follow(limit, {
         onLive: () => {
-          reportGaps(out, reader);
+          timeline.progress.clear();
+          reportOmissions(out, timeline, reader, selection, false);
           out.remark("waiting for changes; press Ctrl-C to stop");
         },
         onInterrupted: ({ endpoint, message }) =>
           out.notice(`${endpoint} is unavailable: ${message}; retrying`),
       });
-      for await (const entry of entries) await printer.print(entry);
+      for await (const entry of entries) {
+        timeline.progress.clear();
+        await printer.print(entry);
+      }
     }
 
     let count = 0;
     let stoppedAt: number | undefined;
     let isSummarized = false;
-    const progress = new Progress(out, "searching", { unit: "revisions" });
     try {
-      for await (const entry of reader.newestFirst(from, to, (revisions) => progress.advance(revisions))) {
-        progress.clear();
+      for await (const entry of reader.newestFirst()) {
+        timeline.progress.clear();
         await printer.print(entry);
-        isSummarized ||= detail === "summary" && entry.summary.omitted > 0;
+        isSummarized ||= detail === "summary" && totalOf(entry) > entry.changes.length;
         if (++count !== limit) continue;
-        if (entry.summary.revision > Math.max(from, 2)) stoppedAt = entry.summary.revision;
+        if (entry.revision > Math.max(period.from, 2)) stoppedAt = entry.revision;
         break;
       }
     } finally {
-      progress.clear();
+      timeline.progress.clear();
     }
+    const start = reader.gaps.find(({ isStart }) => isStart);
     await printer.end({
       more: stoppedAt !== undefined,
-      leasedRevisions: reader.leasedCount,
-      compactRevision: reader.compactRevision ?? null,
+      compactRevision: start === undefined ? null : start.to + 1,
+      gaps: reader.gaps.filter((gap) => gap !== start).map(({ from, to }) => ({ from, to })),
     });
-    if (count === 0) out.remark("no changes found");
     if (stoppedAt !== undefined) out.remark(`stopped at revision ${stoppedAt}; add --limit 0 to list all`);
-    if (out.format !== "json") reportGaps(out, reader);
     if (isSummarized && out.format === "simple") out.notice(`To list all keys: ${keysCommand("REV")}`);
-    if (count > 0) out.remark(`to undo a revision: ${suggest("revert REV")}`);
+    reportOmissions(out, timeline, reader, selection, count === 0 && selection.hasStart);
+    if (count === 0) out.remark("no changes found");
+    else if (selection.hasStart && stoppedAt === undefined)
+      out.remark("if all of these are the mistake, run revert with the same arguments");
+    else out.remark(`to undo a revision: ${suggest("revert REV")}`);
+  }
+
+  protected override async dispose(): Promise<void> {
+    this.#reader?.close();
+    await super.dispose();
   }
 }
 
-interface RevisionRange {
-  readonly from: number;
-  readonly to: number | undefined;
-}
-
-function parseRange({ rev, follow }: LogFlags): RevisionRange | undefined {
-  if (rev === undefined) return undefined;
-  const { from, to } = parseRevisionRange(rev, "--rev");
-  if (to !== undefined && follow)
-    throw new UsageError("--follow cannot stop at a revision", `use --rev ${from}.., or omit --follow`);
-  if (to !== undefined && to < from)
-    throw new UsageError(`--rev ${rev} ends before it starts`, `use --rev ${to}..${from}`);
-  return { from, to: rev.includes("..") || follow ? to : from };
-}
-
-/** Returns the first and the last revision that the flags select. */
-async function selectRevisions(
-  store: Namespace,
-  target: KeyTarget,
-  reader: LogReader,
-  flags: LogFlags,
-  range: RevisionRange | undefined,
-): Promise<{ from: number; to: number }> {
-  const current = await currentRevision(store, target);
-  const unsupported = (["since", "at", "by"] as const).find((name) => flags[name] !== undefined);
-  if (unsupported !== undefined && !(await reader.stamps.isSupported())) {
-    throw new CommandError(
-      "UNIMPLEMENTED",
-      exitCode.runtime,
-      `cannot use --${unsupported}: the server does not record times and authors, because it is etcd`,
-      `select revisions with --rev A..B or --limit N instead; the current revision is ${current}`,
-    );
-  }
-  if (range !== undefined && range.from > current && !flags.follow) {
+function assertFollowable({ revisions, keys }: Selection): void {
+  if (revisions?.to !== undefined)
     throw new UsageError(
-      `revision ${range.from} does not exist yet`,
-      `specify revision ${current} or an earlier one`,
+      "--follow cannot stop at a revision",
+      `use --rev ${revisions.from}.., or omit --follow`,
     );
-  }
-  const last = flags.at ? await store.revisionAt(flags.at) : (range?.to ?? current);
-  const first = flags.since ? await firstRevisionSince(store, flags.since) : (range?.from ?? 1);
-  return { from: first, to: Math.min(last, current) };
+  if (keys.ranges.length > 1)
+    throw new UsageError(
+      "--follow takes one prefix",
+      "specify a common prefix, and select the keys with --match",
+    );
 }
 
-/** Returns the first revision that was committed at or after `time`, or 1 if the history starts later. */
-function firstRevisionSince(store: Namespace, time: Date): Promise<number> {
-  return store.revisionAt(new Date(Math.max(time.getTime() - 1, 1))).then(
-    (revision) => revision + 1,
-    (error: TimeCompactedError) => {
-      if (error.name !== "TimeCompactedError") throw error;
-      return 1;
-    },
-  );
-}
-
-/** Returns the revision from which on there are at most `limit` selected revisions. */
-async function startOfLast(reader: LogReader, limit: number, from: number, to: number): Promise<number> {
-  let count = 0;
-  for await (const { summary } of reader.newestFirst(from, to))
-    if (++count === limit) return summary.revision;
-  return from;
-}
-
-/** Says which revisions the list lacks. */
-function reportGaps(out: Output, { leasedCount, anonymousCount, compactRevision }: LogReader): void {
-  if (leasedCount > 0) {
-    const revisions = countText(leasedCount, "revision");
-    out.notice(`Left out ${revisions} that changed only keys with a lease; add --leased to list them.`);
-  }
-  if (anonymousCount > 0)
-    out.notice(`Left out ${countText(anonymousCount, "revision")} without a recorded author.`);
-  if (compactRevision !== undefined)
-    out.notice(`The history before revision ${compactRevision} has been compacted.`);
+/** Says which changes the list lacks. Throws if the history has a gap, or if `isStartNeeded` and its start is missing. */
+function reportOmissions(
+  out: Output,
+  timeline: Timeline,
+  { gaps }: LogReader,
+  { unstampedCount }: Selection,
+  isStartNeeded: boolean,
+): void {
+  if (unstampedCount > 0)
+    out.notice(`Left out ${countText(unstampedCount, "change")} without a recorded author or time.`);
+  if (gaps.some(({ isStart }) => !isStart || isStartNeeded)) throw timeline.gapError(gaps);
+  if (gaps.length > 0 && out.format !== "json") timeline.reportStart(gaps[0]!);
 }

@@ -30,14 +30,24 @@ Plans are saved in $XDG_STATE_HOME/metastore/plans, by default under ~/.local/st
       description:
         "Also write the keys whose outcome a compaction has made unknown, and resume a plan that seems to be in use.",
     }),
+    identity: Flags.string({
+      helpValue: "<file>",
+      description:
+        "File with the secret key of the archive from which the plan was made. Default: the file that was used then.",
+    }),
   };
+
+  protected override readonly isSpoolEncrypted = true;
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Resume);
     const out = this.outputFor(flags);
     if (args.file === undefined) return printPlans(out);
     const connected = await this.connect(flags);
-    const { header, journal, ownerPid, open } = await PlanFile.load(args.file, this.spool);
+    const { header, journal, ownerPid, open } = await PlanFile.load(args.file, this.spool, async (file) => {
+      const { identitiesOf } = await import("../archive/store/index.ts");
+      return identitiesOf({ identity: [flags.identity ?? file] });
+    });
     if (ownerPid !== undefined && !flags.force) {
       throw new CommandError(
         "CONDITION_FAILED",

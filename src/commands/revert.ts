@@ -1,102 +1,105 @@
-/** Implements `metastore revert`, which undoes some revisions and keeps later changes. */
+/** Implements `metastore revert`, which undoes the changes that `log` lists and keeps all others. */
 
-import { Args } from "@oclif/core";
-import { parseRevision } from "../cli/history/points.ts";
-import {
-  CommandError,
-  ExplainedError,
-  exitCode,
-  impliedPrefixFlag,
-  prefixArg,
-  quotedKey,
-} from "../cli/index.ts";
-import { PlanCommand, planFlags, planHelp, planRevert } from "../cli/plan/index.ts";
-import { withProgress } from "../cli/terminal/progress.ts";
-import type { MetaStoreClient, MetaStoreError } from "../client/index.ts";
+import { CommandError, countText, ExplainedError, exitCode, keyArgument, quotedKey } from "../cli/index.ts";
+import { PlanCommand, planFlags, planHelp } from "../cli/plan/index.ts";
+import type { MetaStoreError } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
+import { limits } from "../lib/limits.ts";
+import { leaseHelp, selectionFlags } from "../undo/flags.ts";
+import { keySetOf, planRevert, Selection, Timeline } from "../undo/index.ts";
+
+/** The default note of changes to users and roles. That of a plan also names its revisions. */
+const AUTH_NOTE = "revert";
 
 export default class Revert extends PlanCommand {
-  static override summary = "Undo a revision or a range of revisions, and keep later changes.";
+  static override summary = "Undo the changes that log lists, and keep all others.";
   static override description =
-    `Gives each key that the revisions changed the state that it had before them. A key that was changed again later keeps that change, and is reported as a conflict. The command shows its plan and asks first. It writes new revisions, so it can be undone too. Use log to find the revision.
+    `Takes the same prefixes and flags as log, and gives each key the state that it had before the selected changes. A key that has another value by now keeps it, and is reported as a conflict. What the cluster has compacted is read from the archive.
 
-${planHelp}`;
+The command shows its plan with the authors, and asks first. It asks again if there are several authors. It writes new revisions, so it can be undone too.
+
+With --auth, a removed user gets its password and roles back, and a removed role its permissions and users. That is not atomic. If it is interrupted, run the same command again.
+
+${leaseHelp} ${planHelp}`;
   static override examples = [
-    "<%= config.bin %> <%= command.id %> 4711 -m OPS-112",
-    "<%= config.bin %> <%= command.id %> 4711..4720 config/ --dry-run",
+    "<%= config.bin %> <%= command.id %> config/ --since 2d --by deploy",
+    "<%= config.bin %> <%= command.id %> config/ flags/ --note OPS-112 --dry-run",
+    "<%= config.bin %> <%= command.id %> 4711 -m 'deleted by mistake'",
+    "<%= config.bin %> <%= command.id %> 4711..4720 config/",
+    "<%= config.bin %> <%= command.id %> --auth --since 2d --deleted role/app",
   ];
   static override args = {
-    revisions: Args.string({
-      required: true,
-      ignoreStdin: true,
-      description: "A revision, or a range A..B that includes both ends.",
+    prefix: keyArgument({
+      multiple: true,
+      description:
+        "Start of the keys. Can be repeated. Default: all keys. Without --rev and --since, a first argument such as 4711 or 4711..4720 stands for --rev.",
     }),
-    prefix: prefixArg,
   };
-  static override flags = { prefix: impliedPrefixFlag, ...planFlags };
+  static override flags = { ...selectionFlags, ...planFlags };
+
+  protected override readonly isSpoolEncrypted = true;
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Revert);
     const out = this.outputFor(flags);
-    const { from, to } = parseRevisions(args.revisions);
-    const span = from === to ? `${from}` : `${from}..${to}`;
-    const name = `${from === to ? "revision" : "revisions"} ${span}`;
-    const connected = await this.connect(flags);
-    const { client, library } = connected;
-    const prefix = args.prefix?.length ? args.prefix : undefined;
-    const options = { target: library.prefix(prefix ?? ""), from, to, spool: this.spool };
-    const plan = await withProgress(out, "reading", (progress) =>
-      planRevert(client, { ...options, onProgress: (count) => progress.advance(count) }),
-    ).catch(async (error: MetaStoreError) => {
-      if (error.etcdCode === "compacted") throw await compactedError(client, error, name);
-      if (error.code !== "PERMISSION_DENIED" || prefix !== undefined) throw error;
-      throw new ExplainedError(error, {
-        why: "without PREFIX, revert needs permission to read all keys",
-        hint: `add a prefix that you may read and write: metastore revert ${span} PREFIX`,
-      });
-    });
-    if (plan === undefined) {
-      const message = `${name} changed no key${prefix ? ` with the prefix ${quotedKey(prefix)}` : ""}`;
-      throw new CommandError(
-        "NOT_FOUND",
-        exitCode.notFound,
-        message,
-        'find the revision with "metastore log"',
+    const prefixes = [...(args.prefix ?? [])];
+    const isRevisionFirst =
+      !flags.rev && !flags.since && !flags.auth && /^\d+(\.\.\d*)?$/.test(String(prefixes[0]));
+    const rev = isRevisionFirst ? String(prefixes.shift()) : flags.rev;
+    const selection = new Selection(keySetOf(prefixes, flags), { ...flags, rev });
+    if (!selection.hasStart && flags.by === undefined && flags.note === undefined) {
+      throw new UsageError(
+        "the changes to undo are not specified",
+        'add a revision, --since, --by or --note; "metastore log" with the same arguments lists them',
       );
     }
+    const connected = await this.connect(flags, {
+      responseBytesMax: limits.bulkResponseBytesMax,
+      note: AUTH_NOTE,
+    });
+    const timeline = await Timeline.of(connected, flags, { out, needsCluster: true });
+    if (flags.auth)
+      return (await import("../undo/auth.ts")).revertAuth(
+        timeline,
+        selection,
+        out,
+        flags,
+        flags.message ?? AUTH_NOTE,
+      );
+    const planned = await planRevert(timeline, selection, this.spool)
+      .finally(() => timeline.progress.clear())
+      .catch((error: MetaStoreError) => {
+        if (error.code !== "PERMISSION_DENIED" || prefixes.length > 0) throw error;
+        throw new ExplainedError(error, {
+          why: "without PREFIX, revert needs permission to read all keys",
+          hint: "add a prefix that you may read and write",
+        });
+      });
+    if (selection.unstampedCount > 0)
+      out.notice(
+        `Left out ${countText(selection.unstampedCount, "change")} without a recorded author or time.`,
+      );
+    if (planned === undefined) {
+      const scope =
+        prefixes.length > 0 ? ` under ${prefixes.map((prefix) => quotedKey(prefix)).join(" or ")}` : "";
+      const hint = 'find the changes with "metastore log", which takes the same flags';
+      throw new CommandError("NOT_FOUND", exitCode.notFound, `no change${scope} is selected`, hint);
+    }
+    const { plan, authors, from, to } = planned;
     if (plan.length === 0 && !out.isJson)
-      out.notice(`Nothing to revert: the keys are already as they were before ${name}.`);
+      out.notice("Nothing to revert: the keys are already as they were before the selected changes.");
     await this.carryOut(plan, flags, {
       connected,
       out,
       command: "revert",
-      note: flags.message ?? `revert ${span}`,
+      note: flags.message ?? `revert ${from === to ? from : `${from}..${to}`}`,
       fields: { fromRevision: from, toRevision: to },
+      authors,
+      secret: timeline.planSecret,
       conflicts: {
-        cause: `changed after ${name}`,
-        hint: `the later changes were kept; see them with "metastore history KEY", and undo them too by reverting a range, "metastore revert ${from}..REV${prefix ? " PREFIX" : ""}", or with "metastore rollback KEY --rev ${from - 1}"`,
+        cause: "changed again later",
+        hint: 'these keys keep their later values, which is usually right; check them with "metastore history KEY"',
       },
     });
   }
-}
-
-function parseRevisions(text: string): { from: number; to: number } {
-  const [, first, last = first] = /^(\d+)(?:\.\.(\d+))?$/.exec(text) ?? [];
-  if (first === undefined || Number(first) > Number(last)) {
-    throw new UsageError(
-      `${JSON.stringify(text)} is neither a revision nor a range of revisions`,
-      "use a revision such as 4711, or a range such as 4711..4720 that starts with the older revision",
-    );
-  }
-  return { from: parseRevision(first, "the revision"), to: parseRevision(last!, "the revision") };
-}
-
-async function compactedError(client: MetaStoreClient, error: MetaStoreError, name: string): Promise<Error> {
-  // With etcd, a user who may read only some keys cannot look up the oldest revision.
-  const oldest = await client.oldest().catch(() => undefined);
-  return new ExplainedError(error, {
-    message: `cannot revert ${name}, because the earlier values have been compacted`,
-    ...(oldest && { why: `the oldest revision that can be reverted is ${oldest.revision + 1}` }),
-    hint: 'read the keys from a backup with "metastore export --snapshot FILE", and import them; --ignore-existing keeps the newer values. "metastore archive restore --output FILE" makes a backup from an archive',
-  });
 }

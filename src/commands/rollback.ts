@@ -1,25 +1,18 @@
 /** Implements `metastore rollback`, which restores keys to an earlier state by writing new revisions. */
 
-import {
-  CommandError,
-  exitCode,
-  keyArgument,
-  pointFlags,
-  prefixFlag,
-  quotedKey,
-  resolveRevision,
-} from "../cli/index.ts";
-import { PlanCommand, planFlags, planHelp, planRollback } from "../cli/plan/index.ts";
-import { withProgress } from "../cli/terminal/progress.ts";
+import { CommandError, exitCode, keyArgument, pointFlags, prefixFlag, quotedKey } from "../cli/index.ts";
+import { PlanCommand, planFlags, planHelp } from "../cli/plan/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
+import { archiveFlags, leaseHelp } from "../undo/flags.ts";
+import { planRollback, rangeOfKey, Timeline } from "../undo/index.ts";
 
 export default class Rollback extends PlanCommand {
   static override summary = "Restore a key or a prefix to an earlier state.";
   static override description =
-    `Restores the old values and deletes the keys that did not exist then. This undoes all later changes; to undo only one, use revert. The command shows its plan and asks first. It writes new revisions, so it can be undone too.
+    `Restores the old values and deletes the keys that did not exist then. This undoes all later changes; to undo only some, use revert. A state that the cluster has compacted is read from the archive. The command shows its plan with the authors of the values that it replaces, and asks first. It writes new revisions, so it can be undone too.
 
-${planHelp}`;
+${leaseHelp} ${planHelp}`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> config/ --prefix --at 10m",
     "<%= config.bin %> <%= command.id %> config/ --prefix --rev 100 --dry-run",
@@ -31,10 +24,12 @@ ${planHelp}`;
   static override flags = {
     prefix: prefixFlag({ description: "Restore all keys with this prefix." }),
     ...pointFlags("Restore the keys as they were", { rev: ["to-rev"], at: ["to-time"] }),
+    ...archiveFlags,
     ...planFlags,
   };
 
   protected override readsPastRevisions = true;
+  protected override readonly isSpoolEncrypted = true;
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(Rollback);
@@ -52,13 +47,12 @@ ${planHelp}`;
       );
     }
     const connected = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
-    const { client, library } = connected;
-    const target = args.key ?? library.prefix(flags.prefix!);
-    const to = (await resolveRevision(client, flags))!;
-    const plan = await withProgress(out, "comparing", (progress) =>
-      planRollback(client, { target, to, spool: this.spool, onProgress: (count) => progress.advance(count) }),
+    const range = args.key ? rangeOfKey(args.key) : connected.library.prefix(flags.prefix!);
+    const timeline = await Timeline.of(connected, flags, { out, needsCluster: true });
+    const { plan, authors, to } = await planRollback(timeline, range, flags, this.spool).finally(() =>
+      timeline.progress.clear(),
     );
-    if (plan === undefined) {
+    if (plan.length + plan.counts.unchanged === 0) {
       const subject = args.key
         ? `key ${quotedKey(args.key)}`
         : `a key with the prefix ${quotedKey(flags.prefix!)}`;
@@ -80,6 +74,8 @@ ${planHelp}`;
       command: "rollback",
       note,
       fields: { toRevision: to },
+      authors,
+      secret: timeline.planSecret,
     });
   }
 }

@@ -2,7 +2,6 @@
 
 import { Flags, type Interfaces } from "@oclif/core";
 import { childEnvironment } from "../cli/contexts/forwarding.ts";
-import { explainCompacted, revisionSince } from "../cli/history/points.ts";
 import {
   CommandError,
   type Connected,
@@ -18,7 +17,7 @@ import {
   toTarget,
   wholeNumberFlag,
 } from "../cli/index.ts";
-import { StampReader } from "../cli/log/stamp-reader.ts";
+import { explainCompacted, revisionSince } from "../cli/input/points.ts";
 import { toLine } from "../cli/output/escape.ts";
 import { type JsonRecord, toEventRecord } from "../cli/output/json-records.ts";
 import type { Output } from "../cli/output/output.ts";
@@ -27,6 +26,7 @@ import { ChangeRunner, parseDebounce, splitCommand } from "../cli/scripting/inde
 import type { KeyTarget, MetaStoreError, WatchEvent, Watcher, WatchOptions } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import type { JsonStamp } from "../lib/rest/stamp.ts";
+import { StampReader } from "../undo/index.ts";
 
 /** How often a watch with --until-rev requests a progress notification. */
 const progressIntervalMs = 200;

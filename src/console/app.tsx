@@ -4,7 +4,6 @@ import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/ho
 import type { Identity } from "../lib/rest/types.ts";
 import { ApiError, credentials, isConnected, requestJson } from "./api.ts";
 import { ChangesView } from "./changes/changes-view.tsx";
-import { PendingRevert } from "./changes/revert-dialog.tsx";
 import { ClusterView } from "./cluster/cluster-view.tsx";
 import {
   Button,
@@ -69,7 +68,6 @@ function Views({ identity }: { readonly identity: Identity }) {
     <SessionContext.Provider value={session}>
       <Layout tabs={views} session={session}>
         {view && <view.View />}
-        <PendingRevert />
         {!view && !isStart && (
           <EmptyState title="Page not found" icon="search">
             The console has no page at this address. <Link href="/ui">Go to the start page</Link>.

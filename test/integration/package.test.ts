@@ -206,6 +206,13 @@ describe("installed npm package", function () {
     assert.deepEqual(["x509.js", "program.cjs"].map(hasLibrary), [true, false]);
   });
 
+  it("keeps the AWS libraries out of the main program file", () => {
+    const dist = join(folder, "node_modules/metastore-kv/dist");
+    const hasLibrary = (file: string): boolean =>
+      readFileSync(join(dist, file), "latin1").includes("AssumeRoleWithWebIdentity");
+    assert.deepEqual(["archive-libraries.js", "program.cjs"].map(hasLibrary), [true, false]);
+  });
+
   it("runs the CLI, and supports RocksDB once rocksdb-native is installed", async () => {
     const metastore = join(folder, "node_modules/.bin/metastore");
     const { stdout } = await run(metastore, ["get", "a", "--endpoints", server.endpoint], { cwd: folder });

@@ -4,16 +4,17 @@ import { fileURLToPath } from "node:url";
 import { type Clock, SystemClock } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { type Fs, NodeFs } from "../../lib/fs/fs.ts";
+import type { Environment } from "../../lib/settings.ts";
 import { DirectoryStore } from "./directory-store.ts";
 import { assertValidKey, type ObjectStore } from "./object-store.ts";
 import { S3_RETRY_DELAYS_MS, S3Client } from "./s3-client.ts";
-import { type Environment, s3SettingsOf } from "./s3-settings.ts";
+import { s3SettingsOf } from "./s3-settings.ts";
 import { S3Store } from "./s3-store.ts";
 
 export interface StoreOptions {
   /** "write" creates a missing directory. A bucket must exist in either case. */
   readonly access: "read" | "write";
-  /** The source of the `AWS_*` variables. Default: `process.env`. */
+  /** The source of the `AWS_*` variables. Default: `process.env`, which the libraries for profiles, roles and proxies always read. */
   readonly env?: Environment;
   /**
    * The pauses before the retries of an S3 request that failed as "unavailable". The default retries for about 10 s. A
@@ -50,7 +51,7 @@ export function parseLocation(text: string): Location {
   return { bucket, path };
 }
 
-/** Opens a store without contacting it. Throws UsageError if the location or an `AWS_*` setting is invalid. */
+/** Opens a store without contacting it. Throws if the location or an `AWS_*` setting is invalid, or if there are no credentials. */
 export async function openStore(location: string | Location, options: StoreOptions): Promise<ObjectStore> {
   const { bucket, path } = typeof location === "string" ? parseLocation(location) : location;
   if (bucket === undefined) {

@@ -5,10 +5,8 @@ import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from "node:h
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterIdleTimeout, type Clock } from "../../lib/clock.ts";
 import { ObjectStoreError, type StoreFailureReason } from "./object-store.ts";
-import type { S3Settings } from "./s3-settings.ts";
+import { S3_IDLE_TIMEOUT_MS, type S3Settings } from "./s3-settings.ts";
 
-/** Maximum time without progress while a request connects, sends or receives. */
-export const S3_IDLE_TIMEOUT_MS = 30_000;
 /** The pauses before the retries of a request. */
 export const S3_RETRY_DELAYS_MS = [200, 1_000, 3_000, 6_000];
 /** Maximum size of a response other than an object. A page of 1,000 of the longest keys, escaped, has 3.3 MB. */
@@ -26,6 +24,8 @@ export interface S3Request {
   readonly key: string;
   readonly query?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array;
+  /** True if the request starts a new object. S3 rejects the headers for server-side encryption on other requests. */
+  readonly isCreation?: boolean;
   /** The root element that the response must have, if the response is an XML document. */
   readonly root?: string;
   readonly signal: AbortSignal | undefined;
@@ -38,6 +38,9 @@ interface S3Response {
   readonly blocks: AsyncIterable<Buffer>;
   cancel(): void;
 }
+
+/** The server's rejection of credentials that have expired or were replaced. */
+class OutdatedCredentialsError extends ObjectStoreError {}
 
 export class S3Client {
   readonly #settings: S3Settings;
@@ -107,6 +110,11 @@ export class S3Client {
   /** Waits until the next attempt is due. Throws `error` if there is to be none. */
   async #pauseBeforeRetry(error: unknown, failures: number, signal: AbortSignal | undefined): Promise<void> {
     signal?.throwIfAborted();
+    const { credentials } = this.#settings;
+    if (error instanceof OutdatedCredentialsError && credentials.forget !== undefined) {
+      credentials.forget();
+      if (failures === 0) return;
+    }
     const delayMs = this.#retryDelaysMs[failures];
     if (delayMs === undefined || !(error instanceof ObjectStoreError) || error.reason !== "unavailable")
       throw error;
@@ -116,13 +124,14 @@ export class S3Client {
 
   async #send(request: S3Request, extraHeaders: Record<string, string>): Promise<S3Response> {
     const { method, key, query = {}, body = new Uint8Array(0), signal } = request;
-    const { bucketUrl, region, ca } = this.#settings;
+    const { bucketUrl, region, httpsAgent, encryptionHeaders, credentials } = this.#settings;
     const search = Object.entries(query).map(([name, value]) => `${name}=${escapeUrl(value)}`);
     const url = new URL(key === "" ? bucketUrl : `${bucketUrl}/${key.split("/").map(escapeUrl).join("/")}`);
     url.search = search.join("&");
     // Some servers check only one of the two digests.
     const headers: Record<string, string> = {
       ...extraHeaders,
+      ...(request.isCreation && encryptionHeaders),
       "x-amz-content-sha256": digestOf("sha256", body, "hex"),
     };
     if (method === "PUT" || method === "POST") {
@@ -130,21 +139,24 @@ export class S3Client {
       headers["content-length"] = String(body.length);
     }
     const { AwsV4Signer } = await import("./libraries.ts");
-    const credentials = await this.#settings.credentials();
+    const { accessKeyId, secretAccessKey, sessionToken } = await credentials.get();
     const signed = await new AwsV4Signer({
-      ...credentials,
+      accessKeyId,
+      secretAccessKey,
+      ...(sessionToken && { sessionToken }),
       method,
       url: url.href,
       headers,
       region,
       service: "s3",
     }).sign();
-    const transport = url.protocol === "https:" ? await import("node:https") : await import("node:http");
+    const isHttps = url.protocol === "https:";
+    const transport = isHttps ? await import("node:https") : await import("node:http");
     signal?.throwIfAborted();
     const outgoing = transport.request(url, {
       method,
       headers: Object.fromEntries(signed.headers),
-      ca,
+      agent: isHttps ? httpsAgent : undefined,
       signal,
     });
     const watchdog = new Watchdog(this.#clock, outgoing);
@@ -205,12 +217,13 @@ export class S3Client {
       return fail("failed", `Set AWS_REGION to ${bucketRegion}.`);
     if (code === "RequestTimeTooSkewed") return fail("denied", "Correct the clock of this host.");
     if (status === 401 || status === 403 || code.includes("Token")) {
-      return fail(
-        "denied",
-        "Check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, and that the bucket's policy allows this operation.",
-      );
+      const hint =
+        "Check the credentials (the AWS_* variables, the profile or the role), and that the bucket's policy allows this operation. If the policy requires encryption, set AWS_SERVER_SIDE_ENCRYPTION.";
+      const error = fail("denied", hint);
+      const isOutdated = /Token|InvalidAccessKeyId/.test(code);
+      return isOutdated ? new OutdatedCredentialsError("denied", error.message, hint) : error;
     }
-    return fail("failed", "Check the URL, AWS_ENDPOINT_URL and AWS_REGION.");
+    return fail("failed", "Check the URL, AWS_ENDPOINT_URL, AWS_REGION and AWS_S3_ADDRESSING_STYLE.");
   }
 }
 
@@ -289,7 +302,12 @@ function connectionError(request: S3Request, url: URL, error: Error & { code?: s
         why,
         "Check AWS_ENDPOINT_URL. If the server has a private CA, set AWS_CA_BUNDLE.",
       )
-    : failure(request, "unavailable", why, "Check AWS_ENDPOINT_URL, the network and the S3 server.");
+    : failure(
+        request,
+        "unavailable",
+        why,
+        "Check AWS_ENDPOINT_URL, HTTPS_PROXY, the network and the S3 server.",
+      );
 }
 
 function failure(

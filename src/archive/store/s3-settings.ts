@@ -1,70 +1,70 @@
-/** Reads the endpoint, region and credentials for S3 from the variables and files that the AWS CLI uses. */
+/** Reads the settings for S3 from the variables and profiles that the AWS CLI uses. */
 
 import { readFile } from "node:fs/promises";
-import { homedir } from "node:os";
-import { join } from "node:path";
-import { errorCode, UsageError } from "../../lib/errors.ts";
+import type { Agent, ClientRequest } from "node:http";
+import { UsageError } from "../../lib/errors.ts";
+import type { Environment } from "../../lib/settings.ts";
+import { type CredentialSource, credentialSourceOf } from "./s3-credentials.ts";
 
-export type Environment = Readonly<Record<string, string | undefined>>;
-
-export interface S3Credentials {
-  readonly accessKeyId: string;
-  readonly secretAccessKey: string;
-  readonly sessionToken?: string;
-}
+/** Maximum time without progress while a request connects, sends or receives. */
+export const S3_IDLE_TIMEOUT_MS = 30_000;
 
 export interface S3Settings {
   /** The bucket's HTTP URL, without a trailing slash. */
   readonly bucketUrl: string;
   readonly region: string;
-  /** The certificates to trust instead of Node's, in PEM format. */
-  readonly ca: string | undefined;
-  /** Returns the credentials. Those in a file are read again, so that another program can renew them. */
-  credentials(): Promise<S3Credentials>;
+  /** The agent for HTTPS, if a proxy or a CA is set. */
+  readonly httpsAgent: Agent | undefined;
+  /** The headers that ask the server to encrypt a new object. */
+  readonly encryptionHeaders: Readonly<Record<string, string>>;
+  readonly credentials: CredentialSource;
 }
 
-/** The ways to obtain temporary credentials, which need the AWS SDK. */
-const UNSUPPORTED_VARIABLES = [
-  "AWS_WEB_IDENTITY_TOKEN_FILE",
-  "AWS_ROLE_ARN",
-  "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
-  "AWS_CONTAINER_CREDENTIALS_FULL_URI",
-];
-const UNSUPPORTED_PROFILE_SETTINGS = ["role_arn", "credential_process", "sso_session", "sso_start_url"];
-const CREDENTIALS_HINT =
-  "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE to a profile with access keys. Roles and single sign-on are not supported.";
-
-/** Returns the settings for a bucket. Throws UsageError if a setting is invalid or unsupported, or credentials are missing. */
+/** Returns the settings for a bucket. Throws UsageError if a setting is invalid, and fails like {@link credentialSourceOf}. */
 export async function s3SettingsOf(bucket: string, env: Environment): Promise<S3Settings> {
   const profile = await readProfile(env);
-  const region = env["AWS_REGION"] || env["AWS_DEFAULT_REGION"] || profile.get("region") || "us-east-1";
+  const region = env["AWS_REGION"] || env["AWS_DEFAULT_REGION"] || profile["region"] || "us-east-1";
   if (!/^[\w-]+$/.test(region))
     throw new UsageError(
       `the region ${JSON.stringify(region)} is invalid`,
       "Set AWS_REGION to a name such as eu-west-1.",
     );
-  const endpoint = env["AWS_ENDPOINT_URL_S3"] || env["AWS_ENDPOINT_URL"] || profile.get("endpoint_url");
-  const caPath = env["AWS_CA_BUNDLE"] || profile.get("ca_bundle");
-  const ca = caPath ? await readSettingsFile(caPath) : undefined;
-  if (caPath && !ca?.includes("-----BEGIN CERTIFICATE-----"))
+  const endpoint =
+    env["AWS_ENDPOINT_URL_S3"] ||
+    env["AWS_ENDPOINT_URL"] ||
+    profile["s3.endpoint_url"] ||
+    profile["endpoint_url"];
+  const url = parseEndpoint(
+    endpoint || `https://s3.${region}.amazonaws.com${region.startsWith("cn-") ? ".cn" : ""}`,
+  );
+  const style = env["AWS_S3_ADDRESSING_STYLE"] || profile["s3.addressing_style"] || "auto";
+  if (!/^(auto|virtual|path)$/.test(style))
     throw new UsageError(
-      `${caPath} is missing or contains no certificate`,
-      "Set AWS_CA_BUNDLE to a PEM file.",
+      `the addressing style ${JSON.stringify(style)} is invalid`,
+      "Set AWS_S3_ADDRESSING_STYLE, or addressing_style in the profile, to auto, virtual or path.",
     );
-  const credentials = (): Promise<S3Credentials> => credentialsOf(bucket, env);
-  await credentials();
-  return {
-    bucketUrl: endpoint ? `${parseEndpoint(endpoint)}/${bucket}` : awsUrlOf(bucket, region),
-    region,
-    ca,
-    credentials,
-  };
-}
-
-function awsUrlOf(bucket: string, region: string): string {
-  const host = `s3.${region}.amazonaws.com${region.startsWith("cn-") ? ".cn" : ""}`;
   // Amazon's wildcard certificate does not cover a name with dots.
-  return /^[a-z0-9-]+$/.test(bucket) ? `https://${bucket}.${host}` : `https://${host}/${bucket}`;
+  const isVirtual = style === "virtual" || (style === "auto" && !endpoint && /^[a-z0-9-]+$/.test(bucket));
+  const bucketUrl = isVirtual ? url.replace("://", `://${bucket}.`) : `${url}/${bucket}`;
+  if (!URL.canParse(bucketUrl))
+    throw new UsageError(
+      `${bucketUrl} is not a valid address`,
+      "For an endpoint with an IP address, set AWS_S3_ADDRESSING_STYLE=path.",
+    );
+  const keyId = env["AWS_SSE_KMS_KEY_ID"];
+  const algorithm = env["AWS_SERVER_SIDE_ENCRYPTION"] || (keyId && "aws:kms");
+  const encryptionHeaders = {
+    ...(algorithm && { "x-amz-server-side-encryption": algorithm }),
+    ...(keyId && { "x-amz-server-side-encryption-aws-kms-key-id": keyId }),
+  };
+  const httpsAgent = await httpsAgentOf(env, await readCa(env["AWS_CA_BUNDLE"] || profile["ca_bundle"]));
+  const requestHandler = {
+    ...(httpsAgent && { httpsAgent }),
+    connectionTimeout: S3_IDLE_TIMEOUT_MS,
+    socketTimeout: S3_IDLE_TIMEOUT_MS,
+  };
+  const credentials = await credentialSourceOf(bucket, env, { region, requestHandler });
+  return { bucketUrl, region, httpsAgent, encryptionHeaders, credentials };
 }
 
 function parseEndpoint(text: string): string {
@@ -79,69 +79,53 @@ function parseEndpoint(text: string): string {
   return url.href.replace(/\/+$/, "");
 }
 
-async function credentialsOf(bucket: string, env: Environment): Promise<S3Credentials> {
-  const fail = (why: string): UsageError =>
-    new UsageError(`cannot access s3://${bucket}: ${why}`, CREDENTIALS_HINT);
-  const names = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"];
-  let values = names.map((name) => env[name]?.trim());
-  if (!values[0] && !values[1]) {
-    const profile = await readProfile(env);
-    const unsupported =
-      UNSUPPORTED_PROFILE_SETTINGS.find((name) => profile.has(name)) ??
-      UNSUPPORTED_VARIABLES.find((name) => env[name] && !env["AWS_PROFILE"]);
-    if (unsupported !== undefined) throw fail(`${unsupported} is not supported`);
-    values = names.map((name) => profile.get(name.toLowerCase()));
-  }
-  const [accessKeyId, secretAccessKey, sessionToken] = values;
-  if (!accessKeyId && !secretAccessKey) throw fail("no credentials were found");
-  if (!accessKeyId || !secretAccessKey) throw fail(`${accessKeyId ? names[1] : names[0]} is not set`);
-  // The error for an invalid HTTP header would show the value.
-  const invalid = names.find((_, i) => /[^ -~]/.test(values[i] ?? ""));
-  if (invalid !== undefined) throw fail(`${invalid} contains a character that is not printable ASCII`);
-  return { accessKeyId, secretAccessKey, ...(sessionToken ? { sessionToken } : {}) };
-}
-
-/** Returns the settings of the chosen profile. Those in the credentials file override those in the config file. */
-async function readProfile(env: Environment): Promise<Map<string, string>> {
-  const name = env["AWS_PROFILE"] || "default";
-  const settings = new Map<string, string>();
-  // Keys in the environment are enough, so a service needs no home directory.
-  const isOptional = Boolean(env["AWS_ACCESS_KEY_ID"]) && !env["AWS_PROFILE"];
-  const paths: string[] = [];
-  for (const [variable, file] of [
-    ["AWS_CONFIG_FILE", "config"],
-    ["AWS_SHARED_CREDENTIALS_FILE", "credentials"],
-  ] as const) {
-    let text: string | undefined;
-    try {
-      paths.push(env[variable] || join(env["HOME"] || homedir(), ".aws", file));
-      text = await readSettingsFile(paths.at(-1)!);
-    } catch (error) {
-      if (!isOptional) throw error;
-    }
-    let section: string | undefined;
-    for (const line of text?.split("\n") ?? []) {
-      section = /^\s*\[\s*(?:profile\s+)?(.*?)\s*\]/.exec(line)?.[1] ?? section;
-      const setting = /^\s*(\w+)\s*=\s*(.*?)\s*$/.exec(line);
-      if (setting !== null && section === name) settings.set(setting[1]!.toLowerCase(), setting[2]!);
-    }
-  }
-  if (env["AWS_PROFILE"] && settings.size === 0)
+/** Returns the settings of the chosen profile and of its `services` section. A nested one has a name such as `s3.addressing_style`. */
+async function readProfile(env: Environment): Promise<Environment> {
+  const { parseKnownFiles } = await import("./libraries.ts");
+  // The library throws if the user has no home directory, which a service does not need.
+  const sections = await parseKnownFiles({ ignoreCache: true }).catch(() => undefined);
+  const profile = sections?.[env["AWS_PROFILE"] || "default"];
+  // The provider chain would continue with the role of the host.
+  if (env["AWS_PROFILE"] && profile === undefined)
     throw new UsageError(
-      `there is no profile ${name} in ${paths.join(" or ")}`,
+      `there is no profile ${env["AWS_PROFILE"]} in a readable config or credentials file of the AWS CLI`,
       "Correct or unset AWS_PROFILE.",
     );
-  return settings;
+  return { ...profile, ...sections?.[`services.${profile?.["services"]}`] };
 }
 
-async function readSettingsFile(path: string): Promise<string | undefined> {
-  try {
-    return await readFile(path, "utf8");
-  } catch (error) {
-    if (errorCode(error) === "ENOENT" || errorCode(error) === "ENOTDIR") return undefined;
+async function readCa(path: string | undefined): Promise<string | undefined> {
+  if (!path) return undefined;
+  const ca = await readFile(path, "utf8").catch(() => "");
+  if (ca.includes("-----BEGIN CERTIFICATE-----")) return ca;
+  throw new UsageError(
+    `${path} is missing or unreadable, or contains no certificate`,
+    "Set AWS_CA_BUNDLE to a PEM file.",
+  );
+}
+
+/** Returns an agent that trusts `ca` instead of Node's certificates, and uses HTTPS_PROXY for the hosts that NO_PROXY does not list. */
+async function httpsAgentOf(env: Environment, ca: string | undefined): Promise<Agent | undefined> {
+  // As in curl, a proxy without a scheme speaks HTTP.
+  const proxy = (env["https_proxy"] || env["HTTPS_PROXY"] || undefined)?.replace(/^(?!\w+:\/\/)/, "http://");
+  if (!proxy && ca === undefined) return undefined;
+  if (proxy && !(/^https?:/i.test(proxy) && URL.canParse(proxy)))
     throw new UsageError(
-      `cannot read ${path}: ${(error as Error).message}`,
-      "Check the path and its permissions.",
+      "HTTPS_PROXY is not an http or https URL",
+      "Set HTTPS_PROXY to a URL such as http://proxy.example.com:3128.",
     );
-  }
+  const { Agent, getProxyForUrl, HttpsProxyAgent } = await import("./libraries.ts");
+  const { globalAgent } = await import("node:https");
+  const tunnel = proxy && new HttpsProxyAgent(proxy, { keepAlive: true, timeout: S3_IDLE_TIMEOUT_MS });
+  return new (class extends Agent {
+    connect(request: ClientRequest, options: { host?: string | undefined; port: number }): Agent {
+      Object.assign(options, { ca });
+      if (!tunnel || !getProxyForUrl(`https://${options.host}:${options.port}`)) return globalAgent;
+      // The library would present the proxy's rejection as a response of the server.
+      request.once("proxyConnect", ({ statusCode }) => {
+        if (statusCode !== 200) request.destroy(new Error(`HTTPS_PROXY responded with HTTP ${statusCode}`));
+      });
+      return tunnel;
+    }
+  })({ keepAlive: true });
 }

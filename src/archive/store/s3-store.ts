@@ -31,11 +31,12 @@ export class S3Store implements ObjectStore {
 
   async put(key: string, body: Uint8Array | AsyncIterable<Uint8Array>, signal?: AbortSignal): Promise<void> {
     const request = this.#requestFor("write", "PUT", key, signal);
-    if (body instanceof Uint8Array) return void (await this.#client.call({ ...request, body }));
+    const creation = { ...request, isCreation: true };
+    if (body instanceof Uint8Array) return void (await this.#client.call({ ...creation, body }));
     const parts = inBatches(body, S3_PART_BYTES);
     try {
       const first = (await parts.next()).value ?? new Uint8Array(0);
-      if (first.length < S3_PART_BYTES) await this.#client.call({ ...request, body: first });
+      if (first.length < S3_PART_BYTES) await this.#client.call({ ...creation, body: first });
       else await this.#putInParts(request, first, parts);
     } finally {
       await parts.return(undefined);
@@ -105,6 +106,7 @@ export class S3Store implements ObjectStore {
     const started = await this.#client.call({
       ...post,
       query: { uploads: "" },
+      isCreation: true,
       root: "InitiateMultipartUploadResult",
     });
     const uploadId = textIn(started.text, "UploadId");

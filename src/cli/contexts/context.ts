@@ -13,6 +13,14 @@ export interface ContextTls {
   readonly insecureSkipVerify?: boolean | undefined;
 }
 
+/** The continuous archive of a context's cluster. */
+export interface ContextArchive {
+  /** A directory, or `s3://BUCKET/PATH`. */
+  readonly url: string;
+  /** The path of the file with the secret key. */
+  readonly identity?: string | undefined;
+}
+
 /** The settings for one cluster, as the config file stores them. */
 export interface Context {
   readonly endpoints: readonly string[];
@@ -20,6 +28,7 @@ export interface Context {
   readonly user?: string | undefined;
   /** A shell command that prints the password of `user` on its first line of output. */
   readonly passwordCommand?: string | undefined;
+  readonly archive?: ContextArchive | undefined;
   readonly namespace?: string | undefined;
   readonly readOnly?: boolean | undefined;
   /** The request timeout, as a duration such as "5s". */
@@ -51,6 +60,7 @@ const tlsRules: Record<keyof ContextTls, Rule> = {
   key: text,
   insecureSkipVerify: boolean,
 };
+const archiveRules: Record<keyof ContextArchive, Rule> = { url: text, identity: text };
 const contextRules: Record<keyof Context, Rule> = {
   endpoints: [
     "a list of addresses",
@@ -59,6 +69,7 @@ const contextRules: Record<keyof Context, Rule> = {
   tls: mapping,
   user: ["a user name without a password", (value) => isText(value) && !value.includes(":")],
   passwordCommand: text,
+  archive: mapping,
   namespace: text,
   readOnly: boolean,
   timeout: ["a positive duration such as 5s", isDuration],
@@ -100,13 +111,16 @@ export function contextProblem(name: string, value: unknown): string | undefined
     return `the name ${JSON.stringify(name)} must consist of letters, digits, "_", "." and "-"`;
   const problem = fieldProblem(value, contextRules, name);
   if (problem !== undefined) return problem;
-  const { endpoints, tls = {}, user, passwordCommand } = value as Partial<Context>;
+  const { endpoints, tls = {}, user, passwordCommand, archive } = value as Partial<Context>;
   if (endpoints === undefined) return `${name} has no endpoints`;
   if (passwordCommand !== undefined && user === undefined)
     return `${name} has a password command but no user`;
   if ((tls.cert === undefined) !== (tls.key === undefined))
     return `${name} must have both a client certificate and its key, or neither`;
-  return fieldProblem(tls, tlsRules, `${name}.tls`);
+  if (archive !== undefined && archive.url === undefined) return `${name}.archive has no url`;
+  return (
+    fieldProblem(tls, tlsRules, `${name}.tls`) ?? fieldProblem(archive ?? {}, archiveRules, `${name}.archive`)
+  );
 }
 
 /**

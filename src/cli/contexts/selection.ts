@@ -76,28 +76,34 @@ export async function selectContext(flags: SelectionFlags, environment: Environm
 }
 
 /**
- * Returns a context (saved connection settings) without its endpoints, credentials and `insecureSkipVerify`,
+ * Returns a context (saved connection settings) without its endpoints, credentials, archive and `insecureSkipVerify`,
  * for use when the user has specified other endpoints.
  */
 function withoutCredentials({ namespace, readOnly, timeout, tls }: Context): Partial<Context> {
   return { namespace, readOnly, timeout, tls: tls && { ca: tls.ca } };
 }
 
-/** Removes the variables that hold the address, TLS settings and credentials of a cluster. */
+/** Removes the variables that hold the address, TLS settings, credentials and archive of a cluster. */
 export function withoutClusterVariables(environment: Environment): Environment {
-  const pattern = /^(METASTORE|ETCDCTL)_(ENDPOINTS|CACERT|CERT|KEY|INSECURE_SKIP_TLS_VERIFY|USER|PASSWORD)$/;
+  const pattern =
+    /^(METASTORE|ETCDCTL)_(ENDPOINTS|CACERT|CERT|KEY|INSECURE_SKIP_TLS_VERIFY|USER|PASSWORD|ARCHIVE|IDENTITY)$/;
   return Object.fromEntries(Object.entries(environment).filter(([name]) => !pattern.test(name)));
 }
 
 /** Resolves the context's paths against the config file's directory. `~/` is the home directory. */
 function withAbsolutePaths(context: Context, directory: string, environment: Environment): Context {
-  const { tls } = context;
-  if (tls === undefined) return context;
+  const { tls, archive } = context;
   const home = environment["HOME"] ?? environment["USERPROFILE"] ?? "~";
   const absolute = (path: string | undefined) =>
     path && (path.startsWith("~/") ? resolve(home, path.slice(2)) : resolve(directory, path));
   return {
     ...context,
-    tls: { ...tls, ca: absolute(tls.ca), cert: absolute(tls.cert), key: absolute(tls.key) },
+    ...(tls && { tls: { ...tls, ca: absolute(tls.ca), cert: absolute(tls.cert), key: absolute(tls.key) } }),
+    ...(archive && {
+      archive: {
+        url: archive.url.includes("://") ? archive.url : absolute(archive.url)!,
+        identity: absolute(archive.identity),
+      },
+    }),
   };
 }

@@ -1,6 +1,7 @@
 /** Polls the cluster with the cluster monitor, and runs all checks of `metastore doctor` concurrently. */
 
 import type { EndpointStatus, MetaStoreError } from "../../client/index.ts";
+import type { HistoryRecord } from "../../lib/history.ts";
 import {
   ClusterObserver,
   type ClusterSample,
@@ -58,12 +59,14 @@ const pollsMax = 4;
 /**
  * Examines the cluster within the client's timeout, without changing anything.
  * @param sources - The data directories, the archive and the snapshot to compare with the members if there is no quorum.
+ * @param archive - The check of the cluster's archive. The timeout does not limit it.
  * @throws MetaStoreError if no member reports its status and one of them rejects the credentials.
  */
 export async function diagnose(
   connected: Connected,
   commands: CommandLines,
   sources: readonly Source[] = [],
+  archive?: { findings(history: HistoryRecord | undefined, commands: CommandLines): Promise<Finding[]> },
 ): Promise<Report> {
   const { client, library, options, timeoutMs } = connected;
   const deadline = new Deadline(timeoutMs * 0.95);
@@ -79,12 +82,13 @@ export async function diagnose(
     const sample = await poll(observer, deadline, timeoutMs);
     const identity = checkIdentity(sample);
     if (sample.conflict !== undefined) return reportOf({ identity }, conflictText);
+    const checkArchive = async () => archive && { archive: await archive.findings(sample.history, commands) };
     const members = listedMembers(sample, observer);
     const live = members.filter((member): member is LiveMember => !!member.status && !!member.client);
     if (live.length === 0) {
       const outcomes = await diagnoseUnreachable(connected, tools);
       return reportOf(
-        { ...outcomes, recovery: newestData(sources, commands) },
+        { ...outcomes, ...(await checkArchive()), recovery: newestData(sources, commands) },
         "no member reported its status",
       );
     }
@@ -97,7 +101,7 @@ export async function diagnose(
       Promise.all(results),
       checkRecovery(examination, sources),
     ]);
-    return reportOf({ identity, ...Object.fromEntries(outcomes), recovery }, "");
+    return reportOf({ identity, ...Object.fromEntries(outcomes), ...(await checkArchive()), recovery }, "");
   } finally {
     observer.close();
     tools.http.close();
@@ -106,7 +110,9 @@ export async function diagnose(
 
 /** Builds the report, in which the checks without outcomes have the reason `notChecked`. */
 function reportOf(outcomes: Record<string, Outcome[]>, notChecked: string): Report {
-  const names = ["identity", ...Object.keys(checks), ...(outcomes["recovery"]?.length ? ["recovery"] : [])];
+  const names = ["identity", ...Object.keys(checks)];
+  if (outcomes["archive"]) names.push("archive");
+  if (outcomes["recovery"]?.length) names.push("recovery");
   return toReport(names.map((name) => [name, outcomes[name] ?? [{ notChecked }]]));
 }
 

@@ -1,6 +1,7 @@
 /** The logic of `metastore doctor`, which examines a cluster and reports its problems with their fixes. */
 
-export { commandLines } from "./command-lines.ts";
+export { type CommandLines, commandLines } from "./command-lines.ts";
 export { diagnose } from "./diagnose.ts";
+export type { Finding } from "./finding.ts";
 export type { Source } from "./recovery.ts";
 export { exitCodeOf, type Report, reportRecord, reportText } from "./report.ts";

@@ -1,6 +1,7 @@
 /** The check of `metastore doctor` for the quotas per prefix. */
 
 import type { MetaStoreError, Quota } from "../../client/index.ts";
+import { compactionWarning } from "../../lib/key-history.ts";
 import { quotaResources, quotaWarningRatio, usageText } from "../../lib/rest/quota.ts";
 import { keyText } from "../output/escape.ts";
 import type { CommandLines } from "./command-lines.ts";
@@ -44,7 +45,7 @@ function outcomesOf(quota: Quota, commands: CommandLines): Outcome[] {
     message: `The prefix ${prefix} uses ${listText(texts)}. At 100%, writes that add to it are rejected.`,
     fix: [
       {
-        text: `Find out what takes the space. Then ${isHistory ? "compact the history" : "delete keys"}, or raise the limit with "quota set".`,
+        text: `Find out what takes the space. Then raise the limit with "quota set", or ${isHistory ? `compact the history. ${compactionWarning}` : "delete keys"}.`,
         command: commands.connected([
           "du",
           ...(isHistory ? ["--history"] : []),

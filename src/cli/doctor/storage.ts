@@ -1,6 +1,7 @@
 /** The checks of `metastore doctor` for alarms, the storage quota and compaction. */
 
 import { docsPointer } from "../../lib/fs/docs-pointer.ts";
+import { compactionWarning } from "../../lib/key-history.ts";
 import { alarmsIn, formatCount, formatSize } from "../../monitor/index.ts";
 import { type Examination, type LiveMember, noMetrics, silentMembers } from "./examination.ts";
 import { type Finding, type Outcome, percentText, type Step } from "./finding.ts";
@@ -123,12 +124,11 @@ function freeSpaceSteps({ member, quotaBytes, ratio }: Usage, examination: Exami
   const compact: Step[] = [];
   if (revision > (metrics?.compactRevision ?? 0)) {
     compact.push({
-      text: 'Discard the history. Current values stay, but reads and watches at older revisions then fail. Before that, "du --history" shows which keys the history belongs to.',
+      text: `Unless you can restart the members with a larger --quota-backend-bytes, discard the history. ${compactionWarning}. Before that, "du --history" shows which keys the history belongs to.`,
       command: commands.connected(["compact", String(revision), "--physical"]),
     });
   }
-  const grow =
-    'delete keys and leases that you do not need and run "compact now", or restart the members one at a time with a larger --quota-backend-bytes';
+  const grow = `restart the members one at a time with a larger --quota-backend-bytes, or delete keys and leases that you do not need and run "compact now". ${compactionWarning}`;
   if (metrics?.metastoreVersion !== undefined) {
     const liveBytes = metrics.liveBytes ?? status.inUseBytes;
     const isEnough = compact.length > 0 && liveBytes < quotaBytes * quotaRatioMax;
@@ -176,7 +176,7 @@ export function checkCompaction({ live, commands }: Examination): Outcome[] {
   const isOff = metrics.some(({ autoCompaction }) => autoCompaction === 0);
   const fix = [
     {
-      text: `Discard all but the last ${formatCount(keptRevisions)} revisions. Reads and watches at older revisions then fail.`,
+      text: `Discard all but the last ${formatCount(keptRevisions)} revisions. ${compactionWarning}.`,
       command: commands.connected(["compact", String(revision - keptRevisions)]),
     },
     {

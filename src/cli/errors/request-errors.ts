@@ -3,6 +3,7 @@
  */
 
 import type { ErrorName } from "../../lib/errors.ts";
+import { compactionWarning } from "../../lib/key-history.ts";
 import { limits } from "../../lib/limits.ts";
 import { type ExitCode, exitCode } from "./exit-codes.ts";
 
@@ -32,12 +33,12 @@ export const requestErrorTexts: Partial<Readonly<Record<ErrorName, RequestErrorT
     exitCode: exitCode.noSpace,
     message:
       "the storage quota is exceeded: writes that add data are rejected while the NOSPACE alarm is active",
-    hint: 'delete unneeded keys, then run "metastore compact now". The alarm clears a few seconds after 10% of the quota is free; if the servers run with --quota-auto-clear=false, run "metastore alarm disarm". To raise the quota, start the servers with a larger --quota-backend-bytes',
+    hint: `restart the members one at a time with a larger --quota-backend-bytes, or delete unneeded keys and run "metastore compact now". ${compactionWarning}. The alarm clears a few seconds after 10% of the quota is free; if the servers run with --quota-auto-clear=false, run "metastore alarm disarm"`,
   },
   quotaExceeded: {
     exitCode: exitCode.noSpace,
     message: "the write would exceed the quota of a prefix",
-    hint: 'delete keys under the prefix, or free its history with "metastore compact now". "metastore quota list" shows the usage, and "metastore quota set" changes the limits',
+    hint: `"metastore quota list" shows the usage. Raise the limit with "metastore quota set", delete keys under the prefix, or free its history with "metastore compact now". ${compactionWarning}`,
   },
   quotaInvalid: {
     exitCode: exitCode.usage,

@@ -4,8 +4,8 @@ import type { KeyRange, KeyValue, MetaStoreClient, MetaStoreError } from "../../
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { findDiscontinuity } from "../../lib/history.ts";
-import type { KeyContent } from "../../lib/rest/key-action.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
+import type { KeyContent } from "../plan/plan.ts";
 
 /** What to do with a key that has a lease at the source: leave the key out, or copy it without the lease. */
 export const leaseModes = ["skip", "ignore"] as const;

@@ -6,4 +6,3 @@ export { namespaceOf, PlanCommand, planFlags, planHelp } from "./plan-command.ts
 export { listPlans, PlanFile } from "./plan-file.ts";
 export { countsText, printPlan, questionFor } from "./report.ts";
 export { assertSameCluster, otherClusterError } from "./resume.ts";
-export { planRevert, planRollback } from "./undo.ts";

@@ -1,7 +1,6 @@
 /** Records what has happened to each step of a plan. Reports are made from it, and a resumed plan replays it. */
 
-import type { KeyAction } from "../../lib/rest/key-action.ts";
-import { isWrite, type NumberedStep, type Plan, type PlanBase } from "./plan.ts";
+import { isWrite, type KeyAction, type NumberedStep, type Plan, type PlanBase } from "./plan.ts";
 
 /**
  * What happened to a key: an action, or one of the following.

@@ -15,7 +15,7 @@ import { withProgress } from "../terminal/progress.ts";
 import { HeldSignals } from "./held-signals.ts";
 import { Journal } from "./journal.ts";
 import type { Plan } from "./plan.ts";
-import { PlanFile } from "./plan-file.ts";
+import { PlanFile, type PlanSecret } from "./plan-file.ts";
 import { countsText, keysWith, printPlan, printReport, questionFor, stoppedError } from "./report.ts";
 import { Spool } from "./spool.ts";
 import { type WriterOptions, writePlan } from "./writer.ts";
@@ -29,7 +29,7 @@ export const planFlags = {
 
 /** The paragraph of the help that describes how every plan is written. */
 export const planHelp =
-  'Keys with a lease, such as locks, are skipped and reported. A key that another client changes before it is written is skipped as a conflict, and the exit code is 6. A plan that fits in one transaction is atomic. If a command is interrupted, "metastore resume" finishes it.';
+  'A key that another client changes before it is written is skipped as a conflict, and the exit code is 6. A plan that fits in one transaction is atomic. If a command is interrupted, "metastore resume" finishes it.';
 
 /** How a command writes its plan and reports the result. */
 export interface PlanRun {
@@ -40,6 +40,10 @@ export interface PlanRun {
   readonly note: string;
   /** Further fields of the JSON output. */
   readonly fields?: JsonRecord;
+  /** The number of keys for each author whose changes the plan undoes. */
+  readonly authors?: ReadonlyMap<string, number>;
+  /** Encrypts the saved plan. */
+  readonly secret?: PlanSecret | undefined;
   /** The end of the sentence "skipped 3 keys that ...", and the hint of that error. */
   readonly conflicts?: { readonly cause: string; readonly hint: string };
 }
@@ -49,20 +53,28 @@ const concurrentConflicts = {
   hint: 'see who changed them with "metastore history KEY"',
 };
 
+const leaseConflicts = {
+  cause: "only the owner of a lease can restore",
+  hint: 'a lock is never written, a key with a lease is never deleted or given to another owner, and a lease that has ended cannot come back; restart the owner, or use "metastore put" or "metastore del"',
+};
+
 export abstract class PlanCommand extends ConnectedCommand {
   #spool: Spool | undefined;
   /** What the command has written, once the writing has ended. */
   #summary: string | undefined;
 
+  /** Set by the commands whose plan can have values from an encrypted archive. */
+  protected readonly isSpoolEncrypted: boolean = false;
+
   /** The temporary file for the input and the plan. */
   protected get spool(): Spool {
-    this.#spool ??= new Spool();
+    this.#spool ??= new Spool({ isEncrypted: this.isSpoolEncrypted });
     return this.#spool;
   }
 
   /**
    * Prints the plan if `--dry-run` is set. Otherwise asks, writes the plan and prints the report.
-   * @throws CommandError (exit code 6) if a key was skipped as a conflict.
+   * @throws CommandError (exit code 6) if a key was skipped. An import skips keys with a lease without an error.
    */
   protected async carryOut(
     plan: Plan,
@@ -71,25 +83,45 @@ export abstract class PlanCommand extends ConnectedCommand {
   ): Promise<void> {
     const { connected, out, command, note } = run;
     const atomicity = plan.fitsOneTransaction ? "" : " It needs several transactions, so it is not atomic.";
+    const authors = [...(run.authors ?? [])].sort((left, right) => right[1] - left[1]);
+    const authorLines = authors.map(
+      ([author, keys]) => `Undoes the changes of ${author} to ${countText(keys, "key")}.`,
+    );
+    if (run.authors)
+      run = {
+        ...run,
+        fields: { ...run.fields, authors: authors.map(([author, keys]) => ({ author, keys })) },
+      };
+    if (authors.length > 1)
+      authorLines.push('To undo only those of one author, run "revert" with --by AUTHOR.');
+    const printAuthors = (): void => {
+      if (!out.isJson) for (const line of authorLines) out.notice(line);
+    };
     if (flags["dry-run"]) {
       this.exitsOnBrokenPipe = true;
       await printPlan(out, plan, { dryRun: true, ...run.fields });
+      printAuthors();
       if (!out.isJson)
         out.notice(`Dry run, nothing was written. Plan: ${countsText(plan.counts)}.${atomicity}`);
       return;
     }
     const journal = new Journal(plan);
     if (plan.writeCount === 0) return this.#report(journal, run, undefined, undefined);
-    if (!flags.yes) {
+    if (flags.yes) printAuthors();
+    else {
       const { action, details = [] } = questionFor(plan);
       const lines = [...details, `--dry-run shows the whole plan.${atomicity}`];
       await confirm({
         action,
-        details: details.length < plan.length || atomicity ? lines : details,
+        details: [...(details.length < plan.length || atomicity ? lines : details), ...authorLines],
         yes: false,
       });
+      await confirm({
+        action: `undo the changes of ${authors.length} different authors`,
+        yes: authors.length < 2,
+      });
     }
-    const file = PlanFile.create(journal, { command, note, namespace: namespaceOf(connected) });
+    const file = PlanFile.create(journal, { command, note, namespace: namespaceOf(connected) }, run.secret);
     if (atomicity !== "" && !out.isJson) {
       const notice = `This ${command} is not atomic. If it is interrupted, finish it with: ${resumeText(file)}`;
       out.notice(withProgramName(this.hintFor(notice)));
@@ -138,19 +170,24 @@ export abstract class PlanCommand extends ConnectedCommand {
     const fields = { ...run.fields, ...(kept && { plan: kept.path }) };
     await printReport(run.out, journal, { listsWrites: run.command !== "import", fields });
     if (failure) throw failure;
-    const { conflict, unknown } = journal.counts();
+    const { conflict, leased, unknown } = journal.counts();
     if (kept) {
       throw conflictError(
         `cannot tell whether ${countText(unknown, "key")} had been written, because the history has been compacted: ${keysWith(journal, "unknown")}`,
         `to write those that are still in their old state, even if another client has deleted them again, run: ${resumeText(kept)} --force`,
       );
     }
-    if (conflict === 0) return;
-    const { cause, hint } = run.conflicts ?? concurrentConflicts;
-    throw conflictError(
-      `skipped ${countText(conflict, "key")} that ${cause}: ${keysWith(journal, "conflict")}`,
-      hint,
+    const skips = [
+      { outcome: "conflict", count: conflict, ...(run.conflicts ?? concurrentConflicts) },
+      { outcome: "leased", count: run.command === "import" ? 0 : leased, ...leaseConflicts },
+    ] as const;
+    const found = skips.filter(({ count }) => count > 0);
+    if (found.length === 0) return;
+    const parts = found.map(
+      ({ outcome, count, cause }) =>
+        `${countText(count, "key")} that ${cause}: ${keysWith(journal, outcome)}`,
     );
+    throw conflictError(`skipped ${parts.join(", and ")}`, found.map(({ hint }) => hint).join("; "));
   }
 
   /** Adds the totals to the error for a signal that arrives while the report is printed. */

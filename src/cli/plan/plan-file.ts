@@ -1,9 +1,10 @@
 /**
  * Keeps a confirmed plan on disk until it is complete, so that `resume` can finish it even after SIGKILL. The file
  * has one JSON document per line: the header, the steps, and then the entries of the journal. It contains values,
- * so only its owner can read it.
+ * so only its owner can read it. If they are from an encrypted archive, the steps are encrypted too.
  */
 
+import { createHmac } from "node:crypto";
 import {
   closeSync,
   createReadStream,
@@ -19,6 +20,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { UsageError } from "../../lib/errors.ts";
+import { type FileCipher, newFileCipher } from "../../lib/fs/file-cipher.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { stateDirectory } from "../state-directory.ts";
@@ -41,11 +43,26 @@ export interface PlanPurpose {
   readonly namespace: string;
 }
 
+/** The secret key of an archive, from which the key of a plan is derived. */
+export interface PlanSecret {
+  readonly secret: string;
+  /** The file that has the secret. */
+  readonly file: string;
+}
+
+/** How the steps of a plan are encrypted. `check` shows whether a secret is the right one. */
+interface Encryption {
+  readonly file: string;
+  readonly salt: string;
+  readonly check: string;
+}
+
 interface Header extends PlanPurpose, PlanBase {
   readonly format: typeof FORMAT;
   readonly time: string;
   readonly length: number;
   readonly unchanged: number;
+  readonly encryption: Encryption | undefined;
 }
 
 /** Names the process that writes the plan. The ID is 0 once that process has stopped. */
@@ -67,7 +84,7 @@ export class PlanFile {
   }
 
   /** Saves a plan in the user's state directory or, if that is not writable, in the temporary directory. */
-  static create(journal: Journal, purpose: PlanPurpose): PlanFile {
+  static create(journal: Journal, purpose: PlanPurpose, secret?: PlanSecret): PlanFile {
     const name = `metastore-${purpose.command}-${secretBytes(6).toString("hex")}.plan`;
     let failure: unknown;
     for (const directory of planDirectories()) {
@@ -76,7 +93,7 @@ export class PlanFile {
         mkdirSync(directory, { recursive: true, mode: 0o700 });
         const path = join(directory, name);
         file = new PlanFile(path, openSync(path, "ax", 0o600), true);
-        file.#save(journal.plan, purpose);
+        file.#save(journal.plan, purpose, secret);
         return file.#follow(journal);
       } catch (error) {
         failure ??= error;
@@ -88,16 +105,23 @@ export class PlanFile {
 
   /**
    * Reads a saved plan and its journal.
+   * @param secretsIn - Returns the candidates for the secret of an encrypted plan, given the file that had it.
    * @throws UsageError if the file is missing, incomplete, not a plan, or owned by another user.
    */
-  static async load(path: string, spool: Spool) {
+  static async load(path: string, spool: Spool, secretsIn = async (_file: string): Promise<string[]> => []) {
     const lines = linesOf(path);
     const header = await headerOf(path, lines);
     const { clusterId, historyId, revision } = header;
     const plan = new Plan(spool, { clusterId, historyId, revision });
     plan.counts.unchanged = header.unchanged;
+    const { encryption } = header;
+    const cipher = encryption && cipherFor(encryption, await secretsIn(encryption.file), path);
+    let position = 0;
     while (plan.length < header.length) {
-      const step = parse((await lines.next()).value);
+      const line = (await lines.next()).value ?? "";
+      const bytes = cipher?.(Buffer.from(line, "base64"), position);
+      position += bytes?.length ?? 0;
+      const step = parse(bytes ?? line);
       if (step === undefined) {
         const hint = "nothing was written from it; delete the file, and run the command again";
         throw new UsageError(`the plan ${path} is incomplete`, hint);
@@ -133,13 +157,32 @@ export class PlanFile {
     rmSync(this.path, { force: true });
   }
 
-  #save(plan: Plan, purpose: PlanPurpose): void {
+  #save(plan: Plan, purpose: PlanPurpose, secret: PlanSecret | undefined): void {
     const { length, base, counts } = plan;
     const time = new Date().toISOString();
-    const header: Header = { format: FORMAT, ...purpose, ...base, time, length, unchanged: counts.unchanged };
+    const salt = secretBytes(16).toString("hex");
+    const encryption = secret && {
+      file: secret.file,
+      salt,
+      check: derive(secret.secret, salt, "check").toString("hex"),
+    };
+    const cipher = encryption && cipherFor(encryption, [secret.secret], this.path);
+    const header: Header = {
+      format: FORMAT,
+      ...purpose,
+      ...base,
+      time,
+      length,
+      unchanged: counts.unchanged,
+      encryption,
+    };
+    let position = 0;
     let chunk = JSON.stringify(header);
     for (const { index: _, ...step } of plan) {
-      chunk += `\n${JSON.stringify(step)}`;
+      const line = JSON.stringify(step);
+      const bytes = cipher?.(Buffer.from(line), position);
+      position += bytes?.length ?? 0;
+      chunk += `\n${bytes?.toString("base64") ?? line}`;
       if (chunk.length < CHUNK_LENGTH) continue;
       writeFileSync(this.#descriptor, chunk);
       chunk = "";
@@ -178,6 +221,19 @@ export async function listPlans(): Promise<(Header & { readonly path: string })[
     }
   }
   return plans.sort((left, right) => left.time.localeCompare(right.time));
+}
+
+function derive(secret: string, salt: string, purpose: "key" | "check"): Buffer {
+  return createHmac("sha256", secret).update(`${FORMAT} ${purpose} ${salt}`).digest();
+}
+
+function cipherFor({ salt, check }: Encryption, secrets: readonly string[], path: string): FileCipher {
+  const secret = secrets.find((each) => derive(each, salt, "check").toString("hex") === check);
+  if (secret !== undefined) return newFileCipher(derive(secret, salt, "key"));
+  throw new UsageError(
+    `the plan ${path} is encrypted with another key`,
+    "add --identity with the file that the original command used for the archive",
+  );
 }
 
 function planDirectories(): string[] {

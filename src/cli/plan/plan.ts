@@ -7,12 +7,6 @@ import type { KeyValue } from "../../client/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import type { HistoryPoint } from "../../lib/history.ts";
 import { limits } from "../../lib/limits.ts";
-import {
-  decideKeyAction,
-  type KeyAction,
-  type KeyContent,
-  type KeyStates,
-} from "../../lib/rest/key-action.ts";
 import { hexId } from "../../lib/text/format.ts";
 import type { Origin } from "../transfer/formats/entry.ts";
 import { BATCH_BYTES } from "./batches.ts";
@@ -21,13 +15,39 @@ import { type Spool, SpooledList } from "./spool.ts";
 /** Upper bound of the bytes that a key adds to a transaction, besides the key and the value themselves. */
 const STEP_OVERHEAD_BYTES = 64;
 
+/**
+ * What happens to one key.
+ *
+ * - `create`, `overwrite`, `delete`: the key is written, on the condition that it is still in its current state.
+ * - `unchanged`: the key already has the wanted state.
+ * - `leased`: the key is skipped, because it has a lease now or in the wanted state. Such a key belongs to a
+ *   running process, for example as a lock or a registration.
+ * - `conflict`: the key is skipped, because it was changed after the state that the user saw.
+ */
+export type KeyAction = "create" | "overwrite" | "delete" | "unchanged" | "leased" | "conflict";
+
+/** The content of a key that exists. */
+export interface KeyContent {
+  /** The value, in any lossless encoding that is the same for all states of the key. */
+  readonly value: string;
+  readonly hasLease: boolean;
+}
+
+interface SeenState {
+  /** The key's modification revision, or 0 if the key did not exist. */
+  readonly modRevision: number;
+  /** True if the history has a later change. Only the history shows that a key was created and deleted again. */
+  readonly isSuperseded?: boolean;
+}
+
 /** A key that may have to change. */
 export interface Candidate {
   readonly key: ByteString;
+  /** The state to establish, or undefined if the key should not exist. */
   readonly wanted: KeyContent | undefined;
   readonly current: KeyValue | undefined;
   /** The state that the user saw. The default is `current`, which the plan shows. */
-  readonly seen?: KeyStates["seen"] | undefined;
+  readonly seen?: SeenState | undefined;
   /**
    * Permits a put of a key that has a lease. It is the ID of the lease to attach in hexadecimal, or "current" if
    * the key keeps the lease that it has.
@@ -89,7 +109,7 @@ export class Plan implements Iterable<NumberedStep> {
     return this.writeCount <= 1 || (this.writeCount <= limits.txnOpsMax && this.#writeBytes <= BATCH_BYTES);
   }
 
-  /** Decides what happens to a key, and returns the action. Keys must be added in ascending order. */
+  /** Decides what happens to a key, and returns the action. Keys are written in the order in which they are added. */
   add(candidate: Candidate): KeyAction {
     const { key, wanted, current, lease, origin } = candidate;
     const action = actionFor(candidate);
@@ -115,20 +135,19 @@ export class Plan implements Iterable<NumberedStep> {
   }
 }
 
+/** Returns what to do with a key. A key that needs no write is never a conflict. */
 export function actionFor({ wanted, current, seen, lease }: Candidate): KeyAction {
-  const modRevision = current?.modRevision ?? 0;
-  // The lease to attach counts as a part of the value, so that a key with another lease is overwritten.
-  const isAttached = lease !== undefined && lease !== "current";
-  const stateOf = ({ value, hasLease }: KeyContent, id: string) => ({
-    value: isAttached ? `${id} ${value}` : value,
-    hasLease: hasLease && lease === undefined,
-    modRevision,
-  });
-  return decideKeyAction({
-    wanted: wanted && stateOf(wanted, lease ?? ""),
-    seen: seen ?? { modRevision },
-    current: current && stateOf(contentOf(current)!, hexId(current.lease)),
-  });
+  const content = contentOf(current);
+  // A key with another lease than the one to attach is overwritten.
+  const isSameLease =
+    lease === undefined
+      ? wanted?.hasLease === content?.hasLease
+      : lease === "current" || current === undefined || lease === hexId(current.lease);
+  if (wanted?.value === content?.value && isSameLease) return "unchanged";
+  if (lease === undefined && (wanted?.hasLease || content?.hasLease)) return "leased";
+  if (seen && (seen.isSuperseded || seen.modRevision !== (current?.modRevision ?? 0))) return "conflict";
+  if (wanted === undefined) return "delete";
+  return current === undefined ? "create" : "overwrite";
 }
 
 export function contentOf(kv: KeyValue | undefined): KeyContent | undefined {

@@ -13,6 +13,7 @@ import type { Output } from "../output/output.ts";
 import type { Confirmation } from "../terminal/confirm.ts";
 import { unifiedDiff } from "../terminal/unified-diff.ts";
 import type { Journal, Outcome } from "./journal.ts";
+import { type KubernetesObject, kubernetesObjectOf } from "./kubernetes-object.ts";
 import { isWrite, type Plan, type Step } from "./plan.ts";
 
 /** Maximum number of keys with each action that are listed above a question. */
@@ -37,7 +38,7 @@ const countFields: Record<Outcome, string> = {
 };
 
 const skipReasons: Partial<Record<Outcome, string>> = {
-  leased: "it has a lease, or would need one",
+  leased: "it belongs to the owner of a lease",
   conflict: "it was changed later",
 };
 
@@ -70,34 +71,52 @@ export async function printPlan(out: Output, plan: Plan, fields: JsonRecord): Pr
     const [before, after] = [step.before, step.after].map((value) =>
       value === undefined ? value : toBytes(value),
     );
+    const object = kubernetesObjectOf(step);
     if (out.isJson) {
       const record = {
         action,
         ...toJsonField("key", key),
+        ...object,
         ...(before && toJsonField("prevValue", before)),
         ...(after && toJsonField("value", after)),
         ...(lease !== undefined && lease !== "current" && { lease }),
       };
       await list.add(record, "");
     } else if (!isWrite(action)) await out.line(stepLine(step));
+    else if (object) await out.line(`${resourceText(action, object)}: ${object.name} (${keyText(key)})`);
     else if (step.before !== step.after) await out.bytes(unifiedDiff({ key, before, after }, out));
     else await out.line(`Key ${keyText(key)} keeps its value; its lease changes to ${lease}`);
   }
   await list.end({ ...countsRecord(plan.counts), atomic: plan.fitsOneTransaction, ...fields });
 }
 
-/** Returns the question for some steps. It lists keys of every action, so that many creations hide no deletion. */
+/**
+ * Returns the question for some steps. It lists keys of every action, so that many creations hide no deletion. For the
+ * same reason, it has a line for each resource and namespace of Kubernetes.
+ */
 export function questionFor(steps: Iterable<Step>, place = ""): Omit<Confirmation, "yes"> {
   const groups = new Map(
-    Object.keys(countFields).map((action) => [action, { count: 0, lines: [] as string[] }]),
+    Object.keys(countFields).map((action) => [action, { count: 0, keys: 0, lines: [] as string[] }]),
   );
+  const resources = new Map<string, { readonly first: string; more: number }>();
   for (const step of steps) {
     const group = groups.get(step.action)!;
-    if (group.count++ < LISTED_KEYS_MAX) group.lines.push(stepLine(step));
+    group.count++;
+    const object = isWrite(step.action) && kubernetesObjectOf(step);
+    if (object) {
+      const text = resourceText(step.action, object);
+      if (resources.has(text)) resources.get(text)!.more++;
+      else resources.set(text, { first: object.name, more: 0 });
+    } else if (group.keys++ < LISTED_KEYS_MAX) group.lines.push(stepLine(step));
   }
-  const details = [...groups].flatMap(([action, { count, lines }]) =>
-    count > lines.length ? [...lines, `${label(action)}... and ${count - lines.length} more`] : lines,
-  );
+  const details = [
+    ...[...resources]
+      .map(([text, { first, more }]) => `${text}: ${first}${more > 0 ? ` and ${more} more` : ""}`)
+      .sort(),
+    ...[...groups].flatMap(([action, { keys, lines }]) =>
+      keys > lines.length ? [...lines, `${label(action)}... and ${keys - lines.length} more`] : lines,
+    ),
+  ];
   const [created, overwritten, deleted] = ["create", "overwrite", "delete"].map((action) =>
     countText(groups.get(action)!.count, "key"),
   );
@@ -109,6 +128,10 @@ function stepLine({ action, key, before, after }: Step): string {
   if (!isWrite(action)) return `${start}: ${skipReasons[action]}`;
   if (after === undefined) return start;
   return `${start}: ${before === undefined ? "" : `${shortText(before)} -> `}${shortText(after)}`;
+}
+
+function resourceText(action: string, { resource, namespace }: KubernetesObject): string {
+  return `${label(action)}${resource}${namespace === undefined ? "" : ` in namespace ${namespace}`}`;
 }
 
 function label(action: string): string {

@@ -137,6 +137,12 @@ export class SortedList<T extends Keyed> implements Iterable<T> {
     if (this.#unsortedBytes >= RUN_BYTES) this.#endRun();
   }
 
+  /** Moves the items that are in memory to the file, and returns the list. */
+  closed(): this {
+    this.#endRun();
+    return this;
+  }
+
   [Symbol.iterator](): Generator<T> {
     this.#endRun();
     return merged(this.#runs);
@@ -156,7 +162,7 @@ export class SortedList<T extends Keyed> implements Iterable<T> {
  * Merges lists that are each sorted by key into one sorted sequence. Among equal keys, those of earlier lists
  * come first.
  */
-function* merged<T extends Keyed>(runs: readonly Iterable<T>[]): Generator<T> {
+export function* merged<T extends Keyed>(runs: readonly Iterable<T>[]): Generator<T> {
   if (runs.length <= 1) return yield* runs[0] ?? [];
   const left = merged(runs.slice(0, runs.length >> 1));
   let head = left.next();

@@ -19,7 +19,7 @@ import type { Journal, Outcome } from "./journal.ts";
 import { findTransaction } from "./lost-response.ts";
 import { actionFor, type NumberedStep, type PlanBase, type Step, sizeBytesOf } from "./plan.ts";
 import { baseOf, findDeletions, readBase, readKeys } from "./reads.ts";
-import { filter } from "./spool.ts";
+import { filter, SortedList } from "./spool.ts";
 
 /** The writer tests whether the server accepts the largest put, unless no put exceeds this many bytes. */
 const SMALL_STEP_BYTES = 1_024;
@@ -210,19 +210,21 @@ class Writer {
   /** Checks the cluster's history, and skips the keys to create that another client has created and deleted again. */
   async #skipStale(): Promise<void> {
     const { plan } = this.#journal;
-    const creations = () => filter(this.#journal.openSteps(), ({ action }) => action === "create");
     const [first] = this.#journal.openSteps();
     if (first === undefined) return;
     const to = await this.#readRevision(first);
+    const creations = new SortedList<NumberedStep>(plan.spool);
+    for (const step of this.#journal.openSteps())
+      if (step.action === "create") creations.push(step, step.after!.length);
     const options = { ...this.#callOptions, from: plan.base.revision + 1, to };
-    const wasDeleted = await findDeletions(this.#store, plan.spool, creations(), options).catch(
+    const wasDeleted = await findDeletions(this.#store, plan.spool, creations, options).catch(
       (error: MetaStoreError) => {
         // Without the history, the keys are still in the state that the user saw, which permits the write.
         if (error.etcdCode === "compacted" || error.code === "PERMISSION_DENIED") return () => false;
         throw error;
       },
     );
-    const deleted = filter(creations(), ({ key }) => wasDeleted(key));
+    const deleted = filter(creations, ({ key }) => wasDeleted(key));
     await inBatches(deleted, sizeBytesOf, (batch) => this.#skip(batch));
   }
 

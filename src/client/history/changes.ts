@@ -4,6 +4,7 @@
  */
 
 import { grpcCode } from "../../lib/errors.ts";
+import { catchUpProgressHeader } from "../../lib/key-history.ts";
 import { CompactedError, closedError, inContext, MetaStoreError, RevisionTooLargeError } from "../errors.ts";
 import { tombstone } from "../follow/digests.ts";
 import { checkTarget, type KeyTarget } from "../kv/key.ts";
@@ -15,20 +16,20 @@ import type { WatchEvent } from "../watch/watch-event.ts";
 import { pairKeys } from "./diff.ts";
 
 /**
- * Interval between requests for a watch progress notification, in milliseconds. The request is repeated because
- * servers ignore it while the watch is still catching up.
+ * Interval between requests for a watch progress notification, in milliseconds. While the watch is catching up,
+ * etcd ignores the request, and MetaStore responds only if its search has advanced.
  */
 const progressIntervalMs = 25;
 
 /**
- * Time that a server gets for each revision that it must search, in addition to the timeout, in milliseconds. A
- * server sends nothing while it finds no matching event.
+ * Time that etcd gets for each revision that it must search, in addition to the timeout, in milliseconds. etcd sends
+ * nothing while it finds no matching event.
  */
 const searchMsPerRevision = 0.05;
 
 /**
- * Options of {@link Namespace.changes}. `timeoutMs` limits the wait for the next event or for the end of the range.
- * A connected server gets 50 ms more for every 1,000 revisions that it must search.
+ * Options of {@link Namespace.changes}. `timeoutMs` limits the time in which the server's search makes no progress.
+ * etcd does not report its progress, and gets 50 ms more for every 1,000 revisions that it must search.
  */
 export interface ChangesOptions extends CallOptions {
   /** The first revision to read. It must be at least 1. */
@@ -116,14 +117,14 @@ async function* watchRevisions(
   const stop = new AbortController();
   abortWith(stop, signal, scope.closing);
   // On the shared stream, any other watch that lags would hold back the progress notification.
-  const watcher = scope
-    .withOwnWatchStream()
-    .watch(target, { ...watchOptions, startRevision: from, signal: stop.signal });
+  const own = scope.withOwnWatchStream(catchUpProgressHeader);
+  const watcher = own.watch(target, { ...watchOptions, startRevision: from, signal: stop.signal });
   let isComplete = false;
   let failure: unknown;
   let disconnection: MetaStoreError | undefined;
   let searchMs = 0;
-  /** How long the caller has waited for the next revision. Undefined while the caller handles a revision. */
+  let responseCount = 0;
+  /** Time since the last response to the watch. Undefined while the caller handles a revision. */
   let waitedMs: number | undefined = 0;
   const fail = (error: unknown): void => {
     failure ??= error;
@@ -132,9 +133,10 @@ async function* watchRevisions(
   const poll = (): void => {
     timer = scope.clock.after(progressIntervalMs, poll);
     if (waitedMs === undefined) return;
-    waitedMs += progressIntervalMs;
+    waitedMs = watcher.responseCount === responseCount ? waitedMs + progressIntervalMs : 0;
+    responseCount = watcher.responseCount;
     if (waitedMs < timeoutMs + searchMs) watcher.requestProgress();
-    else fail(disconnection ?? timeoutError(timeoutMs));
+    else fail(disconnection ?? timeoutError(timeoutMs, own.parts.watchStream.endpoint));
   };
   let timer = scope.clock.after(progressIntervalMs, poll);
   watcher.on("disconnected", (error) => {
@@ -144,7 +146,9 @@ async function* watchRevisions(
   });
   watcher.on("created", (revision) => {
     disconnection = undefined;
-    searchMs = Math.max(revision - from, 0) * searchMsPerRevision;
+    // Only MetaStore names its history.
+    if (watcher.header?.historyId === undefined)
+      searchMs = Math.max(revision - from, 0) * searchMsPerRevision;
     watcher.requestProgress();
     // Either the member lags, or the revision does not exist. In the second case, the read fails.
     if (revision < to)
@@ -177,9 +181,9 @@ async function* watchRevisions(
   }
 }
 
-function timeoutError(timeoutMs: number): MetaStoreError {
-  const message = `the server did not replay the history within ${timeoutMs} ms`;
-  return new MetaStoreError({ grpc: grpcCode.deadlineExceeded, message, endpoint: "" });
+function timeoutError(timeoutMs: number, endpoint: string): MetaStoreError {
+  const message = `the server's search of the history made no progress for ${timeoutMs} ms`;
+  return new MetaStoreError({ grpc: grpcCode.deadlineExceeded, message, endpoint });
 }
 
 function lacksPrevious({ type, kv, previous }: WatchEvent): boolean {

@@ -1,6 +1,7 @@
 /**
  * Reads the changes of one key, newest first. To find the change before revision R, the reader reads the key at
- * R - 1. If the key did not exist then, the reader replays the key's deletions to find the latest one.
+ * R - 1. If the key did not exist then, MetaStore looks up its latest deletion. With etcd, the reader replays the key's
+ * deletions with a watch, for which etcd searches the changes of all keys.
  */
 
 import { CompactedError, MetaStoreError } from "../errors.ts";
@@ -10,6 +11,7 @@ import { type Bytes, checkKey, toByteString } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import { type CallOptions, callOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
+import { methods } from "../transport/methods.ts";
 import { checkOptions, kinds, type OptionKinds } from "../validate.ts";
 import { replay } from "./changes.ts";
 import { readStamps, type Stamp } from "./stamps.ts";
@@ -83,7 +85,8 @@ class HistoryReader {
   #hasAllDeletions = false;
   /** The store's compaction revision as far as this reader knows, or 1 if it has seen no compaction. */
   #oldestRevision = 1;
-  #hasTimes = true;
+  /** True once the server has rejected a call of the History service as unimplemented. */
+  #isEtcd = false;
 
   constructor(scope: Scope, key: Bytes, options: CallOptions) {
     this.#scope = scope;
@@ -112,8 +115,8 @@ class HistoryReader {
       return await this.#latestChange((await this.#read(revision - 1)).kvs[0], revision - 1);
     } catch (error) {
       if (!(error instanceof CompactedError) || error.isNewHistory) throw error;
-      // The error of a read does not name the oldest revision, but the error of a watch does.
-      await this.#replay(revision - 1);
+      // The error of a read does not name the oldest revision, but the lookup and the error of a watch do.
+      if ((await this.#lookUp(revision - 1)) === undefined) await this.#replay(revision - 1);
       this.#oldestRevision = Math.max(this.#oldestRevision, revision);
       return undefined;
     }
@@ -126,12 +129,28 @@ class HistoryReader {
   async #latestChange(kv: KeyValue | undefined, revision: number): Promise<HistoryChange | undefined> {
     if (kv)
       return { type: "put", revision: kv.modRevision, kv, ...(await this.#stampAndTimeOf(kv.modRevision)) };
-    while ((this.#deletions.at(-1) ?? 0) > revision) this.#deletions.pop();
-    if (this.#deletions.length === 0 && !this.#hasAllDeletions) await this.#replay(revision);
-    const deleted = this.#deletions.pop();
-    if (deleted === undefined) return undefined;
+    const deleted = (await this.#lookUp(revision)) ?? (await this.#replayedDeletion(revision));
+    if (deleted === 0) return undefined;
     const deletion = tombstone(toByteString(this.#key), deleted);
     return { type: "delete", revision: deleted, kv: deletion, ...(await this.#stampAndTimeOf(deleted)) };
+  }
+
+  /** Returns the revision of the key's latest change at or before `revision`, 0 if it has none, or undefined with etcd. */
+  #lookUp(revision: number): Promise<number | undefined> {
+    return this.#unlessEtcd(async () => {
+      const { parts, prefix } = this.#scope;
+      const versions = [prefix.addTo({ key: toByteString(this.#key), revision })];
+      const response = await parts.innerCaller.callWithRetries(methods.stamps, { versions }, this.#options);
+      this.#oldestRevision = Math.max(this.#oldestRevision, response.oldestRevision);
+      return response.changeRevisions[0];
+    });
+  }
+
+  /** Returns the revision of the key's latest deletion at or before `revision`, or 0 if it has none. */
+  async #replayedDeletion(revision: number): Promise<number> {
+    while ((this.#deletions.at(-1) ?? 0) > revision) this.#deletions.pop();
+    if (this.#deletions.length === 0 && !this.#hasAllDeletions) await this.#replay(revision);
+    return this.#deletions.pop() ?? 0;
   }
 
   /** Collects the key's deletions from the oldest readable revision up to revision `to`. */
@@ -153,18 +172,19 @@ class HistoryReader {
   }
 
   async #stampAndTimeOf(revision: number): Promise<Pick<HistoryChange, "stamp" | "time">> {
-    // A server without commit times has no stamps either.
-    if (!this.#hasTimes) return { time: undefined, stamp: undefined };
+    if (this.#isEtcd) return { time: undefined, stamp: undefined };
     const [stamp] = await readStamps(this.#scope, [{ key: this.#key, revision }], this.#options);
-    return { time: stamp?.time ?? (await this.#timeOf(revision)), stamp };
+    const readTime = async () => (await commitTimes(this.#scope, [revision], this.#options))[0];
+    return { time: stamp?.time ?? (await this.#unlessEtcd(readTime)), stamp };
   }
 
-  async #timeOf(revision: number): Promise<Date | undefined> {
+  /** Makes a call of the History service. Returns undefined if the server does not have that service. */
+  async #unlessEtcd<T>(call: () => Promise<T>): Promise<T | undefined> {
     try {
-      return (await commitTimes(this.#scope, [revision], this.#options))[0];
+      return this.#isEtcd ? undefined : await call();
     } catch (error) {
       if (!(error instanceof MetaStoreError) || error.code !== "UNIMPLEMENTED") throw error;
-      this.#hasTimes = false;
+      this.#isEtcd = true;
       return undefined;
     }
   }

@@ -32,6 +32,8 @@ export interface StreamHandlers {
    * say that the requests may have been applied.
    */
   readonly isWriting?: boolean;
+  /** The name of an additional metadata field, which is sent with the value "true". */
+  readonly header?: string | undefined;
   /**
    * Called each time the stream has connected or reconnected. The server remembers nothing from earlier
    * connections, so the handler must send its requests again.
@@ -192,7 +194,9 @@ export class ResumingStream {
       const tokenTimeoutMs = Math.min(timeoutMs / this.#pool.size, tokenTimeoutMsMax);
       const metadata = await this.#authenticator.metadata(connection, tokenTimeoutMs, signal);
       if (signal.aborted) return;
-      const call = connection.duplex(this.#path, withLeaderRequired(metadata), {
+      const sent = withLeaderRequired(metadata).clone();
+      if (this.#handlers.header !== undefined) sent.set(this.#handlers.header, "true");
+      const call = connection.duplex(this.#path, sent, {
         onMessage: (message, historyId) => this.#receive(call, message, historyId),
         onEnd: (failure) => {
           if (call === this.#interim) this.#interim = undefined;

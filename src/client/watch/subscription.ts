@@ -85,6 +85,7 @@ export class Subscription {
   }
 
   receive(response: WatchResponse): void {
+    this.watcher.responseCount++;
     if (response.events.length === 0) {
       const revision = response.header?.revision ?? 0;
       if (this.#partial.length === 0) this.#reached(revision);

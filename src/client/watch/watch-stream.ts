@@ -202,7 +202,7 @@ export class WatchStream {
       this.#handleRejection(subscription, this.#cancellation(response));
       return;
     }
-    const discontinuity = subscription.discontinuityAt(response.header, this.#endpoint());
+    const discontinuity = subscription.discontinuityAt(response.header, this.endpoint);
     if (discontinuity !== undefined) {
       this.#sendCancel(response.watchId);
       this.#remove(subscription, discontinuity);
@@ -262,7 +262,7 @@ export class WatchStream {
       const revision = await this.#readRevision(request.key, ended.signal);
       if (revision >= seenRevision || !this.#subscriptions.has(subscription)) return;
       const text = `its revision is ${revision}, but this watch has already seen revision ${seenRevision}`;
-      this.#remove(subscription, replacedError(text, this.#endpoint()));
+      this.#remove(subscription, replacedError(text, this.endpoint));
     } catch (error) {
       if (!(error instanceof MetaStoreError)) throw error;
       if (isRejection(error)) this.#remove(subscription, error);
@@ -275,12 +275,11 @@ export class WatchStream {
 
   #cancellation(response: WatchResponse): MetaStoreError {
     if (response.cancelReason === "") {
-      if (response.compactRevision !== 0)
-        return new CompactedError(response.compactRevision, this.#endpoint());
+      if (response.compactRevision !== 0) return new CompactedError(response.compactRevision, this.endpoint);
       return this.#error(errorTable.futureRevision.grpc, errorTable.futureRevision.text);
     }
     if (response.compactRevision !== 0)
-      return new RevisionTooLargeError(response.compactRevision - 1, response.cancelReason, this.#endpoint());
+      return new RevisionTooLargeError(response.compactRevision - 1, response.cancelReason, this.endpoint);
     // Servers format the reason for a rejection as Go prints a gRPC status.
     const status = /^rpc error: code = (\w+) desc = (.*)$/s.exec(response.cancelReason);
     const text = status?.[2] ?? response.cancelReason;
@@ -318,7 +317,8 @@ export class WatchStream {
     this.#stream = undefined;
   }
 
-  #endpoint(): string {
+  /** The member that the stream is connected to or is trying to reach. It is empty while there is no watch. */
+  get endpoint(): string {
     return this.#stream?.endpoint ?? "";
   }
 
@@ -326,7 +326,7 @@ export class WatchStream {
     return new MetaStoreError({
       grpc,
       message,
-      endpoint: this.#endpoint(),
+      endpoint: this.endpoint,
     });
   }
 }

@@ -106,6 +106,8 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
   readonly created: Promise<number>;
   /** The header with which the server first confirmed the watch. All events belong to its cluster and history. */
   header: Header | undefined;
+  /** @internal Number of responses with events, fragments or progress that the server has addressed to this watch. */
+  responseCount = 0;
   readonly #created = createDeferred<number>();
   readonly #feed: WatcherFeed;
   readonly #queue = new EventQueue();

@@ -33,6 +33,16 @@ const contextFlags = {
     description: "Shell command that prints the user's password on its first line.",
     helpValue: "<command>",
   }),
+  archive: Flags.string({
+    description:
+      "The cluster's archive: a directory or s3://BUCKET/PATH. log, revert and the other commands read from it what the cluster has compacted.",
+    helpValue: "<url>",
+  }),
+  identity: Flags.string({
+    description: "File with the secret key of the archive. Only its path is stored.",
+    helpValue: "<file>",
+    dependsOn: ["archive"],
+  }),
   namespace: Flags.string({
     description: "Prefix that is added to every key in requests and removed from every key in results.",
     helpValue: "<text>",
@@ -70,11 +80,25 @@ async function toContext(
     flags["insecure-skip-tls-verify"] || skipVerifyVariable(environment) || undefined;
   const tls = { ca: path("cacert"), cert: path("cert"), key: path("key"), insecureSkipVerify };
   const hasTls = (await toTlsOptions(flags, { environment, context: {} })) !== undefined;
+  const archive = flags.archive ?? (environment["METASTORE_ARCHIVE"] || undefined);
+  const identity = flags.identity ?? (environment["METASTORE_IDENTITY"] || undefined);
+  if (archive !== undefined) {
+    const { identitiesOf, parseLocation } = await import("../../archive/store/index.ts");
+    parseLocation(archive);
+    await identitiesOf({ identity: identity === undefined ? [] : [identity] });
+  }
   const context = {
     endpoints: endpoints.split(",").flatMap((each) => each.trim() || []),
     tls: hasTls ? tls : undefined,
     user: flags.user ?? environmentSetting(environment, "USER")?.split(":")[0],
     passwordCommand: flags["password-command"],
+    archive:
+      archive === undefined
+        ? undefined
+        : {
+            url: archive.includes("://") ? archive : resolve(archive),
+            identity: identity && resolve(identity),
+          },
     namespace: flags.namespace,
     readOnly: flags["read-only"] || undefined,
     timeout: flags.timeout ?? environmentSetting(environment, "TIMEOUT", "COMMAND_TIMEOUT"),
@@ -95,6 +119,7 @@ If the context has a user but no password command, commands ask for the password
   static override examples = [
     "<%= config.bin %> <%= command.id %> dev --endpoints 127.0.0.1:2379 --use",
     "<%= config.bin %> <%= command.id %> prod --endpoints n1:2379,n2:2379 --cacert ca.pem --user ops --password-command 'pass show prod' --read-only",
+    "<%= config.bin %> <%= command.id %> prod --endpoints n1:2379 --archive s3://bucket/prod --identity key.txt",
     "<%= config.bin %> <%= command.id %> old --from-etcdctl-env",
   ];
   static override args = {

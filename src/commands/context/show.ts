@@ -44,8 +44,8 @@ export default class ContextShow extends BaseCommand {
     const record = contextRecord(name, contextNamed(file, name), name === current);
     if (out.isJson) return out.json(record);
     const fields = Object.entries(record).flatMap(([field, value]) =>
-      field === "tls"
-        ? Object.entries(value as object).map(([part, each]) => [`tls.${part}`, each])
+      field === "tls" || field === "archive"
+        ? Object.entries(value as object).map(([part, each]) => [`${field}.${part}`, each])
         : [[field, value]],
     );
     const width = Math.max(...fields.map(([field]) => field.length));

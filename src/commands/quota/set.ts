@@ -12,6 +12,7 @@ import {
   withProgramName,
 } from "../../cli/index.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { compactionWarning } from "../../lib/key-history.ts";
 import { amountText, quotaResources } from "../../lib/rest/quota.ts";
 
 const sizeFlag = Flags.custom<number>({
@@ -81,7 +82,7 @@ Each version of a key counts as the size of its key, value and note, plus 256 by
       out.notice(
         withProgramName(
           this.hintFor(
-            'Automatic compaction is off, so at --max-history all puts are rejected until you run "metastore compact now". Start the members with --auto-compaction-retention.',
+            `Automatic compaction is off, so at --max-history all puts are rejected until you raise the limit or run "metastore compact now". ${compactionWarning}. Start the members with --auto-compaction-retention.`,
           ),
         ),
       );

@@ -1,22 +1,39 @@
 /** Implements `metastore role remove`, which deletes a role and revokes it from all users. */
 
 import { Args } from "@oclif/core";
-import { ConnectedCommand } from "../../cli/index.ts";
+import { ConnectedCommand, noteFlag, withProgramName } from "../../cli/index.ts";
+import { permissionText } from "../../cli/output/permission-text.ts";
+import { optionalYesFlag, shouldAsk } from "../../cli/terminal/confirm.ts";
+import { confirmRemoval, undoRemovalText } from "../../cli/terminal/confirm-removal.ts";
 
 export default class RoleRemove extends ConnectedCommand {
   static override summary = "Remove a role and revoke it from all users.";
+  static override description =
+    "On a terminal, shows the role's permissions and users, and asks first. If the cluster has an archive, revert --auth undoes the removal.";
   static override hiddenAliases = ["role:delete"];
   static override examples = ["<%= config.bin %> <%= command.id %> editor"];
   static override args = {
     role: Args.string({ required: true, ignoreStdin: true, description: "Role name." }),
   };
+  static override flags = { yes: optionalYesFlag, message: noteFlag };
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(RoleRemove);
     const out = this.outputFor(flags);
-    const { client } = await this.connect(flags);
-    await client.auth.roleDelete(args.role);
+    const connected = await this.connect(flags);
+    const { auth } = connected.client;
+    if (shouldAsk(connected, flags.yes)) {
+      const permissions = (await auth.roleGet(args.role)).map(
+        (each) => `Permission: ${permissionText(each)}`,
+      );
+      const users: string[] = [];
+      for (const user of await auth.userList())
+        if ((await auth.userGet(user)).includes(args.role)) users.push(user);
+      await confirmRemoval("role", args.role, [...permissions, `Users: ${users.join(", ") || "none"}`]);
+    }
+    await auth.roleDelete(args.role);
     if (out.isJson) await out.json({ role: args.role, removed: true });
     else await out.line(`role ${args.role} removed`);
+    out.remark(withProgramName(this.hintFor(undoRemovalText("role", args.role))));
   }
 }

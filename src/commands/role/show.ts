@@ -1,7 +1,8 @@
 /** Implements `metastore role show`, which lists the permissions of a role. */
 
 import { Args } from "@oclif/core";
-import { ConnectedCommand, keyText, toJsonField } from "../../cli/index.ts";
+import { ConnectedCommand, toJsonField } from "../../cli/index.ts";
+import { permissionText } from "../../cli/output/permission-text.ts";
 
 export default class RoleShow extends ConnectedCommand {
   static override summary = "List the permissions of a role.";
@@ -27,12 +28,7 @@ export default class RoleShow extends ConnectedCommand {
       await out.json({ role: args.role, permissions: shown });
       return;
     }
-    for (const { type, key, rangeEnd } of permissions) {
-      const isOpen = rangeEnd.length === 1 && rangeEnd[0] === 0;
-      if (isOpen) await out.line(`${type} ${keyText(key)} and all following keys`);
-      else if (rangeEnd.length === 0) await out.line(`${type} ${keyText(key)}`);
-      else await out.line(`${type} ${keyText(key)} to ${keyText(rangeEnd)}`);
-    }
+    for (const permission of permissions) await out.line(permissionText(permission));
     if (permissions.length === 0) out.remark("no permissions");
   }
 }

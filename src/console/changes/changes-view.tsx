@@ -1,7 +1,7 @@
 /** The changes view: the revisions that changed keys under a prefix, newest first. */
 
 import { useEffect, useMemo, useState } from "preact/hooks";
-import type { ChangeFilter, ChangeList } from "../../lib/rest/types.ts";
+import type { ChangeFilter, ChangeList, RevisionSummary } from "../../lib/rest/types.ts";
 import {
   Button,
   EmptyState,
@@ -20,7 +20,7 @@ import { Link, navigate, useRoute } from "../router.tsx";
 import { useSession } from "../session.ts";
 import { useStore } from "../store.ts";
 import { changesUrl, listChanges } from "./requests.ts";
-import { startRevert } from "./revert-dialog.tsx";
+import { RevertDialog } from "./revert-dialog.tsx";
 import { Revision } from "./revision.tsx";
 
 const PAGE_REVISIONS = 30;
@@ -28,22 +28,16 @@ const PAGE_REVISIONS = 30;
 const PAGE_REQUESTS_MAX = 20;
 
 const filters = [
-  { value: "unleased", title: "Without leases" },
-  { value: "deletions", title: "Deletions" },
   { value: "all", title: "All" },
+  { value: "deletions", title: "Deletions" },
 ] as const;
-
-const filterHints: Record<ChangeFilter, string> = {
-  unleased: "Changes to keys with a lease, such as locks and heartbeats, are hidden.",
-  deletions: "Only revisions that deleted a key without a lease are listed.",
-  all: "Changes to keys with a lease are included.",
-};
 
 export function ChangesView() {
   const { identity, isEditing } = useSession();
   const { prefix = "" } = usePlace();
   const wanted = new URLSearchParams(useRoute().query).get("filter");
-  const filter = filters.find(({ value }) => value === wanted)?.value ?? "unleased";
+  const filter = filters.find(({ value }) => value === wanted)?.value ?? "all";
+  const [reverting, setReverting] = useState<{ summary: RevisionSummary; prefix: Bytes }>();
   const root = rootOf(identity, prefix);
   const readable = typeof root === "string" ? [] : root.filter(({ isFolder }) => isFolder);
   // A user that may read one prefix sees its changes without having to choose it.
@@ -74,7 +68,7 @@ export function ChangesView() {
                 Your roles limit this list to <KeyText bytes={shown} />.{" "}
               </>
             )}
-            {filterHints[filter]} {!isEditing && "To revert a change, switch on edit mode."}
+            {!isEditing && "To revert a change, switch on edit mode."}
           </p>
         </div>
         {readable.length > 1 ? (
@@ -87,9 +81,14 @@ export function ChangesView() {
             ))}
           </EmptyState>
         ) : (
-          <Revisions prefix={shown} filter={filter} />
+          <Revisions
+            prefix={shown}
+            filter={filter}
+            onRevert={isEditing ? (summary) => setReverting({ summary, prefix: shown }) : undefined}
+          />
         )}
       </div>
+      {reverting && <RevertDialog {...reverting} onClose={() => setReverting(undefined)} />}
     </>
   );
 }
@@ -137,8 +136,14 @@ function useListing(prefix: Bytes, filter: ChangeFilter): Listing & { loadMore()
   return { ...state, loadMore: () => setPageCount(pageCount + 1) };
 }
 
-function Revisions({ prefix, filter }: { readonly prefix: Bytes; readonly filter: ChangeFilter }) {
-  const { identity, isEditing } = useSession();
+interface RevisionsProps {
+  readonly prefix: Bytes;
+  readonly filter: ChangeFilter;
+  /** Absent if the console is read-only. */
+  readonly onRevert: ((summary: RevisionSummary) => void) | undefined;
+}
+
+function Revisions({ prefix, filter, onRevert }: RevisionsProps) {
   const { list, error, isLoading, loadMore } = useListing(prefix, filter);
   if (list === undefined) {
     const forbidden =
@@ -153,7 +158,7 @@ function Revisions({ prefix, filter }: { readonly prefix: Bytes; readonly filter
           key={summary.revision}
           summary={summary}
           prefix={prefix}
-          onRevert={isEditing ? () => startRevert(identity, summary, prefix) : undefined}
+          onRevert={onRevert && (() => onRevert(summary))}
         />
       ))}
       {revisions.length === 0 && next === undefined && (
@@ -171,7 +176,7 @@ function Revisions({ prefix, filter }: { readonly prefix: Bytes; readonly filter
             ? `Searched back to revision ${next}.`
             : compactRevision === undefined
               ? "This is the start of the history."
-              : `The history ends here. Changes before revision ${compactRevision} were compacted, and only a backup can have their values.`}
+              : `The history ends here. Changes before revision ${compactRevision} were compacted. If there is an archive, "metastore log" and "metastore revert" read them from it.`}
         </p>
       </div>
     </>

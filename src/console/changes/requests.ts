@@ -10,8 +10,8 @@ const SCAN_TIMEOUT_MS = 120_000;
 const requestScan = <T>(path: string) => requestJson<T>(path, {}, SCAN_TIMEOUT_MS);
 
 /** Returns the URL of the changes view. */
-export function changesUrl(prefix: Bytes, filter: ChangeFilter = "unleased"): string {
-  const options = [prefix && `prefix=${percentEncode(prefix)}`, filter !== "unleased" && `filter=${filter}`];
+export function changesUrl(prefix: Bytes, filter: ChangeFilter = "all"): string {
+  const options = [prefix && `prefix=${percentEncode(prefix)}`, filter !== "all" && `filter=${filter}`];
   const query = options.filter(Boolean).join("&");
   return query === "" ? "/ui/changes" : `/ui/changes?${query}`;
 }

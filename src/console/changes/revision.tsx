@@ -3,7 +3,7 @@
 import { useState } from "preact/hooks";
 import type { ChangeKind, KeyChange, RevisionSummary } from "../../lib/rest/types.ts";
 import { hasCode } from "../api.ts";
-import { Badge, Button, ErrorState, LoadingState, Notice, type Tone } from "../components/index.ts";
+import { Button, ErrorState, LoadingState, Notice, type Tone } from "../components/index.ts";
 import { DiffLines, KeyText } from "../keys/display.tsx";
 import { type Bytes, keyOf } from "../keys/model/bytes.ts";
 import { urlOf } from "../keys/place.ts";
@@ -29,7 +29,7 @@ export function RevisionHeading({ summary }: { readonly summary: RevisionSummary
     <div class="revision-heading">
       <p>
         <strong>{counts.join(", ").replace(/^./, (first) => first.toUpperCase())}</strong>{" "}
-        <Author stamp={summary} /> {summary.isLeased && <Badge>Lease</Badge>}
+        <Author stamp={summary} />
       </p>
       <p>
         <span class="small muted">Revision {summary.revision}</span> <Time stamp={summary} />
@@ -48,7 +48,7 @@ interface RevisionProps {
 
 export function Revision({ summary, prefix, onRevert }: RevisionProps) {
   const [isOpen, setOpen] = useState(false);
-  const { revision, keys, isLeased } = summary;
+  const { revision, keys } = summary;
   const unlistedCount = totalOf(summary) - keys.length;
   return (
     <article class="revision" aria-label={`Revision ${revision}`}>
@@ -57,7 +57,7 @@ export function Revision({ summary, prefix, onRevert }: RevisionProps) {
         <Button icon={isOpen ? "chevronDown" : "chevronRight"} onClick={() => setOpen(!isOpen)}>
           {isOpen ? "Hide diffs" : "Show diffs"}
         </Button>
-        {onRevert && !isLeased && (
+        {onRevert && (
           <Button icon="restore" onClick={onRevert}>
             Revert…
           </Button>

@@ -86,9 +86,9 @@ export async function readKey(key: Bytes, revision?: number): Promise<Stored | n
 }
 
 /** Reads a page of the changes to a key, without values. With `before`, it has only older revisions. */
-export function readHistory(key: Bytes, before: number | undefined, limit = PAGE_CHANGES): Promise<History> {
+export function readHistory(key: Bytes, before: number | undefined): Promise<History> {
   const end = before === undefined ? "" : `&before=${before}`;
-  return requestJson(`/v1/history/?key=${percentEncode(key)}&keysOnly&limit=${limit}${end}`);
+  return requestJson(`/v1/history/?key=${percentEncode(key)}&keysOnly&limit=${PAGE_CHANGES}${end}`);
 }
 
 /**

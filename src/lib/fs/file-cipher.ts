@@ -11,9 +11,8 @@ const AES_BLOCK_BYTES = 16;
 /** Encrypts or decrypts the bytes at a position in a file. The two operations are the same. */
 export type FileCipher = (bytes: Uint8Array, position: number) => Buffer;
 
-/** Returns AES in counter mode with a new key. */
-export function newFileCipher(): FileCipher {
-  const key = secretBytes(32);
+/** Returns AES in counter mode. A given key must have 32 bytes, and must not be used for another file. */
+export function newFileCipher(key: Uint8Array = secretBytes(32)): FileCipher {
   return (bytes, position) => {
     const counter = Buffer.alloc(AES_BLOCK_BYTES);
     counter.writeBigUInt64BE(BigInt(Math.floor(position / AES_BLOCK_BYTES)), 8);

@@ -80,16 +80,14 @@ export interface History extends JsonKey {
 /** What a change did to a key. */
 export type ChangeKind = "created" | "updated" | "deleted";
 
-/** Selects all revisions, those that changed a key without a lease, or those that deleted such a key. */
-export type ChangeFilter = "all" | "unleased" | "deletions";
+/** Selects all revisions, or those that deleted a key. */
+export type ChangeFilter = "all" | "deletions";
 
 /** What one revision changed under a prefix, with the number of keys for each kind of change. */
 export interface RevisionSummary extends JsonStamp, Readonly<Record<ChangeKind, number>> {
   readonly revision: number;
   /** The first few of the changed keys. */
   readonly keys: readonly (JsonKey & { readonly kind: ChangeKind })[];
-  /** True if none of the keys existed without a lease, either before or after the revision. */
-  readonly isLeased: boolean;
 }
 
 /** One page of the revisions that changed keys under a prefix, newest first. It can be empty without being last. */

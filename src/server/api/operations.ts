@@ -48,7 +48,7 @@ import {
   txnCost,
 } from "../mvcc/index.ts";
 import type { ApplyResults, MemberAdded, MemberNode } from "../node/index.ts";
-import { type Command, specOf } from "../state/index.ts";
+import { type Command, needsStamp } from "../state/index.ts";
 import { Credentials } from "./credentials/credentials.ts";
 import type { JwtSettings } from "./credentials/jwt-tokens.ts";
 import type { ClientMemory } from "./memory/client-memory.ts";
@@ -311,7 +311,7 @@ export class Operations {
   ): Pending<ApplyResults[K]> {
     const { authorizer, proposer } = this.node;
     // Authentication may have been disabled while the caller was verified. The log entry then names no user.
-    const origin = specOf<Command["kind"]>(command).mayCreateRevision
+    const origin = needsStamp(command)
       ? originOf(call, authorizer.users.isEnabled ? caller : undefined)
       : undefined;
     return proposer.submitCommand<K>(command, caller, call, false, origin);

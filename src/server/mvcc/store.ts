@@ -123,6 +123,7 @@ export class Store implements KvReader, KvWriter {
   readonly #commitListeners: CommitListener[] = [];
   #currentRevision = FIRST_REVISION;
   #compactRevision = NEVER_COMPACTED;
+  #droppedRevision = NEVER_COMPACTED;
   /** True while a large write is being applied over several event-loop iterations. */
   #isWriting = false;
   /**
@@ -306,7 +307,17 @@ export class Store implements KvReader, KvWriter {
     if (revision <= this.#compactRevision) throw new RequestError("compacted");
     if (revision > this.#currentRevision) throw new RequestError("futureRevision");
     this.#compactRevision = revision;
-    this.#compactor.schedule(revision);
+    if (revision > this.#droppedRevision) this.#compactor.schedule(revision);
+  }
+
+  /**
+   * Frees the old versions without changing the compact revision, so that later commands succeed or fail as they do on a member. Reads
+   * of the past are wrong from then on. Only a replay that has no use for them may call this.
+   */
+  dropOldVersions(): void {
+    if (this.#currentRevision <= Math.max(this.#compactRevision, this.#droppedRevision)) return;
+    this.#droppedRevision = this.#currentRevision;
+    this.#compactor.schedule(this.#currentRevision);
   }
 
   /** Advances the revision without a write, and compacts all earlier revisions. No commit listener is called. */

@@ -5,6 +5,7 @@
 
 import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { compactionWarning } from "../../lib/key-history.ts";
 import { leaseCostBytes } from "../mvcc/index.ts";
 import type { StateChunk, StateMachine } from "../state/index.ts";
 import { costOf } from "../storage/index.ts";
@@ -68,7 +69,7 @@ export function assertReceivable(sizeBytes: number, capacity: StoreCapacity): vo
   if (sizeBytes <= capacity.loadableBytes) return;
   throw new UsageError(
     `the leader's snapshot is at least ${sizeBytes} bytes, but this member has memory for only ${capacity.storeBytes} bytes of data. ${adviceAfterPartialRead(capacity)}`,
-    "Alternatively, delete keys and compact. This member cannot catch up until the snapshot fits in its memory.",
+    `Alternatively, delete keys and compact. ${compactionWarning}. This member cannot catch up until the snapshot fits in its memory.`,
   );
 }
 

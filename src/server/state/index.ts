@@ -8,7 +8,7 @@ export type { Authorizer } from "./authorizer.ts";
 export * from "./command.ts";
 export * from "./command-codec.ts";
 export type { AppliedSequences, DedupVerdict } from "./command-dedup.ts";
-export { type ApplyResults, commandKinds, specOf } from "./commands/command-table.ts";
+export { type ApplyResults, commandKinds, needsStamp, specOf } from "./commands/command-table.ts";
 export * from "./commit-times.ts";
 export * from "./decode-entry.ts";
 export * from "./member-change.ts";

@@ -34,7 +34,7 @@ import { Alarms } from "./alarms.ts";
 import { Authorizer } from "./authorizer.ts";
 import type { Command, CommandId } from "./command.ts";
 import { CommandDedup, type DedupVerdict } from "./command-dedup.ts";
-import { specOf } from "./commands/command-table.ts";
+import { needsStamp, specOf } from "./commands/command-table.ts";
 import { CommitTimes } from "./commit-times.ts";
 import { Histories } from "./histories.ts";
 import { Membership } from "./membership.ts";
@@ -392,7 +392,7 @@ export class StateMachine {
       if (this.alarms.isActive(alarmType.noSpace) && spec.needsSpace(command))
         throw new RequestError("noSpace");
       if (!spec.isWithinKeyLimit(command, this)) throw new RequestError("txnKeysTooMany");
-      this.store.stamp = spec.mayCreateRevision
+      this.store.stamp = needsStamp(command)
         ? this.#stamper.stampOf(caller, origin, this.commitTimes.latestTimeMs ?? 0)
         : undefined;
       this.store.written.bytesMax = writtenBytesMax;

@@ -39,6 +39,8 @@ export interface StreamHost {
    * iterations. During that time, even a watcher that is not lagging may lack some recent events.
    */
   readonly hasPendingLargeCommit: boolean;
+  /** A number that grows for as long as the reading of the history for lagging watchers advances. */
+  readonly catchUpSliceCount: number;
   /** Starts delivering events to a watcher, beginning at its `nextRevision`. */
   enter(watcher: Watcher): void;
   /** Stops delivering events to a watcher, whatever its state. */
@@ -83,10 +85,13 @@ export class HubStream implements WatchStream, WatcherStream {
    * Streams with few watchers do not keep this count.
    */
   #progressRequests = 0;
+  /** The host's `catchUpSliceCount` when this stream last reported the positions of its unsynced watchers. */
+  #reportedSliceCount: number;
 
   constructor(host: StreamHost, sink: WatchSink) {
     this.#host = host;
     this.#sink = sink;
+    this.#reportedSliceCount = host.catchUpSliceCount;
   }
 
   get isFull(): boolean {
@@ -155,12 +160,13 @@ export class HubStream implements WatchStream, WatcherStream {
 
   /**
    * Handles a client's request for a watch progress notification. The request is ignored if the stream has no
-   * watchers, has a lagging watcher, or has too many unsent responses.
+   * watchers, has too many unsent responses, or has a lagging watcher and no `wantsCatchUpProgress`.
    */
   requestProgress(): void {
     // On a stream with many watchers, requests that arrive together are combined to save time.
     if (this.#isFull || this.#watchers.size === 0) return;
     if (this.#watchers.size <= FEW_WATCHERS) {
+      if (this.#sink.wantsCatchUpProgress) this.#sendCatchUpProgress();
       this.#sendRequestedProgress(1);
       return;
     }
@@ -276,10 +282,21 @@ export class HubStream implements WatchStream, WatcherStream {
     for (let i = 0; i < times && !this.#isFull; i++) this.#sendProgress(NO_WATCH_ID);
   }
 
-  #sendProgress(watchId: WatchId): void {
+  /**
+   * Sends the position of each unsynced watcher, if more of the history has been read since the last call. The position
+   * can stay the same, for example within a large revision.
+   */
+  #sendCatchUpProgress(): void {
+    if (this.#reportedSliceCount === this.#host.catchUpSliceCount) return;
+    this.#reportedSliceCount = this.#host.catchUpSliceCount;
+    for (const { id, state, nextRevision } of this.#watchers.values())
+      if (state === "unsynced" && !this.#isFull) this.#sendProgress(id, nextRevision - 1);
+  }
+
+  #sendProgress(watchId: WatchId, revision = this.#host.notifiedRevision): void {
     this.deliver({
       watchId,
-      revision: this.#host.notifiedRevision,
+      revision,
       created: false,
       canceled: false,
       compactRevision: 0,

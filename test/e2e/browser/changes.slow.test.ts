@@ -42,7 +42,8 @@ describe("The web console's changes view", function () {
   const entry = (revision: number) =>
     page.getByRole("article", { name: `Revision ${revision}`, exact: true });
   const says = (text: string | RegExp) => page.getByRole("dialog").getByText(text).waitFor();
-  const group = (name: string) => page.getByRole("region", { name }).locator(".key-text").allInnerTexts();
+  const plan = async () =>
+    (await page.getByRole("list", { name: "Plan" }).getByRole("listitem").allTextContents()).join(", ");
   const stored = async (under: string) =>
     (await root.kv.range(prefix(under))).kvs.map(
       ({ key, value }) => `${key.toString().slice(under.length)}=${value}`,
@@ -53,63 +54,55 @@ describe("The web console's changes view", function () {
     await Promise.all(names.map((name) => root.kv.put(under + name, "old")));
     return (await alice.kv.delete(prefix(under))).header.revision;
   }
-  async function openPlan(under: string, revision: number, user?: string): Promise<void> {
+  async function openRevert(under: string, revision: number, user?: string): Promise<void> {
     await open(`changes?prefix=${under}`, user);
     await page.getByRole("switch").click();
-    await entry(revision).getByRole("button", { name: "Revert…" }).click();
-    await page.getByLabel("Note").waitFor();
+    await startRevert(revision);
   }
-  /** Intercepts the transactions that write. `handle` gets their number, starting at 1. */
-  async function onWrite(handle: (route: Route, count: number) => Promise<unknown>): Promise<void> {
-    let count = 0;
-    await page.route(/\/v1\/txn/, (route) =>
-      "if" in route.request().postDataJSON() ? handle(route, ++count) : route.continue(),
-    );
+  const startRevert = (revision: number) => entry(revision).getByRole("button", { name: "Revert…" }).click();
+  const onWrite = (handle: (route: Route) => Promise<unknown>) => page.route(/\/v1\/txn/, handle);
+  /** Checks that the dialog gives a reason and the command, and offers no write. Then closes the dialog. */
+  async function assertCommand(reason: string, args: string): Promise<void> {
+    await says(reason);
+    assert.equal(await page.locator(".command").innerText(), `metastore revert ${args}`);
+    assert.deepEqual(await page.getByRole("dialog").getByRole("button").allInnerTexts(), ["Close"]);
+    await button("Close").click();
   }
 
-  it("finds who deleted a prefix and reverts it, but keeps a later hotfix, a held lock and a heartbeat", async () => {
+  it("finds who deleted a prefix and reverts it, and lists the changes to a key with a lease", async () => {
     const { id: lease } = await root.leases.grant(600);
-    for (const name of ["db", "flags", "limits", "retired"])
-      await root.kv.put(`shop/config/${name}`, `old ${name}`);
-    await root.kv.put("shop/config/alive", "0", { lease });
+    for (const name of ["db", "flags"]) await root.kv.put(`shop/config/${name}`, `old ${name}`);
     const { revision } = (await alice.kv.delete(prefix("shop/config/"), { note: "clean up staging" })).header;
     await open("keys?prefix=shop/config/");
     await page.getByRole("link", { name: "Look for deleted keys" }).click();
-    await entry(revision).waitFor();
+    assert.match(await entry(revision).innerText(), /^Deleted 2 keys by alice.*clean up staging/s);
 
-    await bob.kv.put("shop/config/limits", "hotfix", { note: "OPS-112" });
-    await bob.kv.put("shop/config/retired", "back");
-    await bob.kv.delete("shop/config/retired");
     await bob.kv.put("shop/config/lock", "held", { lease });
-    for (let beat = 1; beat <= 40; beat++) await bob.kv.put("shop/config/alive", `${beat}`, { lease });
-    await button("Without leases").click();
-    await page.getByText("OPS-112").waitFor();
-    assert.match(
-      await page.getByRole("article").nth(3).innerText(),
-      /^Deleted 5 keys by alice.*clean up staging/s,
-    );
+    await button("All").click();
+    await entry(revision + 1).waitFor();
     await entry(revision).getByRole("button", { name: "Show diffs" }).click();
     await entry(revision).getByText("old flags").waitFor();
     assert.equal(await button("Revert…").count(), 0, "the console opens read-only");
     await assertAccessibleInBothThemes(page);
 
     await page.getByRole("switch").click();
-    await entry(revision).getByRole("button", { name: "Revert…" }).click();
-    await says("The revert is one transaction.");
+    await startRevert(revision + 1);
+    await says("has or had a lease");
+    await assertAccessibleInBothThemes(page);
+    await assertCommand("has or had a lease", `${revision + 1} shop/config/`);
+    await startRevert(revision);
     await says("If the revision changed other keys, they stay as they are.");
-    assert.deepEqual(await group("To create"), ["shop/config/db", "shop/config/flags"]);
-    assert.deepEqual(await group("Conflict"), ["shop/config/limits", "shop/config/retired"]);
-    assert.deepEqual(await group("Has a lease"), ["shop/config/alive"]);
-    await says(/^written at revision \d+ by bob$/);
+    assert.equal(await plan(), "create shop/config/db, create shop/config/flags");
     await assertAccessibleInBothThemes(page);
 
-    const { revision: last } = (await bob.kv.put("shop/config/alive", "41", { lease })).header;
     await button("Revert 2 keys").click();
-    await says(`Reverted 2 keys in revision ${last + 1}. Skipped 3 keys.`);
-    const expected = ["alive=41", "db=old db", "flags=old flags", "limits=hotfix", "lock=held"];
-    assert.deepEqual(await stored("shop/config/"), expected);
+    await says(`Reverted 2 keys in revision ${revision + 2}.`);
+    assert.deepEqual(await stored("shop/config/"), ["db=old db", "flags=old flags", "lock=held"]);
     await button("Close").click();
-    assert.match(await entry(last + 1).innerText(), new RegExp(`by carol.*Revert revision ${revision}`, "s"));
+    assert.match(
+      await entry(revision + 2).innerText(),
+      new RegExp(`by carol.*Revert revision ${revision}`, "s"),
+    );
   });
 
   it("restores a binary value and deletes a created key, and leaves out the keys outside the prefix", async () => {
@@ -120,12 +113,9 @@ describe("The web console's changes view", function () {
       success: ["shop/mixed/a", "shop/mixed/b", "elsewhere"].map((key) => op.put(key, "new")),
       failure: [],
     });
-    await openPlan("shop/mixed/", txn.header.revision, "root");
+    await openRevert("shop/mixed/", txn.header.revision, "root");
     await says("It leaves out 1 key that the revision changed elsewhere.");
-    assert.deepEqual(
-      [await group("To overwrite"), await group("To delete")],
-      [["shop/mixed/a"], ["shop/mixed/b"]],
-    );
+    assert.equal(await plan(), "overwrite shop/mixed/a, delete shop/mixed/b");
     await button("Revert 2 keys").click();
     await says("Reverted 2 keys");
     assert.deepEqual(
@@ -135,54 +125,42 @@ describe("The web console's changes view", function () {
     assert.deepEqual(await stored("elsewhere"), ["=new"]);
   });
 
-  it("writes nothing and shows the new plan if a key changes between the plan and the write", async () => {
-    await openPlan("shop/race/", await lose("shop/race/", ["a", "b", "c"]));
-    await bob.kv.put("shop/race/a", "briefly");
-    await bob.kv.delete("shop/race/a");
-    await button("Revert 3 keys").click();
-    await says("The plan has changed.");
-    assert.deepEqual(await group("Conflict"), ["shop/race/a"]);
-
-    await onWrite(async (route, count) => {
-      if (count === 1) await bob.kv.put("shop/race/b", "theirs");
-      await route.continue();
-    });
+  it("writes nothing and gives the command if a key is created and deleted again after the plan", async () => {
+    const revision = await lose("shop/again/", ["a", "b"]);
+    await openRevert("shop/again/", revision);
+    await button("Revert 2 keys").waitFor();
+    await bob.kv.put("shop/again/a", "briefly");
+    await bob.kv.delete("shop/again/a");
     await button("Revert 2 keys").click();
-    await button("Revert 1 key").waitFor();
+    await assertCommand("changed again", `${revision} shop/again/`);
+    assert.deepEqual(await stored("shop/again/"), []);
+  });
+
+  it("writes nothing and gives the command if a key changes while the transaction is on its way", async () => {
+    const revision = await lose("shop/race/", ["a", "b"]);
+    await openRevert("shop/race/", revision);
+    await onWrite((route) => bob.kv.put("shop/race/b", "theirs").then(() => route.continue()));
+    await button("Revert 2 keys").click();
+    await assertCommand("changed again", `${revision} shop/race/`);
     assert.deepEqual(await stored("shop/race/"), ["b=theirs"]);
-    await button("Revert 1 key").click();
-    await says("Reverted 1 key");
-    assert.deepEqual(await stored("shop/race/"), ["b=theirs", "c=old"]);
   });
 
-  it("recognizes its applied write behind a rejection, and keeps a deletion that followed it", async () => {
-    const revision = await lose("shop/resent/", ["a"]);
-    await openPlan("shop/resent/", revision);
-    await onWrite(async (route) => {
-      await route.fetch();
-      const response = await route.fetch();
-      await bob.kv.delete("shop/resent/a");
-      await route.fulfill({ response });
+  for (const [name, condition, finish] of [
+    ["lost", "its response is lost", (route: Route) => route.abort()],
+    ["resent", "a resent copy is rejected", (route: Route) => route.continue()],
+  ] as const) {
+    it(`reports an applied revert as not confirmed, and lists it, if ${condition}`, async () => {
+      const revision = await lose(`shop/${name}/`, ["a"]);
+      await openRevert(`shop/${name}/`, revision);
+      await onWrite((route) => route.fetch().then(() => finish(route)));
+      await button("Revert 1 key").click();
+      await says("The revert was not confirmed.");
+      await button("Close").click();
+      await entry(revision + 1)
+        .getByText(`Revert revision ${revision}`)
+        .waitFor();
     });
-    await button("Revert 1 key").click();
-    await says(`Reverted 1 key in revision ${revision + 1}.`);
-    assert.deepEqual(await stored("shop/resent/"), []);
-  });
-
-  it("reports an unknown outcome for a write without a response, and finds the write if it arrives late", async () => {
-    const revision = await lose("shop/late/", ["a", "b"]);
-    await openPlan("shop/late/", revision);
-    let deliver!: () => Promise<unknown>;
-    await onWrite((route) => {
-      deliver = () => page.request.fetch(route.request());
-      return route.abort();
-    });
-    await button("Revert 2 keys").click();
-    await says("The outcome for 2 keys is unknown.");
-    await deliver();
-    await button("Check and continue").click();
-    await says(`Reverted 2 keys in revision ${revision + 1}.`);
-  });
+  }
 
   it("shows an author's note as text, sends the note of an edit, and rejects one that is too long", async () => {
     const note = "<img src=x onerror=alert(1)> 100% é";
@@ -204,49 +182,39 @@ describe("The web console's changes view", function () {
     assert.equal(await page.evaluate("document.documentElement.scrollWidth"), 390);
   });
 
-  it("gives the command for a revision that is too large for the page", async () => {
-    const value = "v".repeat(1_400_000);
-    for (let i = 0; i < 23; i++) await root.kv.put(`shop/it's largé/${i}`, value);
-    const { revision } = (await alice.kv.delete(prefix("shop/it's largé/"))).header;
-    await open("changes?prefix=shop/it's largé/");
-    // The page downloads 32 MB before it gives up, which takes long on a busy machine.
-    page.setDefaultTimeout(120_000);
-    await page.getByRole("switch").click();
-    await entry(revision).getByRole("button", { name: "Revert…" }).click();
-    await says(`metastore revert ${revision} 'shop/it'\\''s larg\\xc3\\xa9/'`);
+  it("gives the command for a revision with too many keys or bytes, and for a compacted one", async () => {
+    const under = "shop/it's largé/";
+    const quoted = "'shop/it'\\''s larg\\xc3\\xa9/'";
+    for (const name of ["a", "b"]) await root.kv.put(under + name, "v".repeat(800_000));
+    const large = await lose(under, []);
+    await openRevert(under, large);
+    await assertCommand("does not fit in one transaction", `${large} ${quoted}`);
+
+    const many = await lose(
+      under,
+      Array.from({ length: 129 }, (_, i) => `${i}`),
+    );
+    const small = await lose(under, ["c"]);
+    await button("Deletions").click();
+    await startRevert(many);
+    await assertCommand("does not fit in one transaction", `${many} ${quoted}`);
+
+    await root.kv.compact(small);
+    await startRevert(small);
+    await assertCommand("needs an archive", `${small} ${quoted}`);
+    await button("Refresh").click();
+    await page.getByText(`Changes before revision ${small} were compacted`).waitFor();
   });
 
-  it("finishes a revert in batches despite a compaction, a conflict and a lost response", async () => {
-    const names = Array.from({ length: 300 }, (_, i) => `${1_000 + i}`);
-    const revision = await lose("shop/many/", names);
-    await openPlan("shop/many/", revision);
-    await says("The revert needs several transactions");
-    await root.kv.compact((await root.kv.put("other", "")).header.revision);
-    await onWrite(async (route, count) => {
-      if (count === 2)
-        await says("Reverted 128 of 300 keys").then(() => bob.kv.put("shop/many/1200", "theirs"));
-      await (count === 3 ? route.fetch().then(() => route.abort()) : route.continue());
-    });
-    await button("Revert 300 keys").click();
-    await says(/Reverted 299 keys in 3 revisions.* Skipped 1 key\.$/);
-    assert.deepEqual(await group("Conflict"), ["shop/many/1200"]);
-    const expected = names.map((name) => `${name}=${name === "1200" ? "theirs" : "old"}`);
-    assert.deepEqual(await stored("shop/many/"), expected);
-    await button("Close").click();
-    await page.getByText(`Changes before revision ${revision + 1} were compacted`).waitFor();
-  });
-
-  it("asks again before it splits a transaction that exceeds the member's limit", async () => {
+  it("gives the command if the transaction exceeds the member's limit", async () => {
     await using small = await startCluster({ members: 1, flags: { "max-txn-ops": 2 } });
     const { kv } = small.connect();
     for (const key of ["k/a", "k/b", "k/c"]) await kv.put(key, "old");
-    await kv.delete(prefix("k/"));
+    const { revision } = (await kv.delete(prefix("k/"))).header;
     page = await chromium.open(`http://${small.endpoints[0]}/ui/changes?filter=deletions`);
     await page.getByRole("switch").click();
     await button("Revert…").click();
     await button("Revert 3 keys").click();
-    await says("The revert needs several transactions");
-    await button("Revert 3 keys").click();
-    await says("Reverted 3 keys in 2 revisions");
+    await assertCommand("does not fit in one transaction", `${revision}`);
   });
 });

@@ -180,7 +180,7 @@ describe("The archive guide", function () {
             (outputs.get(heading) ?? "") + (await terminal.type(block.replace("$PWD/archive", () => url))),
           );
       }
-      assert.match(outputs.get("Recover keys from before the history")!, /1 created.*^db1$/ms);
+      assert.match(outputs.get("Let the commands read it")!, /1 created.*^db1$/ms);
       assert.match(outputs.get("Recover a lost cluster")!, /^a later write$/m);
     });
   }

@@ -36,7 +36,6 @@ const expectedOutput: Record<string, readonly RegExp[]> = {
   "docs/operations/undo-changes.md": [
     /^4\t\S+Z\t127.0.0.1\tremove old keys\tdeleted config\/db\/host, deleted config\/db\/pool$/m,
     /^config\/db\/host\tdb1\nconfig\/db\/pool\t20\nconfig\/timeout\t30s$/m,
-    /^config\/db\/host\t.*\tOPS-112: from nightly.snap\nconfig\/db\/pool\t.*\ta later change\nconfig\/timeout\t.*\thotfix$/m,
   ],
   "docs/operations/doctor.md": [/^NOTICE too-few-voters$/m, /"id":"auth-disabled"/],
   "docs/guides/mirroring.md": [/^Equal: 1 key/m],

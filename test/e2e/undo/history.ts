@@ -6,6 +6,13 @@ import type { WatchEvent } from "../../../src/client/index.ts";
 export interface Content {
   readonly value: string;
   readonly hasLease: boolean;
+  /** The ID of the lease, or 0. This field and the next are unknown for the input of an import. */
+  readonly lease?: bigint;
+  readonly createRevision?: number;
+}
+
+export function isSame(left: Content | undefined, right: Content | undefined): boolean {
+  return left?.value === right?.value && left?.lease === right?.lease;
 }
 
 export interface Change {
@@ -23,6 +30,8 @@ export class History {
   readonly markerPrefix: string;
   /** The latest revision that the watch has delivered. */
   revision = 0;
+  /** The leases that have ended. Each has a marker, which is deleted with it. */
+  readonly endedLeases = new Set<bigint | undefined>();
   readonly #changes = new Map<string, Change[]>();
   readonly #markedRevisions = new Set<number>();
 
@@ -33,9 +42,13 @@ export class History {
   add({ type, kv, revision }: WatchEvent): void {
     this.revision = revision;
     const key = kv.keyString();
-    if (key.startsWith(this.markerPrefix)) this.#markedRevisions.add(revision);
-    else {
-      const content = type === "put" ? { value: kv.string(), hasLease: kv.lease !== 0n } : undefined;
+    if (key.startsWith(this.markerPrefix)) {
+      this.#markedRevisions.add(revision);
+      if (type === "delete") this.endedLeases.add(BigInt(key.slice(this.markerPrefix.length)));
+    } else {
+      const { lease, createRevision } = kv;
+      const content =
+        type === "put" ? { value: kv.string(), hasLease: lease !== 0n, lease, createRevision } : undefined;
       this.#changes.set(key, [...this.#changesOf(key), { key, revision, content }]);
     }
   }
@@ -69,7 +82,10 @@ export class History {
   /** Describes all changes of a key, for a failure report. */
   describe(key: string): string {
     const texts = this.#changesOf(key).map(({ revision, content }) => {
-      const state = content === undefined ? "deleted" : content.value + (content.hasLease ? " (lease)" : "");
+      const state =
+        content === undefined
+          ? "deleted"
+          : content.value + (content.hasLease ? ` (lease ${content.lease})` : "");
       return `${revision} ${this.#markedRevisions.has(revision) ? "other" : "COMMAND"}: ${state}`;
     });
     return `[${texts.join(", ")}]`;

@@ -1,7 +1,7 @@
 /** Compares what a command wrote and reported with the history. It uses none of the planner's code. */
 
 import { limits } from "../../../src/lib/limits.ts";
-import type { Change, Content, History } from "./history.ts";
+import { type Change, type Content, type History, isSame } from "./history.ts";
 
 /** What the user has asked for one key. */
 export interface Goal {
@@ -16,6 +16,8 @@ export interface Goal {
 
 /** What the test knows about a command and its resumptions. */
 export interface Evidence {
+  /** "import", "rollback" or "revert". */
+  readonly command: string;
   readonly history: History;
   /** Returns undefined for a key that the command must leave alone. */
   readonly goalOf: (key: string) => Goal | undefined;
@@ -56,10 +58,30 @@ const writeActions: readonly (string | undefined)[] = ["create", "overwrite", "d
 /** Returns the writes of the command that it must not have made. */
 export function judgeWrites(evidence: Evidence): string[] {
   const { history, keys } = evidence;
-  return keys.flatMap((key) => {
+  const problems = keys.flatMap((key) => {
     const problem = problemOfWrites(history.byCommand(key), evidence);
     return problem === undefined ? [] : [`${problem}: ${key} ${history.describe(key)}`];
   });
+  return evidence.command === "import" ? problems : [...problems, ...judgeOrder(evidence)];
+}
+
+/** A rollback or a revert puts its keys in the order in which they were created. */
+function judgeOrder({ history, keys, goalOf }: Evidence): string[] {
+  const createRevisionOf = ({ key }: Change): number => goalOf(key)?.wanted?.createRevision ?? 0;
+  const puts = keys
+    .flatMap((key) => history.byCommand(key).filter(({ content }) => content !== undefined))
+    .sort(
+      (left, right) => createRevisionOf(left) - createRevisionOf(right) || left.revision - right.revision,
+    );
+  const late = puts.find(({ revision }, index) => revision > (puts[index + 1]?.revision ?? revision));
+  return late === undefined ? [] : [`a key was written after a newer one: ${late.key}`];
+}
+
+/** Returns true if a key's leases forbid the write, by the table in `src/undo/DESIGN.md`. The server rejects an ended lease. */
+function isLeased(wanted: Content | undefined, now: Content | undefined, { command }: Evidence): boolean {
+  if (command === "import" || wanted === undefined) return Boolean(wanted?.hasLease || now?.hasLease);
+  if (!wanted.hasLease || !now?.hasLease) return false;
+  return now.lease !== wanted.lease && now.createRevision !== wanted.createRevision;
 }
 
 function problemOfWrites([write, repeated]: readonly Change[], evidence: Evidence): string | undefined {
@@ -70,15 +92,19 @@ function problemOfWrites([write, repeated]: readonly Change[], evidence: Evidenc
   const before = history.stateAt(key, revision - 1);
   if (repeated !== undefined) return "a key was written twice";
   if (goal === undefined || goal.isMoot) return "a key outside the request was written";
-  if (before?.hasLease || content?.hasLease || goal.wanted?.hasLease) return "a leased key was touched";
+  if (isLeased(goal.wanted, before, evidence)) return "a leased key was touched";
+  if ((content?.lease ?? 0n) !== (goal.wanted?.lease ?? 0n)) return "a wrong lease was attached";
   if (content?.value !== goal.wanted?.value) return "a wrong value was written";
-  if (content?.value === before?.value) return "an unchanged key was written";
+  if (isSame(content, before)) return "an unchanged key was written";
   const seenAt = goal.seenAt ?? plannedRevision;
   // No condition of a transaction can detect that an absent key was created and deleted again.
   const isAbsentAgain = before === undefined && history.stateAt(key, seenAt) === undefined;
   const wasAbsentInPlan = goal.seenAt === undefined && statesInPlan(key, evidence).includes(undefined);
   if (isAbsentAgain || (before === undefined && wasAbsentInPlan)) return undefined;
-  return history.byOthers(key, seenAt, revision).length > 0 ? "a concurrent write was lost" : undefined;
+  // While a revert plans, a key that has the bad value again is no conflict. Afterwards, every change is one.
+  const isBadValue = evidence.command === "revert" && isSame(before, history.stateAt(key, seenAt));
+  const lost = history.byOthers(key, isBadValue ? plannedRevision : seenAt, revision);
+  return lost.length > 0 ? "a concurrent write was lost" : undefined;
 }
 
 /** Returns the statements of a report and its exit code that the history contradicts. */
@@ -106,7 +132,8 @@ export function judgeReport(report: Report, exitCode: number | null, evidence: E
   problems.push(...judgeRevisions(report, evidence));
   const isOpen = report.pending + report.unknown > 0;
   if (isOpen !== (report.plan !== undefined)) problems.push("the plan is kept if and only if keys remain");
-  const codes = [report.conflicts > 0 || isOpen ? 6 : 0, ...(isInterrupted ? [130] : [])];
+  const skipped = report.conflicts + (evidence.command === "import" ? 0 : report.leased);
+  const codes = [skipped > 0 || isOpen ? 6 : 0, ...(isInterrupted ? [130] : [])];
   if (!codes.includes(exitCode!)) problems.push(`the exit code is ${exitCode}, not ${codes.join(" or ")}`);
   if (report.pending > 0 && !isInterrupted) problems.push("the command stopped without a reason");
   return problems;
@@ -118,17 +145,29 @@ function isTrue(action: keyof typeof countFields | undefined, key: string, evide
   const [write] = history.byCommand(key);
   if (goal === undefined || goal.isMoot) return action === undefined;
   if (action === "unknown") return uncertainKeys.has(key) && (evidence.isInterrupted || evidence.isCompacted);
-  const isWanted = (state: Content | undefined): boolean => state?.value === goal.wanted?.value;
+  const { wanted } = goal;
+  const isImport = evidence.command === "import";
+  const isWanted = (state: Content | undefined): boolean =>
+    isImport ? state?.value === wanted?.value : isSame(state, wanted);
+  const isSkipped = (state: Content | undefined): boolean =>
+    isLeased(wanted, state, evidence) || history.endedLeases.has(wanted?.lease);
+  // An owner that has registered the wanted value again needs no help.
+  const isDone = (state: Content | undefined): boolean =>
+    isWanted(state) || (state?.hasLease === true && state.value === wanted?.value && isSkipped(state));
   if (write !== undefined) {
     const existed = history.stateAt(key, write.revision - 1) !== undefined;
     return action === (write.content === undefined ? "delete" : existed ? "overwrite" : "create");
   }
   if (writeActions.includes(action)) return isImitated(key, evidence);
-  if (action === undefined) return statesInPlan(key, evidence).some(isWanted);
+  if (action === undefined) return statesInPlan(key, evidence).some(isDone);
   const states = history.statesIn(key, startRevision);
-  if (action === "unchanged") return states.some(isWanted);
-  if (action === "leased") return [goal.wanted, ...states].some((state) => state?.hasLease);
+  if (action === "unchanged") return states.some(isDone);
+  const concurrent = history.byOthers(key, startRevision);
+  if (action === "leased")
+    return states.some(isSkipped) || concurrent.some(({ content }) => content?.hasLease);
   if (action === "conflict" && goal.isAdded && evidence.isCompacted) return true;
+  const bad = evidence.command === "revert" ? history.stateAt(key, goal.seenAt) : undefined;
+  if (action === "conflict" && bad !== undefined) return concurrent.length > 0 || !isSame(states[0], bad);
   if (action === "conflict") return history.byOthers(key, goal.seenAt ?? startRevision).length > 0;
   return !statesInPlan(key, evidence).every(isWanted);
 }

@@ -2,7 +2,7 @@
 
 import { op } from "../../../src/client/index.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
-import type { Content, History } from "./history.ts";
+import { type Content, type History, isSame } from "./history.ts";
 import type { Goal } from "./judge.ts";
 import type { OtherClients } from "./other-clients.ts";
 import { pick, type Scenario } from "./scenario.ts";
@@ -58,8 +58,7 @@ async function prepareUndo({ scenario, prng, history, others, prefix, keys }: St
     goalOf(key) {
       if (!key.startsWith(prefix) || history.byOthers(key, before, after).length === 0) return undefined;
       const [wanted, result] = [history.stateAt(key, before), history.stateAt(key, after)];
-      const isMoot = wanted?.value === result?.value && wanted?.hasLease === result?.hasLease;
-      return { wanted, seenAt: after, isMoot };
+      return { wanted, seenAt: after, isMoot: isSame(wanted, result) };
     },
   };
 }

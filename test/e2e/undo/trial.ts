@@ -138,6 +138,7 @@ export class Trial {
 
   #judge({ exitCode, stdout }: Result): string[] {
     const evidence: Evidence = {
+      command: this.#task.args[0]!,
       history: this.#history,
       goalOf: this.#task.goalOf,
       keys: [...new Set([...this.#keys, ...this.#history.keys])],

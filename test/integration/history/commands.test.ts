@@ -115,7 +115,7 @@ for (const kind of ["metastore", "etcd"] as const) {
       );
       const totals = "1 created, 0 overwritten, 0 deleted, 0 unchanged, 1 skipped (conflict)";
       assert.equal(stdout, `CREATE\t/cfg/b\nCONFLICT\t/cfg/a\n${totals}\n`);
-      assert.match(stderr, /add --prefix\n.*skipped 1 key that changed after revision 6: "\/cfg\/a"/);
+      assert.match(stderr, /add --prefix\n.*skipped 1 key that changed again later: "\/cfg\/a"/s);
     });
 
     it("reading a compacted revision exits with 8 and names the oldest available one, and 'history' warns of missing changes", async () => {
@@ -133,7 +133,7 @@ for (const kind of ["metastore", "etcd"] as const) {
         assert.match((await run(`metastore ${command}`, 8)).stderr, oldest);
       assert.match(
         (await run("metastore history /cfg/a")).stderr,
-        /changes before revision 4 may be missing/,
+        /history before revision 4 has been compacted/,
       );
     });
   });

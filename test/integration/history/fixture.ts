@@ -1,9 +1,22 @@
 /** Writes plans inside the test process, and returns what happened to their keys. */
 
+import { PassThrough } from "node:stream";
+import { Output } from "../../../src/cli/output/output.ts";
 import { Journal } from "../../../src/cli/plan/journal.ts";
 import type { Plan } from "../../../src/cli/plan/plan.ts";
 import { type WriterOptions, writePlan } from "../../../src/cli/plan/writer.ts";
 import { type MetaStoreClient, OutcomeUnknownError } from "../../../src/client/index.ts";
+import { Timeline, type TimelineOptions } from "../../../src/undo/timeline.ts";
+
+/** Returns the timeline of a cluster, which prints nothing. */
+export function timelineOf(client: MetaStoreClient, options: Partial<TimelineOptions> = {}): Timeline {
+  const out = new Output(
+    { format: "simple", isColored: false, isQuiet: true },
+    new PassThrough(),
+    new PassThrough(),
+  );
+  return new Timeline({ client, out, ...options });
+}
 
 /** Writes the open steps of a plan, and returns {@link outcomesOf} its journal. */
 export async function write(

@@ -1,28 +1,40 @@
 /** Checks the reader behind `log` against a member in this process, with limits that small histories exceed. */
 
 import assert from "node:assert/strict";
-import { type LogEntry, type LogQuery, LogReader, logLimits } from "../../../src/cli/log/log-reader.ts";
 import { allKeys, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { limits } from "../../../src/lib/limits.ts";
 import { watchCatchUpLimits } from "../../../src/server/watch/catch-up.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
+import { keySetOf, Selection } from "../../../src/undo/index.ts";
+import { type Detail, type LogEntry, LogReader, logLimits } from "../../../src/undo/log-reader.ts";
+import { timelineOf } from "./fixture.ts";
 
-const lineOf = ({ summary: { revision, counts } }: LogEntry): string =>
+const lineOf = ({ revision, counts }: LogEntry): string =>
   `${revision} +${counts.created} ~${counts.changed} -${counts.deleted}`;
 
 describe("LogReader", function () {
   this.timeout(120_000);
   let cluster: TestCluster;
   let root: MetaStoreClient;
-  let store: ReturnType<MetaStoreClient["namespace"]>;
+  let store: MetaStoreClient;
   let testNumber = 0;
-  const open = (query: Partial<LogQuery> = {}, small: Partial<typeof logLimits> = {}): LogReader =>
-    new LogReader(store, { target: allKeys, detail: "summary", ...query }, { ...logLimits, ...small });
+  const readers: LogReader[] = [];
   const put = async (key: string, value = ""): Promise<number> => (await store.put(key, value)).revision;
 
-  async function list(reader: LogReader, to: number, from = 1): Promise<string[]> {
+  async function open(
+    options: { rev?: string; prefixes?: string[]; detail?: Detail; listBytes?: number } = {},
+  ): Promise<LogReader> {
+    const { prefixes = [], detail = "summary", listBytes = logLimits.listBytes } = options;
+    const timeline = timelineOf(store);
+    const selection = new Selection(keySetOf(prefixes.map((each) => Buffer.from(each))), options);
+    const period = await timeline.periodOf(selection);
+    readers.push(new LogReader(timeline, { selection, period, detail }, { ...logLimits, listBytes }));
+    return readers.at(-1)!;
+  }
+
+  async function list(reader: LogReader): Promise<string[]> {
     const lines: string[] = [];
-    for await (const entry of reader.newestFirst(from, to)) lines.push(lineOf(entry));
+    for await (const entry of reader.newestFirst()) lines.push(lineOf(entry));
     return lines;
   }
 
@@ -31,67 +43,65 @@ describe("LogReader", function () {
     root = cluster.connect({ timeoutMs: 60_000 });
   });
   beforeEach(() => {
-    store = root.namespace(`${testNumber++}/`);
+    store = cluster.connect({ timeoutMs: 60_000, namespace: `${testNumber++}/` });
   });
-  afterEach(() => Object.assign(watchCatchUpLimits, { revisionBytesMax: limits.watchRevisionBytesMax }));
+  afterEach(() => {
+    Object.assign(watchCatchUpLimits, { revisionBytesMax: limits.watchRevisionBytesMax });
+    for (const reader of readers.splice(0)) reader.close();
+  });
   after(() => cluster?.close());
 
-  it("lists each revision once, newest first, even if the windows and batches overflow", async () => {
+  it("lists each revision of several prefixes once, newest first, even if they do not fit in memory", async () => {
     const expected: string[] = [];
     for (let index = 0; index < 20; index++) {
-      expected.unshift(`${await put(`k${index}`)} +1 ~0 -0`);
-      if (index % 3 === 0) await root.put("unrelated", "");
+      const { header } = await store
+        .txn()
+        .do(op.put(`b/${index}`, ""), op.put(`a/${index}`, ""), op.put("c", ""))
+        .commit();
+      expected.unshift(
+        `${await put(`${"ab"[index % 2]}/single${index}`)} +1 ~0 -0`,
+        `${header.revision} +2 ~0 -0`,
+      );
     }
-    const to = await put("after", "");
-    const small = { firstWindowRevisions: 2, windowBytesMax: 3_000, batchRevisionsMax: 2 };
-    assert.deepEqual(await list(open({}, small), to - 1), expected);
-  });
-
-  it("leaves out changes to leased keys, but not a change that adds or removes a lease", async () => {
-    const { id: lease } = await root.leases.grant(600);
-    const created = await put("config");
-    await store.put("lock", "", { lease });
-    await store.put("lock", "renewed", { lease });
-    const attached = (await store.put("config", "", { lease })).revision;
-    const detached = await put("config");
-    const { revision: to } = await store.delete("lock");
-    const reader = open();
-    const expected = [`${detached} +0 ~1 -0`, `${attached} +0 ~1 -0`, `${created} +1 ~0 -0`];
-    assert.deepEqual([await list(reader, to), reader.leasedCount], [expected, 3]);
-    assert.deepEqual(await list(open({ hasLeased: true, isDeletionRequired: true }), to), [`${to} +0 ~0 -1`]);
+    assert.deepEqual(await list(await open({ prefixes: ["a/", "b/"], listBytes: 3_000 })), expected);
   });
 
   it("lists and follows a revision that is too large for a watch", async () => {
     const from = (await store.txn().do(op.put("a/1", ""), op.put("a/2", ""), op.put("b", "")).commit()).header
       .revision;
-    const entries = open().follow(from, { onLive: () => undefined, onInterrupted: assert.fail });
+    const entries = (await open()).follow(0, { onLive: () => undefined, onInterrupted: assert.fail });
     await entries.next();
     Object.assign(watchCatchUpLimits, { revisionBytesMax: 1 });
     const change = store.txn().do(op.delete(prefix("a/")), op.put("b", ""), op.put("c", ""));
     const to = (await change.commit()).header.revision;
-    assert.deepEqual(await list(open(), to, from), [`${to} +1 ~1 -2`, `${from} +3 ~0 -0`]);
-    assert.equal(lineOf((await entries.next()).value), `${to} +1 ~1 -2`);
-    await entries.return(undefined as never);
+    assert.deepEqual(await list(await open()), [`${to} +1 ~1 -2`, `${from} +3 ~0 -0`]);
+    assert.equal(lineOf((await entries.next()).value!), `${to} +1 ~1 -2`);
+    await entries.return();
   });
 
-  it("holds only part of a large revision, and reads all of it again in groups", async () => {
+  it("holds only part of a large revision in memory, and yields all of it in groups", async () => {
     for (const key of ["a", "b", "c"]) await put(key, "v".repeat(600_000));
     const { revision } = await store.delete(allKeys);
-    const reader = open({ detail: "patch" });
-    const { summary } = (await reader.newestFirst(revision, revision).next()).value!;
-    const groups: string[][] = [];
-    for await (const group of reader.allChanges(summary))
-      groups.push(group.map(({ key, before }) => `${key} ${before?.value.length}`));
-    assert.deepEqual([summary.omitted, groups], [1, [["a 600000", "b 600000"], ["c 600000"]]]);
+    const reader = await open({ rev: String(revision), detail: "patch" });
+    const entry = (await reader.newestFirst().next()).value!;
+    const groups = [...reader.groupsOf(entry)].map((group) =>
+      group.map(({ key, before }) => `${key} ${before?.value.length}`),
+    );
+    assert.deepEqual([entry.changes.length, groups], [1, [["a 600000", "b 600000"], ["c 600000"]]]);
   });
 
-  it("ends at a compaction that happens between two windows, and lists the compaction revision", async () => {
+  it("ends at a compaction that happens between two parts, and lists the compaction revision", async () => {
     await put("k");
-    const [compacted, , to] = [await put("k"), await put("k"), await put("k")];
-    const reader = open({}, { firstWindowRevisions: 1 });
+    const [compacted, next] = [await put("k"), await put("k")];
+    await Promise.all(Array.from({ length: 300 }, () => root.put("unrelated", "")));
+    const last = await put("k");
+    const reader = await open();
     const revisions: number[] = [];
-    for await (const { summary } of reader.newestFirst(1, to))
-      if (revisions.push(summary.revision) === 1) await root.kv.compact(compacted, { physical: true });
-    assert.deepEqual([revisions, reader.compactRevision], [[to, to - 1, compacted], compacted]);
+    for await (const { revision } of reader.newestFirst())
+      if (revisions.push(revision) === 1) await root.kv.compact(compacted, { physical: true });
+    assert.deepEqual(
+      [revisions, reader.gaps],
+      [[last, next, compacted], [{ from: 1, to: compacted - 1, isStart: true }]],
+    );
   });
 });

@@ -28,7 +28,7 @@ forEachServer("log and blame", (server) => {
   const stamp = (author: string, note: string): string =>
     hasStamps ? `TIME\t${author}\t${note}` : "-\t-\t-";
 
-  it("list the revisions and keys with escaped notes, summarize a large revision, and leave out leased keys", async () => {
+  it("list the revisions and keys with escaped notes, summarize a large revision, and include leased keys", async () => {
     const store = server.connect();
     const puts = Array.from({ length: 100 }, (_, index) => op.put(`db/${100 + index}`, "v"));
     const first = (
@@ -40,10 +40,15 @@ forEachServer("log and blame", (server) => {
     await server.connectAsRoot().namespace(server.namespace).kv.delete(allKeys, { note: "a\tb\u001b[2J" });
     await store.put("fix", "1", { note: "hotfix" });
     await store.put("lock", "", { ttl: 600 });
-    const { lines, stderr } = await run(["log P/", "blame --prefix P/f", "log P/ --limit 1 --patch"]);
+    const { lines, stderr } = await run([
+      "log P/",
+      "blame --prefix P/f",
+      "log P/ --exclude *lock --limit 1 --patch",
+    ]);
     const some = "under P/db/: P/db/100, P/db/101, P/db/102, P/db/103, P/db/104, ...";
     const fix = `${first + 2}\t${stamp("app", "hotfix")}`;
     assert.deepEqual(lines, [
+      `${first + 3}\t${stamp("app", "-")}\tcreated P/lock`,
       `${fix}\tcreated P/fix`,
       `${first + 1}\t${stamp("root", "a\\tb\\x1b[2J")}\tdeleted 100 keys ${some}`,
       `${first}\t${stamp("app", "-")}\tcreated 100 keys ${some}`,
@@ -54,7 +59,6 @@ forEachServer("log and blame", (server) => {
       "@@ -0,0 +1 @@",
       "+1",
     ]);
-    assert.match(stderr, /Left out 1 revision that changed only keys with a lease; add --leased/);
     assert.match(stderr, /To list all keys: metastore log .*P\/ --rev REV --keys/);
     assert.equal((await run([`log P/ --rev ${first + 1} --keys`])).lines.length, 100);
   });
@@ -69,7 +73,14 @@ forEachServer("log and blame", (server) => {
       `${revision}\t${stamp("app", "-")}\tdeleted P/k`,
       "deleted P/k, whose previous value has been compacted",
     ]);
-    assert.equal(stderr, `The history before revision ${revision} has been compacted.\n`);
+    assert.match(
+      stderr,
+      new RegExp(`^The history before revision ${revision} has been compacted; .*--archive URL`),
+    );
+    assert.match(
+      (await run([`log P/ --rev ${revision - 1}`], "", 8)).stderr,
+      /have been compacted.*--archive URL/s,
+    );
   });
 
   it("log --follow prints the last revisions oldest first, and then new ones", async () => {
@@ -108,7 +119,7 @@ forEachServer("log and blame", (server) => {
       [...writes, `lease revoke ${id.toString(16)} -m revoked`, "lock P/l -m held -- true"],
       "-m all",
     );
-    const { lines } = await run(["log P/ --leased"]);
+    const { lines } = await run(["log P/"]);
     assert.deepEqual(
       lines.map((line) => line.split("\t")[3]),
       ["held", "held", "revoked", "all", "own", "all"],

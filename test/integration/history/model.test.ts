@@ -4,12 +4,12 @@
  */
 
 import assert from "node:assert/strict";
-import { planRollback } from "../../../src/cli/plan/index.ts";
 import { Spool } from "../../../src/cli/transfer/index.ts";
 import { between, type KeyValue, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
+import { planRollback } from "../../../src/undo/index.ts";
 import { forEachServer } from "../../contract/client/servers.ts";
-import { write } from "./fixture.ts";
+import { timelineOf, write } from "./fixture.ts";
 
 const firstSeed = Number(process.env["METASTORE_SEED"] ?? 1);
 const historyCount = process.env["METASTORE_FULL"] === "1" ? 200 : 4;
@@ -134,10 +134,22 @@ async function checkDiff(client: MetaStoreClient, model: Model, from: number, to
 async function checkRollback(client: MetaStoreClient, model: Model, to: number): Promise<void> {
   const base = model.log.at(-1)!.revision;
   const differences = model.differences(base, to);
-  const writes = differences.filter(({ before, after }) => !before?.lease && !after?.lease);
+  const creationOf = async (key: string, revision: number) =>
+    (await client.get(bytes(key), { revision }))?.createRevision;
+  const writes: typeof differences = [];
+  for (const difference of differences) {
+    const { key, before, after } = difference;
+    const isAlive = !after?.lease || model.liveLeases.includes(after.lease);
+    const hasNewOwner =
+      before?.lease &&
+      after?.lease &&
+      before.lease !== after.lease &&
+      (await creationOf(key, base)) !== (await creationOf(key, to));
+    if (after ? isAlive && !hasNewOwner : !before?.lease) writes.push(difference);
+  }
   const spool = new Spool();
-  const plan = await planRollback(client, { target: prefix("p/"), to, spool });
-  const outcomes = plan ? await write(client, plan) : [];
+  const { plan } = await planRollback(timelineOf(client), prefix("p/"), { rev: to }, spool);
+  const outcomes = await write(client, plan);
   spool.close();
   assert.equal(outcomes.filter((outcome) => !outcome.startsWith("leased")).length, writes.length);
   model.log.push({ revision: base + 1, writes: new Map(writes.map(({ key, after }) => [key, after])) });

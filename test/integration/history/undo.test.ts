@@ -1,15 +1,17 @@
 /** Checks that rollbacks and reverts keep other clients' changes, can be resumed, and report exactly. */
 
 import assert from "node:assert/strict";
-import { appendFileSync, statSync, truncateSync } from "node:fs";
-import { assertSameCluster, PlanFile, planRevert, planRollback } from "../../../src/cli/plan/index.ts";
+import { appendFileSync, readFileSync, statSync, truncateSync } from "node:fs";
+import { assertSameCluster, PlanFile } from "../../../src/cli/plan/index.ts";
 import { Journal } from "../../../src/cli/plan/journal.ts";
 import { Plan } from "../../../src/cli/plan/plan.ts";
 import { Spool } from "../../../src/cli/transfer/index.ts";
 import { allKeys, type MetaStoreClient, op } from "../../../src/client/index.ts";
+import { keySetOf, planRevert, planRollback, Selection } from "../../../src/undo/index.ts";
+import type { SelectionFlagValues } from "../../../src/undo/selection.ts";
 import { readAll } from "../../contract/client/follow-fixture.ts";
 import { forEachServer } from "../../contract/client/servers.ts";
-import { loseNextResponse, outcomesOf, write } from "./fixture.ts";
+import { loseNextResponse, outcomesOf, timelineOf, write } from "./fixture.ts";
 
 forEachServer("The plans of rollback and revert", (server) => {
   let store: MetaStoreClient;
@@ -27,8 +29,16 @@ forEachServer("The plans of rollback and revert", (server) => {
   }
   const contents = async () => Object.fromEntries(await readAll(store));
   const currentRevision = async () => (await store.kv.range("a")).header.revision;
-  const rollback = (to: number) => planRollback(store, { target: allKeys, spool, to });
-  const revert = (from: number, to = from) => planRevert(store, { target: allKeys, spool, from, to });
+  const rollback = async (rev: number) =>
+    (await planRollback(timelineOf(store), allKeys, { rev }, spool)).plan;
+  const select = (flags: SelectionFlagValues, ...prefixes: string[]) => {
+    const keys = keySetOf(
+      prefixes.map((each) => Buffer.from(each)),
+      flags,
+    );
+    return planRevert(timelineOf(store), new Selection(keys, flags), spool);
+  };
+  const revert = async (from: number, to = from) => (await select({ rev: `${from}..${to}` }))?.plan;
   const compact = async () => server.connectAsRoot().kv.compact(await currentRevision(), { physical: true });
 
   /** Returns the journal of a plan that restores the deleted keys. */
@@ -56,17 +66,128 @@ forEachServer("The plans of rollback and revert", (server) => {
     });
   });
 
-  it("skips a key that had a lease, has one, or gets one after the planning", async () => {
-    const { id: lease } = await store.leases.grant(600);
+  it("restores a lease that is alive, and skips an ended lease and a key to delete that has one", async () => {
+    const [{ id: lease }, { id: ended }] = [await store.leases.grant(600), await store.leases.grant(600)];
     await store.put("a", "old", { lease });
+    await store.put("ended", "old", { lease: ended });
     const to = await putAll("bc", "old");
     await store.delete("a");
-    await putAll("bc", "new");
+    await store.leases.revoke(ended);
+    await store.put("b", "new");
+    await store.put("c", "new", { lease });
     await store.put("lock", "held", { lease });
     const plan = await rollback(to);
     await store.put("b", "new", { lease });
-    assert.deepEqual(await write(store, plan), ["leased a", "leased b", "overwrite c", "leased lock"]);
-    assert.deepEqual(await contents(), { b: "new", c: "old", lock: "held" });
+    assert.deepEqual(await write(store, plan), [
+      "create a",
+      "leased ended",
+      "leased b",
+      "overwrite c",
+      "leased lock",
+    ]);
+    assert.deepEqual(await contents(), { a: "old", b: "new", c: "old", lock: "held" });
+    assert.deepEqual([(await store.get("a"))?.lease, (await store.get("c"))?.lease], [lease, 0n]);
+  });
+
+  it("gives a lock neither to a holder that has released it nor back to the previous holder", async () => {
+    const [{ id: first }, { id: second }] = [await store.leases.grant(600), await store.leases.grant(600)];
+    await store.put("leader", "first", { lease: first });
+    const { revision } = await store.put(`lock/${first.toString(16)}`, "", { lease: first });
+    await store.delete(allKeys);
+    await store.put("leader", "second", { lease: second });
+    const expected = ["leased leader", `leased lock/${first.toString(16)}`];
+    assert.deepEqual(await write(store, await rollback(revision)), expected);
+    assert.deepEqual(await write(store, await revert(revision + 1, revision + 2)), expected);
+  });
+
+  it("writes the keys in the order in which they were first created", async () => {
+    for (const key of ["namespace", "deployment", "config"]) await store.put(key, "");
+    await store.put("namespace", "changed");
+    const plan = await revert((await store.delete(allKeys)).revision);
+    assert.deepEqual(await write(store, plan), ["create namespace", "create deployment", "create config"]);
+  });
+
+  it("writes a namespace of Kubernetes last if it is missing, and first if it is terminating", async () => {
+    const keys = [
+      "/registry/namespaces/gone",
+      "/registry/namespaces/terminating",
+      "/registry/secrets/gone/a",
+    ] as const;
+    for (const key of keys) await store.put(key, "");
+    const mistake = store.txn().do(op.delete(keys[0]), op.put(keys[1], "changed"), op.delete(keys[2]));
+    const plan = await revert((await mistake.commit()).header.revision);
+    assert.deepEqual(await write(store, plan), [
+      `overwrite ${keys[1]}`,
+      `create ${keys[2]}`,
+      `create ${keys[0]}`,
+    ]);
+  });
+
+  it("reverts a change again after its revert was undone", async () => {
+    await putAll("ab", "old");
+    const mistake = (await store.txn().do(op.put("a", "bad"), op.delete("b")).commit()).header.revision;
+    await write(store, await revert(mistake));
+    await write(store, await revert(mistake + 1));
+    assert.deepEqual(await write(store, await revert(mistake)), ["overwrite a", "create b"]);
+  });
+
+  it("selects the keys of several prefixes that pass the patterns", async () => {
+    const rev = String(await putAll(["a/db/x", "a/db/secret", "a/web", "b/db/y", "c/db/z"], ""));
+    const patterns = { match: [Buffer.from("*/db/*")], exclude: [Buffer.from("*secret")] };
+    const planned = await select({ rev, ...patterns }, "a/", "a/db/", "b/");
+    assert.deepEqual(await write(store, planned?.plan), ["delete a/db/x", "delete b/db/y"]);
+  });
+
+  if (server.kind === "metastore") {
+    it("undoes only one author's changes, and counts the keys of each author", async () => {
+      const other = server.connectAsRoot().namespace(server.namespace);
+      const rev = `${(await putAll("abc", "old")) + 1}..`;
+      await putAll("abc", "bad");
+      for (const key of "bcd") await other.put(key, "theirs");
+      await putAll("c", "bad again");
+      assert.deepEqual([...(await select({ rev }))!.authors].sort(), [
+        ["app", 3],
+        ["root", 3],
+      ]);
+      const { plan, authors } = (await select({ rev, by: ["app"] }))!;
+      assert.deepEqual(
+        [await write(store, plan), [...authors]],
+        [["overwrite a", "conflict b", "overwrite c"], [["app", 2]]],
+      );
+      assert.deepEqual(await contents(), { a: "old", b: "theirs", c: "theirs", d: "theirs" });
+    });
+
+    it("selects a note by whole words", async () => {
+      await store.put("a", "", { note: "OPS-11: pool" });
+      await store.put("b", "", { note: "OPS-112" });
+      assert.deepEqual(await write(store, (await select({ note: "OPS-11" }))?.plan), ["delete a"]);
+    });
+
+    it("restores a key that has expired because the mistake gave it a lease", async () => {
+      await store.put("a", "old");
+      const { revision } = await store.put("a", "bad", { lease: (await store.leases.grant(1)).id });
+      for await (const _ of store.watch("a", { startRevision: revision + 1 })) break;
+      assert.deepEqual(await write(store, await revert(revision)), ["create a"]);
+    });
+  }
+
+  it("saves a plan from an archive without its keys and values, and loads it only with the same secret", async () => {
+    const journal = await restoring(["first-key", "second-key"]);
+    const purpose = { command: "revert", note: "test", namespace: "" };
+    const file = PlanFile.create(journal, purpose, { secret: "secret", file: "key.txt" });
+    try {
+      assert.doesNotMatch(readFileSync(file.path, "utf8"), /first-key|"old"/);
+      await assert.rejects(
+        PlanFile.load(file.path, spool, async () => ["other"]),
+        /encrypted with another key/,
+      );
+      const loaded = await PlanFile.load(file.path, spool, async (name) =>
+        name === "key.txt" ? ["secret"] : [],
+      );
+      assert.deepEqual(await write(store, loaded.journal), ["create first-key", "create second-key"]);
+    } finally {
+      file.remove();
+    }
   });
 
   it("writes 128 keys in one revision, and knows that 129 keys need two", async () => {
@@ -92,13 +213,9 @@ forEachServer("The plans of rollback and revert", (server) => {
     assert.equal((await store.get("b"))?.string(), "b".repeat(900_000));
   });
 
-  it("makes no plan for a target without keys, and rejects a revision that does not exist yet", async () => {
+  it("makes no plan for a prefix without changes, and rejects a revision that does not exist yet", async () => {
     const { revision } = await store.put("app/a", "");
-    const options = { target: "app/", spool, from: revision, to: revision };
-    assert.deepEqual(
-      [await planRollback(store, options), await planRevert(store, options)],
-      [undefined, undefined],
-    );
+    assert.equal(await select({ rev: String(revision) }, "other/"), undefined);
     await assert.rejects(rollback(1e9), { name: "UsageError" });
     await assert.rejects(revert(1e9), { name: "UsageError" });
   });
@@ -122,6 +239,20 @@ forEachServer("The plans of rollback and revert", (server) => {
     assert.deepEqual(await write(store, await revert(from, to)), ["overwrite a", "delete c"]);
     assert.deepEqual(await contents(), { a: "old", b: "later", d: "later" });
     assert.deepEqual(await write(store, await revert(from, to)), []);
+  });
+
+  it("does not create a key whose later value another client deletes while the changes are read", async () => {
+    await putAll("ab", "old");
+    const { revision } = await store.delete(allKeys);
+    await store.put("a", "theirs");
+    const timeline = timelineOf(store);
+    const readChanges = timeline.readChanges.bind(timeline);
+    timeline.readChanges = async function* (query, newList) {
+      yield* readChanges(query, newList);
+      await store.delete("a");
+    };
+    const planned = await planRevert(timeline, new Selection(keySetOf([]), { rev: `${revision}` }), spool);
+    assert.deepEqual(await write(store, planned?.plan), ["conflict a", "create b"]);
   });
 
   it("does not create a key that another client created and deleted while the user was asked", async () => {

@@ -39,7 +39,12 @@ describe("server with a full storage quota", function () {
     assert.doesNotMatch(rejected.stderr, /may have been applied|etcdserver/);
     const put = client.kv.put("c", Buffer.alloc(110_000));
     await assert.rejects(put, { etcdCode: "noSpace", outcome: "not-applied", retryable: false });
-    for (const advice of [/metastore compact now/, /metastore alarm disarm/, /--quota-backend-bytes/]) {
+    for (const advice of [
+      /metastore compact now/,
+      /metastore alarm disarm/,
+      /--quota-backend-bytes/,
+      /ends undo/,
+    ]) {
       assert.match(rejected.stderr, advice);
     }
     assert.match(await out("alarm", "list"), /^NOSPACE\t[0-9a-f]+\n$/);

@@ -199,6 +199,10 @@ export const suites = {
     command: tsx("test/e2e/undo/run.ts"),
     needs: ["etcd"],
   },
+  "undo-model": {
+    summary: "log, history and revert over a cluster and its archive, against a model that forgets nothing",
+    command: tsx("test/e2e/undo-model/run.ts"),
+  },
   procedures: {
     summary:
       "Random restores, forced recoveries and other procedures under long-lived clients, against a model",
@@ -348,8 +352,8 @@ export const suites = {
     command: tsx("test/compatibility/clients/kubernetes/scale.ts"),
     needs: [...CONTROL_PLANE, "etcd"],
   },
-  "kubernetes-quotas": {
-    summary: "A Kubernetes control plane whose events or pods are at their quota",
+  "kubernetes-controllers": {
+    summary: "A Kubernetes control plane at its quotas, and the runbook that undoes its deletions",
     ...tests(/compatibility\/clients\/kubernetes\/.*/),
     needs: CONTROL_PLANE,
   },

@@ -6,6 +6,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type GrpcCode, grpcCode, RequestError, StatusError, StorageFailure } from "../../../lib/errors.ts";
 import { boundaryOf, guardConnection, isException } from "../../../lib/exceptions/connection-boundary.ts";
+import { compactionWarning } from "../../../lib/key-history.ts";
 import type { Logger } from "../../../lib/logger.ts";
 
 /**
@@ -85,10 +86,8 @@ const codeNames = new Map<GrpcCode, string>(
 const hints: Partial<Record<RequestError["code"], string>> = {
   compacted: "the requested revision is no longer available; omit ?revision= to read the latest revision",
   futureRevision: "the requested revision does not exist yet; omit ?revision= to read the latest revision",
-  noSpace:
-    'delete unneeded keys and run "metastore compact now", or restart the members with a larger --quota-backend-bytes',
-  quotaExceeded:
-    'delete keys under the prefix, compact the history, or raise the limit with "metastore quota set"; GET /v1/quotas shows the usage',
+  noSpace: `restart the members with a larger --quota-backend-bytes, or delete unneeded keys and run "metastore compact now". ${compactionWarning}`,
+  quotaExceeded: `GET /v1/quotas shows the usage. Raise the limit with "metastore quota set", delete keys under the prefix, or compact the history. ${compactionWarning}`,
   requestTooLarge: "store a smaller value, or restart the server with a larger --max-request-bytes",
   timeout:
     "a read can be retried; a write may or may not have been applied, so read the key before retrying it",

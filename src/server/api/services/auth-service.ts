@@ -26,6 +26,10 @@ import type { ServiceContext } from "./shared/service-context.ts";
 
 /** The permission that RoleGet reports for the role `root`: read and write access to all keys. */
 const rootPermission: Permission = { permType: permissionType.readWrite, key: EMPTY, rangeEnd: OPEN_END };
+
+const decodeHash = (hashedPassword: string): string =>
+  Buffer.from(hashedPassword, "base64").toString("latin1");
+
 /** Creates the handlers of etcd's Auth service, which logs users in and manages users and roles. */
 export function createAuthService(context: ServiceContext): Handlers<"etcdserverpb.Auth"> {
   // Reads are linearizable. Changes go through the Raft log and require the root role once authentication is
@@ -84,17 +88,18 @@ export function createAuthService(context: ServiceContext): Handlers<"etcdserver
     },
     AuthEnable: (_request, call) => propose(enableAuthChange(), call),
     AuthDisable: (_request, call) => propose(authChange("disable"), call),
-    UserAdd: async ({ name, password, options }, call) => {
+    UserAdd: async ({ name, password, options, hashedPassword }, call) => {
+      const given = password === "" ? decodeHash(hashedPassword) : "";
       const fields =
         options?.noPassword === true
           ? { name, hasNoPassword: true }
-          : { name, passwordHash: await credentials.hash(password, call) };
+          : { name, passwordHash: given || (await credentials.hash(password, call)) };
       return await propose(authChange("userAdd", fields), call);
     },
     UserDelete: (request, call) => propose(authChange("userDelete", request), call),
     UserChangePassword: async ({ name, password, hashedPassword }, call) => {
-      const given = Buffer.from(hashedPassword, "base64").toString("latin1");
-      const passwordHash = password === "" ? given : await credentials.hash(password, call);
+      const passwordHash =
+        password === "" ? decodeHash(hashedPassword) : await credentials.hash(password, call);
       return await propose(authChange("userChangePassword", { name, passwordHash }), call);
     },
     UserGrantRole: ({ user: name, role }, call) => propose(authChange("userGrantRole", { name, role }), call),

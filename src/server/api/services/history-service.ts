@@ -14,6 +14,7 @@ import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { KvReader } from "../../mvcc/index.ts";
 import { FIRST_REVISION } from "../../mvcc/index.ts";
+import type { VersionedRecord } from "../../storage/index.ts";
 import type { Handlers } from "../dispatch/rpc-table.ts";
 import { headerAt } from "../response-header.ts";
 import type { CallContext } from "../transport/transport.ts";
@@ -90,24 +91,32 @@ async function respondToStamps(
     () => undefined,
   );
   const stamps: Stamp[] = [];
+  const changeRevisions: number[] = [];
   for (const version of versions) {
     if (call.isCancelled) throw new StatusError(grpcCode.canceled, "context canceled");
     // The disk engine loads the value with the stamp, so it looks up one version at a time.
-    const read = () => stampOf(kv, version);
-    stamps.push(
-      await (kv.isInMemory
-        ? read()
-        : withDiskReadBudget(memory.diskReads.lists, call, config.requestSizeBytesMax, read)),
-    );
+    const read = () => latestChangeOf(kv, version);
+    const record = await (kv.isInMemory
+      ? read()
+      : withDiskReadBudget(memory.diskReads.lists, call, config.requestSizeBytesMax, read));
+    stamps.push(record?.modRevision === version.revision ? stampOf(record) : noStamp);
+    changeRevisions.push(record?.modRevision ?? 0);
   }
-  return encodeStampsResponse({ header: headerAt(kv.currentRevision, node), stamps });
+  const header = headerAt(kv.currentRevision, node);
+  const oldestRevision = Math.max(FIRST_REVISION, kv.compactRevision);
+  return encodeStampsResponse({ header, stamps, changeRevisions, oldestRevision });
 }
 
-async function stampOf(kv: KvReader, { key, revision }: KeyVersion): Promise<Stamp> {
-  if (revision < FIRST_REVISION || revision > kv.currentRevision) return noStamp;
+async function latestChangeOf(
+  kv: KvReader,
+  { key, revision }: KeyVersion,
+): Promise<VersionedRecord | undefined> {
+  if (revision < FIRST_REVISION || revision > kv.currentRevision) return undefined;
   // A version from before the compact revision is kept if it was still the key's newest at that revision.
   const record = await kv.changeAt(key, Math.max(revision, kv.compactRevision));
-  if (record?.modRevision !== revision || record.stamp === undefined) return noStamp;
-  const { authorKind, author, timeMs, note } = record.stamp;
-  return { authorKind, author: toUtf8(author), timeMs, note: toUtf8(note) };
+  return record !== undefined && record.modRevision <= revision ? record : undefined;
+}
+
+function stampOf({ stamp }: VersionedRecord): Stamp {
+  return stamp === undefined ? noStamp : { ...stamp, author: toUtf8(stamp.author), note: toUtf8(stamp.note) };
 }

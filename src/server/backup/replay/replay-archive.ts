@@ -6,8 +6,8 @@
 import { type ArchivedEntry, type Checkpoint, UnknownFieldError } from "../../../codec/index.ts";
 import { SystemClock } from "../../../lib/clock.ts";
 import { StorageFailure, UsageError } from "../../../lib/errors.ts";
-import type { Entry } from "../../raft/index.ts";
-import type { StateMachine } from "../../state/index.ts";
+import { type Entry, entryType } from "../../raft/index.ts";
+import { hasCommandKind, type StateMachine } from "../../state/index.ts";
 import { readSnapshot } from "../../storage/index.ts";
 import { encodeStateBackup } from "../offline-backup.ts";
 import { type ScratchOptions, ScratchState } from "./scratch-state.ts";
@@ -37,7 +37,11 @@ export interface ArchiveSource {
 }
 
 export type ReplayTarget =
-  | { readonly kind: "latest" }
+  | {
+      readonly kind: "latest";
+      /** Ends the replay at this revision, or at the base if that is later. */
+      readonly revisionMax?: number;
+    }
   | {
       readonly kind: "time";
       readonly timeMs: number;
@@ -73,6 +77,8 @@ export interface ReplayOptions extends ScratchOptions {
   readonly target: ReplayTarget;
   /** Called after each batch of entries. */
   readonly onProgress?: (point: ReplayPoint) => void;
+  /** Awaited after the base and after each batch. The changes of a batch and their previous values are not compacted before that. */
+  readonly onApplied?: ((state: StateMachine) => Promise<void>) | undefined;
 }
 
 /**
@@ -136,7 +142,10 @@ class Replay {
     const { appliedIndex, commitTimes } = scratch.state;
     this.#scratch = scratch;
     this.#options = options;
-    this.#revisionMax = target.kind === "revision" ? target.revision : Number.POSITIVE_INFINITY;
+    this.#revisionMax =
+      target.kind === "revision"
+        ? target.revision
+        : ((target.kind === "latest" ? target.revisionMax : undefined) ?? Number.POSITIVE_INFINITY);
     this.#cut =
       target.kind === "time"
         ? new TimeCut(target.timeMs, source.baseTimeMs, commitTimes.latestTimeMs)
@@ -147,9 +156,11 @@ class Replay {
 
   async run(): Promise<ReplayPoint> {
     const { target, source } = this.#options;
-    if (this.#revision > this.#revisionMax || (target.kind === "time" && target.timeMs < source.baseTimeMs))
-      throw this.#outOfRange("starts");
-    if (this.#revision === this.#revisionMax) return this.#point;
+    const isEarlier =
+      target.kind === "time" ? target.timeMs < source.baseTimeMs : this.#revision > this.#revisionMax;
+    if (isEarlier && target.kind !== "latest") throw this.#outOfRange("starts");
+    await this.#options.onApplied?.(this.#scratch.state);
+    if (this.#revision >= this.#revisionMax) return this.#point;
     const records = source.records[Symbol.asyncIterator]();
     try {
       while (this.#revision < this.#revisionMax && this.#cut?.passedMs === undefined) {
@@ -188,7 +199,13 @@ class Replay {
     for (let at = 0; at < selected.length && this.#revision < this.#revisionMax; ) {
       // Within one history an entry creates at most one revision, so a batch cannot pass the target.
       const batch = selected.slice(at, at + Math.min(BATCH_ENTRIES_MAX, this.#revisionMax - this.#revision));
+      const { onApplied } = this.#options;
+      const compactionAt = onApplied
+        ? batch.findIndex((entry, index) => index > 0 && isCompaction(entry))
+        : -1;
+      if (compactionAt > 0) batch.length = compactionAt;
       await this.#scratch.apply(batch as readonly Entry[]);
+      await onApplied?.(this.#scratch.state);
       at += batch.length;
       this.#timeMs = batch.at(-1)!.timeMs;
       this.#options.onProgress?.(this.#point);
@@ -254,6 +271,10 @@ class Replay {
       `Restore an earlier point, or use another chain.`,
     );
   }
+}
+
+function isCompaction({ type, data }: ArchivedEntry): boolean {
+  return type === entryType.normal && hasCommandKind(data, "compaction");
 }
 
 function timeText(timeMs: number): string {

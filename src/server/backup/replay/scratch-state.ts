@@ -16,8 +16,11 @@ import { cannotCreate } from "../save.ts";
 
 export interface ScratchOptions {
   readonly clock: Clock;
-  /** The directory in which a temporary RocksDB is created if the state becomes large. */
-  readonly scratchParent: string;
+  /**
+   * The directory in which a temporary RocksDB is created if the state becomes large. Without it, nothing is written to disk. Old versions
+   * are then dropped instead, so only the last batch of entries and the final state can be read.
+   */
+  readonly scratchParent: string | undefined;
   readonly signal?: AbortSignal | undefined;
   /** The size, as the quota counts it, above which the state moves to RocksDB. Default: `limits.replayMemoryBytes`. */
   readonly memoryBytes?: number;
@@ -34,6 +37,8 @@ export class ScratchState {
   #directory: ScratchDirectory | undefined;
   #failure: Error | undefined;
   #hasRocks: Promise<boolean> | undefined;
+  /** The size of the state after its old versions were last dropped. */
+  #liveBytes = 0;
 
   constructor(options: ScratchOptions) {
     this.#options = options;
@@ -76,6 +81,14 @@ export class ScratchState {
    */
   async apply(entries: readonly Entry[]): Promise<void> {
     const { state, durable } = this.#opened!;
+    if (
+      this.#options.scratchParent === undefined &&
+      state.sizeBytes > this.#liveBytes * 1.25 + this.#memoryBytes
+    ) {
+      state.store.dropOldVersions();
+      await state.store.compactionFinished();
+      this.#liveBytes = state.sizeBytes;
+    }
     await replayLog({ state, entries, clock: this.#options.clock, log: silentLogger });
     durable?.scheduleWrite();
     await state.store.compactionFinished();
@@ -133,13 +146,14 @@ export class ScratchState {
 
   async #newScratchPath(): Promise<string> {
     const { scratchParent } = this.#options;
-    this.#directory = await createScratchDirectory(scratchParent).catch((error: unknown) => {
+    this.#directory = await createScratchDirectory(scratchParent!).catch((error: unknown) => {
       throw cannotCreate(`a temporary directory in ${scratchParent}`, error);
     });
     return this.#directory.path;
   }
 
   #canUseRocks(): Promise<boolean> {
+    if (this.#options.scratchParent === undefined) return Promise.resolve(false);
     this.#hasRocks ??= (this.#options.assertRocks ?? assertRocksModule)().then(
       () => true,
       () => false,
@@ -151,7 +165,9 @@ export class ScratchState {
     if (sizeBytes <= this.#loadableBytes) return;
     throw new UsageError(
       `the archived data does not fit in memory: it is at least ${sizeBytes} bytes, and the limit is ${this.#loadableBytes}`,
-      "Install the module rocksdb-native next to MetaStore, so that the data can be kept on disk, or use a host with more memory.",
+      this.#options.scratchParent === undefined
+        ? 'Raise the limit with NODE_OPTIONS=--max-old-space-size=MIB, or read the keys from the result of "metastore archive restore --output FILE".'
+        : "Install the module rocksdb-native next to MetaStore, so that the data can be kept on disk, or use a host with more memory.",
     );
   }
 }

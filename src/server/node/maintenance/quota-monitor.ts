@@ -5,6 +5,7 @@
 
 import { alarmAction, alarmType } from "../../../codec/index.ts";
 import type { Timer } from "../../../lib/clock.ts";
+import { compactionWarning } from "../../../lib/key-history.ts";
 import type { LogFields, Logger } from "../../../lib/logger.ts";
 import { memberItself } from "../../auth/index.ts";
 import type { MemberNode } from "../node.ts";
@@ -96,11 +97,14 @@ export class QuotaMonitor {
     const { quotaBytes, usedBytes: sizeBytes, quotaUsedRatio: share, memberId } = this.#node;
     if (share >= WARNED_SHARE && !this.#isWarned) {
       const usedPercent = percentOf(share);
-      this.#log.warn("most of the storage quota is used: compact the history or raise the quota", {
-        sizeBytes,
-        quotaBytes,
-        usedPercent,
-      });
+      this.#log.warn(
+        `most of the storage quota is used: raise the quota or compact the history. ${compactionWarning}`,
+        {
+          sizeBytes,
+          quotaBytes,
+          usedPercent,
+        },
+      );
     }
     this.#isWarned = share >= WARNED_SHARE;
     const { quotaRejections } = this.#node;

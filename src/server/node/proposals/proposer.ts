@@ -17,6 +17,7 @@ import {
   encodeMemberChange,
   encodeProposed,
   type MemberChange,
+  needsStamp,
   type Origin,
   type ProposedCommand,
   sequenceReader,
@@ -95,7 +96,7 @@ export class Proposer {
       id,
       command,
       caller: state.authorizer.users.isEnabled ? caller : undefined,
-      origin: spec.mayCreateRevision ? (caller?.user === "" ? serverOrigin : origin) : undefined,
+      origin: needsStamp(command) ? (caller?.user === "" ? serverOrigin : origin) : undefined,
       writtenBytesMax: copiesValues(spec.keyOperations(command)) ? this.#writtenBytesAtQuota() : 0n,
     };
     const data = encodeProposed(proposed);

@@ -4,7 +4,7 @@
  */
 
 import { proposedCommandTags } from "../../../codec/index.ts";
-import type { CommandKind, CommandOf } from "../command.ts";
+import type { Command, CommandKind, CommandOf } from "../command.ts";
 import * as auth from "./auth-command.ts";
 import * as cluster from "./cluster-commands.ts";
 import type { CommandSpec } from "./command-spec.ts";
@@ -29,4 +29,9 @@ export function specOf<K extends CommandKind>(
   command: CommandOf<K> & { readonly kind: K },
 ): CommandSpec<K, ApplyResults[K]> {
   return commandTable[command.kind];
+}
+
+/** Returns whether a command needs a stamp. That of a change to users and roles is not stored, but a replay of the archive reads it. */
+export function needsStamp({ kind }: Command): boolean {
+  return commandTable[kind].mayCreateRevision || kind === "auth";
 }

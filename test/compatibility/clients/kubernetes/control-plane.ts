@@ -63,6 +63,22 @@ export function startApiServer(folder: string, endpoint: string, flags: Flags): 
   });
 }
 
+/** Starts a controller manager, whose log goes to `folder`. */
+export function startControllerManager(folder: string, apiServer: ApiServer): Program {
+  const kubeconfig = join(folder, "controller-manager.kubeconfig");
+  writeFileSync(kubeconfig, apiServer.kubeconfig);
+  const command = commandOf("kube-controller-manager", {
+    kubeconfig,
+    "secure-port": 0,
+    "kube-api-qps": REQUEST_RATE_MAX,
+    "kube-api-burst": REQUEST_RATE_MAX,
+    // A restart of the only API server must neither stop this process nor make the nodes unready.
+    "leader-elect": false,
+    "node-monitor-grace-period": "1h",
+  });
+  return new Program(command, { logPath: join(folder, "kube-controller-manager.log") });
+}
+
 export class ControlPlane {
   readonly apiServer: ApiServer;
   readonly #clients: readonly Program[];
@@ -94,15 +110,7 @@ export class ControlPlane {
       ],
     };
     return new ControlPlane(apiServer, [
-      run("kube-controller-manager", {
-        kubeconfig,
-        "secure-port": 0,
-        "kube-api-qps": REQUEST_RATE_MAX,
-        "kube-api-burst": REQUEST_RATE_MAX,
-        // A restart of the only API server must neither stop this process nor make the nodes unready.
-        "leader-elect": false,
-        "node-monitor-grace-period": "1h",
-      }),
+      startControllerManager(folder, apiServer),
       run("kube-scheduler", { config: file("scheduler.json", JSON.stringify(scheduler)), "secure-port": 0 }),
       run("kwok", {
         kubeconfig,

@@ -19,12 +19,9 @@ import { Store } from "./store.ts";
 
 const WATCHES = 3;
 const SEEN_MS_MAX = 60_000;
-const COMPACTED_MS_MAX = 90_000;
 /** Fraction of the objects that are not deleted, so that the backup has something to restore. */
 const KEPT_FRACTION = 0.1;
 const USER = "kubernetes";
-/** Key that kube-apiserver writes to coordinate its compactions. */
-const COMPACTION_KEY = "compact_rev_key";
 
 function buildApiServer(): string {
   const module = join(repositoryRoot, "test/compatibility/clients/kubernetes");
@@ -35,18 +32,6 @@ function buildApiServer(): string {
   const { status } = spawnSync(findProgram("go") as string, args, { cwd: module, stdio: "inherit" });
   if (status !== 0) throw new Error("could not build kube-apiserver");
   return program;
-}
-
-/**
- * Creates the users and enables authentication. kube-apiserver gets the root role because compaction requires
- * it, as in etcd.
- */
-async function enableAuth(store: Store): Promise<void> {
-  for (const user of ["root", USER]) {
-    await store.command("user", "add", user, "--no-password");
-    await store.command("user", "grant", user, "root");
-  }
-  await store.command("auth", "enable");
 }
 
 /**
@@ -62,19 +47,6 @@ async function checkWatches(watches: readonly ObjectWatch[], objects: Objects): 
     while (missing() > 0 && performance.now() < endMs) await Promise.race([sleep(250), watch.ended]);
     if (missing() > 0) throw new Error(`a watch has missed ${missing()} events`);
     watch.stop();
-  }
-}
-
-async function checkCompaction(store: Store): Promise<void> {
-  const endMs = performance.now() + COMPACTED_MS_MAX;
-  for (;;) {
-    const output = await store
-      .command("get", COMPACTION_KEY, "--rev", "2")
-      .catch((error: Error) => error.message);
-    if (/compacted/.test(output)) return;
-    if (performance.now() > endMs)
-      throw new Error(`kube-apiserver did not compact the store; a read at revision 2 returned: ${output}`);
-    await sleep(1_000);
   }
 }
 
@@ -103,7 +75,7 @@ async function run(program: string, count: number): Promise<void> {
     stores.push(store);
     await store.makeCertificates("root", USER);
     await store.start();
-    await enableAuth(store);
+    await store.enableAuth(USER);
     const server = await ApiServer.start([program], join(root, "server"), store.apiServerFlags(USER));
     servers.push(server);
     reportSuccess(
@@ -140,7 +112,7 @@ async function run(program: string, count: number): Promise<void> {
       `${WATCHES} watches saw all ${objects.revisions.size + objects.deleted.size} changes exactly once and in order, with ${reopened} reconnections`,
     );
     for (const [reason, times] of objects.retries) console.log(`     retried ${times} times: ${reason}`);
-    await checkCompaction(store);
+    await store.waitUntilCompacted(2);
     reportSuccess("kube-apiserver compacted the store");
 
     const backup = join(root, "backup.db");

@@ -12,6 +12,8 @@ import { argumentsOf, type Flags } from "./api-server.ts";
 
 const program = join(repositoryRoot, "bin", "run.js");
 const HEALTHY_MS_MAX = 60_000;
+const COMPACTED_MS_MAX = 90_000;
+const COMPACTED_POLL_MS = 3_000;
 const HOST = "127.0.0.1";
 /** Interval at which kube-apiserver compacts the store. */
 const COMPACTION = "20s";
@@ -122,6 +124,28 @@ export class Store {
   command(...args: readonly string[]): Promise<string> {
     const { ca, cert, key } = this.filesOf("root");
     return run([...args, "--endpoints", this.endpoints.join(), "--cacert", ca, "--cert", cert, "--key", key]);
+  }
+
+  /** Creates the users and enables authentication. `user` gets the root role because compaction requires it, as in etcd. */
+  async enableAuth(user: string): Promise<void> {
+    for (const name of ["root", user]) {
+      await this.command("user", "add", name, "--no-password");
+      await this.command("user", "grant", name, "root");
+    }
+    await this.command("auth", "enable");
+  }
+
+  async waitUntilCompacted(revision: number): Promise<void> {
+    for (const endMs = performance.now() + COMPACTED_MS_MAX; ; await sleep(COMPACTED_POLL_MS)) {
+      const output = await this.command("get", "any", "--rev", String(revision)).catch(
+        (error: Error) => error.message,
+      );
+      if (/compacted/.test(output)) return;
+      if (performance.now() > endMs)
+        throw new Error(
+          `kube-apiserver did not compact the store; a read at revision ${revision} returned: ${output}`,
+        );
+    }
   }
 
   async waitUntilHealthy(): Promise<void> {

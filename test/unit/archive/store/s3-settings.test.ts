@@ -1,9 +1,11 @@
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseLocation } from "../../../../src/archive/store/index.ts";
-import { type Environment, s3SettingsOf } from "../../../../src/archive/store/s3-settings.ts";
+import { s3SettingsOf } from "../../../../src/archive/store/s3-settings.ts";
+import type { Environment } from "../../../../src/lib/settings.ts";
+import { temporaryVariables } from "../../../support/harness/environment.ts";
 
 describe("parseLocation", () => {
   it("takes paths and the keys in S3 URLs literally", () => {
@@ -37,13 +39,14 @@ describe("parseLocation", () => {
 
 describe("s3SettingsOf", () => {
   const keys = { AWS_ACCESS_KEY_ID: "id", AWS_SECRET_ACCESS_KEY: "secret" };
+  const setVariables = temporaryVariables();
   let home: string;
   beforeEach(() => {
     home = mkdtempSync(join(tmpdir(), "metastore-aws-"));
-    mkdirSync(join(home, ".aws"));
+    setVariables({ AWS_CONFIG_FILE: join(home, "config") });
   });
   afterEach(() => rmSync(home, { recursive: true }));
-  const settingsOf = (env: Environment, bucket = "b") => s3SettingsOf(bucket, { HOME: home, ...env });
+  const settingsOf = (env: Environment, bucket = "b") => s3SettingsOf(bucket, env);
 
   it("prefers the more specific variable for the region and the endpoint", async () => {
     const urlOf = async (env: Environment, bucket?: string) =>
@@ -59,31 +62,32 @@ describe("s3SettingsOf", () => {
     );
   });
 
-  it("reads a profile, and notices when its credentials are renewed", async () => {
-    const write = (token: string) =>
-      writeFileSync(
-        join(home, ".aws/credentials"),
-        `[p]\r\naws_access_key_id = id\r\naws_secret_access_key=s=\r\naws_session_token = ${token}\r\n[default]\naws_access_key_id = other\n`,
-      );
-    write("first");
-    writeFileSync(join(home, ".aws/config"), "[profile p]\nregion = r3\n");
-    const settings = await settingsOf({ AWS_PROFILE: "p" });
-    write("second");
-    assert.equal(settings.region, "r3");
-    assert.deepEqual(await settings.credentials(), {
-      accessKeyId: "id",
-      secretAccessKey: "s=",
-      sessionToken: "second",
-    });
+  it("takes the region, the endpoint and the addressing style from a profile", async () => {
+    writeFileSync(
+      join(home, "config"),
+      `[profile p]\nregion = r3\ns3 =\n  addressing_style = path
+[profile q]\nservices = own\ns3 =\n  addressing_style = virtual
+[services own]\ns3 =\n  endpoint_url = https://storage.test:9000\n`,
+    );
+    const urlOf = async (env: Environment) => (await settingsOf({ ...keys, ...env })).bucketUrl;
+    assert.equal(await urlOf({ AWS_PROFILE: "p" }), "https://s3.r3.amazonaws.com/b");
+    assert.equal(await urlOf({ AWS_PROFILE: "q" }), "https://b.storage.test:9000");
+    assert.equal(
+      await urlOf({ AWS_PROFILE: "q", AWS_S3_ADDRESSING_STYLE: "path" }),
+      "https://storage.test:9000/b",
+    );
   });
 
-  it("rejects settings that are missing, invalid or unsupported", async () => {
-    writeFileSync(join(home, ".aws/config"), "[profile role]\nrole_arn = x\n");
+  it("rejects settings that are missing or invalid", async () => {
     for (const [env, message] of [
       [{}, /no credentials were found/],
       [{ AWS_ACCESS_KEY_ID: "id" }, /AWS_SECRET_ACCESS_KEY is not set/],
-      [{ AWS_WEB_IDENTITY_TOKEN_FILE: "x" }, /AWS_WEB_IDENTITY_TOKEN_FILE is not supported/],
-      [{ AWS_PROFILE: "role" }, /role_arn is not supported/],
+      [{ ...keys, AWS_S3_ADDRESSING_STYLE: "host" }, /addressing style "host" is invalid/],
+      [
+        { ...keys, AWS_S3_ADDRESSING_STYLE: "virtual", AWS_ENDPOINT_URL: "http://127.0.0.1" },
+        /not a valid address/,
+      ],
+      [{ ...keys, HTTPS_PROXY: "socks5://user:password@host" }, /^HTTPS_PROXY is not an http or https URL$/],
       [{ ...keys, AWS_PROFILE: "typo" }, /there is no profile typo/],
       [{ ...keys, AWS_SESSION_TOKEN: "a\nb" }, /AWS_SESSION_TOKEN contains a character/],
       [{ ...keys, AWS_ENDPOINT_URL: "host:9000" }, /endpoint is not an http or https URL/],

@@ -6,8 +6,9 @@ import { readFileSync } from "node:fs";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { createServer as createTlsServer } from "node:https";
 import { join } from "node:path";
+import { Readable } from "node:stream";
 import { collect, type ObjectStore, openStore } from "../../../../src/archive/store/index.ts";
-import { S3_IDLE_TIMEOUT_MS } from "../../../../src/archive/store/s3-client.ts";
+import { S3_IDLE_TIMEOUT_MS } from "../../../../src/archive/store/s3-settings.ts";
 import { S3_PART_BYTES } from "../../../../src/archive/store/s3-store.ts";
 import { keysIn } from "../../../support/archive/store-contract.ts";
 import { settleIo, until } from "../../../support/harness/polling.ts";
@@ -76,6 +77,32 @@ describe("S3Store", () => {
     assert.match(
       headers.authorization!,
       /^AWS4-HMAC-SHA256 Credential=id\/\d+\/us-east-1\/s3\/.*content-md5/,
+    );
+  });
+
+  it("asks for server-side encryption when it starts an object, and in no other request", async () => {
+    const completed = reply(200, "<CompleteMultipartUploadResult></CompleteMultipartUploadResult>");
+    [script, requests] = [[reply(200), reply(200), uploadStarted, reply(200), completed, page([])], []];
+    server = createServer(listener);
+    const endpoint = `http://127.0.0.1:${await listenOnLoopback(server)}`;
+    const env = { ...credentials, AWS_ENDPOINT_URL: endpoint, AWS_SSE_KMS_KEY_ID: "alias/archive" };
+    const store = await openStore("s3://bucket", { access: "write", env });
+    await store.put("a", Buffer.from("x"));
+    for (const sizeBytes of [1, S3_PART_BYTES])
+      await store.put("a", Readable.from([Buffer.alloc(sizeBytes)]));
+    await keysIn(store);
+    const name = "x-amz-server-side-encryption";
+    const [asked, none] = [
+      ["aws:kms", "alias/archive", true],
+      [undefined, undefined, false],
+    ];
+    assert.deepEqual(
+      requests.map(({ headers }) => [
+        headers[name],
+        headers[`${name}-aws-kms-key-id`],
+        headers.authorization!.includes(name),
+      ]),
+      [asked, asked, asked, none, none, none],
     );
   });
 

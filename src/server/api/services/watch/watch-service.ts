@@ -6,6 +6,7 @@
 import type { WatchCreateRequest, WatchRequest } from "../../../../codec/index.ts";
 import { type ByteString, EMPTY } from "../../../../lib/bytes.ts";
 import { codeNameOf, type ErrorName, grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";
+import { catchUpProgressHeader } from "../../../../lib/key-history.ts";
 import type { Caller } from "../../../auth/index.ts";
 import type { WatchDelivery, WatchSink, WatchStream } from "../../../mvcc/index.ts";
 import type { Handlers } from "../../dispatch/rpc-table.ts";
@@ -59,6 +60,7 @@ export class WatchCall implements WatchSink, PermittedCall {
   // Undelivered events stay in the store's history. If they are compacted before delivery resumes, the
   // watcher is cancelled.
 
+  readonly wantsCatchUpProgress: boolean;
   readonly #stream: WatchClient;
   readonly #output: WatchResponses;
   readonly #operations: Operations;
@@ -92,6 +94,7 @@ export class WatchCall implements WatchSink, PermittedCall {
     createOutput: (onWritable: () => void) => WatchResponses,
     operations: Operations,
   ) {
+    this.wantsCatchUpProgress = stream.context.metadata.has(catchUpProgressHeader);
     this.#permissions = operations.watchPermissions;
     this.#stream = stream;
     this.#output = createOutput(() => this.#onWritable());

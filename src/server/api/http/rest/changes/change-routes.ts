@@ -25,9 +25,6 @@ const summarySchema = z
     keys: z
       .array(z.object({ ...keyFields, kind: z.enum(["created", "updated", "deleted"]) }))
       .describe(`The first of these keys: at most ${limits.httpSampleKeysMax}, and fewer if they are long.`),
-    isLeased: z
-      .boolean()
-      .describe("True if each of the keys had a lease whenever it existed in this change."),
   })
   .meta({ id: "RevisionSummary", description: "What one revision changed under a prefix." });
 
@@ -80,11 +77,9 @@ const listChanges = defineRoute({
     limit: z.int().min(1).max(limits.httpChangesPageMax).default(50).describe("Maximum number of revisions."),
     before: revisionSchema.optional().describe("List only lower revisions."),
     filter: z
-      .enum(["all", "unleased", "deletions"])
+      .enum(["all", "deletions"])
       .default("all")
-      .describe(
-        "`unleased` leaves out the revisions that changed only keys with a lease, such as locks. `deletions` lists only those that deleted a key without a lease.",
-      ),
+      .describe("`deletions` lists only the revisions that deleted a key."),
   }),
   responses: { 200: { description: "One page of revisions.", schema: changeListSchema } },
   async handle(request) {
@@ -97,7 +92,6 @@ const listChanges = defineRoute({
         ...jsonStampOf({ stamp: summary.stamp, modRevision: summary.revision }, operations.node),
         ...summary.counts,
         keys: summary.keys.map(({ key, kind }) => ({ ...jsonKey(key), kind })),
-        isLeased: !summary.hasUnleased,
       }));
       if (next !== undefined) return { revision, revisions, next };
       return { revision, revisions, ...(compactRevision > FIRST_REVISION && { compactRevision }) };

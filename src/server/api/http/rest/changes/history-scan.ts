@@ -8,8 +8,7 @@
 import type { ByteString } from "../../../../../lib/bytes.ts";
 import { grpcCode, RequestError, StatusError } from "../../../../../lib/errors.ts";
 import { limits } from "../../../../../lib/limits.ts";
-import { PageReader, type RecordPage, viewOf } from "../../../../mvcc/index.ts";
-import type { VersionedRecord } from "../../../../storage/index.ts";
+import { PageReader, type RecordPage } from "../../../../mvcc/index.ts";
 import { withDiskReadBudget } from "../../../services/kv/disk-reads.ts";
 import { waitForResponseTurn } from "../../../services/shared/response-turn.ts";
 import { prefixRange } from "../keys/read.ts";
@@ -86,26 +85,6 @@ export class HistoryScan {
       }
     } finally {
       reader.close();
-    }
-  }
-
-  /**
-   * Calls `visit` with each record and the version that its key had in the preceding revision. That revision must
-   * not be compacted.
-   */
-  async withPrevious(
-    records: RecordPage,
-    visit: (record: VersionedRecord, previous: VersionedRecord | undefined) => void,
-  ): Promise<void> {
-    const source = this.#request.operations.node.kv.watchSource;
-    for (let rest = records; rest.length > 0; ) {
-      const { view = source, count } =
-        source.loader === undefined
-          ? { count: rest.length }
-          : await viewOf(source.loader, rest, ({ modRevision }) => modRevision - 1);
-      this.assertUsable();
-      for (const record of rest.slice(0, count)) visit(record, view.at(record.key, record.modRevision - 1));
-      rest = rest.slice(count);
     }
   }
 

@@ -20,8 +20,6 @@ export interface Summary {
   readonly keys: { readonly key: ByteString; readonly kind: ChangeKind }[];
   /** Total size of the keys seen so far, including those that are not listed. */
   keyBytes: number;
-  /** True if the filter examined a change to a key that had no lease before or after it. */
-  hasUnleased: boolean;
 }
 
 interface SummaryQuery {
@@ -73,29 +71,17 @@ async function summarizeWindow(
   const summaries = new Map<number, Summary>();
   for await (const batch of scan.batches(from, to)) {
     if (isTimeUp()) return undefined;
-    const undecided: VersionedRecord[] = [];
-    for (const record of batch) {
-      const summary = addRecord(summaries, record);
-      if (summary.hasUnleased || (filter === "deletions" && !record.tombstone)) continue;
-      if (!record.tombstone && record.lease === 0n) summary.hasUnleased = true;
-      else if (record.version === 1) continue;
-      // The earlier version is compacted, and a change must not be hidden on a guess.
-      else if (record.modRevision === scan.compactRevision) summary.hasUnleased = true;
-      else undecided.push(record);
-    }
-    await scan.withPrevious(undecided, ({ modRevision }, previous) => {
-      if (previous?.lease === 0n) summaries.get(modRevision)!.hasUnleased = true;
-    });
+    for (const record of batch) addRecord(summaries, record);
   }
-  return [...summaries.values()].filter(({ hasUnleased }) => hasUnleased || filter === "all");
+  return [...summaries.values()].filter(({ counts }) => filter === "all" || counts.deleted > 0);
 }
 
-function addRecord(summaries: Map<number, Summary>, record: VersionedRecord): Summary {
+function addRecord(summaries: Map<number, Summary>, record: VersionedRecord): void {
   const { key, modRevision: revision, stamp, tombstone, version } = record;
   let summary = summaries.get(revision);
   if (summary === undefined) {
     const counts = { created: 0, updated: 0, deleted: 0 };
-    summary = { revision, stamp, counts, keys: [], keyBytes: 0, hasUnleased: false };
+    summary = { revision, stamp, counts, keys: [], keyBytes: 0 };
     summaries.set(revision, summary);
   }
   const kind = tombstone ? "deleted" : version === 1 ? "created" : "updated";
@@ -103,5 +89,4 @@ function addRecord(summaries: Map<number, Summary>, record: VersionedRecord): Su
   summary.keyBytes += key.length;
   if (summary.keys.length < limits.httpSampleKeysMax && summary.keyBytes <= limits.httpSampleBytesMax)
     summary.keys.push({ key, kind });
-  return summary;
 }

@@ -86,7 +86,7 @@ describe("The routes under /v1/changes", () => {
         assert.deepEqual(await get("/4?prefix=s/a/"), { changes: [] });
       });
 
-      it("hide locks and heartbeats, but not a change that gives an ordinary key a lease", async () => {
+      it("list the changes to keys with a lease, with and without the filter for deletions", async () => {
         await put("config");
         await put("beat", "", 1n);
         await put("beat", "", 1n);
@@ -94,13 +94,8 @@ describe("The routes under /v1/changes", () => {
         await remove("config");
         await put("config");
         await put("config", "", 1n);
-        assert.deepEqual(await numbers("filter=unleased"), [8, 7, 6, 2]);
-        assert.deepEqual(await numbers("filter=deletions"), [6]);
-        const leased = (await list("")).revisions.filter(({ isLeased }) => isLeased);
-        assert.deepEqual(
-          leased.map(({ revision }) => revision),
-          [5, 4, 3],
-        );
+        assert.deepEqual(await numbers(""), [8, 7, 6, 5, 4, 3, 2]);
+        assert.deepEqual(await numbers("filter=deletions"), [6, 5]);
       });
 
       it("return each revision once with any page size, and report the compaction on the last page", async () => {

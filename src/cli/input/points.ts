@@ -5,7 +5,7 @@ import type { KeyTarget, MetaStoreError, Namespace, TimeCompactedError } from ".
 import { UsageError } from "../../lib/errors.ts";
 import { parseDuration } from "../../lib/settings.ts";
 import { ExplainedError } from "../errors/explained-error.ts";
-import { parseWholeNumber, wholeNumberFlag } from "../input/key-range-flags.ts";
+import { parseWholeNumber, wholeNumberFlag } from "./key-range-flags.ts";
 
 const rfc3339 = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d:\d\d)(\.\d+)?(Z|[+-]\d\d:\d\d)$/;
 const looseTime = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(:\d\d(?:\.\d+)?)?(Z|[+-]\d\d:\d\d)?$/;

@@ -1,14 +1,29 @@
 /** Checks the rule that decides whether a planned change writes or skips a key. */
 
 import assert from "node:assert/strict";
-import { decideKeyAction, type KeyAction, type KeyStates } from "../../../src/lib/rest/key-action.ts";
+import { actionFor, type Candidate, type KeyAction } from "../../../src/cli/plan/plan.ts";
+import { KeyValue } from "../../../src/client/kv/key-value.ts";
+import { fromUtf8 } from "../../../src/lib/bytes.ts";
 
 const plain = (value: string, modRevision = 5) => ({ value, hasLease: false, modRevision });
 const leased = (value: string) => ({ value, hasLease: true, modRevision: 5 });
 const [seenKey, seenNothing] = [{ modRevision: 5 }, { modRevision: 0 }];
 
-describe("decideKeyAction", () => {
-  const cases: [KeyAction, string, KeyStates["wanted"], KeyStates["seen"], KeyStates["current"]][] = [
+const key = fromUtf8("k");
+
+function kvOf({ value, hasLease, modRevision }: ReturnType<typeof plain>): KeyValue {
+  const lease = hasLease ? 1n : 0n;
+  return new KeyValue({ key, value: fromUtf8(value), lease, createRevision: 2, modRevision, version: 2 });
+}
+
+describe("actionFor", () => {
+  const cases: [
+    KeyAction,
+    string,
+    Candidate["wanted"],
+    Candidate["seen"],
+    ReturnType<typeof plain> | undefined,
+  ][] = [
     ["create", "is missing", plain(""), seenNothing, undefined],
     ["overwrite", "has another value", plain("a"), seenKey, plain("b")],
     ["delete", "is not wanted", undefined, seenKey, plain("")],
@@ -30,7 +45,7 @@ describe("decideKeyAction", () => {
   ];
   for (const [action, condition, wanted, seen, current] of cases) {
     it(`returns "${action}" for a key that ${condition}`, () => {
-      assert.equal(decideKeyAction({ wanted, seen, current }), action);
+      assert.equal(actionFor({ key, wanted, seen, current: current && kvOf(current) }), action);
     });
   }
 });

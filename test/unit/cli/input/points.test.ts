@@ -1,7 +1,7 @@
 /** Checks the parsers for times and revision ranges. */
 
 import assert from "node:assert/strict";
-import { parseLocalTime, parseRevisionRange, parseTime } from "../../../../src/cli/history/points.ts";
+import { parseLocalTime, parseRevisionRange, parseTime } from "../../../../src/cli/input/points.ts";
 
 describe("times and revisions as arguments", () => {
   it("parseTime accepts a duration followed by ago, and RFC 3339 times in any zone", () => {

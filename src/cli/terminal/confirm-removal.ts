@@ -1,0 +1,24 @@
+/** The question and the advice that `user remove` and `role remove` share. */
+
+import { keyText, shellWord } from "../output/escape.ts";
+import { confirm } from "./confirm.ts";
+
+/** Time by which the suggested --since precedes the removal. It allows for the skew of clocks and the lag of the archive. */
+const MARGIN_MS = 60_000;
+
+/** Shows what would be lost with a user or role, and asks. Throws like {@link confirm}. */
+export function confirmRemoval(
+  kind: "user" | "role",
+  name: string,
+  losses: readonly string[],
+): Promise<void> {
+  const details = [...losses, 'If the cluster has an archive, "revert --auth" can undo the removal.'];
+  return confirm({ action: `remove the ${kind} ${keyText(Buffer.from(name))}`, details, yes: false });
+}
+
+/** Returns the advice on how to undo a removal that has just been made. */
+export function undoRemovalText(kind: "user" | "role", name: string): string {
+  const since = new Date(Date.now() - MARGIN_MS).toISOString().replace(/\.\d+Z$/, "Z");
+  const pattern = shellWord(keyText(Buffer.from(`${kind}/${name}`)));
+  return `to undo this from the archive: metastore revert --auth --deleted --since ${since} --match ${pattern}`;
+}

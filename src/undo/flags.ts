@@ -1,0 +1,74 @@
+/** The flags that `log` and `revert` share, and those that name an archive. */
+
+import { Flags } from "@oclif/core";
+import { impliedPrefixFlag, keyArgument, keyFlag } from "../cli/input/keys.ts";
+import { timeFlag, timeHelp } from "../cli/input/points.ts";
+
+/** The flags of every command that reads from the archive what the cluster has compacted. */
+export const archiveFlags = {
+  archive: Flags.string({
+    description:
+      "Read what the cluster has compacted from this archive: a directory or s3://BUCKET/PATH. Env: METASTORE_ARCHIVE.",
+    helpValue: "<url>",
+  }),
+  identity: Flags.string({
+    description:
+      "Decrypt with the secret key in this file. Can be repeated. Env: METASTORE_IDENTITY, for an archive.",
+    helpValue: "<file>",
+    multiple: true,
+    multipleNonGreedy: true,
+  }),
+};
+
+const repeated = { multiple: true, multipleNonGreedy: true } as const;
+
+export const prefixesArg = keyArgument({
+  multiple: true,
+  description: "Start of the keys, usually ending with a slash. Can be repeated. Default: all keys.",
+});
+
+/** The flags that select changes. A change must pass all of them, and any one value of a repeated flag. */
+export const selectionFlags = {
+  prefix: impliedPrefixFlag,
+  since: timeFlag({ description: `Select the changes from this time on. ${timeHelp}`, exclusive: ["rev"] }),
+  at: timeFlag({
+    description: "Select the changes up to this time.",
+    aliases: ["until"],
+    exclusive: ["rev"],
+  }),
+  rev: Flags.string({
+    description: "Select revision A, the revisions from A to B inclusive, or with A.. those from A on.",
+    helpValue: "<A[..B]>",
+  }),
+  by: Flags.string({
+    ...repeated,
+    description: "Select the changes of this user, certificate name or address. Can be repeated.",
+    helpValue: "<author>",
+    aliases: ["author"],
+  }),
+  note: Flags.string({
+    description: "Select the changes whose note contains these whole words.",
+    helpValue: "<text>",
+  }),
+  match: keyFlag({
+    ...repeated,
+    description: "Select the keys that match this pattern, in which * stands for any text. Can be repeated.",
+    helpValue: "<pattern>",
+  }),
+  exclude: keyFlag({
+    ...repeated,
+    description: "Leave out the keys that match this pattern. Can be repeated.",
+    helpValue: "<pattern>",
+  }),
+  auth: Flags.boolean({
+    description:
+      "Select changes to users and roles instead of keys. Their names are user/NAME and role/NAME. Needs the archive.",
+    exclusive: ["rev", "follow"],
+  }),
+  deleted: Flags.boolean({ description: "Select only deletions." }),
+  ...archiveFlags,
+};
+
+/** The sentences of the help that describe how `revert` and `rollback` treat leases. */
+export const leaseHelp =
+  "A key that had a lease gets it back if the lease is alive. A lock is never written, and a key with a lease is never deleted. If a key is skipped for one of these reasons, the exit code is 6.";

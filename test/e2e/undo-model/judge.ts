@@ -1,0 +1,174 @@
+/** Compares what `revert` wrote and reported with the rules in `src/undo/DESIGN.md`. */
+
+import assert from "node:assert/strict";
+import { countFields, type Report } from "../undo/judge.ts";
+import { type Change, commandOrigin, expiryOrigin, isSame, type Model, type State } from "./model.ts";
+import type { Result } from "./site.ts";
+
+export interface RevertReport extends Report {
+  readonly fromRevision: number;
+  readonly toRevision: number;
+  readonly authors: readonly { readonly author: string; readonly keys: number }[];
+}
+
+export interface Evidence {
+  readonly model: Model;
+  /** The selected changes, which all precede the command. */
+  readonly selected: ReadonlySet<Change>;
+  readonly startRevision: number;
+  /** The leases that were alive before the command, and those that were alive after it. */
+  readonly leases: readonly [ReadonlySet<string>, ReadonlySet<string>];
+  count(what: string): void;
+}
+
+/** The selected changes of a key that are undone together. */
+interface Run {
+  readonly wanted: State | undefined;
+  readonly result: State | undefined;
+  /** True if the key still has the result. */
+  readonly isStanding: boolean;
+  readonly authors: ReadonlySet<string>;
+}
+
+export function judgeRevert({ exitCode, json: report }: Result<RevertReport>, evidence: Evidence): void {
+  const { model, selected, startRevision } = evidence;
+  const later = model.changes.filter(({ revision }) => revision > startRevision);
+  const writes = later.filter((change) => model.originOf(change) === commandOrigin);
+  const keys = new Set([...selected].map(({ key }) => key));
+  const actions = new Map(report?.changes.map(({ key, action }) => [key, action]));
+  for (const key of [...writes.map(({ key }) => key), ...actions.keys()])
+    assert.ok(keys.has(key), `${key} is not selected`);
+  if (keys.size === 0) {
+    assert.equal(exitCode, 3, "the exit code without a selected change");
+    return;
+  }
+  const runs = new Map(
+    [...keys].map((key) => [key, judgeKey(key, actions.get(key) ?? "unchanged", evidence)]),
+  );
+
+  const actionOf = (key: string) => actions.get(key) ?? "unchanged";
+  for (const [action, field] of Object.entries(countFields))
+    assert.equal(
+      report[field],
+      [...keys].filter((key) => actionOf(key) === action).length,
+      `the count ${field}`,
+    );
+  assert.equal(exitCode, report.conflicts + report.leased > 0 ? 6 : 0, "the exit code");
+  assert.deepEqual(
+    [report.fromRevision, report.toRevision, report.revision],
+    [[...selected][0]!.revision, [...selected].at(-1)!.revision, writes.at(-1)?.revision ?? null],
+    "the revisions in the report",
+  );
+  // The authors are those of the plan, which may have had keys that were changed before they could be written.
+  const isQuiet = later.length === writes.length && evidence.leases[0].size === evidence.leases[1].size;
+  for (const author of new Set([...selected].map((change) => model.originOf(change).author))) {
+    if (author === expiryOrigin.author) continue;
+    const written = writes.filter(({ key }) => runs.get(key)!.authors.has(author)).length;
+    const planned = report.authors.find((each) => each.author === author)?.keys ?? 0;
+    assert.ok(
+      isQuiet ? planned === written : planned >= written,
+      `${planned} keys of ${author}, but ${written} writes`,
+    );
+  }
+  const ages = writes.flatMap(({ key }) => runs.get(key)!.wanted?.createRevision ?? []);
+  assert.deepEqual(
+    ages,
+    ages.toSorted((left, right) => left - right),
+    "the order of the writes",
+  );
+  if (writes[0]?.revision !== writes.at(-1)?.revision) evidence.count("revert: several transactions");
+}
+
+function judgeKey(key: string, action: string, evidence: Evidence): Run {
+  const { model, selected, startRevision, leases } = evidence;
+  const all = model.changesOf(key);
+  const check = (isTrue: boolean, problem: string): void => {
+    if (isTrue) return;
+    const lines = all.map((change) => {
+      const { revision, after } = change;
+      const state = after ? `${after.value} (lease ${after.lease})` : "deleted";
+      return `${revision} ${model.originOf(change).author}${selected.has(change) ? " SELECTED" : ""}: ${state}`;
+    });
+    assert.fail(
+      `${problem}: ${key} is reported as "${action}", after revision ${startRevision}\n${lines.join("\n")}`,
+    );
+  };
+  const [write, second] = all.filter(
+    (each) => each.revision > startRevision && model.originOf(each) === commandOrigin,
+  );
+  const changes = all.filter(({ revision }) => revision < (write?.revision ?? Number.POSITIVE_INFINITY));
+  // The command may have seen the key after any of the changes that were made while it ran.
+  const first = changes.findLastIndex(({ revision }) => revision <= startRevision);
+  const views = changes.slice(first).map((_, index) => changes.slice(0, first + index + 1));
+  const actionsIn = (view: readonly Change[]) =>
+    leases.flatMap((alive) => actionsFor(lastRun(view, evidence), view.at(-1)!, alive));
+  const allowed = views.flatMap(actionsIn);
+  const run = lastRun(changes, evidence);
+  const last = changes.at(-1)!;
+  evidence.count(`revert: ${action}${views.length > 1 ? ", with a concurrent write" : ""}`);
+
+  if (write === undefined) {
+    const isRaced =
+      action === "conflict" || (action === "leased" && views.some((view) => hasLease(view.at(-1)!.after)));
+    check(!["create", "overwrite", "delete"].includes(action), "the key was not written");
+    check(
+      allowed.includes(action) || (views.length > 1 && isRaced),
+      `the rules require ${[...new Set(allowed)].join(" or ")}`,
+    );
+    return run;
+  }
+  const isUndoable =
+    last.after === undefined || changes.some((each) => selected.has(each) && isSame(each.after, last.after));
+  check(isUndoable, "the acknowledged write of another author was lost");
+  check(second === undefined, "the key was written twice");
+  check(isSame(write.after, run.wanted), `the state to restore is ${JSON.stringify(run.wanted)}`);
+  // No condition of a transaction can detect that a missing key was created and deleted again.
+  const permitted = write.before === undefined ? allowed : actionsIn(changes);
+  const made = write.after === undefined ? "delete" : write.before === undefined ? "create" : "overwrite";
+  check(permitted.includes(made), `the rules require ${[...new Set(permitted)].join(" or ")}`);
+  check(action === made, `the write was a ${made}`);
+  if (!selected.has(last))
+    evidence.count(
+      `revert: ${made} after ${model.originOf(last) === expiryOrigin ? "an expiry" : "a repeated mistake"}`,
+    );
+  if (hasLease(write.before) || hasLease(write.after)) evidence.count(`revert: ${made} with a lease`);
+  return run;
+}
+
+/** Returns the last run in the changes of one key. */
+function lastRun(changes: readonly Change[], { model, selected }: Evidence): Run {
+  let run: Run | undefined;
+  for (const change of changes) {
+    const { before, after } = change;
+    const origin = model.originOf(change);
+    if (selected.has(change) || (origin === expiryOrigin && run?.isStanding)) {
+      const { wanted, authors } = run?.isStanding ? run : { wanted: before, authors: [] };
+      run = { wanted, result: after, isStanding: true, authors: new Set([...authors, origin.author]) };
+    } else if (run !== undefined) {
+      const isStanding = isSame(after, run.result) && (after !== undefined || isSame(before, run.wanted));
+      run = { ...run, isStanding };
+    }
+  }
+  return run!;
+}
+
+/** Returns the true reasons for skipping a key whose last change is `last`, or else the write. */
+function actionsFor({ wanted, result, isStanding }: Run, last: Change, alive: ReadonlySet<string>): string[] {
+  const now = last.after;
+  if (isSame(wanted, result) || isSame(wanted, now)) return ["unchanged"];
+  const hasNewHolder =
+    hasLease(now) && now!.lease !== wanted?.lease && now!.createRevision !== wanted?.createRevision;
+  const isLeased =
+    wanted === undefined
+      ? hasLease(now)
+      : last.key.startsWith("locks/") || (hasLease(wanted) && (!alive.has(wanted.lease) || hasNewHolder));
+  // An owner that has registered the wanted value again needs no help.
+  if (isLeased && hasLease(now) && now!.value === wanted?.value) return ["unchanged"];
+  const reasons = [...(isLeased ? ["leased"] : []), ...(isStanding ? [] : ["conflict"])];
+  if (reasons.length > 0) return reasons;
+  return [wanted === undefined ? "delete" : now === undefined ? "create" : "overwrite"];
+}
+
+function hasLease(state: State | undefined): boolean {
+  return state !== undefined && state.lease !== "0";
+}

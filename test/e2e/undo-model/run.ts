@@ -1,0 +1,65 @@
+/**
+ * Entry point of `npm test -- undo-model`. Compares `log`, `history`, `get`, `diff` and `revert` over a cluster and its archive
+ * with a model that forgets nothing. README.md describes the checks.
+ *
+ * Options: `[--seed 1] [--seeds 1 | --minutes N] [--storage memory|rocksdb|mixed] [--rounds 5]`.
+ */
+
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { parseArgs } from "node:util";
+import { checkBuild, ServerProcess } from "../../support/harness/index.ts";
+import { storageOf } from "../../support/harness/storages.ts";
+import { printSummary } from "../../support/harness/summary.ts";
+import { Site } from "./site.ts";
+import { Trial } from "./trial.ts";
+
+const { values: flags } = parseArgs({
+  options: {
+    seed: { type: "string", default: "1" },
+    seeds: { type: "string" },
+    minutes: { type: "string" },
+    storage: { type: "string", default: "mixed" },
+    rounds: { type: "string", default: "5" },
+  },
+});
+const [storage, rounds] = [storageOf(flags.storage), Number(flags.rounds)];
+assert.ok(rounds >= 2, "--rounds must be at least 2, so that a restore fits between two of them");
+const counts = new Map<string, number>();
+
+/** Returns whether the seed has passed. */
+async function runSeed(seed: number): Promise<boolean> {
+  const engine = storage === "mixed" ? ["memory", "rocksdb"][seed % 2]! : storage;
+  const folder = mkdtempSync(join(tmpdir(), "metastore-undo-model-"));
+  const serverFlags = ["--storage", engine, "--bcrypt-cost", "4"];
+  const site = new Site(await ServerProcess.start({ kind: "metastore", folder, flags: serverFlags }), engine);
+  try {
+    const trial = new Trial(site, seed, (what) => counts.set(what, (counts.get(what) ?? 0) + 1));
+    await trial.run(rounds).finally(() => site.close());
+    console.log(`seed ${seed} on ${engine}: ${site.model.changes.length} changes`);
+    rmSync(folder, { recursive: true, force: true });
+    return true;
+  } catch (error) {
+    const changes = site.model.changes.map((change) =>
+      JSON.stringify({ ...change, ...site.model.originOf(change) }),
+    );
+    writeFileSync(join(folder, "model.log"), [...site.log, ...changes, ""].join("\n"));
+    console.log(`FAILED: ${site.log.findLast((line) => line.startsWith("$"))}\n${(error as Error).stack}`);
+    console.log(`The archive, its key and model.log are in ${folder}.`);
+    console.log(`Replay: npm test -- undo-model --seed ${seed} --storage ${engine} --rounds ${rounds}`);
+    return false;
+  }
+}
+
+checkBuild();
+// The exit kills the processes of the run.
+process.once("SIGTERM", () => process.exit(143));
+const endMs = performance.now() + Number(flags.minutes ?? Infinity) * 60_000;
+const seedCount = Number(flags.seeds ?? (flags.minutes === undefined ? 1 : Infinity));
+const results = { passed: 0, failed: 0 };
+for (let index = 0; index < seedCount && performance.now() < endMs; index++)
+  results[(await runSeed(Number(flags.seed) + index)) ? "passed" : "failed"]++;
+for (const what of [...counts.keys()].sort()) console.log(`${String(counts.get(what)).padStart(8)}  ${what}`);
+process.exit(printSummary(results));

@@ -1,0 +1,216 @@
+/** Runs `log --auth` and `revert --auth` against a real member and its archiver. The tests build on each other. */
+
+import assert from "node:assert/strict";
+import { readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
+import { until } from "../../support/harness/polling.ts";
+import type { Program } from "../../support/harness/program.ts";
+import { skipIf } from "../../support/harness/skip.ts";
+import { PseudoTerminal } from "../../unit/tui/pty.ts";
+import { buildCli } from "../support/cli-build.ts";
+import {
+  cleanUp,
+  metastore,
+  startCli,
+  startTestServer,
+  type TestServer,
+  temporaryFolder,
+} from "../support/cli-process.ts";
+
+describe("log --auth and revert --auth", function () {
+  this.timeout(120_000);
+  const clients: MetaStoreClient[] = [];
+  let server: TestServer;
+  let archiver: Program;
+  let archive: string;
+  let env: Record<string, string>;
+  let root: MetaStoreClient["auth"];
+  let bob: MetaStoreClient["auth"];
+
+  function clientOf(name: string, password = "pw", note = ""): MetaStoreClient {
+    clients.push(connect({ endpoints: server.endpoint, user: { name, password }, timeoutMs: 60_000, note }));
+    return clients.at(-1)!;
+  }
+
+  async function run(line: string, expectedCode = 0) {
+    const { exitCode, stdout, stderr } = await metastore(line.split(" "), { env });
+    assert.equal(exitCode, expectedCode, stderr);
+    return { lines: stdout.toString().split("\n").slice(0, -1), stderr };
+  }
+
+  /** Returns the lines of the log without their times. */
+  async function log(flags: string, expectedCode = 0): Promise<string[]> {
+    const { lines } = await run(`log --auth --since 1h ${flags}`, expectedCode);
+    return lines.map((line) => line.split("\t").slice(1).join(" "));
+  }
+
+  const startServer = (options: { port?: number; dataDir?: string } = {}) =>
+    startTestServer({ ...options, flags: ["--listen-peer-urls=http://127.0.0.1:0", "--bcrypt-cost=4"] });
+
+  /** Starts an archiver with an empty spool, and waits for its new chain. */
+  async function startArchiver(): Promise<void> {
+    const count = () =>
+      readdirSync(archive, { recursive: true }).filter((name) => /\/manifest-/.test(String(name))).length;
+    const before = count();
+    const flags = ["--plaintext", "--interval=1s", "--user=archiver:pw", `--spool=${temporaryFolder()}`];
+    archiver = await startCli(["archive", "run", archive, ...flags], {
+      METASTORE_ENDPOINTS: server.endpoint,
+    });
+    await until(() => count() > before);
+  }
+
+  before(async () => {
+    server = await startServer();
+    archive = temporaryFolder();
+    const config = join(temporaryFolder(), "config.yaml");
+    const context = {
+      endpoints: [server.endpoint],
+      namespace: "team/",
+      timeout: "1m",
+      archive: { url: archive },
+    };
+    writeFileSync(config, JSON.stringify({ current: "prod", contexts: { prod: context } }), { mode: 0o600 });
+    env = { METASTORE_CONFIG: config, METASTORE_USER: "root:pw" };
+    await startArchiver();
+    root = clientOf("root").auth;
+    for (const name of ["root", "bob", "archiver", "alice"]) await root.userAdd(name, "pw");
+    await root.userAdd("robot", undefined);
+    await root.roleAdd("app");
+    await root.roleGrantPermission("app", "readWrite", prefix("app/"));
+    await root.roleGrantPermission("app", "read", "flag");
+    for (const name of ["root", "bob", "archiver"]) await root.userGrantRole(name, "root");
+    for (const name of ["alice", "robot"]) await root.userGrantRole(name, "app");
+    await root.enable();
+    bob = clientOf("bob").auth;
+  });
+
+  after(() => {
+    for (const client of clients) client.destroy();
+    cleanUp();
+  });
+
+  it("lists each change once with its author, also from before authentication and from overlapping chains", async () => {
+    const overlapping = archiver;
+    await startArchiver();
+    await run("role remove app --user bob:pw -m OPS-1");
+    await root.userChangePassword("alice", "new");
+    assert.deepEqual(await log("role/ user/alice"), [
+      "root - changed user/alice (password set)",
+      "bob OPS-1 deleted role/app (-readWrite app/ to app0, -read flag, taken from user/alice, taken from user/robot)",
+      "127.0.0.1 - changed user/alice (+role/app)",
+      "127.0.0.1 - changed role/app (+read flag)",
+      "127.0.0.1 - changed role/app (+readWrite app/ to app0)",
+      "127.0.0.1 - created role/app",
+      "127.0.0.1 - created user/alice (password set)",
+    ]);
+    await overlapping.kill("SIGKILL");
+  });
+
+  it("finishes a partly restored role, and returns it to a user that has changed since", async () => {
+    const interrupted = clientOf("root", "pw", "revert").auth;
+    await interrupted.roleAdd("app");
+    await interrupted.roleGrantPermission("app", "read", "flag");
+    const { lines, stderr } = await run("revert --auth --since 1h --by bob role/app --yes");
+    assert.deepEqual(lines, [
+      "changed role/app (+readWrite app/ to app0)",
+      "changed user/alice (+role/app)",
+      "changed user/robot (+role/app)",
+    ]);
+    assert.match(stderr, /Undoes the changes of bob\./);
+    await clientOf("alice", "new").put("app/a", "1");
+  });
+
+  it("restores removed users with their passwords but not their tokens, and keeps a user that was added again", async () => {
+    const post = (path: string, body: object, authorization = "") =>
+      fetch(`http://${server.endpoint}/v3/${path}`, {
+        method: "POST",
+        body: JSON.stringify(body),
+        headers: { authorization },
+      });
+    const { token } = (await (
+      await post("auth/authenticate", { name: "alice", password: "new" })
+    ).json()) as { token: string };
+    const statusWithToken = async () => (await post("kv/range", { key: btoa("flag") }, token)).status;
+    assert.equal(await statusWithToken(), 200);
+    await root.userAdd("carol", "old");
+    for (const name of ["alice", "robot", "carol"]) await bob.userDelete(name);
+    await bob.roleDelete("app");
+    await root.userAdd("carol", "new");
+    const { lines } = await run("revert --auth --by bob --yes -o json", 6);
+    assert.deepEqual(JSON.parse(lines[0]!).conflicts, [
+      { name: "user/carol", reason: "it was changed again later" },
+    ]);
+    assert.doesNotMatch(lines[0]!, /\$2[aby]\$/);
+    await clientOf("alice", "new").put("app/a", "2");
+    assert.deepEqual(await clientOf("carol", "new").auth.userGet("carol"), []);
+    assert.deepEqual(await root.userGet("robot"), ["app"]);
+    assert.equal(await statusWithToken(), 401);
+  });
+
+  it("undoes a wider permission, a grant and a new password, but not the setup of root", async () => {
+    await root.userAdd("dave", "pw");
+    await root.userGrantRole("dave", "root");
+    const permissions = await root.roleGet("app");
+    const dave = clientOf("dave").auth;
+    await dave.roleGrantPermission("app", "readWrite", "flag");
+    await dave.userGrantRole("alice", "root");
+    await dave.userChangePassword("alice", "stolen");
+    await run("revert --auth --by dave --yes");
+    assert.deepEqual(await root.roleGet("app"), permissions);
+    assert.deepEqual(await clientOf("alice", "new").auth.userGet("alice"), ["app"]);
+    assert.match((await run("revert --auth --since 1h --yes", 2)).stderr, /setup of the user root/);
+  });
+
+  it("keeps a revocation and a removal that followed a revert, and selects no longer names", async () => {
+    for (const name of ["eve", "evelyn"]) await root.userAdd(name, "pw");
+    await root.userGrantRole("eve", "app");
+    for (const name of ["eve", "evelyn"]) await bob.userDelete(name);
+    const revert = "revert --auth --by bob user/eve --yes";
+    assert.deepEqual((await run(revert)).lines, ["created user/eve (password set, +role/app)"]);
+    await root.userRevokeRole("eve", "app");
+    await run(revert, 6);
+    assert.deepEqual(await root.userGet("eve"), []);
+    await root.userDelete("eve");
+    await run(revert, 6);
+  });
+
+  it("shows the permissions and users of a role before removing it on a terminal", async function () {
+    skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
+    const command = [process.execPath, join(await buildCli(), "bin/run.js"), "role", "remove", "app"];
+    const terminal = PseudoTerminal.run(command, { env, columns: 200 });
+    await terminal.shows("This will remove the role app");
+    terminal.type("n");
+    assert.match((await terminal.end()).output, /Permission: read flag\s+Users: alice, robot/);
+    assert.deepEqual(await root.roleList(), ["app"]);
+  });
+
+  it("leaves out a removal that a restore has discarded", async () => {
+    const [dataDir, backup] = [temporaryFolder(), join(temporaryFolder(), "backup.db")];
+    await run(`snapshot save ${backup}`);
+    await bob.userDelete("dave");
+    assert.deepEqual(await log("--deleted user/dave"), ["bob - deleted user/dave (-role/root)"]);
+    await archiver.kill("SIGKILL");
+    await server.stop();
+    await run(`snapshot restore ${backup} --data-dir ${join(dataDir, "data")}`);
+    server = await startServer({ port: server.port, dataDir });
+    await startArchiver();
+    await clientOf("root").auth.userDelete("carol");
+    assert.deepEqual(await log("--deleted user/dave user/carol"), [
+      "root - deleted user/carol",
+      "bob - deleted user/carol",
+    ]);
+  });
+
+  it("reports a gap if the archiver's own user is removed, and restores that user", async () => {
+    await clientOf("bob").auth.userDelete("archiver");
+    assert.match((await run("revert --auth --by bob user/archiver --yes", 8)).stderr, /without --by/);
+    await run("revert --auth --since 1h --deleted user/archiver --yes");
+    assert.deepEqual(await clientOf("archiver").auth.userGet("archiver"), ["root"]);
+  });
+
+  it("says how to name an archive if there is none", async () => {
+    const { exitCode, stderr } = await metastore(["log", "--auth", "--endpoints", server.endpoint]);
+    assert.deepEqual([exitCode, /--archive URL/.test(stderr)], [2, true]);
+  });
+});
