@@ -150,10 +150,10 @@ function runSuite({ command: [program, ...ownArgs] }: Suite, args: readonly stri
 function printList(): void {
   for (const tier of tiers)
     console.log(
-      `${tier.padEnd(19)}A tier of about ${Math.ceil(minutesOf(tier))} min. "npm test -- ${tier} --list" shows its steps.`,
+      `${tier.padEnd(24)}A tier of about ${Math.ceil(minutesOf(tier))} min. "npm test -- ${tier} --list" shows its steps.`,
     );
   for (const [name, { summary, needs }] of Object.entries<Suite>(suites))
-    console.log(`${name.padEnd(19)}${summary}${needs === undefined ? "" : ` (needs ${needs.join(", ")})`}`);
+    console.log(`${name.padEnd(24)}${summary}${needs === undefined ? "" : ` (needs ${needs.join(", ")})`}`);
 }
 
 async function main(args: string[]): Promise<number> {
