@@ -35,12 +35,13 @@ import { type PeerFlags, peerConfig } from "../../../support/peer-config.ts";
 
 export const CLUSTER_ID = 0xfeed_0000_0000_0001n;
 
-/** Short timeouts that keep the tests of timeouts and retries fast. */
-export const quickLimits = {
-  linkHeartbeatMs: 60,
+/**
+ * Short delays between attempts. Timeouts keep their production values, because a short one closes healthy connections
+ * when the host pauses the process. A test of a timeout sets that timeout itself.
+ */
+const quickLimits = {
   redialMsMin: 5,
   redialMsMax: 40,
-  dialTimeoutMs: 500,
   dialStaggerMs: 200,
   closeGraceMs: 100,
 } as const;

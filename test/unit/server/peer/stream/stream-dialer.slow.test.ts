@@ -143,7 +143,7 @@ describe("A member connecting to a peer", () => {
       attempts = attempt;
       accept(socket);
     });
-    const member = await open([silent]);
+    const member = await open([silent], { linkHeartbeatMs: 60 });
     await until(() => /did not respond in time/.test(logged(member, "lost TCP streaming").join()), "lost");
     await until(() => attempts >= 2, "connected again");
   });
