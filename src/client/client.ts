@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import type { Socket } from "node:net";
 import { createDeferred } from "../lib/async/deferred.ts";
 import { UsageError } from "../lib/errors.ts";
-import { brand } from "../lib/identity/brand.ts";
+import { brand } from "../lib/brand.ts";
 import { type Environment, environmentSetting, parseBoolean, parseDuration } from "../lib/settings.ts";
 import { AuthClient } from "./auth.ts";
 import { type ClientClock, systemClock, type Timer } from "./clock.ts";

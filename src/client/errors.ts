@@ -5,7 +5,7 @@
 
 import { type ErrorName, errorTable, type GrpcCode, grpcCode } from "../lib/errors.ts";
 import { findDiscontinuity, type HistoryPoint } from "../lib/history.ts";
-import { brand } from "../lib/identity/brand.ts";
+import { brand } from "../lib/brand.ts";
 
 /** The canonical names of the gRPC status codes. */
 const statusNames = {

@@ -11,7 +11,7 @@ import {
   reportRecord,
   reportText,
   type Source,
-} from "../cli/doctor/index.ts";
+} from "../doctor/index.ts";
 import {
   CommandError,
   ConnectedCommand,

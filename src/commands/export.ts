@@ -11,9 +11,9 @@ import { escapeControls, quotedKey } from "../cli/output/escape.ts";
 import type { Output } from "../cli/output/output.ts";
 import { namespaceOf } from "../cli/plan/index.ts";
 import { withProgress } from "../cli/terminal/progress.ts";
-import type { ExportedKey } from "../cli/transfer/formats/entry.ts";
-import { loadFormat, type TextFormat } from "../cli/transfer/formats/index.ts";
-import { BACKUP_ID, type ExportPoint, namespacedPoint } from "../cli/transfer/formats/source.ts";
+import type { ExportedKey } from "../transfer/formats/entry.ts";
+import { loadFormat, type TextFormat } from "../transfer/formats/index.ts";
+import { BACKUP_ID, type ExportPoint, namespacedPoint } from "../transfer/formats/source.ts";
 import {
   BackupKeys,
   type BackupRecord,
@@ -22,7 +22,7 @@ import {
   Spool,
   textFormats,
   writeDirectory,
-} from "../cli/transfer/index.ts";
+} from "../transfer/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { NodeFs } from "../lib/fs/fs.ts";
 import { limits } from "../lib/limits.ts";

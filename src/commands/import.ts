@@ -26,7 +26,7 @@ import {
   SortedInput,
   type TextFormat,
   textFormats,
-} from "../cli/transfer/index.ts";
+} from "../transfer/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
 

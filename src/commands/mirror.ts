@@ -27,7 +27,7 @@ import {
   readHeader,
   runMirror,
   verify,
-} from "../cli/mirror/index.ts";
+} from "../mirror/index.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
 import { HeldSignals, type Plan, questionFor } from "../cli/plan/index.ts";
 import { confirm, yesFlag } from "../cli/terminal/confirm.ts";

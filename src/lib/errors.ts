@@ -1,6 +1,6 @@
 /** The error classes that all modules share, and the table of errors that the server returns to clients. */
 
-import { brand } from "./identity/brand.ts";
+import { brand } from "./brand.ts";
 
 /** gRPC status codes (grpc.io, "Status codes and their use in gRPC"). */
 export const grpcCode = {

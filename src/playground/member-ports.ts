@@ -1,7 +1,7 @@
 /** Chooses free loopback ports for the local test cluster that `metastore playground` starts. */
 
 import { createServer } from "node:net";
-import { bind } from "../lib/net/bind.ts";
+import { bind } from "../lib/bind.ts";
 
 /** Ports of one member on the loopback interface. */
 export interface MemberPorts {

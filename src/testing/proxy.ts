@@ -4,7 +4,7 @@
  */
 
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
-import { bind } from "../lib/net/bind.ts";
+import { bind } from "../lib/bind.ts";
 
 const HOST = "127.0.0.1";
 

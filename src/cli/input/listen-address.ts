@@ -2,7 +2,7 @@
 
 import type { Server } from "node:net";
 import { UsageError } from "../../lib/errors.ts";
-import { bind } from "../../lib/net/bind.ts";
+import { bind } from "../../lib/bind.ts";
 
 /**
  * Parses HOST:PORT, with an IPv6 address in brackets.

@@ -12,7 +12,7 @@ import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { ExplainedError } from "../errors/explained-error.ts";
 import { parseLeaseId } from "../input/lease-id.ts";
 import { quotedKey } from "../output/escape.ts";
-import { inputError } from "../transfer/formats/entry.ts";
+import { inputError } from "../../transfer/formats/entry.ts";
 import { inBatches } from "./batches.ts";
 import { describeDiscontinuity } from "./discontinuity.ts";
 import type { Journal, Outcome } from "./journal.ts";

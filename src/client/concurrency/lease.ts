@@ -1,7 +1,7 @@
 /** The object that `client.lease()` returns: a lease that is kept alive. Locks and sessions build on it. */
 
 import { EMPTY } from "../../lib/bytes.ts";
-import { brand } from "../../lib/identity/brand.ts";
+import { brand } from "../../lib/brand.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
 import type { Timer } from "../clock.ts";
 import { closedError, closedText, inContext, type MetaStoreError } from "../errors.ts";

@@ -2,7 +2,7 @@
 
 import type { CommitTimesRequest, CommitTimesResponse } from "../../codec/index.ts";
 import { errorTable } from "../../lib/errors.ts";
-import { brand } from "../../lib/identity/brand.ts";
+import { brand } from "../../lib/brand.ts";
 import { limits } from "../../lib/limits.ts";
 import { MetaStoreError } from "../errors.ts";
 import { allKeys } from "../kv/key.ts";

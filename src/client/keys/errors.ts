@@ -1,7 +1,7 @@
 /** The errors of conditional writes and typed views. A call that fails with one has not changed any key. */
 
 import { grpcCode } from "../../lib/errors.ts";
-import { brand } from "../../lib/identity/brand.ts";
+import { brand } from "../../lib/brand.ts";
 import { MetaStoreError } from "../errors.ts";
 
 /** The error for a conditional write whose key is not at the expected revision. Nothing was written. */

@@ -4,7 +4,7 @@
  */
 
 import { createHash } from "node:crypto";
-import { sharedValue } from "../../lib/identity/brand.ts";
+import { sharedValue } from "../../lib/brand.ts";
 import { type Leaf, leafId, leavesOf, partAt, plain } from "./plain.ts";
 
 /** The number of digests after which a generation is replaced. At least this many are remembered. */

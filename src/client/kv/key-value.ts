@@ -4,7 +4,7 @@ import { isUtf8 } from "node:buffer";
 import { type InspectOptions, inspect } from "node:util";
 import type { KeyValue as KeyValueMessage } from "../../codec/index.ts";
 import { toBytes, toUtf8 } from "../../lib/bytes.ts";
-import { brand } from "../../lib/identity/brand.ts";
+import { brand } from "../../lib/brand.ts";
 import { parseJson } from "../../lib/json.ts";
 
 /**

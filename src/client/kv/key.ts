@@ -4,7 +4,7 @@
 
 import { types } from "node:util";
 import { type ByteString, EMPTY, fromBytes, fromUtf8, OPEN_END, prefixEnd } from "../../lib/bytes.ts";
-import { brand } from "../../lib/identity/brand.ts";
+import { brand } from "../../lib/brand.ts";
 import { checkArgument, checkText, describeValue, kinds } from "../validate.ts";
 
 /**

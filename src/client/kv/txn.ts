@@ -1,7 +1,7 @@
 /** Builders for transactions: conditions (`compare`), operations (`op`) and the transaction itself. */
 
 import { type CompareUnion, compareResult, compareTarget } from "../../codec/index.ts";
-import { brand } from "../../lib/identity/brand.ts";
+import { brand } from "../../lib/brand.ts";
 import { checkArgument, type Kind, kinds } from "../validate.ts";
 import { type Bytes, type KeyTarget, toByteString, toInterval } from "./key.ts";
 import type { Compare, RequestOp, TxnRequest } from "./messages.ts";

@@ -14,7 +14,7 @@ import { basename, dirname, join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { errorCode } from "../errors.ts";
 import { crc32 } from "../hash/crc32.ts";
-import { bind } from "../net/bind.ts";
+import { bind } from "../bind.ts";
 import { secretUint32 } from "../secure-random.ts";
 
 const POLL_INTERVAL_MS = 10;

@@ -4,7 +4,7 @@
  */
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
-import { bind } from "../../lib/net/bind.ts";
+import { bind } from "../../lib/bind.ts";
 import type { Failpoints } from "./failpoints.ts";
 
 const EXPRESSION_BYTES_MAX = 4_096;

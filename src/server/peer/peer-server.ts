@@ -11,7 +11,7 @@ import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
 import { freeSocketPath } from "../../lib/fs/socket-path.ts";
 import { validateHostHeader } from "../../lib/host-whitelist.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { bind } from "../../lib/net/bind.ts";
+import { bind } from "../../lib/bind.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../tls/index.ts";
 import type { Config, ListenAddress } from "../config/index.ts";

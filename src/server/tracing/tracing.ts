@@ -7,7 +7,7 @@ import type { Attributes, Context, Span, Tracer } from "@opentelemetry/api";
 import { createDeferred } from "../../lib/async/deferred.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { codeNameOf, type GrpcCode, grpcCode, UsageError } from "../../lib/errors.ts";
-import { installCommand } from "../../lib/fs/install-command.ts";
+import { installCommand } from "../../lib/install-command.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { CallObserver } from "../api/index.ts";
 import type { TracingConfig } from "../config/index.ts";

@@ -7,9 +7,9 @@ import { formatErrorReport, toErrorReport } from "../../../src/cli/errors/error-
 import { Journal } from "../../../src/cli/plan/journal.ts";
 import type { Plan } from "../../../src/cli/plan/plan.ts";
 import { stoppedError } from "../../../src/cli/plan/report.ts";
-import { toSourceToken } from "../../../src/cli/transfer/formats/source.ts";
-import { planImport, readEntries, SortedInput, Spool } from "../../../src/cli/transfer/index.ts";
-import type { ImportOptions } from "../../../src/cli/transfer/plan.ts";
+import { toSourceToken } from "../../../src/transfer/formats/source.ts";
+import { planImport, readEntries, SortedInput, Spool } from "../../../src/transfer/index.ts";
+import type { ImportOptions } from "../../../src/transfer/plan.ts";
 import * as library from "../../../src/client/index.ts";
 import { startCluster, startServer, type TestCluster } from "../../../src/testing/index.ts";
 import { write } from "../history/fixture.ts";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { cpSync, mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { mock } from "node:test";
-import type { Finding } from "../../../src/cli/doctor/index.ts";
+import type { Finding } from "../../../src/doctor/index.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { temporaryVariables } from "../../support/harness/environment.ts";
 import { until } from "../../support/harness/polling.ts";

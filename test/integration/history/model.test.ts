@@ -4,7 +4,7 @@
  */
 
 import assert from "node:assert/strict";
-import { Spool } from "../../../src/cli/transfer/index.ts";
+import { Spool } from "../../../src/transfer/index.ts";
 import { between, type KeyValue, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
 import { planRollback } from "../../../src/undo/index.ts";

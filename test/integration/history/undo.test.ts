@@ -5,7 +5,7 @@ import { appendFileSync, readFileSync, statSync, truncateSync } from "node:fs";
 import { assertSameCluster, PlanFile } from "../../../src/cli/plan/index.ts";
 import { Journal } from "../../../src/cli/plan/journal.ts";
 import { Plan } from "../../../src/cli/plan/plan.ts";
-import { Spool } from "../../../src/cli/transfer/index.ts";
+import { Spool } from "../../../src/transfer/index.ts";
 import { allKeys, type MetaStoreClient, op } from "../../../src/client/index.ts";
 import { keySetOf, planRevert, planRollback, Selection } from "../../../src/undo/index.ts";
 import type { SelectionFlagValues } from "../../../src/undo/selection.ts";

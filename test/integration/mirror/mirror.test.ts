@@ -4,14 +4,14 @@ import assert from "node:assert/strict";
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { ExitWith } from "../../../src/cli/errors/exit-codes.ts";
-import { Continuity } from "../../../src/cli/mirror/continuity.ts";
+import { Continuity } from "../../../src/mirror/continuity.ts";
 import {
   assertDistinct,
   type Clusters,
   type MirrorEvent,
   runMirror,
   verify,
-} from "../../../src/cli/mirror/index.ts";
+} from "../../../src/mirror/index.ts";
 import type { HeldSignals } from "../../../src/cli/plan/index.ts";
 import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { startCluster, startServer, type TestCluster } from "../../../src/testing/index.ts";

@@ -19,7 +19,7 @@ import { guardServer } from "../../../lib/exceptions/guard-server.ts";
 import { freeSocketPath } from "../../../lib/fs/socket-path.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import { bind } from "../../../lib/net/bind.ts";
+import { bind } from "../../../lib/bind.ts";
 import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../../tls/index.ts";
 import { FairScheduler } from "../grpc/index.ts";
 import { costBytes } from "../memory/client-account.ts";

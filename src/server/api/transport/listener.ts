@@ -12,7 +12,7 @@ import { guardConnection } from "../../../lib/exceptions/connection-boundary.ts"
 import { guardServer } from "../../../lib/exceptions/guard-server.ts";
 import { freeSocketPath } from "../../../lib/fs/socket-path.ts";
 import { limits } from "../../../lib/limits.ts";
-import { bind } from "../../../lib/net/bind.ts";
+import { bind } from "../../../lib/bind.ts";
 import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../../tls/index.ts";
 import { costBytes } from "../memory/client-account.ts";
 import { addressOf } from "./bind-address.ts";

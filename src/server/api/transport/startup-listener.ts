@@ -9,7 +9,7 @@ import { errorCode } from "../../../lib/errors.ts";
 import { guardServer } from "../../../lib/exceptions/guard-server.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import { bind } from "../../../lib/net/bind.ts";
+import { bind } from "../../../lib/bind.ts";
 import { addressOf } from "./bind-address.ts";
 import type { ConnectionLimiter } from "./connection-limiter.ts";
 

@@ -3,7 +3,7 @@
 import { alarmAction, alarmType } from "../../../codec/index.ts";
 import type { Timer } from "../../../lib/clock.ts";
 import { RequestError, StorageFailure } from "../../../lib/errors.ts";
-import { docsPointer } from "../../../lib/fs/docs-pointer.ts";
+import { docsPointer } from "../../../lib/docs-pointer.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { memberItself } from "../../auth/index.ts";
 import type { ContentHash } from "../../mvcc/index.ts";

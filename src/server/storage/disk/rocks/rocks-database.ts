@@ -5,7 +5,7 @@ import { dirname, join } from "node:path";
 import { assert } from "../../../../lib/assert.ts";
 import { StorageFailure, UsageError } from "../../../../lib/errors.ts";
 import { DirectoryLocked, type Fs, type FsLock, NodeFs } from "../../../../lib/fs/fs.ts";
-import { installCommand } from "../../../../lib/fs/install-command.ts";
+import { installCommand } from "../../../../lib/install-command.ts";
 import { limits } from "../../../../lib/limits.ts";
 import { recoveryHint } from "../../recovery-hint.ts";
 import type {
