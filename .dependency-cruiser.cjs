@@ -23,8 +23,11 @@ const layers = [
   ["server", "^src/server/[^/]+\\.ts$"],
 ];
 
+/** The modules that implement commands. They build on cli/. */
+const features = "archive|undo|doctor|mirror|transfer";
+
 /** The modules above the server's layers: the client library and the command-line program. */
-const applications = "^src/(client|cli|archive|undo|monitor|tui|playground|testing|commands|index\\.ts)";
+const applications = `^src/(client|cli|${features}|monitor|tui|playground|testing|commands|index\\.ts)`;
 
 const layerRules = layers.map(([name, path], position) => ({
   name: `${name}-imports-lower-layers`,
@@ -36,6 +39,7 @@ const layerRules = layers.map(([name, path], position) => ({
 
 const modules = [
   ...["tls", "codec", "client", "archive", "archive/store", "undo", "monitor", "tui", "playground", "testing"],
+  ...["doctor", "mirror", "transfer"],
   ...[
     ...["raft", "storage", "storage/disk", "storage/snapshot", "storage/wal", "auth", "mvcc", "lease", "watch"],
     ...["state", "backup-format", "node", "peer", "api", "config", "failpoints", "logging", "metrics"],
@@ -98,7 +102,7 @@ module.exports = {
     {
       name: "only-commands-and-undo-import-server",
       severity: "error",
-      from: { path: "^src/(client|cli|archive|monitor|tui|playground)/" },
+      from: { path: "^src/(client|cli|archive|doctor|mirror|transfer|monitor|tui|playground)/" },
       to: { path: "^src/server/" },
     },
     {
@@ -112,6 +116,19 @@ module.exports = {
       severity: "error",
       from: { path: "^src/", pathNot: "^src/(undo|commands)/" },
       to: { path: "^src/undo/" },
+    },
+    {
+      name: "only-commands-import-mirror-and-transfer",
+      severity: "error",
+      from: { path: "^src/([^/]+)", pathNot: "^src/commands/" },
+      to: { path: "^src/(mirror|transfer)/", pathNot: "^src/$1/" },
+    },
+    {
+      name: "only-commands-and-archive-import-doctor",
+      comment: "The archive reports its check as findings of doctor.",
+      severity: "error",
+      from: { path: "^src/", pathNot: "^src/(doctor|archive|commands)/" },
+      to: { path: "^src/doctor/" },
     },
     {
       name: "testing-is-a-separate-entry-point",
@@ -133,25 +150,30 @@ module.exports = {
       from: { path: "^src/client/" },
       to: { path: "^src/(cli|monitor|tui|playground|commands)/" },
     },
-    { name: "monitor-below-tui", severity: "error", from: { path: "^src/monitor/" }, to: { path: "^src/tui/" } },
+    {
+      name: "monitor-below-cli-and-tui",
+      severity: "error",
+      from: { path: "^src/monitor/" },
+      to: { path: "^src/(cli|tui)/" },
+    },
     {
       name: "cli-below-commands",
       severity: "error",
-      from: { path: "^src/(cli|archive|undo|monitor|tui|playground)/" },
+      from: { path: `^src/(cli|${features}|monitor|tui|playground)/` },
       to: { path: "^src/commands/" },
     },
     {
       name: "console-runs-in-a-browser",
-      comment: "The web console shares only the REST API's types, text formatting and the monitor's model.",
+      comment: "The web console shares only the API's definitions, text formatting and the monitor's model.",
       severity: "error",
       from: { path: "^src/console/" },
-      to: { path: "^src/", pathNot: "^src/(console/|lib/(rest|text)/|monitor/model/index\\.ts)" },
+      to: { path: "^src/", pathNot: "^src/(console/|lib/(api|text)/|monitor/model/index\\.ts)" },
     },
     {
       name: "no-node-in-the-browser",
       comment: "The web console and the code that it shares may not import Node modules.",
       severity: "error",
-      from: { path: "^src/(console/|lib/(rest|text)/|monitor/model/)" },
+      from: { path: "^src/(console/|lib/(api|text)/|monitor/model/)" },
       to: { dependencyTypes: ["core"] },
     },
     {
@@ -212,7 +234,7 @@ module.exports = {
       severity: "error",
       from: {
         path: "^src/(lib|tls|codec|server)/",
-        pathNot: [`^src/lib/(log-file|fs/(fs|socket-path|install-command|docs-pointer|${fsInternals}))\\.ts$`],
+        pathNot: [`^src/lib/(log-file|import-optional|install-command|docs-pointer|fs/(fs|socket-path|${fsInternals}))\\.ts$`],
       },
       to: { path: "^(node:)?fs(/promises)?$" },
     },

@@ -11,9 +11,13 @@ const { loadProgram } = require("./code-cache.js");
 
 const root = join(__dirname, "..");
 const path = join(root, "dist", "program.cjs");
+// Only a clone has no build. `npx metastore` works there as `npm start` does.
 if (!existsSync(path)) {
-  process.stderr.write("Error: metastore is not built yet\nTry:   npm run build\n");
-  process.exit(1);
+  const prepare = join(root, "scripts", "prepare.js");
+  const { status } = require("node:child_process").spawnSync(process.execPath, [prepare], {
+    stdio: ["ignore", 2, 2],
+  });
+  if (status !== 0) process.exit(1);
 }
 // Dependencies look up the home directory as they load, which throws for a user id without a passwd entry.
 if (process.env.HOME === undefined) {
@@ -27,6 +31,7 @@ if (process.env.HOME === undefined) {
 // without a command.
 const isEtcd = basename(process.argv[1]) === "etcd";
 const given = process.argv.slice(2);
+// The CLI explains that these two commands need etcd's own program.
 const isProxy = ["gateway", "grpc-proxy"].includes(given[0]);
 const format = process.env.ETCD_LOG_FORMAT ? [] : ["--log-format=json"];
 const words = isEtcd && !isProxy ? ["serve", ...format, ...given] : given;

@@ -25,7 +25,7 @@ await client.leases.revoke(lease.id);
 // The second worker acquires the lock, with a higher fencing token, and does the work.
 await using second = await client.lock("invoicing", { waitMs: 5_000 });
 await second.put("invoices/7", "from the second worker");
-archive.write("from the second worker", second.revision);
+archive.write("from the second worker", second.token);
 
 // The first worker continues without checking `first.signal`.
 try {
@@ -34,7 +34,7 @@ try {
   if (!(error instanceof LockLostError)) throw error;
   console.log("the store rejected the first worker");
 }
-if (!archive.write("from the first worker", first.revision))
+if (!archive.write("from the first worker", first.token))
   console.log("the archive rejected the first worker");
 
 console.log("store:", (await client.get("invoices/7"))?.string());

@@ -6,7 +6,7 @@ const typedoc = "node_modules/typedoc/bin/typedoc";
 
 /** The arguments of the Node processes that generate each reference. */
 const references = {
-  api: [[typedoc], [typedoc, "--options", "typedoc.testing.json"]],
+  api: [[typedoc], [typedoc, "--options", "typedoc.testing.json"], ["scripts/api-report.js"]],
   cli: [["scripts/prepare.js"], ["scripts/cli-reference.js"]],
   flags: [["--import", "tsx", "scripts/flags-reference.ts"]],
   metrics: [["--import", "tsx", "scripts/metrics-reference.ts"]],

@@ -1,7 +1,8 @@
 // Makes a checkout ready to run: installs the dependencies if they are missing, and builds if the sources have changed.
 //
-// `npm start` and `npm test` run this first, so it may import only Node's own modules. npm also runs it after `npm ci`, before
-// `npm pack`, and for `npx metastore` inside the checkout. An up-to-date build is left alone, because a server may be running from it.
+// `npm start`, `npm test`, `npm pack` and `npm run bench` run this first, so it may import only Node's own modules. `npm ci` runs it
+// as the `dependencies` script, which applies only to the root project. Package managers would treat a `prepare` script as an install
+// script of the packed package. An up-to-date build is left alone, because a server may be running from it.
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -21,7 +22,7 @@ function areDependenciesInstalled() {
   });
 }
 
-/** Runs a command with its output on stderr, because scripts read the stdout of `npm pack` and `npx metastore`. */
+/** Runs a command with its output on stderr, because scripts read the stdout of `npm pack`. */
 function run(description, program, args) {
   console.error(`${description}...`);
   try {

@@ -1,17 +1,101 @@
 /**
- * A Node.js client for MetaStore and any other server that implements the etcd v3 API. Start with {@link connect}.
- *
- * - Client: {@link MetaStoreClient}, {@link ConnectOptions}, {@link CallOptions}
- * - Keys: {@link KvClient}, {@link KeyValue}, {@link prefix}
- * - Transactions: {@link TxnBuilder}, {@link compare}, {@link op}
- * - Watches: {@link Watcher}, {@link WatchOptions}, {@link WatchEvent}
- * - Leases: {@link LeaseClient}, {@link LeaseKeepAlive}
- * - Administration: {@link AuthClient}, {@link ClusterClient}, {@link MaintenanceClient}
- * - Errors: {@link MetaStoreError}, {@link CompactedError}, {@link UsageError}
- *
- * `npm run docs -- api` generates this reference from the doc comments in `src/client`.
- *
- * @packageDocumentation
+ * The exports of `metastore-kv`. A type belongs here only if an application is likely to name it. After a change, run
+ * `npm run docs -- api` to update the API report and the reference.
  */
 
-export * from "./client/index.ts";
+// biome-ignore assist/source/organizeImports: The names are grouped by task.
+export {
+  // Locks, elections and sessions
+  type CampaignOptions,
+  type Election,
+  type ElectionRunOptions,
+  type Leader,
+  type Leadership,
+  type Lease,
+  type LeaseOptions,
+  type Lock,
+  type LockOptions,
+  type Session,
+  // Live configuration
+  type Codec,
+  type Entry,
+  type FollowOptions,
+  type JsonOptions,
+  json,
+  type KeyChange,
+  type Mirror,
+  type MirrorOptions,
+  type StandardSchema,
+  type Synced,
+  text,
+  type UpdateOptions,
+  type ValueChange,
+  type View,
+  type ViewFollowOptions,
+  // Connecting
+  type CallMessage,
+  type CallOptions,
+  type ConnectionEvent,
+  type ConnectOptions,
+  connect,
+  MetaStoreClient,
+  type Namespace,
+  type RetryMessage,
+  type TlsOptions,
+  type User,
+  type WriteCallOptions,
+  // Keys
+  allKeys,
+  type Bytes,
+  between,
+  type ConditionOptions,
+  type CreateOptions,
+  type Deleted,
+  fromKey,
+  type GetOptions,
+  KeyRange,
+  type KeyTarget,
+  KeyValue,
+  type Listing,
+  type ListOptions,
+  type Page,
+  prefix,
+  type WriteOptions,
+  type Written,
+  // Transactions
+  type AtomicOptions,
+  type Compare,
+  compare,
+  type OperationResult,
+  op,
+  type RequestOp,
+  type Transaction,
+  type TransactionView,
+  type Txn,
+  type TxnResult,
+  // Watches
+  type WatchEvent,
+  type Watcher,
+  type WatchOptions,
+  // Errors
+  CompactedError,
+  ConflictError,
+  type ErrorName,
+  ExistsError,
+  type FailureReason,
+  InvalidValueError,
+  LeaseLostError,
+  LockLostError,
+  LockTimeoutError,
+  MetaStoreError,
+  NotFoundError,
+  type Outcome,
+  OutcomeUnknownError,
+  type StatusName,
+  UsageError,
+  // History
+  type Difference,
+  type HistoryChange,
+  type HistoryCompacted,
+  type Stamp,
+} from "./client/index.ts";

@@ -1,13 +1,15 @@
 // `npm run release:check [-- ARCHIVE]` packs the package, installs it into a project and globally, and uses both
-// installations as a user would. With ARCHIVE, it checks that file instead of packing a new one.
+// installations as a user would. It does the same with npm, pnpm and Yarn beside the newest OpenTelemetry. With ARCHIVE,
+// it checks that file instead of packing a new one.
 //
-// Everything is installed into a temporary folder, and nothing is published. Installing RocksDB needs the npm registry.
+// Everything is installed into a temporary folder, and nothing is published. The check needs the npm registry.
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { checkFiles, checkLockfiles, checkThirdPartyFiles, checkVersions } from "./contents.js";
+import { checkPackageManager, installPackageManagers } from "./package-managers.js";
 import { freePort, node, setConfigFile, shell, whileRunning } from "./processes.js";
 
 const repository = fileURLToPath(new URL("../..", import.meta.url));
@@ -81,7 +83,7 @@ async function checkLibrary(file, load) {
     await client.auth.userAdd("alice", "secret");
     const page = await fetch("http://" + cluster.endpoints[0] + "/ui");
     if (!page.ok) throw new Error(await page.text());
-    process.stdout.write((await client.kv.get("greeting")).string());
+    process.stdout.write((await client.get("greeting")).string());
     await client.close();
     await cluster.close();
   })();`;
@@ -123,6 +125,13 @@ const steps = {
     checkExecutable(join(prefix, isWindows ? "" : "bin", "metastore"));
   },
   "RocksDB works in a global installation after the printed command": () => checkRocksDb(globalPackage),
+  "pnpm and Yarn are installed": () => installPackageManagers(scratch),
+  ...Object.fromEntries(
+    ["npm", "pnpm", "yarn"].map((manager) => [
+      `An application works with ${manager}, the newest OpenTelemetry and RocksDB`,
+      () => checkPackageManager(manager, archive, scratch),
+    ]),
+  ),
 };
 
 console.log(

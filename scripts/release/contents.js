@@ -36,9 +36,12 @@ export function checkLockfiles(repository) {
 export function checkFiles(installed) {
   const targetsOf = (value) =>
     typeof value === "string" ? [value] : Object.values(value).flatMap(targetsOf);
-  const { bin, exports, main, types } = JSON.parse(read(installed, "package.json"));
+  const { bin, exports, main, scripts, types } = JSON.parse(read(installed, "package.json"));
+  for (const script of ["preinstall", "install", "postinstall", "prepare"]) {
+    assert.ok(!(script in scripts), `the package must not have the install script "${script}"`);
+  }
   for (const path of [...targetsOf([bin, exports, main, types]), "LICENSE", "NOTICE", "README.md"]) {
-    assert.ok(existsSync(join(installed, path)), `the package lacks ${path}`);
+    assert.ok(existsSync(join(installed, path.replace(/\*$/, ""))), `the package lacks ${path}`);
   }
   const unwanted = filesIn(installed).filter((path) =>
     /^(src|test|bench|dist\/cache|docs\/(internals|reports))\b|\.(pem|log|tgz)$/.test(path),

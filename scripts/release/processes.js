@@ -2,6 +2,7 @@
 import { execFile, execSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:net";
+import { delimiter } from "node:path";
 import { promisify } from "node:util";
 
 /** Maximum time for which a process may run, in milliseconds. */
@@ -15,6 +16,13 @@ const env = Object.fromEntries(
 /** Makes the processes read their contexts from `path` instead of the user's config file. */
 export function setConfigFile(path) {
   env.METASTORE_CONFIG = path;
+}
+
+/** Makes the processes look for programs in `folder` first. */
+export function prependToPath(folder) {
+  // Windows spells the name "Path".
+  const name = Object.keys(env).find((each) => each.toUpperCase() === "PATH");
+  env[name] = `${folder}${delimiter}${env[name]}`;
 }
 
 /** Runs a command line in the platform's shell, and returns its stdout. On Windows, only a shell can start npm. */

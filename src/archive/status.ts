@@ -89,12 +89,17 @@ async function printTimelines(out: Output, { histories, chains }: Catalog, nowMs
     for (const [number, { start, end }] of periods.entries()) {
       const before = periods[number - 1]?.end;
       if (before !== undefined) await out.line(`  gap of ${spanText(start.timeMs - before.timeMs)}`);
-      await out.line(
-        `  ${startTimeText(start.timeMs)} to ${timeText(end.timeMs)}  revisions ${start.revision} to ${end.revision}`,
-      );
+      await out.line(`  ${periodText(start, end)}  revisions ${start.revision} to ${end.revision}`);
     }
     await out.line("");
   }
+}
+
+/** Formats a period with times that lie within it. They have milliseconds if the period contains no whole second. */
+function periodText(start: Point, end: Point): string {
+  const [from, to] = [startTimeText(start.timeMs), timeText(end.timeMs)];
+  if (from <= to) return `${from} to ${to}`;
+  return `${new Date(start.timeMs).toISOString()} to ${new Date(end.timeMs).toISOString()}`;
 }
 
 /** Draws a column as full if all of it can be restored, and as shaded if a period starts or ends in it. */

@@ -6,9 +6,9 @@
 import { statSync } from "node:fs";
 import { Flags } from "@oclif/core";
 import type { ConnectOptions, TlsOptions } from "../client/index.ts";
+import { noteBytesMax, noteProblemOf } from "../lib/api/stamp.ts";
 import { TIMER_MS_MAX } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
-import { noteBytesMax, noteProblemOf } from "../lib/rest/stamp.ts";
 import { type Environment, environmentSetting, parseBoolean, parseDuration } from "../lib/settings.ts";
 import { isContextName } from "./contexts/context.ts";
 import {

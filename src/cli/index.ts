@@ -14,18 +14,10 @@ export {
   certificateRow,
   certificatesAt,
 } from "./certs/certificate-info.ts";
-export {
-  conflictText,
-  findConflict,
-  type Identity,
-  identityText,
-  isSameIdentity,
-} from "./cluster/identity.ts";
 export { joinInstructions } from "./cluster/join-instructions.ts";
 export { type FoundLeader, findLeader } from "./cluster/leader.ts";
 export { checkMembers, type MemberHealth } from "./cluster/member-health.ts";
 export { findMember, hasStarted, memberLabel, parsePeerUrls, toMemberRecord } from "./cluster/members.ts";
-export { planResize, type ResizePlan } from "./cluster/resize-plan.ts";
 export {
   alarmRecord,
   alarmText,
@@ -41,6 +33,7 @@ export { showHelp } from "./dispatch/top-level-args.ts";
 export { isForbidden, isTooLarge, quorumHint } from "./errors/error-report.ts";
 export { CommandError, ExitWith, exitCode, exitCodeMeanings } from "./errors/exit-codes.ts";
 export { ExplainedError } from "./errors/explained-error.ts";
+export { type KeyUse, keyNotFound, looksLikePrefix, noticePrefix } from "./errors/prefix-hint.ts";
 export { tooLargeHint } from "./errors/request-errors.ts";
 export { noteFlag, toConnectOptions, toConnectOptionsFor, withTlsRenewal } from "./flags.ts";
 export { readFileOnce, restartWithHeap } from "./heap-limit.ts";
@@ -63,14 +56,7 @@ export {
 } from "./input/keys.ts";
 export { parseLeaseId } from "./input/lease-id.ts";
 export { newPasswordFlags, newPasswordOf } from "./input/new-password.ts";
-export {
-  localTimeFlag,
-  parseTime,
-  pointFlags,
-  resolveRevision,
-  timeFlag,
-  timeHelp,
-} from "./input/points.ts";
+export { parseTime, pointFlags, resolveRevision, timeFlag, timeHelp } from "./input/points.ts";
 export { linesOfStdin, readInput, takeStdin } from "./input/stdin.ts";
 export { splitWords, withLineNumber } from "./input/txn-text.ts";
 export { MemberChangeCommand, memberArg } from "./member-command.ts";

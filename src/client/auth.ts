@@ -1,8 +1,7 @@
 /** The client for etcd's Auth service. */
 
-import { type HeaderOnlyResponse, permissionType } from "../codec/index.ts";
-import { toBytes } from "../lib/bytes.ts";
-import { type KeyTarget, toInterval } from "./kv/key.ts";
+import { type HeaderOnlyResponse, permissionType, toGrantedPermission } from "../codec/index.ts";
+import { checkUnambiguous, type KeyTarget, toInterval } from "./kv/key.ts";
 import { type Header, toHeader } from "./kv/key-value.ts";
 import { type CallOptions, callOptionKinds } from "./options.ts";
 import { methods, type UnaryMethod } from "./transport/methods.ts";
@@ -50,6 +49,8 @@ export interface AuthStatus {
  * await client.auth.userAdd("alice", "secret");
  * await client.auth.userGrantRole("alice", "app");
  * ```
+ *
+ * @experimental
  */
 export class AuthClient {
   readonly #caller: UnaryCaller;
@@ -245,6 +246,7 @@ export class AuthClient {
     options: CallOptions = {},
   ): Promise<Header> {
     checkArgument("auth.roleGrantPermission", "the type", type, oneOf(...Object.keys(permissionType)));
+    checkUnambiguous("auth.roleGrantPermission", target);
     const { key, rangeEnd } = toInterval(target);
     const perm = { permType: permissionType[type], key, rangeEnd };
     return this.#change(methods.roleGrantPermission, { name: role, perm }, options);
@@ -260,6 +262,7 @@ export class AuthClient {
    * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"permissionNotGranted"`.
    */
   async roleRevokePermission(role: string, target: KeyTarget, options: CallOptions = {}): Promise<Header> {
+    checkUnambiguous("auth.roleRevokePermission", target);
     const { key, rangeEnd } = toInterval(target);
     return this.#change(methods.roleRevokePermission, { role, key, rangeEnd }, options);
   }
@@ -274,12 +277,7 @@ export class AuthClient {
    */
   async roleGet(role: string, options: CallOptions = {}): Promise<GrantedPermission[]> {
     const { perm } = await this.#call(methods.roleGet, { role }, options);
-    const types = Object.keys(permissionType) as PermissionType[];
-    return perm.map(({ permType, key, rangeEnd }) => ({
-      type: types[permType] ?? "read",
-      key: toBytes(key),
-      rangeEnd: toBytes(rangeEnd),
-    }));
+    return perm.map(toGrantedPermission);
   }
 
   /**

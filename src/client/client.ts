@@ -3,8 +3,8 @@
 import { readFileSync } from "node:fs";
 import type { Socket } from "node:net";
 import { createDeferred } from "../lib/async/deferred.ts";
-import { UsageError } from "../lib/errors.ts";
 import { brand } from "../lib/brand.ts";
+import { UsageError } from "../lib/errors.ts";
 import { type Environment, environmentSetting, parseBoolean, parseDuration } from "../lib/settings.ts";
 import { AuthClient } from "./auth.ts";
 import { type ClientClock, systemClock, type Timer } from "./clock.ts";
@@ -42,15 +42,35 @@ import { WatchStream } from "./watch/watch-stream.ts";
  * needed.
  */
 export class MetaStoreClient extends Namespace {
-  /** The low-level API for leases. It mirrors etcd's Lease service. */
+  /**
+   * The low-level API for leases. It mirrors etcd's Lease service.
+   *
+   * @experimental
+   */
   readonly leases: LeaseClient;
-  /** Authentication, users, roles and permissions. */
+  /**
+   * Authentication, users, roles and permissions.
+   *
+   * @experimental
+   */
   readonly auth: AuthClient;
-  /** Cluster membership. */
+  /**
+   * Cluster membership.
+   *
+   * @experimental
+   */
   readonly cluster: ClusterClient;
-  /** Status, health, alarms, backups and other operations on members. */
+  /**
+   * Status, health, alarms, backups and other operations on members.
+   *
+   * @experimental
+   */
   readonly maintenance: MaintenanceClient;
-  /** Limits on what may be stored under a prefix. Only MetaStore supports them. */
+  /**
+   * Limits on what may be stored under a prefix. Only MetaStore supports them.
+   *
+   * @experimental
+   */
   readonly quotas: QuotaClient;
   readonly #scope: Scope;
   readonly #pool: EndpointPool;

@@ -58,6 +58,8 @@ export interface MemberAddOptions extends CallOptions {
  * Lists and changes the members of the cluster. Available as {@link MetaStoreClient.cluster}.
  *
  * Every method rejects with a `TypeError` if an argument has the wrong type or an option is unknown.
+ *
+ * @experimental
  */
 export class ClusterClient {
   readonly #caller: UnaryCaller;

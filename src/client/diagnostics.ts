@@ -9,6 +9,8 @@ import type { MetaStoreError } from "./errors.ts";
 /**
  * The message of the tracing channel `metastore:call`. All events of one unary call share one message, and
  * the call's retries are part of the call.
+ *
+ * @experimental
  */
 export interface CallMessage {
   /** The gRPC service and method, such as `"etcdserverpb.KV/Put"`. */
@@ -25,6 +27,8 @@ export interface CallMessage {
  * The message of the channel `metastore:retry`. It is published when the client is about to repeat a call,
  * to reopen the stream of its watches or keep-alives, or to use its previous credentials because the function for
  * `tls` or `user.password` has failed.
+ *
+ * @experimental
  */
 export interface RetryMessage {
   /** The gRPC service and method, such as `"etcdserverpb.Watch/Watch"`, or `"tls"` for a TLS handshake. */

@@ -3,9 +3,9 @@
  * whether it can be retried.
  */
 
+import { brand } from "../lib/brand.ts";
 import { type ErrorName, errorTable, type GrpcCode, grpcCode } from "../lib/errors.ts";
 import { findDiscontinuity, type HistoryPoint } from "../lib/history.ts";
-import { brand } from "../lib/brand.ts";
 
 /** The canonical names of the gRPC status codes. */
 const statusNames = {
@@ -98,7 +98,7 @@ export interface MetaStoreErrorFields {
  * @example
  * ```ts
  * try {
- *   await client.kv.put("services/api", "10.0.0.1:80", { lease: 12345n });
+ *   await client.put("services/api", "10.0.0.1:80", { lease: 12345n });
  * } catch (error) {
  *   if (!(error instanceof MetaStoreError)) throw error;
  *   console.log(error.code, error.etcdCode, error.outcome); // => NOT_FOUND leaseNotFound not-applied
@@ -188,9 +188,28 @@ export class OutcomeUnknownError extends MetaStoreError {
 }
 brand(OutcomeUnknownError, "OutcomeUnknownError");
 
+/**
+ * The error for a write that needs an existing key: {@link View.update} without `initial`, or a put with `keepLease` or
+ * `ignoreValue`. Nothing was written. If the server has rejected a put, `etcdCode` is `"keyNotFound"`.
+ */
+export class NotFoundError extends MetaStoreError {
+  /** Always `"NotFoundError"`. */
+  override readonly name = "NotFoundError";
+
+  /** @internal Creates the error for a key that does not exist. */
+  constructor(fields: MetaStoreErrorFields) {
+    super(fields);
+    // The advice is appended afterwards, because `etcdCode` is derived from the server's exact text.
+    if (this.etcdCode === "keyNotFound" && this.operation !== undefined)
+      this.message += "; keepLease needs an existing key, so to create it, put it with lease or ttl instead";
+  }
+}
+brand(NotFoundError, "NotFoundError");
+
 /** Returns an error of the most specific class for a failed call. */
 export function createError(fields: MetaStoreErrorFields): MetaStoreError {
   if (fields.outcome === "unknown") return new OutcomeUnknownError(fields);
+  if (fields.message === errorTable.keyNotFound.text) return new NotFoundError(fields);
   const isCompacted = fields.message === errorTable.compacted.text;
   return isCompacted ? new CompactedError(0, fields.endpoint, fields) : new MetaStoreError(fields);
 }
@@ -223,20 +242,24 @@ export function closedError(): MetaStoreError {
 /**
  * The error for a watch or a read that needs revisions which the store no longer has, because they were compacted or
  * because the cluster has begun a new history. In both cases, read the current state again and continue from its
- * revision. The `etcdCode` is always `"compacted"`.
+ * revision. It is also the error for a time before the retained history. The `etcdCode` is always `"compacted"`.
  */
 export class CompactedError extends MetaStoreError {
   /** Always `"CompactedError"`. */
   override readonly name = "CompactedError";
   /** Always `"compacted"`. */
   override readonly etcdCode = "compacted";
-  /** The oldest revision that can still be watched. It is 0 after a read and in a new history, where it is unknown. */
+  /** The oldest revision that can still be watched. It is 0 if it is unknown: after a read at a revision, and in a new history. */
   readonly compactRevision: number;
   /**
    * True if the client has found that the cluster was restored, recovered or created again. Changes that the
    * application has seen may then be undone. A restore also compacts the store, which is all that a read may report.
    */
   readonly isNewHistory: boolean;
+  /** After a read at a time, the earliest time at which the store can be read. Otherwise, or if unknown, undefined. */
+  readonly oldestTime: Date | undefined;
+  /** @internal True if the call asked for a time instead of a revision. */
+  readonly isForTime: boolean;
   readonly #details: Partial<MetaStoreErrorFields>;
 
   /**
@@ -249,12 +272,18 @@ export class CompactedError extends MetaStoreError {
   constructor(
     compactRevision: number,
     endpoint: string,
-    details: Partial<MetaStoreErrorFields> & { isNewHistory?: boolean } = {},
+    details: Partial<MetaStoreErrorFields> & {
+      isNewHistory?: boolean;
+      isForTime?: boolean;
+      oldestTime?: Date | undefined;
+    } = {},
   ) {
     const { grpc, text } = errorTable.compacted;
     super({ grpc, message: text, endpoint, ...details });
     this.compactRevision = compactRevision;
     this.isNewHistory = details.isNewHistory ?? false;
+    this.isForTime = details.isForTime ?? false;
+    this.oldestTime = details.oldestTime;
     this.#details = details;
   }
 

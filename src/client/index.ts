@@ -1,7 +1,16 @@
-/** The public API of the client library. Every export appears in docs/reference/client-api and needs a doc comment. */
+/**
+ * A Node.js client for MetaStore and any other server that implements the etcd v3 API. {@link connect} returns a
+ * {@link MetaStoreClient}, whose methods the following pages describe by task.
+ *
+ * Whatever is marked as experimental may change in any minor release.
+ *
+ * @packageDocumentation
+ */
 
-export type { ByteString } from "../lib/bytes.ts";
-export { DecodeError, type ErrorName, UsageError } from "../lib/errors.ts";
+// This is the entry point of the module for the rest of src/, and of the API reference. src/index.ts selects the names
+// that the package exports.
+
+export { type ErrorName, UsageError } from "../lib/errors.ts";
 export type { HistoryRecord } from "../lib/history.ts";
 export type { AuthClient, AuthStatus, GrantedPermission, PermissionType } from "./auth.ts";
 export { connect, MetaStoreClient } from "./client.ts";
@@ -21,7 +30,6 @@ export type {
   ElectionRunOptions,
   Leader,
   Leadership,
-  ObserveOptions,
 } from "./concurrency/election.ts";
 export { LeaseLostError, LockLostError, LockTimeoutError } from "./concurrency/errors.ts";
 export type { Lease, LeaseOptions } from "./concurrency/lease.ts";
@@ -30,7 +38,6 @@ export type { Session, SessionEvents } from "./concurrency/session.ts";
 export type {
   Transaction,
   TransactionListOptions,
-  TransactionPutOptions,
   TransactionView,
 } from "./concurrency/transaction.ts";
 export type { CallMessage, RetryMessage } from "./diagnostics.ts";
@@ -39,6 +46,7 @@ export {
   type FailureReason,
   MetaStoreError,
   type MetaStoreErrorFields,
+  NotFoundError,
   type Outcome,
   OutcomeUnknownError,
   type StatusName,
@@ -57,9 +65,17 @@ export type { ChangesOptions } from "./history/changes.ts";
 export type { Difference, DiffOptions } from "./history/diff.ts";
 export type { HistoryChange, HistoryCompacted, HistoryOptions } from "./history/history.ts";
 export type { Stamp } from "./history/stamps.ts";
-export { type Codec, type Entry, json, type SchemaResult, type StandardSchema, text } from "./keys/codec.ts";
-export { type OldestRevision, TimeCompactedError } from "./keys/commit-times.ts";
-export { ConflictError, ExistsError, InvalidValueError, NotFoundError } from "./keys/errors.ts";
+export {
+  type Codec,
+  type Entry,
+  type JsonOptions,
+  json,
+  type SchemaResult,
+  type StandardSchema,
+  text,
+} from "./keys/codec.ts";
+export type { OldestRevision } from "./keys/commit-times.ts";
+export { ConflictError, ExistsError, InvalidValueError } from "./keys/errors.ts";
 export type { Listing, ListOptions } from "./keys/list.ts";
 export type { Page } from "./keys/pager.ts";
 export type { GetOptions } from "./keys/read.ts";
@@ -68,10 +84,17 @@ export type { ConditionOptions, CreateOptions, Deleted, WriteOptions, Written } 
 export { allKeys, type Bytes, between, fromKey, KeyRange, type KeyTarget, prefix } from "./kv/key.ts";
 export { type Header, KeyValue } from "./kv/key-value.ts";
 export type { KvClient } from "./kv/kv.ts";
-export type { Compare, RequestOp, TxnRequest, TxnResponse } from "./kv/messages.ts";
-export type { CompactOptions, DeleteOptions, PutOptions, RangeOptions, SortOptions } from "./kv/requests.ts";
+export type { Compare, RequestOp } from "./kv/messages.ts";
+export type {
+  AttachableLease, CompactOptions,
+  DeleteOptions,
+  PutLeaseOptions,
+  PutOptions,
+  RangeOptions,
+  SortOptions,
+} from "./kv/requests.ts";
 export type { DeleteResult, OperationResult, PutResult, RangeResult, TxnResult } from "./kv/results.ts";
-export { type Comparison, compare, op, TxnBuilder } from "./kv/txn.ts";
+export { type Comparison, compare, op, type Txn } from "./kv/txn.ts";
 export type { LeaseKeepAlive, LeaseKeepAliveEvents } from "./lease/keep-alive.ts";
 export type {
   LeaseClient,
@@ -102,6 +125,7 @@ export type {
 } from "./options.ts";
 export type { Quota, QuotaClient, QuotaLimits, QuotaList, QuotaUsage } from "./quotas.ts";
 export type { SnapshotDownload } from "./snapshot-download.ts";
+/** @internal */
 export { type Endpoint, parseEndpoints } from "./transport/endpoint.ts";
 export type { WatchEvent } from "./watch/watch-event.ts";
 export type { Watcher, WatcherEvents, WatchOptions } from "./watch/watcher.ts";

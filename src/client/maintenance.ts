@@ -147,6 +147,8 @@ const healthKey = "health";
  * Inspects and maintains individual members. Available as {@link MetaStoreClient.maintenance}.
  *
  * Every method fails with a `TypeError` if an argument has the wrong type or an option is unknown.
+ *
+ * @experimental
  */
 export class MaintenanceClient {
   readonly #caller: UnaryCaller;

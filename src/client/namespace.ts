@@ -19,7 +19,7 @@ import {
   keyHistory,
 } from "./history/history.ts";
 import { readStamps, type Stamp } from "./history/stamps.ts";
-import { type Codec, checkCodec, text } from "./keys/codec.ts";
+import { type Codec, checkCodec, type Decoder, text } from "./keys/codec.ts";
 import { commitTimes, type OldestRevision, oldest, revisionAt } from "./keys/commit-times.ts";
 import { type Listing, type ListOptions, listKeys } from "./keys/list.ts";
 import { type GetOptions, readKey } from "./keys/read.ts";
@@ -41,10 +41,12 @@ import {
   checkTarget,
   type KeyRange,
   type KeyTarget,
+  toPrefixBytes,
 } from "./kv/key.ts";
 import type { KeyValue } from "./kv/key-value.ts";
 import { KvClient } from "./kv/kv.ts";
-import type { TxnBuilder } from "./kv/txn.ts";
+import type { TxnResult } from "./kv/results.ts";
+import { type Txn, toTxnRequest } from "./kv/txn.ts";
 import type { CallOptions, WriteCallOptions } from "./options.ts";
 import type { Scope } from "./scope.ts";
 import type { WatchEvent } from "./watch/watch-event.ts";
@@ -60,7 +62,11 @@ import type { Watcher, WatchOptions } from "./watch/watcher.ts";
  * failure, the error is an {@link OutcomeUnknownError}.
  */
 export class Namespace {
-  /** The low-level API for reads, writes and transactions in this namespace. It mirrors etcd's KV service. */
+  /**
+   * The low-level API for reads and writes in this namespace. It mirrors etcd's KV service.
+   *
+   * @experimental
+   */
   readonly kv: KvClient;
   readonly #scope: Scope;
 
@@ -87,9 +93,8 @@ export class Namespace {
    * console.log((await client.get("shop/currency"))?.string()); // => EUR
    * ```
    */
-  namespace(prefix: Bytes): Namespace {
-    checkBytes("namespace", "the prefix", prefix);
-    return new Namespace(this.#scope.within(prefix));
+  namespace(prefix: Bytes | KeyRange): Namespace {
+    return new Namespace(this.#scope.within(toPrefixBytes("namespace", prefix)));
   }
 
   /**
@@ -111,13 +116,16 @@ export class Namespace {
 
   /**
    * Stores a value under a key, creating the key or replacing its value. Resolves once the write is durable on
-   * a majority of the voting members. Without `ttl` or `lease`, the key does not expire, even if it had a TTL before.
+   * a majority of the voting members. Without `ttl`, `lease` or `keepLease`, the key does not expire, even if it
+   * had a lease before.
    *
    * @param key - The key.
    * @param value - The value. The whole request must fit in the server's `--max-request-bytes` (default 1.5
    *   MiB).
-   * @param options - The TTL, the expected revision, timeout and cancellation.
+   * @param options - The TTL or lease, the expected revision, timeout and cancellation.
    * @returns The revision of the write.
+   * @throws {@link NotFoundError} if `keepLease` is set and the key does not exist.
+   * @throws {@link LeaseLostError} if `lease` is a {@link Lease} that is lost.
    * @throws {@link ConflictError} if the key does not have the revision `ifRevision`.
    *
    * @example Replace a value unless another client has changed it
@@ -152,7 +160,7 @@ export class Namespace {
   /**
    * Deletes a key or a range of keys atomically. Deleting a key that does not exist is not an error.
    *
-   * @param target - A key, or a range such as `prefix("jobs/")`.
+   * @param target - A key, or a range such as `prefix("jobs/")`. A string that ends in `/` is a `TypeError`.
    * @param options - The expected revision of a single key, timeout and cancellation.
    * @returns The number of deleted keys.
    * @throws {@link ConflictError} if the key does not have the revision `ifRevision`.
@@ -170,7 +178,7 @@ export class Namespace {
    * bound a page, lower `pageSize` or set {@link ConnectOptions.responseBytesMax}. `follow()` and `mirror()`
    * read their range in the same way, in pages of up to 1,000 keys.
    *
-   * @param range - A range such as `prefix("jobs/")`. A plain string is rejected with a `TypeError`.
+   * @param range - A prefix such as `"jobs/"`, or a range. One key is rejected with a `TypeError`.
    * @param options - The revision, the page size, the timeout of each page, and cancellation.
    * @returns The key-value pairs, in ascending key order.
    * @throws {@link CompactedError} from the iterator if the revision is compacted
@@ -179,12 +187,12 @@ export class Namespace {
    * @example
    * ```ts
    * await client.put("queue/1", "resize images");
-   * for await (const kv of client.list(prefix("queue/"))) {
+   * for await (const kv of client.list("queue/")) {
    *   console.log(kv.keyString(), kv.string()); // => queue/1 resize images
    * }
    * ```
    */
-  list(range: KeyRange, options: ListOptions = {}): Listing {
+  list(range: KeyRange | string, options: ListOptions = {}): Listing {
     return listKeys(this.#scope, range, options);
   }
 
@@ -197,10 +205,12 @@ export class Namespace {
    * @param time - The time, by the cluster's clock. A time in the future gives the current revision.
    * @param options - Timeout and cancellation.
    * @returns The revision.
-   * @throws {@link TimeCompactedError} if the time is before the retained history.
+   * @throws {@link CompactedError} if the time is before the retained history.
    * @throws {@link MetaStoreError} with `code` `"FAILED_PRECONDITION"` if the time is ambiguous, because the cluster's clock
    *   was set back. The message names the candidate revisions.
    * @throws {@link MetaStoreError} with `code` `"UNIMPLEMENTED"` if the server is etcd.
+   *
+   * @experimental
    */
   revisionAt(time: Date, options: CallOptions = {}): Promise<number> {
     return this.#scope.run("revisionAt", allKeys, () => revisionAt(this.#scope, "revisionAt", time, options));
@@ -215,6 +225,8 @@ export class Namespace {
    * @returns The time of each revision. It is undefined if the revision is compacted, does not exist yet, or was
    *   committed before the cluster began to record times.
    * @throws {@link MetaStoreError} with `code` `"UNIMPLEMENTED"` if the server is etcd.
+   *
+   * @experimental
    */
   commitTimes(revisions: readonly number[], options: CallOptions = {}): Promise<(Date | undefined)[]> {
     return commitTimes(this.#scope, revisions, options);
@@ -226,6 +238,8 @@ export class Namespace {
    *
    * @param options - Timeout and cancellation.
    * @returns The revision and its commit time.
+   *
+   * @experimental
    */
   oldest(options: CallOptions = {}): Promise<OldestRevision> {
     return oldest(this.#scope, options);
@@ -250,6 +264,8 @@ export class Namespace {
    *   break;
    * }
    * ```
+   *
+   * @experimental
    */
   history(key: Bytes, options: HistoryOptions = {}): AsyncIterable<HistoryChange | HistoryCompacted> {
     return keyHistory(this.#scope, key, options);
@@ -271,6 +287,8 @@ export class Namespace {
    * const [stamp] = await client.stamps([{ key: "theme/font", revision }]);
    * console.log(stamp?.author, stamp?.time, stamp?.note);
    * ```
+   *
+   * @experimental
    */
   stamps(
     versions: readonly { readonly key: Bytes; readonly revision: number }[],
@@ -283,7 +301,7 @@ export class Namespace {
    * Compares a range of any size at two revisions or times. Only one page of each state is held in memory. A key
    * that was written again with the same value and lease does not count as different.
    *
-   * @param target - A range such as `prefix("config/")`, or a single key.
+   * @param target - One key, a prefix such as `"config/"`, or a range.
    * @param options - The two states, the timeout of each page, and cancellation.
    * @returns The differences, in ascending key order.
    * @throws {@link CompactedError} from the iterator if a state is compacted before
@@ -293,10 +311,12 @@ export class Namespace {
    * ```ts
    * const { revision } = await client.put("pool/size", "10");
    * await client.put("pool/size", "20");
-   * for await (const { type, before, after } of client.diff(prefix("pool/"), { from: revision })) {
+   * for await (const { type, before, after } of client.diff("pool/", { from: revision })) {
    *   console.log(type, before?.string(), after?.string()); // => changed 10 20
    * }
    * ```
+   *
+   * @experimental
    */
   diff(target: KeyTarget, options: DiffOptions): AsyncIterable<Difference> {
     return diffKeys(this.#scope, target, options);
@@ -306,7 +326,7 @@ export class Namespace {
    * Reads all events of a range of past revisions, oldest first. Unlike a watch, the iteration ends by itself.
    * Apart from the revision that is being received, about 16 MiB of events are held in memory at most.
    *
-   * @param target - A range such as `prefix("config/")`, or a single key.
+   * @param target - One key, a prefix such as `"config/"`, or a range.
    * @param options - The revisions, whether to include previous values, timeout and cancellation.
    * @returns The events of the revisions `from` to `to`, inclusive.
    * @throws {@link CompactedError} from the iterator if a revision is compacted before it has been read. With
@@ -318,9 +338,11 @@ export class Namespace {
    * const { revision: from } = await client.put("limits/rate", "10");
    * const { revision: to } = await client.put("limits/rate", "20");
    * const values = [];
-   * for await (const event of client.changes(prefix("limits/"), { from, to })) values.push(event.kv.string());
+   * for await (const event of client.changes("limits/", { from, to })) values.push(event.kv.string());
    * console.log(values.join(" ")); // => 10 20
    * ```
+   *
+   * @experimental
    */
   changes(target: KeyTarget, options: ChangesOptions): AsyncIterable<WatchEvent> {
     return changesOf(this.#scope, target, options);
@@ -337,25 +359,49 @@ export class Namespace {
    *
    * @example
    * ```ts
-   * const deployments = client.view("deployments/", json<{ replicas: number }>());
+   * import { z } from "zod";
+   *
+   * const deployments = client.view("deployments/", json(z.object({ replicas: z.number() })));
    * await deployments.put("api", { replicas: 3 });
    * console.log((await deployments.get("api"))?.value.replicas); // => 3
    * ```
    */
-  view<T, Input = T>(prefix: Bytes, codec: Codec<T, Input>): View<T, Input> {
-    checkBytes("view", "the prefix", prefix);
+  view<T, Input = T>(prefix: Bytes | KeyRange, codec: Required<Codec<T, Input>>): View<T, Input>;
+  /**
+   * Returns a typed view of the keys under a prefix, with a codec that reads and writes the same type.
+   *
+   * @typeParam T - The type of the values.
+   * @param prefix - The prefix. Include the separator, as in `"config/"`.
+   * @param codec - Converts and validates the values, for example {@link text}.
+   * @returns The view.
+   */
+  view<T>(prefix: Bytes | KeyRange, codec: Codec<T>): View<T>;
+  view<T, Input>(prefix: Bytes | KeyRange, codec: Codec<T, Input>): View<T, Input> {
     checkCodec("view", codec);
-    return new View(this.#scope.within(prefix), codec);
+    return new View(this.#scope.within(toPrefixBytes("view", prefix)), codec);
   }
 
   /**
-   * Starts building a transaction. This is a shorthand for {@link KvClient.txn}.
+   * Sends a transaction, which checks conditions and then runs one of two lists of operations. A condition that does
+   * not hold is not an error; it is reported in `succeeded`.
    *
-   * @param options - The note, timeout and cancellation of the commit.
-   * @returns An empty transaction.
+   * @param txn - The conditions and the two lists of operations.
+   * @param options - The note, timeout and cancellation.
+   * @returns Which branch ran, and the results of its operations.
+   * @throws {@link MetaStoreError} if the call fails. Common values of `etcdCode` are `"duplicateKey"` and
+   *   `"tooManyOps"`.
+   *
+   * @example Create two keys only if the first does not exist
+   * ```ts
+   * const { succeeded } = await client.txn({
+   *   if: [compare.version("shards/1/owner").equals(0)],
+   *   then: [op.put("shards/1/owner", "worker-1"), op.put("shards/1/state", "loading")],
+   * });
+   * console.log(succeeded); // => true
+   * ```
    */
-  txn(options: WriteCallOptions = {}): TxnBuilder {
-    return this.kv.txn(options);
+  async txn(txn: Txn, options: WriteCallOptions = {}): Promise<TxnResult> {
+    return this.kv.commit(toTxnRequest(txn), options);
   }
 
   /**
@@ -373,8 +419,8 @@ export class Namespace {
    * @example
    * ```ts
    * const ticket = await client.atomic(async (tx) => {
-   *   const next = ((await tx.getJson<number>("tickets/last")) ?? 0) + 1;
-   *   tx.putJson("tickets/last", next);
+   *   const next = Number((await tx.get("tickets/last"))?.string() ?? 0) + 1;
+   *   tx.put("tickets/last", String(next));
    *   tx.put(`tickets/${next}`, "open");
    *   return next;
    * });
@@ -390,7 +436,7 @@ export class Namespace {
    * keeps retrying during outages. If it cannot resume, as after a compaction, it rereads the range, yields what
    * has changed, and yields `synced` again.
    *
-   * @param target - A key, or a range such as `prefix("config/")`.
+   * @param target - One key, a prefix such as `"config/"`, or a range.
    * @param options - A callback that receives the reason for each retry, and cancellation.
    * @returns An iterator that ends when the loop is left, the signal is aborted or the client is closed.
    * @throws {@link MetaStoreError} from the iterator if a failure is permanent, such as a denied permission.
@@ -398,7 +444,7 @@ export class Namespace {
    * @example
    * ```ts
    * await client.put("workers/w1", "idle");
-   * for await (const change of client.follow(prefix("workers/"))) {
+   * for await (const change of client.follow("workers/")) {
    *   if (change.type === "synced") break;
    *   console.log(change.type, change.key, change.kv.string()); // => put workers/w1 idle
    * }
@@ -412,30 +458,48 @@ export class Namespace {
   }
 
   /**
-   * Loads the keys under a prefix into a local copy, which then follows their changes.
+   * Loads one key, or the keys under a prefix, into a local copy, which then follows their changes.
    *
    * @typeParam T - The type of the values.
-   * @param prefix - The prefix. Include the separator, as in `"flags/"`.
-   * @param codec - Converts and validates the values. The default is {@link text}.
+   * @typeParam Input - The type that the codec encodes. A mirror does not use it.
+   * @param target - A prefix such as `"flags/"`, whose keys the mirror holds without that prefix, or one key such as
+   *   `"config/app"`, which it holds under that name.
+   * @param codec - Converts and validates the values.
    * @param options - The size limit, the handling of invalid values, timeout and cancellation.
    * @returns The mirror, once it is loaded. Close it when it is no longer needed.
    * @throws {@link InvalidValueError} if the codec rejects a value and `onInvalid` is not set.
    *
    * @example
    * ```ts
+   * import { z } from "zod";
+   *
    * await client.put("switches/beta", "true");
-   * await using switches = await client.mirror("switches/", json<boolean>());
+   * await using switches = await client.mirror("switches/", json(z.boolean()));
    * console.log(switches.get("beta")); // => true
    * ```
    */
-  async mirror<T = string>(
-    prefix: Bytes,
-    codec: Codec<T, never> = text as Codec<unknown> as Codec<T>,
+  mirror<T, Input = T>(
+    target: KeyTarget,
+    codec: Codec<T, Input>,
+    options?: MirrorOptions,
+  ): Promise<Mirror<T>>;
+  /**
+   * Mirrors one key, or the keys under a prefix, with the codec {@link text}.
+   *
+   * @param target - A prefix such as `"flags/"`, or one key.
+   * @param codec - Omit it, or pass `undefined`.
+   * @param options - The size limit, the handling of invalid values, timeout and cancellation.
+   * @returns The mirror, once it is loaded. Close it when it is no longer needed.
+   */
+  mirror(target: KeyTarget, codec?: undefined, options?: MirrorOptions): Promise<Mirror<string>>;
+  async mirror(
+    target: KeyTarget,
+    codec: Decoder<unknown> = text,
     options: MirrorOptions = {},
-  ): Promise<Mirror<T>> {
-    checkBytes("mirror", "the prefix", prefix);
+  ): Promise<Mirror<unknown>> {
+    checkTarget("mirror", target);
     checkCodec("mirror", codec);
-    return Mirror.open(this.#scope.within(prefix), codec, options);
+    return Mirror.open(this.#scope, target, codec, options);
   }
 
   /**
@@ -443,10 +507,9 @@ export class Namespace {
    * without missing or repeating events. It fails with a {@link CompactedError} if the revisions that it needs have
    * been compacted, or if the cluster has begun a new history. With etcd, it cannot detect every restore.
    *
-   * @param target - A key, or a range such as `prefix("config/")`.
+   * @param target - One key, a prefix such as `"config/"`, or a range.
    * @param options - The start revision, filters and cancellation.
-   * @returns The watcher. Iterate over it or listen to its `event` event. Failures of the watch are reported
-   *   through it.
+   * @returns The watcher. Iterate over it to receive the events. The loop throws if the watch fails.
    * @throws TypeError if the key is empty, an argument has the wrong type or an option is unknown.
    *
    * @example Wait for a key to be written
@@ -472,7 +535,7 @@ export class Namespace {
    * @example
    * ```ts
    * const lease = await client.lease({ ttl: 10 });
-   * await lease.put("workers/w1", "busy");
+   * await client.put("workers/w1", "busy", { lease });
    * await lease.revoke();
    * console.log(await client.get("workers/w1")); // => undefined
    * ```
@@ -491,7 +554,7 @@ export class Namespace {
    * @example
    * ```ts
    * const session = client.session({ ttl: 10 });
-   * await session.register("services/api/a1", { url: "http://10.0.0.1:8080" });
+   * await session.register("services/api/a1", JSON.stringify({ url: "http://10.0.0.1:8080" }));
    * await session.close();
    * ```
    */

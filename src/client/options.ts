@@ -145,6 +145,7 @@ export interface ConnectOptions {
    * the writes of locks, elections and sessions.
    *
    * @defaultValue No note
+   * @experimental
    */
   readonly note?: string | undefined;
   /** Called when a connection is established, is lost or cannot be established. It is meant for logging. */
@@ -176,6 +177,7 @@ export interface WriteCallOptions extends CallOptions {
    * causes a `TypeError`, and nothing is sent. An empty string means no note.
    *
    * @defaultValue The client's {@link ConnectOptions.note}
+   * @experimental
    */
   readonly note?: string | undefined;
 }

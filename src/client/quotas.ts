@@ -56,6 +56,8 @@ const limitKinds = { keysMax: kinds.count, liveBytesMax: kinds.count, historyByt
  *
  * Every method rejects with the code `"UNIMPLEMENTED"` if the server is etcd, and with a
  * `TypeError` if an argument has the wrong type or an option is unknown.
+ *
+ * @experimental
  */
 export class QuotaClient {
   readonly #caller: UnaryCaller;

@@ -7,7 +7,7 @@ import { type ByteString, toUtf8 } from "../lib/bytes.ts";
 import type { ClientClock } from "./clock.ts";
 import { inContext } from "./errors.ts";
 import type { RevisionReader } from "./follow/revision-reader.ts";
-import { type Bytes, KeyRange, type KeyTarget, toByteString } from "./kv/key.ts";
+import { KeyRange, type KeyTarget, toByteString } from "./kv/key.ts";
 import { KeyPrefix } from "./kv/key-prefix.ts";
 import { KvClient } from "./kv/kv.ts";
 import type { LeaseClient } from "./lease/lease.ts";
@@ -90,8 +90,8 @@ export class Scope {
   }
 
   /** Returns an object that makes the same calls under a longer key prefix: the current prefix followed by `prefix`. */
-  within(prefix: Bytes): Scope {
-    return new Scope(this.parts, (this.prefix.bytes + toByteString(prefix)) as ByteString);
+  within(prefix: ByteString): Scope {
+    return new Scope(this.parts, (this.prefix.bytes + prefix) as ByteString);
   }
 
   /**
@@ -109,7 +109,7 @@ export class Scope {
 
   /** Returns a key, or the start of a range, with the namespace's prefix. Error messages use this form. */
   fullKey(target: KeyTarget): string {
-    const key = target instanceof KeyRange ? target.start.replace(/^\0$/, "") : toByteString(target);
+    const key = target instanceof KeyRange ? target.key.replace(/^\0$/, "") : toByteString(target);
     return toUtf8((this.prefix.bytes + key) as ByteString);
   }
 

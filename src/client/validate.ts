@@ -4,7 +4,7 @@
  */
 
 import { types } from "node:util";
-import { noteProblemOf } from "../lib/rest/stamp.ts";
+import { noteProblemOf } from "../lib/api/stamp.ts";
 
 /**
  * A run-time type check for an argument or option: a predicate, and a description of the expected type for

@@ -5,6 +5,7 @@ export { jsonChunks } from "./json/json-chunks.ts";
 export { fromJson, toJson } from "./json/json-codec.ts";
 export { parseJson } from "./json/json-parser.ts";
 export * from "./messages.generated.ts";
+export { toGrantedPermission } from "./permission.ts";
 export { decoder, encodeInto, encoder } from "./protobuf/codec.ts";
 export { type DecodeLimits, NO_BYTES, Reader, UnknownFieldError } from "./protobuf/wire-reader.ts";
 export { Writer } from "./protobuf/wire-writer.ts";

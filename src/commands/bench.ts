@@ -52,7 +52,7 @@ async function prepare(workload: (typeof workloads)[number], setup: Setup): Prom
   if (workload === "put") return put;
   if (workload === "get") {
     return async (client) => {
-      if ((await store.kv.get(String(client))) === undefined) throw new Error("the key no longer exists");
+      if ((await store.get(String(client))) === undefined) throw new Error("the key no longer exists");
     };
   }
   const waits = await Promise.all(

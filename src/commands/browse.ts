@@ -15,7 +15,7 @@ export default class Browse extends ConnectedCommand {
 The browser is read-only unless --write is given. Every write asks first, and applies only if the key has not changed in the meantime. In a read-only context, --write is rejected, even with --force-write.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
-    "<%= config.bin %> <%= command.id %> /config/ --write",
+    "<%= config.bin %> <%= command.id %> config/ --write",
     "<%= config.bin %> <%= command.id %> user: --separator :",
   ];
   static override args = { prefix: prefixArg };

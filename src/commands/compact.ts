@@ -3,7 +3,7 @@
 import { Args, Flags } from "@oclif/core";
 import { ConnectedCommand, parseWholeNumber } from "../cli/index.ts";
 import { confirm, optionalYesFlag, shouldAsk } from "../cli/terminal/confirm.ts";
-import { compactionWarning } from "../lib/key-history.ts";
+import { compactionWarning } from "../lib/api/key-history.ts";
 
 export default class Compact extends ConnectedCommand {
   static override summary = "Discard the key history before a revision.";

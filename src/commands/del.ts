@@ -11,7 +11,9 @@ import {
   keyArgument,
   keyFlag,
   keyText,
+  looksLikePrefix,
   noteFlag,
+  noticePrefix,
   quotedKey,
   shellWord,
   targetFlags,
@@ -38,11 +40,11 @@ Prints the number of keys deleted. A missing key is not an error unless --must-e
 With --if-rev or --if-value, one key is deleted only if the condition holds. Otherwise the exit code is 6.`;
   static override hiddenAliases = ["delete", "rm"];
   static override examples = [
-    "<%= config.bin %> <%= command.id %> /config/color",
+    "<%= config.bin %> <%= command.id %> config/color",
     "<%= config.bin %> <%= command.id %> key1 key2 key3",
-    "<%= config.bin %> <%= command.id %> /config/ --prefix --dry-run",
+    "<%= config.bin %> <%= command.id %> config/ --prefix --dry-run",
     "<%= config.bin %> <%= command.id %> a c --range --prev",
-    "<%= config.bin %> <%= command.id %> /jobs/42/owner --if-value worker-1",
+    "<%= config.bin %> <%= command.id %> jobs/42/owner --if-value worker-1",
   ];
   static override args = {
     keys: keyArgument({
@@ -78,7 +80,8 @@ With --if-rev or --if-value, one key is deleted only if the condition holds. Oth
   };
 
   protected override async execute(): Promise<void> {
-    const { args, flags } = await this.parse(Del);
+    const parsed = await this.parse(Del);
+    const { args, flags } = parsed;
     const out = this.outputFor(flags);
     const given = args.keys as unknown as Buffer[];
     if (flags.range && given.length !== 2)
@@ -134,6 +137,9 @@ With --if-rev or --if-value, one key is deleted only if the condition holds. Oth
       out.remark(`${effect} · rev ${result.header.revision}`);
     }
     const missing = (isRange ? 1 : keys.length) - result.deleted;
+    const key = keys.length === 1 ? keys[0] : keys.find(looksLikePrefix);
+    if (!isRange && missing > 0 && key)
+      await noticePrefix(this, connected, out, { name: "del", key, parsed });
     if (flags["must-exist"] && missing > 0) throw notFound(keys, isRange, missing);
   }
 }
@@ -158,16 +164,15 @@ async function removeIf(
   },
 ): Promise<DeleteResult> {
   const value = flags["if-value"];
-  const { header, succeeded, responses } = await client
-    .txn()
-    .if(
+  const { header, succeeded, responses } = await client.txn({
+    if: [
       value === undefined
         ? compare.modRevision(key).equals(flags["if-rev"]!)
         : compare.value(key).equals(value),
-    )
-    .do(flags["dry-run"] ? op.range(key) : op.delete(key, { previous: flags.prev }))
-    .else(op.range(key, { keysOnly: true }))
-    .commit();
+    ],
+    then: [flags["dry-run"] ? op.range(key) : op.delete(key, { previous: flags.prev })],
+    else: [op.range(key, { keysOnly: true })],
+  });
   const [response] = responses;
   if (response?.kind === "delete") return { ...response, header };
   const found = response?.kind === "range" ? response.kvs : [];
@@ -197,13 +202,9 @@ async function remove(
   for (let start = 0; start < targets.length; start += limits.txnOpsMax) {
     const batch = targets.slice(start, start + limits.txnOpsMax);
     const operations = batch.map((target) => library.op.delete(target, { previous }));
-    const result = await client.kv
-      .txn()
-      .do(...operations)
-      .commit()
-      .catch((error: MetaStoreError) => {
-        throw deleted === 0 ? error : partialDeleteError(error, deleted);
-      });
+    const result = await client.txn({ then: operations }).catch((error: MetaStoreError) => {
+      throw deleted === 0 ? error : partialDeleteError(error, deleted);
+    });
     header = result.header;
     for (const response of result.responses) {
       if (response.kind !== "delete") continue;

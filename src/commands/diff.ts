@@ -24,8 +24,8 @@ export default class Diff extends ConnectedCommand {
   static override description =
     `Compares two states and prints a unified diff of each key whose value or lease differs, after a line with the author of its last change. Changes between the two states that cancel out are not shown. Exits with code 0 whether or not there are differences, and with code 8 if a state has been compacted and is not in the archive.`;
   static override examples = [
-    "<%= config.bin %> <%= command.id %> /config/ --since 1h",
-    "<%= config.bin %> <%= command.id %> /config/ --rev 100..200",
+    "<%= config.bin %> <%= command.id %> config/ --since 1h",
+    "<%= config.bin %> <%= command.id %> config/ --rev 100..200",
     "<%= config.bin %> <%= command.id %> --rev 100 --keys",
   ];
   static override args = { prefix: prefixArg };

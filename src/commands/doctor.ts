@@ -5,14 +5,6 @@ import type { ArchiveCheck } from "../archive/index.ts";
 import { identityFlags, openBackup } from "../archive/store/index.ts";
 import { selectArchive } from "../cli/contexts/archive.ts";
 import {
-  commandLines,
-  diagnose,
-  exitCodeOf,
-  reportRecord,
-  reportText,
-  type Source,
-} from "../doctor/index.ts";
-import {
   CommandError,
   ConnectedCommand,
   ExitWith,
@@ -20,6 +12,14 @@ import {
   type Output,
   restartWithHeap,
 } from "../cli/index.ts";
+import {
+  commandLines,
+  diagnose,
+  exitCodeOf,
+  reportRecord,
+  reportText,
+  type Source,
+} from "../doctor/index.ts";
 import { NodeFs } from "../lib/fs/fs.ts";
 
 /** Maximum line width of the `metastore doctor` report on a terminal, in columns. Longer lines are hard to read. */

@@ -52,7 +52,7 @@ ${holderHelp}`;
         title: `the leadership of ${JSON.stringify(name)}`,
         command,
         acquire: (client, options) => client.election(name).campaign(value, options),
-        print: (out, { key, revision }) => printLeader(out, Buffer.from(key), Buffer.from(value), revision),
+        print: (out, { key, token }) => printLeader(out, Buffer.from(key), Buffer.from(value), token),
       });
     }
     if (value !== undefined || command !== undefined)
@@ -66,7 +66,7 @@ ${holderHelp}`;
     // `observe` retries for ever, so this read reports a cluster that is unreachable from the start.
     await election.leader();
     for await (const leader of election.observe()) {
-      if (leader !== undefined) await printLeader(out, leader.kv.key, leader.kv.value, leader.revision);
+      if (leader !== undefined) await printLeader(out, leader.kv.key, leader.kv.value, leader.token);
       else if (out.isJson) await out.record({ type: "vacant" });
       else out.remark("there is no leader");
     }

@@ -6,27 +6,37 @@ import { dirname } from "node:path";
 import { Flags } from "@oclif/core";
 import { selectContext } from "../cli/contexts/selection.ts";
 import type { ConnectionFlagValues, OutputFlagValues } from "../cli/flags.ts";
-import { CommandError, ConnectedCommand, countText, exitCode, pointFlags, prefixFlag } from "../cli/index.ts";
+import {
+  CommandError,
+  ConnectedCommand,
+  countText,
+  exitCode,
+  impliedPrefixFlag,
+  pointFlags,
+  prefixArg,
+} from "../cli/index.ts";
 import { escapeControls, quotedKey } from "../cli/output/escape.ts";
 import type { Output } from "../cli/output/output.ts";
-import { namespaceOf } from "../cli/plan/index.ts";
+import { namespaceOf, Spool } from "../cli/plan/index.ts";
 import { withProgress } from "../cli/terminal/progress.ts";
-import type { ExportedKey } from "../transfer/formats/entry.ts";
-import { loadFormat, type TextFormat } from "../transfer/formats/index.ts";
-import { BACKUP_ID, type ExportPoint, namespacedPoint } from "../transfer/formats/source.ts";
-import {
-  BackupKeys,
-  type BackupRecord,
-  directoryTraits,
-  formatOfFile,
-  Spool,
-  textFormats,
-  writeDirectory,
-} from "../transfer/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { NodeFs } from "../lib/fs/fs.ts";
 import { limits } from "../lib/limits.ts";
 import { secretBytes } from "../lib/secure-random.ts";
+import {
+  BACKUP_ID,
+  BackupKeys,
+  type BackupRecord,
+  directoryTraits,
+  type ExportedKey,
+  type ExportPoint,
+  formatOfFile,
+  loadFormat,
+  namespacedPoint,
+  type TextFormat,
+  textFormats,
+  writeDirectory,
+} from "../transfer/index.ts";
 import { archiveFlags } from "../undo/flags.ts";
 import { Timeline } from "../undo/index.ts";
 
@@ -41,15 +51,16 @@ With --rev or --at, a state that the cluster has compacted is read from the arch
 
 If there is no key to export, nothing is written and the exit code is 3. If the export fails, stdout is empty or ends with a syntax error, --file is left unchanged, and --dir is unchanged or contains a file named %incomplete. Import also detects an export that was cut off. An export has no history, leases or users; for a backup, use snapshot save.`;
   static override examples = [
-    "<%= config.bin %> <%= command.id %> /config/ --prefix > config.jsonl",
-    "<%= config.bin %> <%= command.id %> /config/ --prefix --file config.yaml",
-    "<%= config.bin %> <%= command.id %> /config/app/ --prefix --format env",
-    "<%= config.bin %> <%= command.id %> /config/ --prefix --dir config",
-    "<%= config.bin %> <%= command.id %> /config/ --prefix --at 20m --file before.jsonl",
-    "<%= config.bin %> <%= command.id %> --snapshot backup.snap /config/ --prefix | <%= config.bin %> import -",
+    "<%= config.bin %> <%= command.id %> config/ > config.jsonl",
+    "<%= config.bin %> <%= command.id %> config/ --file config.yaml",
+    "<%= config.bin %> <%= command.id %> config/app/ --format env",
+    "<%= config.bin %> <%= command.id %> config/ --dir config",
+    "<%= config.bin %> <%= command.id %> config/ --at 20m --file before.jsonl",
+    "<%= config.bin %> <%= command.id %> --snapshot backup.snap config/ | <%= config.bin %> import -",
   ];
+  static override args = { prefix: prefixArg };
   static override flags = {
-    prefix: prefixFlag({ description: "Export the keys that start with this text. Default: all keys." }),
+    prefix: impliedPrefixFlag,
     format: Flags.option({
       options: textFormats,
       description:
@@ -62,7 +73,7 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
     }),
     dir: Flags.string({
       description:
-        "Write one file per key into this new or empty directory. --prefix must be empty or end with a slash.",
+        "Write one file per key into this new or empty directory. PREFIX must be empty or end with a slash.",
       helpValue: "<directory>",
       exclusive: ["file", "format"],
     }),
@@ -84,12 +95,12 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
   #spool: Spool | undefined;
 
   protected override async execute(): Promise<void> {
-    const { flags } = await this.parse(Export);
+    const { args, flags } = await this.parse(Export);
     const out = this.outputFor(flags);
     const file = flags.file === "-" ? undefined : flags.file;
     const isStdout = file === undefined && flags.dir === undefined;
     this.exitsOnBrokenPipe = isStdout;
-    const prefix = flags.prefix ?? Buffer.alloc(0);
+    const prefix = args.prefix ?? Buffer.alloc(0);
     const format = formatFor(flags, file);
     const traits = flags.dir === undefined ? await loadFormat(format) : directoryTraits;
     const { snapshot } = flags;

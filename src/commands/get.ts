@@ -2,13 +2,12 @@
 
 import { Flags } from "@oclif/core";
 import {
-  CommandError,
   ConnectedCommand,
   countText,
-  exitCode,
   hexId,
   keyArg,
   keyArgument,
+  keyNotFound,
   keyText,
   type Output,
   pointFlags,
@@ -44,12 +43,12 @@ export default class Get extends ConnectedCommand {
 
 With --rev or --at, a state that the cluster has compacted is read from the archive. Exits with code 3 if a single key does not exist. An empty range is not an error.`;
   static override examples = [
-    "<%= config.bin %> <%= command.id %> /config/color",
-    "<%= config.bin %> <%= command.id %> /config/ --prefix",
-    "<%= config.bin %> <%= command.id %> /img/logo --raw > logo.png",
-    "<%= config.bin %> <%= command.id %> /svc/ --prefix -o jsonl | jq -r .key",
-    "<%= config.bin %> <%= command.id %> /config/color --rev 17",
-    "<%= config.bin %> <%= command.id %> /config/color --at '10m ago'",
+    "<%= config.bin %> <%= command.id %> config/color",
+    "<%= config.bin %> <%= command.id %> config/ --prefix",
+    "<%= config.bin %> <%= command.id %> img/logo --raw > logo.png",
+    "<%= config.bin %> <%= command.id %> services/ --prefix -o jsonl | jq -r .key",
+    "<%= config.bin %> <%= command.id %> config/color --rev 17",
+    "<%= config.bin %> <%= command.id %> config/color --at '10m ago'",
   ];
   static override args = {
     key: keyArg,
@@ -59,9 +58,6 @@ With --rev or --at, a state that the cluster has compacted is read from the arch
   };
   static override flags = {
     ...targetFlags,
-    range: Flags.boolean({
-      description: "Has no effect, because a second key is always the end of a range.",
-    }),
     ...pointFlags("Read the keys as they were"),
     ...archiveFlags,
     limit: wholeNumberFlag("Maximum number of keys to return. Default: 0 (no limit).", "<keys>"),
@@ -93,7 +89,8 @@ With --rev or --at, a state that the cluster has compacted is read from the arch
   protected override readsPastRevisions = true;
 
   protected override async execute(): Promise<void> {
-    const { args, flags } = await this.parse(Get);
+    const parsed = await this.parse(Get);
+    const { args, flags } = parsed;
     const out = this.outputFor(flags);
     const isRange = args.rangeEnd !== undefined || flags.prefix || flags["from-key"];
     if (flags.raw && isRange)
@@ -131,7 +128,8 @@ With --rev or --at, a state that the cluster has compacted is read from the arch
       return;
     }
     if (!isRange && result.kvs.length === 0) {
-      throw new CommandError("NOT_FOUND", exitCode.notFound, `key ${quotedKey(args.key)} does not exist`);
+      const message = `key ${quotedKey(args.key)} does not exist`;
+      throw await keyNotFound(connected, { name: "get", key: args.key, parsed }, message);
     }
     if (out.isJson && !flags.raw) await printJson(out, result, flags.keys);
     else if (isRange || flags.keys) await printRange(out, result, flags.keys);

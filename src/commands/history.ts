@@ -1,22 +1,17 @@
 /** Implements `metastore history`, which lists the changes of one key. */
 
 import {
-  CommandError,
   ConnectedCommand,
-  countText,
-  exitCode,
   keyArg,
-  keyText,
+  keyNotFound,
   type Output,
   quotedKey,
-  shellWord,
   toEventRecord,
   toLine,
   wholeNumberFlag,
 } from "../cli/index.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
 import { authorText, noteText, timeText } from "../cli/output/stamp-text.ts";
-import type { KeyTarget, Namespace } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { archiveFlags } from "../undo/flags.ts";
 import { type Gap, type KeyChange, keyHistory, Timeline } from "../undo/index.ts";
@@ -28,8 +23,8 @@ export default class History extends ConnectedCommand {
 
 What the cluster has compacted is read from the archive of the context, or from --archive. If still older changes may be missing, a message on stderr says from which revision on the history is complete. With -o json, that revision is in the field compactRevision. Exits with code 3 if no change is found, and with code 8 if the archive has a gap.`;
   static override examples = [
-    "<%= config.bin %> <%= command.id %> /config/color",
-    "<%= config.bin %> <%= command.id %> /config/color --limit 5 -o jsonl",
+    "<%= config.bin %> <%= command.id %> config/color",
+    "<%= config.bin %> <%= command.id %> config/color --limit 5 -o jsonl",
   ];
   static override args = { key: keyArg };
   static override flags = {
@@ -40,12 +35,12 @@ What the cluster has compacted is read from the archive of the context, or from 
   protected override exitsOnBrokenPipe = true;
 
   protected override async execute(): Promise<void> {
-    const { args, flags } = await this.parse(History);
+    const parsed = await this.parse(History);
+    const { args, flags } = parsed;
     const out = this.outputFor(flags);
     if (args.key.length === 0)
       throw new UsageError("the key is empty", "specify the key whose changes to list");
     const connected = await this.connect(flags);
-    const { client, library } = connected;
     const timeline = await Timeline.of(connected, flags, { out });
     const printer = new ListPrinter(out, "changes");
     let count = 0;
@@ -66,8 +61,14 @@ What the cluster has compacted is read from the archive of the context, or from 
     const compactRevision = start === undefined ? null : start.to + 1;
     const hasGap = gaps.some((gap) => gap !== start);
     if (start !== undefined && out.format !== "json") timeline.reportStart(start);
-    if (count === 0 && !hasGap)
-      throw await notFound(client, library.prefix(args.key), args.key, compactRevision);
+    if (count === 0 && !hasGap) {
+      const reason =
+        compactRevision === null
+          ? "has never existed"
+          : `did not exist at any revision from ${compactRevision} on; earlier revisions have been compacted`;
+      const message = `key ${quotedKey(args.key)} ${reason}`;
+      throw await keyNotFound(connected, { name: "history", key: args.key, parsed }, message);
+    }
     await printer.end({ more, compactRevision });
     if (more) out.remark("older changes exist; raise --limit to see them");
     if (hasGap) throw timeline.gapError(gaps);
@@ -89,22 +90,4 @@ function toRow(cells: readonly string[]): string {
     .map((cell, column) => cell.padEnd(columnWidths[column] ?? 0))
     .join("  ")
     .trimEnd();
-}
-
-/** Returns the error for a key without changes. The user may have meant the keys in `range`, which start with it. */
-async function notFound(
-  store: Namespace,
-  range: KeyTarget,
-  key: Buffer,
-  compactRevision: number | null,
-): Promise<CommandError> {
-  // The user may have permission to read only the key itself.
-  const { count } = await store.kv.range(range, { countOnly: true }).catch(() => ({ count: 0 }));
-  let reason = "has never existed";
-  if (count > 0) reason = `is not a key, but the prefix of ${countText(count, "key")}`;
-  else if (compactRevision !== null)
-    reason = `did not exist at any revision from ${compactRevision} on; earlier revisions have been compacted`;
-  const hint = `to list the changes under this prefix, run: metastore log ${shellWord(keyText(key))}`;
-  const message = `${count > 0 ? "" : "key "}${quotedKey(key)} ${reason}`;
-  return new CommandError("NOT_FOUND", exitCode.notFound, message, hint);
 }

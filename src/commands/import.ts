@@ -14,6 +14,8 @@ import {
 } from "../cli/index.ts";
 import { countsText, namespaceOf, PlanCommand, planFlags, planHelp, printPlan } from "../cli/plan/index.ts";
 import { withProgress } from "../cli/terminal/progress.ts";
+import { UsageError } from "../lib/errors.ts";
+import { limits } from "../lib/limits.ts";
 import {
   type EntrySink,
   formatOfFile,
@@ -27,8 +29,6 @@ import {
   type TextFormat,
   textFormats,
 } from "../transfer/index.ts";
-import { UsageError } from "../lib/errors.ts";
-import { limits } from "../lib/limits.ts";
 
 /** How `import` reports conflicts if its input is an export of the same cluster. */
 const exportConflicts = {
@@ -57,10 +57,10 @@ If the input is an export of the same cluster, a key that was changed, deleted o
 Keys with a lease, such as locks, are skipped and reported. ${planHelp}`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> config.yaml --dry-run",
-    "<%= config.bin %> <%= command.id %> config.yaml --prefix /config/ --prune --check",
-    "<%= config.bin %> export --prefix /config/ | sed s/old/new/ | <%= config.bin %> <%= command.id %> -",
-    "<%= config.bin %> <%= command.id %> --dir config --prefix /config/ --prune",
-    "<%= config.bin %> export old/ --prefix | <%= config.bin %> <%= command.id %> - --replace-prefix old/ --prefix new/",
+    "<%= config.bin %> <%= command.id %> config.yaml --prefix config/ --prune --check",
+    "<%= config.bin %> export config/ | sed s/old/new/ | <%= config.bin %> <%= command.id %> -",
+    "<%= config.bin %> <%= command.id %> --dir config --prefix config/ --prune",
+    "<%= config.bin %> export old/ | <%= config.bin %> <%= command.id %> - --replace-prefix old/ --prefix new/",
     'etcdctl get "" --prefix -w json | <%= config.bin %> <%= command.id %> -',
   ];
   static override args = {

@@ -44,8 +44,8 @@ ${holderHelp}`;
       title: `the lock ${JSON.stringify(name)}`,
       command,
       acquire: (client, options) => client.lock(name, options),
-      print: (out, { key, revision }) =>
-        out.isJson ? out.record({ key, fence: revision }) : out.line(keyText(Buffer.from(key))),
+      print: (out, { key, token }) =>
+        out.isJson ? out.record({ key, fence: token }) : out.line(keyText(Buffer.from(key))),
     });
   }
 }

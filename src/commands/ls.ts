@@ -1,13 +1,13 @@
 /** Implements `metastore ls`, which lists one level of keys like a directory. */
 
 import { Flags } from "@oclif/core";
+import { type Levels, subPrefixesOf } from "../cli/browse/hierarchy.ts";
 import {
   depthFlag,
   Hierarchy,
   type HierarchyEntry,
   separatorFlag,
   toEntryRecord,
-  treeLines,
 } from "../cli/browse/index.ts";
 import {
   ConnectedCommand,
@@ -31,8 +31,8 @@ export default class Ls extends ConnectedCommand {
 Every command accepts a key as it is printed here. Control characters and the bytes of a binary key are printed as \\xNN. Any other backslash is part of the key. If it would be read as such an escape, it is printed as \\x5c.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
-    "<%= config.bin %> <%= command.id %> /config/",
-    "<%= config.bin %> <%= command.id %> /config/ --tree --at 10m",
+    "<%= config.bin %> <%= command.id %> config/",
+    "<%= config.bin %> <%= command.id %> config/ --tree --at 10m",
     "<%= config.bin %> <%= command.id %> user: --separator : --depth 2",
   ];
   static override args = { prefix: prefixArg };
@@ -83,4 +83,32 @@ Every command accepts a key as it is printed here. Control characters and the by
       out.notice(`Only the first ${limit} entries are shown. Use --depth, or raise --limit.`);
     out.remark(`${count} ${count === 1 ? "entry" : "entries"} · rev ${hierarchy.revision}`);
   }
+}
+
+/**
+ * Returns the lines that `ls --tree` prints below its root. `entries` must be in key order. A key that ends with
+ * the separator, such as `a/`, has an empty name inside `a/`, which is drawn as `""`.
+ */
+export function treeLines(entries: readonly HierarchyEntry[], levels: Levels): string[] {
+  const nodes: { level: number; name: string }[] = [];
+  let open: readonly string[] = [];
+  for (const { type, path } of entries) {
+    const parents = subPrefixesOf(path, levels);
+    for (const [level, each] of (type === "key" ? [...parents, path] : parents).entries()) {
+      if (level < parents.length && each === open[level]) continue;
+      const name = toBytes(each).subarray((parents[level - 1] ?? levels.prefix).length);
+      nodes.push({ level, name: keyText(name) || '""' });
+    }
+    open = parents;
+  }
+  // A node's branch depends on whether a sibling follows, so the lines are built from the last to the first.
+  const hasSibling: boolean[] = [];
+  const lines = nodes.reverse().map(({ level, name }) => {
+    const trunk = Array.from({ length: level }, (_, above) => (hasSibling[above] ? "│   " : "    ")).join("");
+    const branch = hasSibling[level] ? "├── " : "└── ";
+    hasSibling.length = level;
+    hasSibling[level] = true;
+    return trunk + branch + name;
+  });
+  return lines.reverse();
 }

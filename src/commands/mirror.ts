@@ -19,6 +19,10 @@ import {
   toJsonField,
   withTlsRenewal,
 } from "../cli/index.ts";
+import { ListPrinter } from "../cli/output/list-printer.ts";
+import { HeldSignals, type Plan, questionFor } from "../cli/plan/index.ts";
+import { confirm, yesFlag } from "../cli/terminal/confirm.ts";
+import * as library from "../client/index.ts";
 import {
   assertDistinct,
   type Clusters,
@@ -28,10 +32,6 @@ import {
   runMirror,
   verify,
 } from "../mirror/index.ts";
-import { ListPrinter } from "../cli/output/list-printer.ts";
-import { HeldSignals, type Plan, questionFor } from "../cli/plan/index.ts";
-import { confirm, yesFlag } from "../cli/terminal/confirm.ts";
-import * as library from "../client/index.ts";
 
 /**
  * Minimum interval between the messages that say how far the mirror is behind its source. It applies only to text
@@ -50,8 +50,8 @@ The prefix at the destination becomes equal to the source. If that overwrites or
 
 The TLS and user flags apply to clusters that are given as endpoints. A context uses its own settings.`;
   static override examples = [
-    "<%= config.bin %> <%= command.id %> --from old --to new --prefix /app/",
-    "<%= config.bin %> <%= command.id %> --from old --to new --prefix /app/ --verify",
+    "<%= config.bin %> <%= command.id %> --from old --to new --prefix app/",
+    "<%= config.bin %> <%= command.id %> --from old --to new --prefix app/ --verify",
     '<%= config.bin %> <%= command.id %> --from etcd1:2379,etcd2:2379 --to m1:2379 --prefix "" --once',
   ];
   static override flags = {

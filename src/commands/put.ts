@@ -35,10 +35,10 @@ export default class Put extends ConnectedCommand {
 To make the write conditional, use one of --if-absent, --if-rev and --if-value. If the condition fails, nothing is stored and the exit code is 6. --ttl creates a lease for this key alone, so the key is deleted when the lease expires.`;
   static override hiddenAliases = ["set"];
   static override examples = [
-    "<%= config.bin %> <%= command.id %> /config/color blue",
-    "<%= config.bin %> <%= command.id %> /img/logo - < logo.png",
-    "<%= config.bin %> <%= command.id %> /session/42 alice --ttl 30s",
-    "<%= config.bin %> <%= command.id %> /config/color green --if-rev 17",
+    "<%= config.bin %> <%= command.id %> config/color blue",
+    "<%= config.bin %> <%= command.id %> img/logo - < logo.png",
+    "<%= config.bin %> <%= command.id %> session/42 alice --ttl 30s",
+    "<%= config.bin %> <%= command.id %> config/color green --if-rev 17",
   ];
   static override args = {
     key: keyArg,
@@ -97,7 +97,7 @@ To make the write conditional, use one of --if-absent, --if-rev and --if-value. 
       lease,
       previous: flags.prev,
       ignoreValue: flags["ignore-value"],
-      ignoreLease: flags["ignore-lease"],
+      keepLease: flags["ignore-lease"],
     };
     let result: PutResult;
     try {
@@ -125,12 +125,11 @@ To make the write conditional, use one of --if-absent, --if-rev and --if-value. 
     condition: Compare,
   ): Promise<PutResult> {
     const { op } = library;
-    const txn = client.kv
-      .txn()
-      .if(condition)
-      .do(op.put(key, value, options))
-      .else(op.range(key));
-    const { header, succeeded, responses } = await txn.commit();
+    const { header, succeeded, responses } = await client.txn({
+      if: [condition],
+      then: [op.put(key, value, options)],
+      else: [op.range(key)],
+    });
     const response = responses[0];
     if (succeeded && response?.kind === "put") return { header, previous: response.previous };
     const current = response?.kind === "range" ? response.kvs[0] : undefined;

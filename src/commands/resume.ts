@@ -3,14 +3,12 @@
 import { Args, Flags } from "@oclif/core";
 import { CommandError, exitCode, type Output } from "../cli/index.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
-import {
-  assertSameCluster,
-  listPlans,
-  namespaceOf,
-  otherClusterError,
-  PlanCommand,
-  PlanFile,
-} from "../cli/plan/index.ts";
+import { describeDiscontinuity } from "../cli/plan/discontinuity.ts";
+import { listPlans, namespaceOf, PlanCommand, PlanFile } from "../cli/plan/index.ts";
+import type { Journal } from "../cli/plan/journal.ts";
+import { readBase } from "../cli/plan/reads.ts";
+import type { Namespace } from "../client/index.ts";
+import { toBytes } from "../lib/bytes.ts";
 
 export default class Resume extends PlanCommand {
   static override summary = "Finish an interrupted import, rollback or revert.";
@@ -73,4 +71,20 @@ async function printPlans(out: Output): Promise<void> {
     await list.add({ path, time, command, note, clusterId }, `${path}\t${time}\t${note}`);
   await list.end({ count: plans.length });
   if (plans.length === 0 && !out.isJson) out.notice("There is no unfinished plan.");
+}
+
+/** @throws CommandError (exit code 6) if the cluster is not the one of the plan, or has another history. */
+export async function assertSameCluster(store: Namespace, { plan, reached }: Journal): Promise<void> {
+  const [first] = plan;
+  const change = describeDiscontinuity(reached, await readBase(store, toBytes(first!.key)));
+  if (change !== undefined) throw otherClusterError(`the cluster ${change}`);
+}
+
+function otherClusterError(reason: string): CommandError {
+  return new CommandError(
+    "CONDITION_FAILED",
+    exitCode.conditionFailed,
+    `cannot resume the plan: ${reason}`,
+    "select the original cluster with --context or --endpoints; if it was restored, recovered or created again, delete the plan's file and run the original command again",
+  );
 }

@@ -1,6 +1,14 @@
 /** Implements `metastore rollback`, which restores keys to an earlier state by writing new revisions. */
 
-import { CommandError, exitCode, keyArgument, pointFlags, prefixFlag, quotedKey } from "../cli/index.ts";
+import {
+  CommandError,
+  exitCode,
+  keyArgument,
+  keyNotFound,
+  pointFlags,
+  prefixFlag,
+  quotedKey,
+} from "../cli/index.ts";
 import { PlanCommand, planFlags, planHelp } from "../cli/plan/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
@@ -32,7 +40,8 @@ ${leaseHelp} ${planHelp}`;
   protected override readonly isSpoolEncrypted = true;
 
   protected override async execute(): Promise<void> {
-    const { args, flags } = await this.parse(Rollback);
+    const parsed = await this.parse(Rollback);
+    const { args, flags } = parsed;
     const out = this.outputFor(flags);
     if (args.key?.length === 0 || (args.key === undefined) === (flags.prefix === undefined)) {
       throw new UsageError(
@@ -56,14 +65,10 @@ ${leaseHelp} ${planHelp}`;
       const subject = args.key
         ? `key ${quotedKey(args.key)}`
         : `a key with the prefix ${quotedKey(flags.prefix!)}`;
-      throw new CommandError(
-        "NOT_FOUND",
-        exitCode.notFound,
-        `${subject} exists neither now nor at revision ${to}`,
-        args.key
-          ? "to restore the keys that start with it, add --prefix"
-          : "check the prefix and the revision",
-      );
+      const message = `${subject} exists neither now nor at revision ${to}`;
+      throw args.key
+        ? await keyNotFound(connected, { name: "rollback", key: args.key, parsed }, message)
+        : new CommandError("NOT_FOUND", exitCode.notFound, message, "check the prefix and the revision");
     }
     if (plan.length === 0 && !out.isJson)
       out.notice(`Nothing to roll back: the keys are as at revision ${to}.`);

@@ -54,18 +54,16 @@ export default class Serve extends BaseCommand {
   static override description =
     `Without flags, serves the etcd API on 127.0.0.1:2379 and stores its data in ./default.metastore. Server settings can also be given in --config-file or as environment variables named METASTORE_<FLAG>. etcd's flags can also be set as ETCD_<FLAG>. With --config-file, etcd's flags are read from the file only.
 
-To form a cluster, start each member with the same --cluster and its own --id, or use etcd's --initial-cluster and --name. To add a member later, run \`member add\` first, then start it with --join. With --rejoin on all members, a member with an empty data directory adds or replaces itself.
+To form a cluster, start each member with the same --initial-cluster and its own --name. To add a member later, run \`member add\`, which prints the command that starts it. With --rejoin on all members, a member with an empty data directory adds or replaces itself.
 
 When run through a link named etcd, the program starts a server directly and accepts etcd's flags, so existing systemd units and scripts keep working.
 
 SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests and finishes those in flight. Exits with code 74 on a disk failure, and with code 77 if the member was removed from its cluster.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
-    "<%= config.bin %> <%= command.id %> --id=1 --cluster=http://127.0.0.1:9021 --port=9121 --grpc-addr=:2379",
-    "<%= config.bin %> <%= command.id %> --id=2 --cluster=http://10.0.0.1:2380,http://10.0.0.2:2380,http://10.0.0.3:2380 --grpc-addr=:2379 --advertise-client-urls=http://10.0.0.2:2379",
-    "<%= config.bin %> <%= command.id %> --id=4 --cluster=http://10.0.0.1:2380,http://10.0.0.2:2380,http://10.0.0.3:2380,http://10.0.0.4:2380 --join",
-    "<%= config.bin %> <%= command.id %> --id=2 --cluster=http://10.0.0.1:2380,http://10.0.0.2:2380,http://10.0.0.3:2380 --rejoin",
-    "<%= config.bin %> <%= command.id %> --name n1 --listen-client-urls http://0.0.0.0:2379 --advertise-client-urls http://10.0.0.1:2379",
+    "<%= config.bin %> <%= command.id %> --listen-client-urls http://0.0.0.0:2379 --advertise-client-urls http://10.0.0.1:2379",
+    "<%= config.bin %> <%= command.id %> --name n1 --listen-client-urls http://10.0.0.1:2379 --initial-advertise-peer-urls http://10.0.0.1:2380 --initial-cluster n1=http://10.0.0.1:2380,n2=http://10.0.0.2:2380,n3=http://10.0.0.3:2380",
+    "<%= config.bin %> <%= command.id %> --config-file n1.yaml",
   ];
   static override flags = {
     ...flags,

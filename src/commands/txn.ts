@@ -22,7 +22,8 @@ import {
 import { parseCompare, parseOperation, parseTxnText, type RevisionAt } from "../cli/input/txn-text.ts";
 import { canPrompt, optionalYesFlag } from "../cli/terminal/confirm.ts";
 import { confirmRangeDeletion } from "../cli/terminal/confirm-deletion.ts";
-import type { KeyTarget, OperationResult, TxnRequest, TxnResult } from "../client/index.ts";
+import type { KeyTarget, OperationResult, TxnResult } from "../client/index.ts";
+import type { TxnRequest } from "../codec/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { parseJson } from "../lib/json.ts";
 
@@ -40,17 +41,17 @@ export default class Txn extends ConnectedCommand {
 
 The text format is etcdctl's. It has three blocks separated by empty lines: the conditions, the operations to run if all conditions hold, and the operations to run otherwise.
 
-  mod("/config/color") = "17"
+  mod("config/color") = "17"
 
-  put /config/color green
+  put config/color green
 
-  get /config/color
+  get config/color
 
 In YAML or JSON, each item is either a line of the text format or a mapping.
 
-  if:   [{key: /config/color, mod: 17}]
-  then: [{put: {key: /config/color, value: green}}, "del /config/old --prefix"]
-  else: [{get: {key: /config/color}}]
+  if:   [{key: config/color, mod: 17}]
+  then: [{put: {key: config/color, value: green}}, "del config/old --prefix"]
+  else: [{get: {key: config/color}}]
 
 Conditions compare version, create, mod, value or lease with = != < >. The operations are put, get and del. In a mapping, del is spelled delete, and txn nests a transaction. The mappings are those of POST /v1/txn, so arbitrary bytes go in keyB64, valueB64 and rangeEndB64.
 

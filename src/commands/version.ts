@@ -9,7 +9,7 @@ const serverTimeoutMsMax = 1_000;
 export default class Version extends ConnectedCommand {
   static override summary = "Print the client and server versions.";
   static override description =
-    "Shows the first of the --endpoints that responds: its MetaStore release and the version of the etcd API that it serves. The release is missing if the server is etcd, or does not serve /metrics on its client address. The exit code is 0 even if no server is reachable.";
+    "Shows the first of the --endpoints that responds: its MetaStore release and the version of the etcd API that it serves. In JSON, these are the fields server and etcdApi. The release is missing if the server is etcd, or does not serve /metrics on its client address. The exit code is 0 even if no server is reachable.";
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> -o json",
@@ -26,7 +26,7 @@ export default class Version extends ConnectedCommand {
     const release = status && (await releaseAt(endpointIndex, connected, timeoutMs));
     if (this.isOver) return;
     if (out.isJson) {
-      const server = { server: status?.version ?? null, metastoreVersion: release ?? null, endpoint };
+      const server = { server: release ?? null, etcdApi: status?.version ?? null, endpoint };
       await out.json({ client, node: process.versions.node, ...server });
       return;
     }

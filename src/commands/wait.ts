@@ -3,7 +3,15 @@
 import { Flags } from "@oclif/core";
 import type { Connected } from "../cli/base-command.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
-import { ConnectedCommand, keyArg, parseDuration, quorumHint, quotedKey, toPutRecord } from "../cli/index.ts";
+import {
+  ConnectedCommand,
+  keyArg,
+  noticePrefix,
+  parseDuration,
+  quorumHint,
+  quotedKey,
+  toPutRecord,
+} from "../cli/index.ts";
 import type { Output } from "../cli/output/output.ts";
 import type { KeyValue, MetaStoreError } from "../client/index.ts";
 import { TIMER_MS_MAX } from "../lib/clock.ts";
@@ -17,9 +25,9 @@ export default class Wait extends ConnectedCommand {
 
 Prints nothing by default. With -o json, prints the revision at which the condition held, and the key if it exists.`;
   static override examples = [
-    "<%= config.bin %> <%= command.id %> /ready --value yes --timeout 30s && echo go",
-    "<%= config.bin %> <%= command.id %> /maintenance --absent",
-    "<%= config.bin %> <%= command.id %> /services/db -o json",
+    "<%= config.bin %> <%= command.id %> ready --value yes --timeout 30s && echo go",
+    "<%= config.bin %> <%= command.id %> maintenance --absent",
+    "<%= config.bin %> <%= command.id %> services/db -o json",
   ];
   static override args = { key: keyArg };
   static override flags = {
@@ -37,7 +45,8 @@ Prints nothing by default. With -o json, prints the revision at which the condit
   };
 
   protected override async execute(): Promise<void> {
-    const { args, flags } = await this.parse(Wait);
+    const parsed = await this.parse(Wait);
+    const { args, flags } = parsed;
     const out = this.outputFor(flags);
     if (args.key.length === 0) throw new UsageError("the key is empty", "specify the key to wait for");
     const timeoutMs = flags.timeout === undefined ? undefined : parseDuration(flags.timeout);
@@ -46,7 +55,9 @@ Prints nothing by default. With -o json, prints the revision at which the condit
     // Requests keep their usual timeout, so that an unresponsive member does not use up the whole wait.
     const connected = await this.connect({ ...flags, timeout: undefined });
     const condition = { key: args.key, value: flags.value, isAbsent: flags.absent };
-    const { kv, revision } = await waitForKey(connected, condition, timeoutMs, out);
+    const { kv, revision } = await waitForKey(connected, condition, timeoutMs, out, (signal) =>
+      noticePrefix(this, connected, out, { name: "wait", key: args.key, parsed }, signal),
+    );
     if (out.isJson) await out.json({ revision, kvs: kv === undefined ? [] : [toPutRecord(kv)] });
   }
 }
@@ -68,6 +79,7 @@ interface KeyState {
 
 /**
  * Resolves as soon as the condition holds, and keeps trying while the cluster is unreachable.
+ * @param onMissing - Called if the key does not exist at first.
  * @throws CommandError with the code TIMEOUT if `timeoutMs` passes. If the key could never be read, the
  *   connection error or a CommandError with the code UNAVAILABLE is thrown instead.
  * @throws MetaStoreError if the cluster rejects the request, for example because of missing permissions.
@@ -77,6 +89,7 @@ async function waitForKey(
   condition: KeyCondition,
   timeoutMs: number | undefined,
   out: Output,
+  onMissing: (signal: AbortSignal) => Promise<void>,
 ): Promise<KeyState> {
   const { key, value, isAbsent } = condition;
   const expected = value === undefined ? undefined : Buffer.from(value);
@@ -95,6 +108,7 @@ async function waitForKey(
   try {
     for await (const event of client.follow(key, { signal })) {
       if (event.type !== "synced") kv = event.type === "put" ? event.kv : undefined;
+      if (!isKnown && kv === undefined) await onMissing(signal);
       const holds = kv === undefined ? isAbsent : !isAbsent && (expected?.equals(kv.value) ?? true);
       if (holds) return { kv, revision: event.revision };
       if (!isKnown) out.remark(`waiting for ${describe(condition)}; press Ctrl-C to stop`);

@@ -8,9 +8,11 @@ import {
   ConnectedCommand,
   exitCode,
   formatDuration,
+  type KeyUse,
   keyArg,
   keyArgument,
   keyText,
+  noticePrefix,
   pointFlags,
   quorumHint,
   targetFlags,
@@ -24,8 +26,8 @@ import type { Output } from "../cli/output/output.ts";
 import { byText } from "../cli/output/stamp-text.ts";
 import { ChangeRunner, parseDebounce, splitCommand } from "../cli/scripting/index.ts";
 import type { KeyTarget, MetaStoreError, WatchEvent, Watcher, WatchOptions } from "../client/index.ts";
+import type { JsonStamp } from "../lib/api/stamp.ts";
 import { UsageError } from "../lib/errors.ts";
-import type { JsonStamp } from "../lib/rest/stamp.ts";
 import { StampReader } from "../undo/index.ts";
 
 /** How often a watch with --until-rev requests a progress notification. */
@@ -46,11 +48,11 @@ A failed run is reported, and the watch continues. With --once or --until-rev, t
 
 --timeout applies only until the server has accepted the watch.`;
   static override examples = [
-    "<%= config.bin %> <%= command.id %> /config/ --prefix",
-    "<%= config.bin %> <%= command.id %> /config/ --prefix --initial -o jsonl | jq .",
-    "<%= config.bin %> <%= command.id %> /jobs/next --once --events put",
-    "<%= config.bin %> <%= command.id %> /config/ --prefix --rev 1 --until-rev 500",
-    "<%= config.bin %> <%= command.id %> /config/app --debounce 1s -- systemctl reload app",
+    "<%= config.bin %> <%= command.id %> config/ --prefix",
+    "<%= config.bin %> <%= command.id %> config/ --prefix --initial -o jsonl | jq .",
+    "<%= config.bin %> <%= command.id %> jobs/next --once --events put",
+    "<%= config.bin %> <%= command.id %> config/ --prefix --rev 1 --until-rev 500",
+    "<%= config.bin %> <%= command.id %> config/app --debounce 1s -- systemctl reload app",
   ];
   static override args = {
     key: keyArg,
@@ -91,13 +93,15 @@ A failed run is reported, and the watch continues. With --once or --until-rev, t
 
   protected override async execute(): Promise<void> {
     const { own, command } = splitCommand(this.argv, Watch);
-    const { args, flags } = await this.parse(Watch, own);
+    const parsed = await this.parse(Watch, own);
+    const { args, flags } = parsed;
+    const use = { name: "watch", key: args.key, parsed } as const;
     const out = this.outputFor(flags);
     const debounceMs = parseDebounce(flags.debounce);
     if (command !== undefined) {
       this.#runner = new ChangeRunner(command, childEnvironment(flags, process.env), debounceMs, out);
-      await this.#runner.finishAfter(this.#watch(args, flags, out));
-    } else if (debounceMs === undefined) await this.#watch(args, flags, out);
+      await this.#runner.finishAfter(this.#watch(args, flags, out, use));
+    } else if (debounceMs === undefined) await this.#watch(args, flags, out, use);
     else
       throw new UsageError("--debounce requires a command", "metastore watch KEY --debounce 1s -- COMMAND");
   }
@@ -106,7 +110,7 @@ A failed run is reported, and the watch continues. With --once or --until-rev, t
     await Promise.all([this.#runner?.stop(), super.dispose()]);
   }
 
-  async #watch(args: WatchArgs, flags: WatchFlags, out: Output): Promise<void> {
+  async #watch(args: WatchArgs, flags: WatchFlags, out: Output, use: KeyUse): Promise<void> {
     const only = flags.events === undefined ? undefined : toOnly(flags.events);
     const connected = await this.connect(flags);
     await this.exitWhenPipeCloses();
@@ -126,6 +130,7 @@ A failed run is reported, and the watch continues. With --once or --until-rev, t
     });
     reportConnection(out, printer, watcher);
     const revision = await accepted(watcher, connected);
+    if (target === args.key) await noticePrefix(this, connected, out, use);
     const firstRevision = startRevision ?? revision + 1;
     if (isBeyond(firstRevision, untilRevision)) return;
     out.remark(`watching from revision ${firstRevision}; press Ctrl-C to stop`);

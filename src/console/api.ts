@@ -1,6 +1,6 @@
 /** Sends the console's requests to the REST API of the member that served the page. */
 
-import type { Problem } from "../lib/rest/types.ts";
+import type { Problem } from "../lib/api/rest-types.ts";
 import { Store } from "./store.ts";
 
 /** An error response of the REST API. */

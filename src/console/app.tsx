@@ -1,7 +1,7 @@
 /** The root component. It determines the user, and shows the sign-in form or the view that the URL selects. */
 
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import type { Identity } from "../lib/rest/types.ts";
+import type { Identity } from "../lib/api/rest-types.ts";
 import { ApiError, credentials, isConnected, requestJson } from "./api.ts";
 import { ChangesView } from "./changes/changes-view.tsx";
 import { ClusterView } from "./cluster/cluster-view.tsx";

@@ -2,7 +2,7 @@
 
 import { createContext } from "preact";
 import { useContext } from "preact/hooks";
-import type { Identity } from "../lib/rest/types.ts";
+import type { Identity } from "../lib/api/rest-types.ts";
 
 export interface Session {
   /** The user and that user's permissions. The object is replaced only if its contents change. */

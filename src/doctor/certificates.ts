@@ -6,15 +6,15 @@
 import { X509Certificate } from "node:crypto";
 import { access, readFile } from "node:fs/promises";
 import { join } from "node:path";
+import { parseOwner } from "../cli/certs/certificate-directory.ts";
+import { summarize } from "../cli/certs/certificate-info.ts";
+import { addressOf, diagnoseHandshake } from "../cli/errors/connection-diagnosis.ts";
+import { probeTls } from "../cli/errors/connection-probe.ts";
 import { type Endpoint, parseEndpoints } from "../client/index.ts";
 import { docsPointer } from "../lib/docs-pointer.ts";
 import { countText } from "../lib/text/format.ts";
 import { plainText } from "../monitor/index.ts";
 import { certificatesIn } from "../tls/index.ts";
-import { parseOwner } from "../cli/certs/certificate-directory.ts";
-import { summarize } from "../cli/certs/certificate-info.ts";
-import { addressOf, diagnoseHandshake } from "../cli/errors/connection-diagnosis.ts";
-import { probeTls } from "../cli/errors/connection-probe.ts";
 import type { ListedMember, Tools } from "./examination.ts";
 import type { Finding, Outcome, Step } from "./finding.ts";
 

@@ -1,12 +1,12 @@
 /** Builds the commands that `metastore doctor` suggests, so that they reach the cluster that it examined. */
 
 import { dirname } from "node:path";
-import { type Environment, environmentSetting } from "../lib/settings.ts";
 import { flagWords } from "../cli/contexts/forwarding.ts";
 import { selectContext } from "../cli/contexts/selection.ts";
 import type { ConnectionFlagValues } from "../cli/flags.ts";
 import { shellWord } from "../cli/output/escape.ts";
 import { programName } from "../cli/program-name.ts";
+import { type Environment, environmentSetting } from "../lib/settings.ts";
 
 export interface CommandLines {
   /** Formats a command that `doctor` suggests and that does not connect to the cluster. */

@@ -1,17 +1,17 @@
 /** Polls the cluster with the cluster monitor, and runs all checks of `metastore doctor` concurrently. */
 
+import type { Connected } from "../cli/base-command.ts";
+import { causeText } from "../cli/errors/connection-diagnosis.ts";
 import type { EndpointStatus, MetaStoreError } from "../client/index.ts";
 import type { HistoryRecord } from "../lib/history.ts";
 import {
   ClusterObserver,
   type ClusterSample,
+  conflictText,
   failureText,
   isLateText,
   MetricsRequester,
 } from "../monitor/index.ts";
-import type { Connected } from "../cli/base-command.ts";
-import { conflictText } from "../cli/cluster/identity.ts";
-import { causeText } from "../cli/errors/connection-diagnosis.ts";
 import { checkAuthentication } from "./authentication.ts";
 import { checkCertificates } from "./certificates.ts";
 import { checkClocks } from "./clocks.ts";

@@ -2,7 +2,7 @@
 
 import { docsPointer } from "../lib/docs-pointer.ts";
 import { countText } from "../lib/text/format.ts";
-import { formatCount, formatMs } from "../monitor/index.ts";
+import { formatCount, formatMs, isLateText } from "../monitor/index.ts";
 import { type Examination, isInSync, type ListedMember, silentMembers } from "./examination.ts";
 import { type Finding, listText, type Outcome, type Step } from "./finding.ts";
 
@@ -131,6 +131,7 @@ async function silentMember(member: ListedMember, examination: Examination): Pro
     member: label,
     message: `Member ${label} does not respond at ${endpoint} (${failure}).`,
     fix: [
+      ...(isLateText(failure) ? [{ text: "If this host or the network is slow, raise --timeout." }] : []),
       start,
       ...(isReplaceable
         ? [replaceStep(`Replace ${label} only if its data is lost.`, member, examination)]

@@ -1,9 +1,9 @@
 /** The check of `metastore doctor` for the quotas per prefix. */
 
-import type { MetaStoreError, Quota } from "../client/index.ts";
-import { compactionWarning } from "../lib/key-history.ts";
-import { quotaResources, quotaWarningRatio, usageText } from "../lib/rest/quota.ts";
 import { keyText } from "../cli/output/escape.ts";
+import type { MetaStoreError, Quota } from "../client/index.ts";
+import { compactionWarning } from "../lib/api/key-history.ts";
+import { quotaResources, quotaWarningRatio, usageText } from "../lib/api/quota.ts";
 import type { CommandLines } from "./command-lines.ts";
 import type { Examination } from "./examination.ts";
 import { type Finding, listText, type Outcome } from "./finding.ts";

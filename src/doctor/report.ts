@@ -1,9 +1,9 @@
 /** Collects the outcomes of the checks of `metastore doctor` into a report, as text or JSON. */
 
 import { Chalk } from "chalk";
-import { countText } from "../lib/text/format.ts";
 import { type ExitCode, exitCode } from "../cli/errors/exit-codes.ts";
 import type { JsonRecord } from "../cli/output/json-records.ts";
+import { countText } from "../lib/text/format.ts";
 import { type Finding, listText, type Outcome, severities } from "./finding.ts";
 
 export interface CheckResult {

@@ -1,7 +1,7 @@
 /** The checks of `metastore doctor` for the heap and the disk of each member. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { diskStallPrefix } from "../lib/rest/member-sample.ts";
+import { diskStallPrefix } from "../lib/api/member-sample.ts";
 import {
   formatCount,
   formatMs,

@@ -1,7 +1,7 @@
 /** The checks of `metastore doctor` for alarms, the storage quota and compaction. */
 
+import { compactionWarning } from "../lib/api/key-history.ts";
 import { docsPointer } from "../lib/docs-pointer.ts";
-import { compactionWarning } from "../lib/key-history.ts";
 import { alarmsIn, formatCount, formatSize } from "../monitor/index.ts";
 import { type Examination, type LiveMember, noMetrics, silentMembers } from "./examination.ts";
 import { type Finding, type Outcome, percentText, type Step } from "./finding.ts";

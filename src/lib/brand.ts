@@ -23,10 +23,3 @@ export function brand(type: abstract new (...args: never) => object, name: strin
     },
   });
 }
-
-/** Returns the value that all copies of the package share under `name`. The first copy creates it. */
-export function sharedValue<T>(name: string, create: () => T): T {
-  const key = Symbol.for(`metastore-kv.${name}`);
-  if (!(key in globalThis)) Object.defineProperty(globalThis, key, { value: create() });
-  return Reflect.get(globalThis, key);
-}

@@ -1,6 +1,6 @@
 /**
  * Composes the command that installs optional packages where MetaStore can load them. Node resolves them from
- * MetaStore's own location, so the command must not depend on the working directory.
+ * MetaStore's own location, so npm's command must not depend on the working directory.
  */
 
 import { existsSync } from "node:fs";
@@ -16,8 +16,9 @@ export interface Installation {
 }
 
 /**
- * Returns the npm command that installs `packages`, such as `name@1.2.3`, next to MetaStore. If MetaStore is
- * neither in a project nor in a global folder of npm, the command installs into the working directory.
+ * Returns the command that installs `packages`, such as `name@1.2.3`, next to MetaStore. If MetaStore is neither
+ * in a project nor in a global folder of npm, the command installs into the working directory. The commands of
+ * pnpm and Yarn do that too, because MetaStore's location does not show which workspace depends on it.
  */
 export function installCommand(
   packages: readonly string[],
@@ -27,7 +28,15 @@ export function installCommand(
     exists: existsSync,
   },
 ): string {
-  return ["npm install", ...locationFlags(installation), ...packages].join(" ");
+  return [...commandOf(installation), ...packages].join(" ");
+}
+
+function commandOf(installation: Installation): string[] {
+  const { file, exists } = installation;
+  if (/[\\/]\.?pnpm[\\/]/.test(file)) return ["pnpm add"];
+  const [, parent] = /^(.*[\\/])node_modules[\\/]/.exec(file) ?? [];
+  const isYarn = /[\\/]\.yarn[\\/]/.test(file) || (parent !== undefined && exists(`${parent}yarn.lock`));
+  return isYarn ? ["yarn add"] : ["npm install", ...locationFlags(installation)];
 }
 
 function locationFlags({ file, platform, exists }: Installation): string[] {

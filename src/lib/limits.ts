@@ -3,8 +3,8 @@
  * parentheses overrides the value. The limits for traffic between members are in server/peer/limits.ts.
  */
 
+import { noteBytesMax } from "./api/stamp.ts";
 import { assert } from "./assert.ts";
-import { noteBytesMax } from "./rest/stamp.ts";
 
 /** The default value of each limit. */
 export const limits = {
@@ -76,10 +76,6 @@ export const limits = {
    * time if a response is larger, and fail only on a single value of this size.
    */
   bulkResponseBytesMax: 16_777_216,
-  /** Maximum number of client connections of one gRPC proxy. The limit is lower if the process has too few file descriptors. */
-  proxyConnectionsMax: 16_384,
-  /** Share of a gRPC proxy's heap limit that each open stream counts as, in bytes. It sets the limit for all connections together. */
-  proxyStreamHeapBytes: 32_768,
   /** Maximum number of peer URLs of one member, and maximum length of each URL. */
   peerUrlsMax: 32,
   peerUrlCharactersMax: 512,

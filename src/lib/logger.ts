@@ -14,11 +14,3 @@ export interface Logger {
 }
 
 export const silentLogger: Logger = { debug() {}, info() {}, warn() {}, error() {} };
-
-/** Returns a logger that passes only errors to `write`, each with the stack of its `error` field. */
-export function errorLogger(write: (text: string) => void): Logger {
-  return {
-    ...silentLogger,
-    error: (message, { error } = {}) => write(`${message}: ${error instanceof Error ? error.stack : error}`),
-  };
-}

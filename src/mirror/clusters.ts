@@ -1,11 +1,11 @@
 /** The two clusters of a mirror, and the comparison of their keys. */
 
+import type { KeyContent } from "../cli/plan/plan.ts";
 import type { KeyRange, KeyValue, MetaStoreClient, MetaStoreError } from "../client/index.ts";
-import { type ByteString, toBytes } from "../lib/bytes.ts";
+import type { ByteString } from "../lib/bytes.ts";
 import { UsageError } from "../lib/errors.ts";
 import { findDiscontinuity } from "../lib/history.ts";
 import { secretBytes } from "../lib/secure-random.ts";
-import type { KeyContent } from "../cli/plan/plan.ts";
 
 /** What to do with a key that has a lease at the source: leave the key out, or copy it without the lease. */
 export const leaseModes = ["skip", "ignore"] as const;
@@ -37,7 +37,7 @@ export function wantedOf({ leases }: Clusters, kv: KeyValue | undefined): KeyCon
 
 /** Returns a cluster's revision and ID from a linearizable read, for which read permission for `range` suffices. */
 export async function readHeader(client: MetaStoreClient, range: KeyRange) {
-  return (await client.kv.range(toBytes(range.start), { countOnly: true })).header;
+  return (await client.kv.range(range.start, { countOnly: true })).header;
 }
 
 /**

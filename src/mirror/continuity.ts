@@ -3,12 +3,12 @@
  * and following a restored one would delete the only copy of the lost keys. It must therefore still have the changes that the mirror saw last.
  */
 
-import type { KeyValue, MetaStoreError } from "../client/index.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { quotedKey } from "../cli/output/escape.ts";
 import { describeDiscontinuity } from "../cli/plan/discontinuity.ts";
 import type { PlanBase } from "../cli/plan/plan.ts";
 import { baseOf } from "../cli/plan/reads.ts";
+import type { KeyValue, MetaStoreError } from "../client/index.ts";
 import { type Clusters, readHeader } from "./clusters.ts";
 
 type Side = "source" | "destination";

@@ -1,8 +1,5 @@
 /** Makes the destination of a mirror equal to its source at one revision, with the shared planner and writer. */
 
-import type { KeyValue } from "../client/index.ts";
-import { findDiscontinuity } from "../lib/history.ts";
-import { countText } from "../lib/text/format.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import type { HeldSignals } from "../cli/plan/held-signals.ts";
 import type { Journal } from "../cli/plan/journal.ts";
@@ -10,6 +7,9 @@ import { Plan } from "../cli/plan/plan.ts";
 import { readBase } from "../cli/plan/reads.ts";
 import type { Spool } from "../cli/plan/spool.ts";
 import { writePlan } from "../cli/plan/writer.ts";
+import type { KeyValue } from "../client/index.ts";
+import { findDiscontinuity } from "../lib/history.ts";
+import { countText } from "../lib/text/format.ts";
 import { Comparison, wantedOf } from "./clusters.ts";
 import { discontinuityError } from "./continuity.ts";
 import type { Mirror } from "./live.ts";

@@ -3,6 +3,10 @@
  * running after applications have moved to the destination would undo their writes.
  */
 
+import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
+import { quotedKey } from "../cli/output/escape.ts";
+import type { Step } from "../cli/plan/plan.ts";
+import { readKeys } from "../cli/plan/reads.ts";
 import {
   type Compare,
   compare,
@@ -14,10 +18,6 @@ import {
   type Watcher,
 } from "../client/index.ts";
 import { type ByteString, toBytes } from "../lib/bytes.ts";
-import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
-import { quotedKey } from "../cli/output/escape.ts";
-import type { Step } from "../cli/plan/plan.ts";
-import { readKeys } from "../cli/plan/reads.ts";
 import type { Continuity } from "./continuity.ts";
 
 /** A change that a mirror makes at its destination: a put of `after`, or a deletion if that is undefined. */

@@ -4,10 +4,10 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Watcher } from "../client/index.ts";
-import { limits } from "../lib/limits.ts";
 import { BATCH_BYTES } from "../cli/plan/batches.ts";
 import { sizeBytesOf } from "../cli/plan/plan.ts";
+import type { Watcher } from "../client/index.ts";
+import { limits } from "../lib/limits.ts";
 import { type Clusters, wantedOf } from "./clusters.ts";
 import type { Continuity } from "./continuity.ts";
 import type { Guard, Write } from "./guard.ts";

@@ -1,13 +1,13 @@
 /** Writes the source's revisions to the destination of a running mirror, in order. */
 
-import { type MetaStoreError, op } from "../client/index.ts";
-import { toBytes } from "../lib/bytes.ts";
 import { isTooLarge } from "../cli/errors/error-report.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
 import { quotedKey } from "../cli/output/escape.ts";
 import { inBatches } from "../cli/plan/batches.ts";
 import { sizeBytesOf } from "../cli/plan/plan.ts";
+import { type MetaStoreError, op } from "../client/index.ts";
+import { toBytes } from "../lib/bytes.ts";
 import type { Clusters } from "./clusters.ts";
 import type { Guard, Write } from "./guard.ts";
 
@@ -70,13 +70,12 @@ async function commit(
 ): Promise<void> {
   signal.throwIfAborted();
   if (writes.length === 0) return;
+  const conditions = writes.map(({ key }) => guard.isUntouched(key));
+  const operations = writes.map(({ key, after }) =>
+    after === undefined ? op.delete(toBytes(key)) : op.put(toBytes(key), toBytes(after)),
+  );
   // The signal prevents a transaction that waits for a connection from reaching a replaced destination.
-  const transaction = clusters.destination.txn({ signal, note });
-  for (const { key, after } of writes) {
-    const operation = after === undefined ? op.delete(toBytes(key)) : op.put(toBytes(key), toBytes(after));
-    transaction.if(guard.isUntouched(key)).do(operation);
-  }
-  const committed = transaction.commit();
+  const committed = clusters.destination.txn({ if: conditions, then: operations }, { signal, note });
   guard.track(writes, committed);
   // The guard stops the mirror if the cause is another client, and not a late write of the mirror.
   if (!(await committed).succeeded) throw new Interruption("a key was changed at the destination");

@@ -7,14 +7,14 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { MetaStoreError } from "../client/index.ts";
-import { toBytes } from "../lib/bytes.ts";
-import { countText } from "../lib/text/format.ts";
 import { ExitWith } from "../cli/errors/exit-codes.ts";
 import { Journal } from "../cli/plan/journal.ts";
 import type { Plan } from "../cli/plan/plan.ts";
 import { keysWith, stoppedError } from "../cli/plan/report.ts";
 import { Spool } from "../cli/plan/spool.ts";
+import { MetaStoreError } from "../client/index.ts";
+import { toBytes } from "../lib/bytes.ts";
+import { countText } from "../lib/text/format.ts";
 import type { Clusters } from "./clusters.ts";
 import { Continuity, discontinuityError } from "./continuity.ts";
 import { assertSameSource, type CopyOptions, noteFor, planCopy, writeCopy } from "./copy.ts";

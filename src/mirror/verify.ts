@@ -8,9 +8,9 @@
 
 import { createHash } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
+import { inBatches } from "../cli/plan/batches.ts";
 import { type KeyValue, op } from "../client/index.ts";
 import { type ByteString, toBytes } from "../lib/bytes.ts";
-import { inBatches } from "../cli/plan/batches.ts";
 import { type Clusters, Comparison, wantedOf } from "./clusters.ts";
 
 const POLL_INTERVAL_MS = 100;
@@ -107,10 +107,7 @@ async function removeCaughtUp(
   });
   const readAgain = async (keys: readonly ByteString[]): Promise<void> => {
     const reads = keys.map((key) => op.range(toBytes(key)));
-    const { responses } = await clusters.destination
-      .txn()
-      .do(...reads)
-      .commit();
+    const { responses } = await clusters.destination.txn({ then: reads });
     for (const [index, key] of keys.entries()) {
       const response = responses[index];
       const found = response?.kind === "range" ? response.kvs[0] : undefined;

@@ -2,10 +2,11 @@
  * Polls all members of a cluster for their status, and combines the responses into one report on the cluster.
  */
 
-import { findConflict, hexId, type Identity, isSameIdentity } from "../cli/index.ts";
 import type { ConnectOptions, Endpoint, Member, MetaStoreClient, TlsOptions } from "../client/index.ts";
+import { hexId } from "../lib/text/format.ts";
 import type { ClusterSample, MemberSample } from "./cluster-sample.ts";
 import { failureText, lateText } from "./failure-text.ts";
+import { findConflict, type Identity, isSameIdentity } from "./identity.ts";
 import { MemberPoller, type PollResult, type PollTimeouts } from "./member-poller.ts";
 import { MetricsRequester } from "./metrics-request.ts";
 import { plainText } from "./model/format.ts";

@@ -1,9 +1,9 @@
 /** The raw results of one poll of all cluster members. The dashboard's contents are computed from these. */
 
+import type { MemberSample } from "../lib/api/member-sample.ts";
 import type { HistoryRecord } from "../lib/history.ts";
-import type { MemberSample } from "../lib/rest/member-sample.ts";
 
-export type { Histogram, MemberMetrics, MemberSample, MemberStatus } from "../lib/rest/member-sample.ts";
+export type { Histogram, MemberMetrics, MemberSample, MemberStatus } from "../lib/api/member-sample.ts";
 
 /** The status and metrics that the monitor collected in one poll of all cluster members. */
 export interface ClusterSample {

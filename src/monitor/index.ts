@@ -3,5 +3,6 @@
 export { ClusterObserver, type ObserverOptions } from "./cluster-observer.ts";
 export type { ClusterSample, MemberMetrics, MemberSample, MemberStatus } from "./cluster-sample.ts";
 export { failureText, isLateText } from "./failure-text.ts";
+export { conflictText, findConflict, identityText } from "./identity.ts";
 export { MetricsRequester } from "./metrics-request.ts";
 export * from "./model/index.ts";

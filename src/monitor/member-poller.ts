@@ -1,9 +1,10 @@
 /** Polls the status and metrics of one member. */
 
-import { hexId, type Identity } from "../cli/index.ts";
 import type { ConnectOptions, Endpoint, MetaStoreClient, StatusResponse } from "../client/index.ts";
+import { hexId } from "../lib/text/format.ts";
 import type { MemberMetrics, MemberStatus } from "./cluster-sample.ts";
 import { failureText, isLateText, lateText } from "./failure-text.ts";
+import type { Identity } from "./identity.ts";
 import type { MetricsRequester } from "./metrics-request.ts";
 import { plainText } from "./model/format.ts";
 import { withTimeout } from "./timeout.ts";

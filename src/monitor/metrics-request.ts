@@ -6,7 +6,7 @@
 import { Agent as HttpAgent, get as httpGet, type IncomingMessage } from "node:http";
 import { Agent as HttpsAgent, get as httpsGet } from "node:https";
 import type { Endpoint, TlsOptions } from "../client/index.ts";
-import { parseMetrics } from "../lib/rest/metrics-parser.ts";
+import { parseMetrics } from "../lib/metrics/metrics-parser.ts";
 import { trustAnchorOptions } from "../lib/trust-anchors.ts";
 import type { MemberMetrics } from "./cluster-sample.ts";
 

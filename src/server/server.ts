@@ -94,7 +94,7 @@ export async function startServer(
   const log = createServerLog({ ...config.log, clock, destination: embedding?.logDestination });
   for (const warning of config.warnings) log.warn(warning);
   // The full list of settings is useful to log processors, but too long for the console format.
-  if (config.log.format === "json") log.info("starting an etcd server", config.settings);
+  if (config.log.format === "json") log.info("starting a MetaStore server", config.settings);
   const hold = new SystemClock().holdProcess();
   const earlyPorts = await openEarlyPorts(config, clock, log.forModule("api"));
   try {
@@ -376,8 +376,8 @@ export function asUsageError(error: unknown): unknown {
     case "EADDRINUSE":
       return new UsageError(
         `cannot listen: ${error.message}`,
-        "Another process is using this port. Stop it, or choose a different port with --listen-client-urls, " +
-          "--listen-peer-urls, --grpc-addr or --port.",
+        "Another process is using this port. Stop it, or change the flag that names the port: " +
+          "--listen-client-urls for clients (2379 by default), or --listen-peer-urls for other members (2380).",
       );
     case "EADDRNOTAVAIL":
     case "EACCES":

@@ -63,10 +63,10 @@ const reservedFlags = [
  * @example Check that a write survives the loss of the leader
  * ```ts
  * const cluster = await startCluster({ members: 3 });
- * await cluster.connect().kv.put("greeting", "hello");
+ * await cluster.connect().put("greeting", "hello");
  * const leader = await cluster.leader();
  * await leader.kill();
- * console.log(await cluster.connect().kv.get("greeting"));
+ * console.log(await cluster.connect().get("greeting"));
  * await cluster.close();
  * ```
  */

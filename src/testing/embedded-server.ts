@@ -36,9 +36,11 @@ const peerFlags = ["listen-peer-urls", "initial-advertise-peer-urls", "initial-c
  * @example
  * ```ts
  * const server = await startServer({ dataDir: "./store" });
- * await server.connect().kv.put("greeting", "hello");
+ * await server.connect().put("greeting", "hello");
  * await server.close();
  * ```
+ *
+ * @experimental
  */
 export async function startServer(options: ServerOptions): Promise<EmbeddedServer> {
   checkOptions("startServer", options, rules);

@@ -30,7 +30,11 @@ export interface ClusterOptions extends MemberOptions {
   readonly members?: number | undefined;
 }
 
-/** The options of {@link startServer}. */
+/**
+ * The options of {@link startServer}.
+ *
+ * @experimental
+ */
 export interface ServerOptions extends MemberOptions {
   /** Directory of the member's data. It is created if it does not exist, and is never removed. */
   readonly dataDir: string;
@@ -162,7 +166,11 @@ export interface TestMember {
   heal(): Promise<void>;
 }
 
-/** A durable member that runs in the calling process. Create it with {@link startServer}. */
+/**
+ * A durable member that runs in the calling process. Create it with {@link startServer}.
+ *
+ * @experimental
+ */
 export interface EmbeddedServer extends AsyncDisposable {
   /** The addresses on which the member serves clients, as `HOST:PORT` or Unix socket URLs. */
   readonly endpoints: readonly string[];

@@ -10,5 +10,5 @@ export { closeRejectedConnections } from "./open-connections.ts";
 export { certificatesIn } from "./pem.ts";
 export { readRevocationList } from "./revocation-list.ts";
 export { abortHandshakes, listeningOptions, secureServer } from "./server-options.ts";
-export type { KeyPair, TlsMaterial, TlsRules, TlsSource, Trust } from "./source.ts";
-export { admitConnection, certificateOf, verifiedCommonName } from "./verify-peer.ts";
+export type { KeyPair, TlsMaterial, TlsRules, TlsSource } from "./source.ts";
+export { certificateOf, verifiedCommonName } from "./verify-peer.ts";

@@ -1,16 +1,16 @@
 /** Compares the input of an import with the store, and plans the changes that make them equal. */
 
+import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
+import { parseLeaseId } from "../cli/input/lease-id.ts";
+import { inBatches } from "../cli/plan/batches.ts";
+import { inputError } from "../cli/plan/origin.ts";
+import { type Candidate, contentOf, Plan, type PlanBase } from "../cli/plan/plan.ts";
+import { findDeletions, readBase, readKeys } from "../cli/plan/reads.ts";
 import { type KeyValue, type MetaStoreClient, type MetaStoreError, prefix } from "../client/index.ts";
 import { type ByteString, fromBytes, toBytes } from "../lib/bytes.ts";
 import { UsageError } from "../lib/errors.ts";
 import { findDiscontinuity } from "../lib/history.ts";
 import { hexId } from "../lib/text/format.ts";
-import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
-import { parseLeaseId } from "../cli/input/lease-id.ts";
-import { inBatches } from "../cli/plan/batches.ts";
-import { type Candidate, contentOf, Plan, type PlanBase } from "../cli/plan/plan.ts";
-import { findDeletions, readBase, readKeys } from "../cli/plan/reads.ts";
-import { inputError } from "./formats/entry.ts";
 import {
   isBackup,
   isSameCluster,

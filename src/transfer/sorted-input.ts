@@ -1,9 +1,10 @@
 /** Collects the input of an import on disk and returns it in key order. */
 
-import { type ByteString, fromBytes, toBytes } from "../lib/bytes.ts";
 import { quotedKey } from "../cli/output/escape.ts";
+import { inputError, type Origin, originText } from "../cli/plan/origin.ts";
 import { type Extent, SortedList, type Spool } from "../cli/plan/spool.ts";
-import { type Entry, type EntrySink, inputError, type Origin, originText } from "./formats/entry.ts";
+import { type ByteString, fromBytes, toBytes } from "../lib/bytes.ts";
+import type { Entry, EntrySink } from "./formats/entry.ts";
 import { isBackup, type Source } from "./formats/source.ts";
 
 /**

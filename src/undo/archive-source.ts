@@ -24,11 +24,11 @@ import { shellWord } from "../cli/output/escape.ts";
 import type { Output } from "../cli/output/output.ts";
 import { byteProgress } from "../cli/terminal/progress.ts";
 import { type KeyRange, KeyValue } from "../client/index.ts";
+import { authorKinds, type JsonStamp, toJsonStamp } from "../lib/api/stamp.ts";
 import { type ByteString, EMPTY, fromUtf8, OPEN_END, prefixEnd, toUtf8 } from "../lib/bytes.ts";
 import { SystemClock } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
 import { describeHistory, type HistoryRecord, historyReason } from "../lib/history.ts";
-import { authorKinds, type JsonStamp, toJsonStamp } from "../lib/rest/stamp.ts";
 import {
   type RecordStamp,
   type ReplayedState,
@@ -177,12 +177,11 @@ export class ArchiveSource implements ChangeSource {
     const { revision, records } = await this.replay(chain, target, async ({ state, point: reached }) => {
       const revision = missing === undefined ? reached.revision : revisionInBase(state, chain, point);
       if (revision === undefined) throw missing;
-      const key =
-        this.#namespace + (range.start === OPEN_END && this.#namespace !== EMPTY ? "" : range.start);
+      const key = this.#namespace + (range.key === OPEN_END && this.#namespace !== EMPTY ? "" : range.key);
       const rangeEnd =
-        range.end === OPEN_END && this.#namespace !== EMPTY
+        range.rangeEnd === OPEN_END && this.#namespace !== EMPTY
           ? prefixEnd(this.#namespace)
-          : this.#namespace + range.end;
+          : this.#namespace + range.rangeEnd;
       const { kvs } = await state.store.range({
         ...wholeRange,
         key: key as ByteString,

@@ -2,10 +2,9 @@
 
 import { isRestorable } from "../archive/index.ts";
 import { permissionText } from "../cli/output/permission-text.ts";
-import type { GrantedPermission, MetaStoreClient, PermissionType } from "../client/index.ts";
-import { type Permission, permissionType } from "../codec/index.ts";
-import { toBytes } from "../lib/bytes.ts";
-import type { JsonStamp } from "../lib/rest/stamp.ts";
+import type { GrantedPermission, MetaStoreClient } from "../client/index.ts";
+import { toGrantedPermission } from "../codec/index.ts";
+import type { JsonStamp } from "../lib/api/stamp.ts";
 import type { ReplayedState } from "../server/index.ts";
 import { stampOf } from "./archive-source.ts";
 import { SKEW_MS_MAX } from "./lineage.ts";
@@ -215,9 +214,4 @@ async function currentEntries({ auth }: MetaStoreClient, archived: Entries): Pro
       userEntry(archived.get(`user/${user}`)?.passwordHash, await auth.userGet(user)),
     );
   return entries;
-}
-
-function toGrantedPermission({ permType, key, rangeEnd }: Permission): GrantedPermission {
-  const type = (Object.keys(permissionType) as PermissionType[])[permType] ?? "read";
-  return { type, key: toBytes(key), rangeEnd: toBytes(rangeEnd) };
 }

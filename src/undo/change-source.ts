@@ -1,8 +1,8 @@
 /** The interface through which every command reads the past. The cluster and the archive implement it. See DESIGN.md. */
 
 import type { KeyRange, KeyValue } from "../client/index.ts";
+import type { JsonStamp } from "../lib/api/stamp.ts";
 import type { ByteString } from "../lib/bytes.ts";
-import type { JsonStamp } from "../lib/rest/stamp.ts";
 import { hexId } from "../lib/text/format.ts";
 
 /** A state of an existing key. It is plain JSON, so that lists of changes can be kept on disk. */

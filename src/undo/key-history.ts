@@ -1,8 +1,8 @@
 /** Lists the changes of one key, newest first. The cluster reads them by the key, and the archive continues where it ends. */
 
 import { type HistoryChange, KeyValue } from "../client/index.ts";
+import { type JsonStamp, toJsonStamp } from "../lib/api/stamp.ts";
 import { EMPTY, fromBytes } from "../lib/bytes.ts";
-import { type JsonStamp, toJsonStamp } from "../lib/rest/stamp.ts";
 import type { Gap } from "./change-source.ts";
 import { toKeyValue } from "./differences.ts";
 import { LogReader } from "./log-reader.ts";

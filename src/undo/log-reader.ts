@@ -2,8 +2,8 @@
 
 import { type Extent, Spool } from "../cli/plan/spool.ts";
 import type { MetaStoreError } from "../client/index.ts";
+import type { JsonStamp } from "../lib/api/stamp.ts";
 import type { ByteString } from "../lib/bytes.ts";
-import type { JsonStamp } from "../lib/rest/stamp.ts";
 import type { Change, ChangeList, Gap } from "./change-source.ts";
 import type { Period, Selection } from "./selection.ts";
 import type { Timeline } from "./timeline.ts";

@@ -84,7 +84,7 @@ export function rangeOfKey(key: Buffer): KeyRange {
 
 /** Returns the set of all keys in a range. */
 export function keysIn(range: KeyRange): KeySet {
-  const { start, end } = range;
+  const { key: start, rangeEnd: end } = range;
   return { ranges: [range], has: (key) => key >= start && (end === "\0" || key < end) };
 }
 

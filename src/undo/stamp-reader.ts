@@ -1,7 +1,7 @@
 /** Looks up the authors, times and notes that commands print next to changes. */
 
 import type { MetaStoreError, Namespace } from "../client/index.ts";
-import { type JsonStamp, toJsonStamp } from "../lib/rest/stamp.ts";
+import { type JsonStamp, toJsonStamp } from "../lib/api/stamp.ts";
 
 /** A put or a deletion of a key at exactly this revision. */
 export interface KeyVersion {

@@ -10,13 +10,7 @@ import type { Output } from "../cli/output/output.ts";
 import { namespaceOf } from "../cli/plan/plan-command.ts";
 import type { PlanSecret } from "../cli/plan/plan-file.ts";
 import { Progress } from "../cli/terminal/progress.ts";
-import type {
-  CompactedError,
-  KeyRange,
-  MetaStoreClient,
-  MetaStoreError,
-  TimeCompactedError,
-} from "../client/index.ts";
+import type { CompactedError, KeyRange, MetaStoreClient, MetaStoreError } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import type { ArchiveSource } from "./archive-source.ts";
 import type { ChangeList, ChangeQuery, ChangeSource, Gap, PastKeys, Point, Span } from "./change-source.ts";
@@ -147,12 +141,12 @@ export class Timeline implements ChangeSource {
   async #spanAround(timeMs: number, latest: number): Promise<Span> {
     const revision = await this.ifAvailable(() =>
       this.client.revisionAt(new Date(Math.max(timeMs, 1))),
-    ).catch((error: TimeCompactedError) => {
-      if (error.name !== "TimeCompactedError") throw error;
+    ).catch((error: CompactedError) => {
+      if (!error.isForTime) throw error;
       return error;
     });
     if (typeof revision === "number") return { from: revision + 1, to: revision };
-    const isNeeded = this.hasArchive && revision?.oldestRevision !== 1;
+    const isNeeded = this.hasArchive && revision?.compactRevision !== 1;
     const { from, to } = isNeeded ? (await this.archive()).spanAround(timeMs) : { from: 1, to: latest };
     return { from, to: Math.max(from, Math.min(to, latest)) };
   }

@@ -5,8 +5,8 @@ import { authorText } from "../cli/output/stamp-text.ts";
 import { isWrite, Plan, type PlanBase } from "../cli/plan/plan.ts";
 import { SortedList, type Spool } from "../cli/plan/spool.ts";
 import type { MetaStoreClient } from "../client/index.ts";
+import type { JsonStamp } from "../lib/api/stamp.ts";
 import type { ByteString } from "../lib/bytes.ts";
-import type { JsonStamp } from "../lib/rest/stamp.ts";
 import { NO_LEASE, type Version } from "./change-source.ts";
 import { toKeyValue } from "./differences.ts";
 

@@ -17,7 +17,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { promisify } from "node:util";
+import { isDeepStrictEqual, promisify } from "node:util";
 import * as library from "../../src/index.ts";
 import { checkBuild, repositoryRoot } from "../support/harness/index.ts";
 import { startTestServer, type TestServer } from "./support/cli-process.ts";
@@ -34,6 +34,9 @@ interface Example {
 }
 
 const read = (path: string): string => readFileSync(join(repositoryRoot, path), "utf8");
+
+const pagesIn = (folder: string): string[][] =>
+  readdirSync(folder).map((name) => [name, readFileSync(join(folder, name), "utf8")]);
 
 function examplesIn(path: string): Example[] {
   const text = path.endsWith(".ts") ? read(path).replace(/^ *\*( |$)/gm, "") : read(path);
@@ -80,7 +83,8 @@ describe("The client's documentation", function () {
     folder = mkdtempSync(join(tmpdir(), "metastore-client-guide-"));
     mkdirSync(join(folder, "node_modules"));
     symlinkSync(repositoryRoot, join(folder, "node_modules/metastore-kv"));
-    symlinkSync(join(tools, "@opentelemetry"), join(folder, "node_modules/@opentelemetry"));
+    for (const name of ["@opentelemetry", "zod"])
+      symlinkSync(join(tools, name), join(folder, "node_modules", name));
     server = await startTestServer();
   });
   after(async () => {
@@ -134,7 +138,7 @@ describe("The client's documentation", function () {
       const out = join(folder, reference);
       const args = [join(tools, "typedoc/bin/typedoc"), "--options", options, "--out", out];
       await run(process.execPath, args, { cwd: repositoryRoot });
-      const isCurrent = readFileSync(join(out, "README.md"), "utf8") === read(`${reference}/README.md`);
+      const isCurrent = isDeepStrictEqual(pagesIn(out), pagesIn(join(repositoryRoot, reference)));
       assert.ok(isCurrent, `${reference} is out of date; run \`npm run docs -- api\``);
     });
   }

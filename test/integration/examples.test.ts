@@ -123,6 +123,13 @@ describe("The example programs", function () {
     await flags.exits("SIGINT");
   });
 
+  it("plain-grpc.ts writes and reads a key with grpc-js and the exported proto files", async () => {
+    const program = start("plain-grpc.ts");
+    await program.exits();
+    const stored = (await client.get("config/color"))!;
+    assert.equal(program.output, `config/color is blue since revision ${stored.modRevision}\n`);
+  });
+
   it("fenced-lock.ts prints the output shown in the README, in which a former lock holder's write is rejected", async () => {
     const program = start("fenced-lock.ts");
     await program.exits();

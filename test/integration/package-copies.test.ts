@@ -83,12 +83,11 @@ describe("two copies of the package in one process", function () {
 
   it("accept each other's ranges, conditions, operations, transactions and codecs", async () => {
     const client = cluster.connect({ namespace: "objects/" });
-    const nested = other.connect(cluster.endpoints[0]).txn().do(other.op.put("a/2", "2"));
-    const { succeeded } = await client
-      .txn()
-      .if(other.compare.version(one.prefix("a/")).equals(0), one.compare.version(other.allKeys).equals(0))
-      .do(other.op.put("a/1", "1"), one.op.txn(nested))
-      .commit();
+    const nested = { then: [other.op.put("a/2", "2")] };
+    const { succeeded } = await client.txn({
+      if: [other.compare.version(one.prefix("a/")).equals(0), one.compare.version(other.allKeys).equals(0)],
+      then: [other.op.put("a/1", "1"), one.op.txn(nested)],
+    });
     assert.ok(succeeded);
     for (const range of [other.prefix("a/"), other.fromKey("a"), other.between("a", "b"), other.allKeys])
       assert.equal((await client.kv.range(range)).count, 2);
@@ -99,19 +98,13 @@ describe("two copies of the package in one process", function () {
     assert.equal((await client.delete(other.prefix("a/"))).deleted, 2);
     const { value } = await watcher[Symbol.asyncIterator]().next();
     assert.ok(value?.kv instanceof other.KeyValue);
-    await assert.rejects(client.kv.get(other.allKeys as never), /range/);
+    await assert.rejects(client.get(other.allKeys as never), /range/);
   });
 
-  it("reject writing back a converted value that the other copy has read", async () => {
-    const codec = other.json((value) => ({ timeout: (value as { timeout: number }).timeout * 1_000 }));
-    const foreign = other.connect({ endpoints: cluster.endpoints, timeoutMs: 30_000 });
-    const view = cluster.connect().view("converted/", codec);
-    await view.put("a", { timeout: 30 });
-    const read = await foreign
-      .view("converted/", codec)
-      .get("a")
-      .finally(() => foreign.destroy());
-    await assert.rejects(view.put("b", read!.value), other.InvalidValueError);
+  it("reject a field that the other copy's codec drops", async () => {
+    const codec = other.json(() => ({}));
+    const view = cluster.connect().view("dropped/", codec);
+    await assert.rejects(view.put("a", { isAdmin: true }), other.InvalidValueError);
   });
 
   it("accept each other's leases and clients, and recognize each other's errors", async () => {

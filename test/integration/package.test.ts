@@ -3,6 +3,7 @@ import { execFile } from "node:child_process";
 import {
   cpSync,
   existsSync,
+  mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -53,7 +54,7 @@ describe("installed npm package", function () {
   const use = `
     const client = connect(process.argv[2]);
     await client.kv.put("a", "b");
-    console.log((await client.kv.get("a")).string());
+    console.log((await client.get("a")).string());
     await client.close();
     console.log(process.getActiveResourcesInfo().filter((each) => /TCP|TLS/.test(each)).length);`;
 
@@ -132,10 +133,10 @@ describe("installed npm package", function () {
         await using cluster = await startCluster();
         const client: MetaStoreClient = cluster.connect();
         await using lock = await client.lock("a");
-        await using limits = await client.mirror("limits/", json<number>());
+        await using limits = await client.mirror("limits/", json(Number));
         limits.on("error", () => {});
         // @ts-expect-error A number is not a valid value. This fails if the types have degraded to any.
-        await cluster.connect().put("a", lock.revision);
+        await cluster.connect().put("a", lock.token);
         return limits.get("a");
       }`;
     for (const file of ["c.mts", "d.cts"]) writeFileSync(join(folder, file), text);
@@ -150,6 +151,9 @@ describe("installed npm package", function () {
       .map((name) => join("examples", name));
     for (const path of examples) cpSync(join(repositoryRoot, path), join(folder, path));
     writeFileSync(join(folder, "examples/package.json"), '{ "type": "module" }');
+    // Only the examples may see grpc-js. The package's own declarations must not need it.
+    mkdirSync(join(folder, "examples/node_modules"));
+    symlinkSync(join(tools, "@grpc"), join(folder, "examples/node_modules/@grpc"));
     const common = ["--noEmit", "--strict", "--target", "es2022"];
     const check = (...flags: string[]) =>
       run(

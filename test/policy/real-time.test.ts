@@ -9,7 +9,6 @@ const REAL_TIME =
 
 /** The files that must let real time pass, with the reason. */
 const exceptions: Record<string, string> = {
-  "cli/proxy/tcp-gateway.test.ts": "the gateway has no injected clock",
   "lib/fs/fs.slow.test.ts": "the file system replaces its reserved descriptors on a real timer",
   "lib/metrics/event-loop-lag.test.ts": "Node measures the lag",
   "monitor/member-poller.test.ts": "the monitor has no injected clock",

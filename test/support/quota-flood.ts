@@ -7,7 +7,7 @@ import {
   prefix,
   type QuotaLimits,
 } from "../../src/client/index.ts";
-import { quotaResources } from "../../src/lib/rest/quota.ts";
+import { quotaResources } from "../../src/lib/api/quota.ts";
 import { until } from "./harness/polling.ts";
 
 export interface Flood {

@@ -3,7 +3,7 @@ import { commands } from "../../src/program.ts";
 
 describe("The table of CLI commands", () => {
   it("names each command after the path of its file, which exports the command's class", async () => {
-    for (const name of ["get", "grpc-proxy", "lease grant"]) assert.ok(name in commands, name);
+    for (const name of ["get", "cluster resize", "lease grant"]) assert.ok(name in commands, name);
     for (const load of Object.values(commands)) assert.equal(typeof (await load()).default, "function");
   });
 

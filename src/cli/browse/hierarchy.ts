@@ -76,10 +76,10 @@ export class Hierarchy {
   async *entries(from: ByteString = EMPTY): AsyncGenerator<HierarchyEntry> {
     const { prefix, depth } = this.#levels;
     const whole = this.#library.prefix(toBytes(prefix));
-    let start = from > whole.start ? from : whole.start;
+    let start = from > whole.key ? from : whole.key;
     let limit = PAGE_KEYS_MIN;
     for (;;) {
-      const range = new this.#library.KeyRange(start, whole.end);
+      const range = new this.#library.KeyRange(start, whole.rangeEnd);
       const page = await this.#kv.range(range, { keysOnly: true, limit, revision: this.revision });
       this.revision ||= page.header.revision;
       let last: HierarchyEntry | undefined;
@@ -96,7 +96,7 @@ export class Hierarchy {
       }
       if (!page.more || last === undefined) return;
       start = last.type === "key" ? keyAfter(last.path) : prefixEnd(last.path);
-      if (whole.end !== OPEN_END && start >= whole.end) return;
+      if (whole.rangeEnd !== OPEN_END && start >= whole.rangeEnd) return;
       limit = Math.min(PAGE_KEYS_MAX, count * PAGE_KEYS_MIN);
     }
   }

@@ -1,6 +1,4 @@
-/** The logic of `ls`, `du` and `edit`. */
+/** The hierarchy of keys that `ls`, `du` and `browse` show. */
 
-export { editKey } from "./edit.ts";
 export { depthFlag, separatorFlag } from "./flags.ts";
 export { Hierarchy, type HierarchyEntry, toEntryRecord } from "./hierarchy.ts";
-export { treeLines } from "./tree-lines.ts";

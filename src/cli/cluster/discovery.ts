@@ -95,7 +95,7 @@ class Registry {
 
   async #size(): Promise<number> {
     const key = `${this.#keyPrefix}/_config/size`;
-    const size = Number((await this.#client.kv.get(key))?.value.toString());
+    const size = Number((await this.#client.get(key))?.value.toString());
     if (Number.isSafeInteger(size) && size > 0) return size;
     throw new UsageError(
       `discovery: ${key} does not contain a valid cluster size`,

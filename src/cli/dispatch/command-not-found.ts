@@ -24,6 +24,10 @@ const commandHints = new Map([
   ["stop", "stop a server gracefully with Ctrl-C, kill PID or systemctl stop"],
   ["backup", "metastore snapshot save FILE"],
   ["restore", "metastore snapshot restore FILE --data-dir DIR"],
+  ["gateway", "etcd's own program works with MetaStore: etcd gateway start --endpoints HOST:PORT"],
+  ["grpc-proxy", "etcd's own program works with MetaStore: etcd grpc-proxy start --endpoints HOST:PORT"],
+  ["undo", 'metastore revert REV; "metastore log PREFIX" lists the revisions'],
+  ["archive log", "metastore log PREFIX --archive URL --identity FILE"],
   ["endpoint", "metastore cluster status or metastore cluster health; both query the --endpoints"],
 ]);
 

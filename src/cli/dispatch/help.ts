@@ -79,7 +79,7 @@ export const commandGroups: Readonly<Record<string, readonly string[]>> = {
   "BROWSE AND COPY": ["browse", "ls", "du", "export", "import", "mirror"],
   "REVIEW AND UNDO CHANGES": ["log", "blame", "history", "diff", "revert", "rollback", "resume"],
   "WATCH AND COORDINATE": ["watch", "wait", "lock", "elect", "lease"],
-  "RUN SERVERS": ["serve", "playground", "gateway", "grpc-proxy"],
+  "RUN SERVERS": ["serve", "playground"],
   "OPERATE A CLUSTER": [
     "cluster",
     "doctor",

@@ -372,6 +372,8 @@ function unknownFlagText(
     .flatMap(([name, { aliases = [] }]) => [name, ...aliases]);
   const nearest = flag.startsWith("--") ? suggest(flag.slice(2), names) : undefined;
   const message = `unknown flag ${flag}`;
+  if (flag === "--jq")
+    return { message, hint: "pipe the output into jq, and add -o json unless it is a JSON value" };
   if (nearest !== undefined) return { message, hint: `--${nearest}` };
   return { message, hint: Object.keys(args).length > 0 ? `${dashHint}; ${helpHint}` : helpHint };
 }

@@ -2,8 +2,8 @@
  * The explanations that the CLI prints when the cluster rejects a key-value, lease or authentication request.
  */
 
+import { compactionWarning } from "../../lib/api/key-history.ts";
 import type { ErrorName } from "../../lib/errors.ts";
-import { compactionWarning } from "../../lib/key-history.ts";
 import { limits } from "../../lib/limits.ts";
 import { type ExitCode, exitCode } from "./exit-codes.ts";
 

@@ -36,7 +36,6 @@ export function parseTxnText(text: string, revisionAt?: RevisionAt): object {
       withLineNumber(number, () => (index === 0 ? parseCompare(line) : parseOperation(line, revisionAt))),
     ),
   );
-  // biome-ignore lint/suspicious/noThenProperty: the format has this field, and its value is never a function.
   return { if: compare, then: success, else: failure };
 }
 

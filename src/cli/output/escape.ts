@@ -3,14 +3,9 @@
  */
 
 import { isUtf8 } from "node:buffer";
+import { escapeByte, escapeCharacter, escapeControls, hexByte } from "../../lib/escape-controls.ts";
 
-/** Named escapes. NUL is written as \x00, because \0 followed by digits would be read as one octal escape. */
-const escapes = new Map([
-  ["\\", "\\\\"],
-  ["\t", "\\t"],
-  ["\n", "\\n"],
-  ["\r", "\\r"],
-]);
+export { escapeControls, escapeJsonControls } from "../../lib/escape-controls.ts";
 
 // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are what must be escaped
 const unsafeCharacters = /[\u0000-\u001f\u007f-\u009f\\\u2028\u2029]/g;
@@ -52,43 +47,6 @@ export function keyText(key: Buffer): string {
 /** Formats a key for a message, in double quotes. */
 export function quotedKey(key: Buffer): string {
   return `"${keyText(key)}"`;
-}
-
-/** Escapes a character as its UTF-8 bytes, so that different inputs never produce the same output. */
-function escapeCharacter(character: string): string {
-  return escapes.get(character) ?? [...Buffer.from(character, "utf8")].map(hexByte).join("");
-}
-
-function escapeByte(character: string): string {
-  return escapes.get(character) ?? hexByte(character.charCodeAt(0));
-}
-
-function hexByte(byte: number): string {
-  return `\\x${byte.toString(16).padStart(2, "0")}`;
-}
-
-/**
- * Characters that a terminal interprets: control characters other than tab and newline, and bidirectional
- * formatting characters.
- */
-const terminalControls =
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are what must be escaped
-  /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u200e\u200f\u202a-\u202e\u2066-\u2069]/g;
-
-/**
- * Makes untrusted text safe for a terminal by escaping control characters, as in \x1b[2J. Tabs and newlines
- * are kept.
- */
-export function escapeControls(text: string): string {
-  return text.replace(terminalControls, escapeCharacter);
-}
-
-/** Makes JSON safe for a terminal by using \uNNNN escapes, which leave its meaning unchanged. */
-export function escapeJsonControls(json: string): string {
-  return json.replace(
-    terminalControls,
-    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`,
-  );
 }
 
 /** Formats a value for a terminal, keeping its line breaks if it is valid UTF-8. */

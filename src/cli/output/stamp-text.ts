@@ -1,6 +1,6 @@
 /** Formats the author, time and note of a change. Clients choose names and notes, so both are always escaped. */
 
-import type { JsonStamp } from "../../lib/rest/stamp.ts";
+import type { JsonStamp } from "../../lib/api/stamp.ts";
 import { escapeControls, toLine } from "./escape.ts";
 
 /** Returns the author on one line, or "-" if the author is unknown. */

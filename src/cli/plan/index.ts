@@ -5,4 +5,4 @@ export type { Plan } from "./plan.ts";
 export { namespaceOf, PlanCommand, planFlags, planHelp } from "./plan-command.ts";
 export { listPlans, PlanFile } from "./plan-file.ts";
 export { countsText, printPlan, questionFor } from "./report.ts";
-export { assertSameCluster, otherClusterError } from "./resume.ts";
+export { Spool } from "./spool.ts";

@@ -42,6 +42,8 @@ export interface PlanRun {
   readonly fields?: JsonRecord;
   /** The number of keys for each author whose changes the plan undoes. */
   readonly authors?: ReadonlyMap<string, number>;
+  /** True if the question on the terminal has listed every key of the plan. */
+  readonly isPlanShown?: boolean;
   /** Encrypts the saved plan. */
   readonly secret?: PlanSecret | undefined;
   /** The end of the sentence "skipped 3 keys that ...", and the hint of that error. */
@@ -120,6 +122,7 @@ export abstract class PlanCommand extends ConnectedCommand {
         action: `undo the changes of ${authors.length} different authors`,
         yes: authors.length < 2,
       });
+      run = { ...run, isPlanShown: out.isTerminal && details.length >= plan.length };
     }
     const file = PlanFile.create(journal, { command, note, namespace: namespaceOf(connected) }, run.secret);
     if (atomicity !== "" && !out.isJson) {
@@ -168,7 +171,8 @@ export abstract class PlanCommand extends ConnectedCommand {
 
   async #report(journal: Journal, run: PlanRun, kept: PlanFile | undefined, failure: Error | undefined) {
     const fields = { ...run.fields, ...(kept && { plan: kept.path }) };
-    await printReport(run.out, journal, { listsWrites: run.command !== "import", fields });
+    const { out, command, isPlanShown } = run;
+    await printReport(out, journal, { listsWrites: command !== "import", isPlanShown, fields });
     if (failure) throw failure;
     const { conflict, leased, unknown } = journal.counts();
     if (kept) {

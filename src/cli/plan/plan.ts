@@ -8,8 +8,8 @@ import type { ByteString } from "../../lib/bytes.ts";
 import type { HistoryPoint } from "../../lib/history.ts";
 import { limits } from "../../lib/limits.ts";
 import { hexId } from "../../lib/text/format.ts";
-import type { Origin } from "../../transfer/formats/entry.ts";
 import { BATCH_BYTES } from "./batches.ts";
+import type { Origin } from "./origin.ts";
 import { type Spool, SpooledList } from "./spool.ts";
 
 /** Upper bound of the bytes that a key adds to a transaction, besides the key and the value themselves. */

@@ -41,10 +41,7 @@ export async function readKeys(
   const states: (KeyValue | undefined)[] = [];
   const read = async (batch: readonly Keyed[]): Promise<void> => {
     const reads = batch.map(({ key }) => op.range(toBytes(key), { revision }));
-    const { responses } = await store
-      .txn(options)
-      .do(...reads)
-      .commit();
+    const { responses } = await store.txn({ then: reads }, options);
     for (const response of responses) states.push(response.kind === "range" ? response.kvs[0] : undefined);
   };
   await inBatches(items, ({ key }) => key.length, read);

@@ -22,6 +22,8 @@ const LISTED_KEYS_MAX = 8;
 const SHOWN_VALUE_BYTES = 24;
 /** Maximum number of keys that an error message names. */
 const NAMED_KEYS_MAX = 5;
+/** Width of the action that precedes a key on a terminal. */
+const LABEL_COLUMNS = 11;
 
 type Counts = Partial<Record<Outcome, number>>;
 
@@ -135,7 +137,7 @@ function resourceText(action: string, { resource, namespace }: KubernetesObject)
 }
 
 function label(action: string): string {
-  return (isWrite(action) ? action : "skip").padEnd(11);
+  return (isWrite(action) ? action : "skip").padEnd(LABEL_COLUMNS);
 }
 
 function shortText(value: ByteString): string {
@@ -144,19 +146,29 @@ function shortText(value: ByteString): string {
 
 /**
  * Prints what has happened to the keys of a plan, and then the totals. JSON lists every key. Text leaves out the
- * keys that are unchanged or not written yet and, unless `listsWrites` is set, the written ones.
+ * keys that are unchanged or not written yet and, unless `listsWrites` is set, the written ones. If a question has
+ * listed the whole plan (`isPlanShown`), it also leaves out every key whose outcome is the planned one.
  */
 export async function printReport(
   out: Output,
   journal: Journal,
-  { listsWrites, fields }: { readonly listsWrites: boolean; readonly fields: JsonRecord },
+  {
+    listsWrites,
+    isPlanShown,
+    fields,
+  }: {
+    readonly listsWrites: boolean;
+    readonly isPlanShown?: boolean | undefined;
+    readonly fields: JsonRecord;
+  },
 ): Promise<void> {
   const list = new ListPrinter(out, "changes");
   for (const [step, action] of journal.results()) {
     const isListed = isWrite(action) ? listsWrites : action !== "pending" && action !== "unchanged";
-    if (!isListed && !out.isJson) continue;
+    if (!out.isJson && (!isListed || (isPlanShown && action === step.action))) continue;
     const key = toBytes(step.key);
-    await list.add({ action, ...toJsonField("key", key) }, `${action.toUpperCase()}\t${keyText(key)}`);
+    const start = out.format === "table" ? action.padEnd(LABEL_COLUMNS) : `${action}\t`;
+    await list.add({ action, ...toJsonField("key", key) }, `${start.toUpperCase()}${keyText(key)}`);
   }
   const counts = journal.counts();
   const { revision = null, transactions } = journal;

@@ -5,18 +5,26 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { compare, type MetaStoreClient, MetaStoreError, op, type TxnResult } from "../../client/index.ts";
+import {
+  type Compare,
+  compare,
+  type MetaStoreClient,
+  MetaStoreError,
+  op,
+  type RequestOp,
+  type TxnResult,
+} from "../../client/index.ts";
 import { toBytes } from "../../lib/bytes.ts";
 import { isTooLarge } from "../errors/error-report.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { ExplainedError } from "../errors/explained-error.ts";
 import { parseLeaseId } from "../input/lease-id.ts";
 import { quotedKey } from "../output/escape.ts";
-import { inputError } from "../../transfer/formats/entry.ts";
 import { inBatches } from "./batches.ts";
 import { describeDiscontinuity } from "./discontinuity.ts";
 import type { Journal, Outcome } from "./journal.ts";
 import { findTransaction } from "./lost-response.ts";
+import { inputError } from "./origin.ts";
 import { actionFor, type NumberedStep, type PlanBase, type Step, sizeBytesOf } from "./plan.ts";
 import { baseOf, findDeletions, readBase, readKeys } from "./reads.ts";
 import { filter, SortedList } from "./spool.ts";
@@ -138,18 +146,20 @@ class Writer {
   }
 
   #commit(steps: readonly Step[]): Promise<TxnResult> {
-    const txn = this.#store.txn({ ...this.#callOptions, note: this.#options.note });
+    const conditions: Compare[] = [];
+    const writes: RequestOp[] = [];
+    const reads: RequestOp[] = [];
     for (const { action, key: name, modRevision, after, lease = "0" } of steps) {
       const key = toBytes(name);
       const options =
-        lease === "current" ? { ignoreLease: action === "overwrite" } : { lease: parseLeaseId(lease) };
+        lease === "current" ? { keepLease: action === "overwrite" } : { lease: parseLeaseId(lease) };
       // Only a put attaches a lease, so this condition also excludes a lease that is newer than the plan.
-      txn
-        .if(compare.modRevision(key).equals(modRevision))
-        .do(after === undefined ? op.delete(key) : op.put(key, toBytes(after), options))
-        .else(op.range(key, { keysOnly: true }));
+      conditions.push(compare.modRevision(key).equals(modRevision));
+      writes.push(after === undefined ? op.delete(key) : op.put(key, toBytes(after), options));
+      reads.push(op.range(key, { keysOnly: true }));
     }
-    return txn.commit();
+    const callOptions = { ...this.#callOptions, note: this.#options.note };
+    return this.#store.txn({ if: conditions, then: writes, else: reads }, callOptions);
   }
 
   #confirm(steps: readonly NumberedStep[], revision: number): void {

@@ -139,7 +139,7 @@ async function holdUntilSignal(lock: Lock, holding: Holding, stop: AbortSignal, 
   if (lock.signal.aborted) throw lockLostError(lock);
   const ended = Promise.race([once(lock.signal, "abort"), once(stop, "abort")]);
   await Promise.race([holding.print(out, lock), ended]);
-  out.remark(`holding ${holding.title} with fencing token ${lock.revision}; press Ctrl-C to release it`);
+  out.remark(`holding ${holding.title} with fencing token ${lock.token}; press Ctrl-C to release it`);
   await ended;
   throw lock.signal.aborted ? lockLostError(lock) : stop.reason;
 }

@@ -102,8 +102,8 @@ export async function runLocked({
   }
 }
 
-function lockVariables({ key, revision }: Lock): NodeJS.ProcessEnv {
-  return { METASTORE_FENCE: String(revision), ETCD_LOCK_KEY: key, ETCD_LOCK_REV: String(revision) };
+function lockVariables({ key, token }: Lock): NodeJS.ProcessEnv {
+  return { METASTORE_FENCE: String(token), ETCD_LOCK_KEY: key, ETCD_LOCK_REV: String(token) };
 }
 
 /** Returns the error for a lost lock. `consequence` says what has happened to the command, if there is one. */

@@ -11,7 +11,7 @@ import { closedError, MetaStoreError } from "../errors.ts";
 import { pauseAfterConflict } from "../keys/view.ts";
 import { KeyRange } from "../kv/key.ts";
 import type { Compare } from "../kv/messages.ts";
-import { op } from "../kv/txn.ts";
+import { op, toTxnRequest } from "../kv/txn.ts";
 import { type WriteCallOptions, writeCallOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { onAbort, unlessAborted } from "../transport/abort.ts";
@@ -128,7 +128,10 @@ async function attempt<T>(
 
 async function assertHolds(scope: Scope, { conditions, error }: Guard, signal: AbortSignal): Promise<void> {
   // etcd lets a lagging member serve a transaction that has only comparisons. The read makes it linearizable.
-  const read = op.range(new KeyRange(conditions[0]!.key, EMPTY), { countOnly: true });
-  const request = { compare: [...conditions], success: [read], failure: [] };
+  const { key } = toTxnRequest({ if: conditions }).compare[0]!;
+  const request = toTxnRequest({
+    if: conditions,
+    then: [op.range(new KeyRange(key, EMPTY), { countOnly: true })],
+  });
   if (!(await scope.kv.commit(request, { signal })).succeeded) throw error();
 }

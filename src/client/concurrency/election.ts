@@ -31,16 +31,10 @@ import { retry, whileTemporary, withAnySignal } from "./retry.ts";
 export interface Leader {
   /** The value with which the leader campaigned, or that it has proclaimed since, decoded as UTF-8. */
   readonly value: string;
-  /** The leader's fencing token, which equals the `revision` of its {@link Leadership}. */
-  readonly revision: number;
+  /** The leader's fencing token, which equals the `token` of its {@link Leadership}. */
+  readonly token: number;
   /** The leader's key, with its lease and the bytes of its value. */
   readonly kv: KeyValue;
-}
-
-/** Options of {@link Election.observe}. */
-export interface ObserveOptions {
-  /** Aborting this signal ends the iteration without an error. */
-  readonly signal?: AbortSignal;
 }
 
 /** Options of {@link Election.run}. */
@@ -77,7 +71,12 @@ export class Election extends Emitter<ElectionEvents> {
   constructor(scope: Scope, name: string) {
     super();
     checkName("election", name);
-    const onRetry = (error: MetaStoreError): void => this.emitSafely("retry", error);
+    let reported: MetaStoreError | undefined;
+    const onRetry = (error: MetaStoreError): void => {
+      // A waiting candidate has two watches, and a lost connection gives both the same error.
+      if (error !== reported) this.emitSafely("retry", error);
+      reported = error;
+    };
     this.#queue = { scope, name, operation: "campaign", title: "the leadership", onRetry };
   }
 
@@ -214,7 +213,7 @@ export class Election extends Emitter<ElectionEvents> {
    * @throws {@link MetaStoreError} from the iterator if the server rejects the read or the watch.
    * @throws TypeError if an option is unknown or has the wrong type.
    */
-  observe(options: ObserveOptions = {}): AsyncGenerator<Leader | undefined, void, undefined> {
+  observe(options: Pick<CallOptions, "signal"> = {}): AsyncGenerator<Leader | undefined, void, undefined> {
     checkOptions("election.observe", options, { signal: kinds.signal });
     return abortOnReturn((returned) => this.#observe([this.#queue.scope.closing, options.signal, returned]));
   }
@@ -263,7 +262,7 @@ export class Election extends Emitter<ElectionEvents> {
     const { kvs, header } = await scope.kv.range(prefix(`${name}/`), { ...options, ...firstInQueue });
     const [kv] = kvs;
     return {
-      leader: kv && { value: kv.string(), revision: kv.createRevision, kv },
+      leader: kv && { value: kv.string(), token: kv.createRevision, kv },
       header,
     };
   }
@@ -318,7 +317,7 @@ export class Leadership extends Lock {
     checkOptions("proclaim", options, writeCallOptionKinds);
     checkBytes("proclaim", "the value", value);
     const callOptions = sharedDeadline(options, this.#entry.queue.scope.parts);
-    const put = op.put(this.key, value, { ignoreLease: true });
+    const put = op.put(this.key, value, { keepLease: true });
     const previous = this.#proclamation;
     const proclamation = runFenced(this.#entry, "proclaim", this.key, async (scope) => {
       // If the signal is aborted, the request below reports it.

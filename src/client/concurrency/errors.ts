@@ -1,7 +1,7 @@
 /** The errors of leases, locks and elections. */
 
-import { grpcCode } from "../../lib/errors.ts";
 import { brand } from "../../lib/brand.ts";
+import { grpcCode } from "../../lib/errors.ts";
 import { MetaStoreError } from "../errors.ts";
 
 /** Why a lease or a lock is no longer held. */

@@ -1,15 +1,13 @@
 /** The object that `client.lease()` returns: a lease that is kept alive. Locks and sessions build on it. */
 
-import { EMPTY } from "../../lib/bytes.ts";
 import { brand } from "../../lib/brand.ts";
+import { EMPTY } from "../../lib/bytes.ts";
 import { secretBytes } from "../../lib/secure-random.ts";
 import type { Timer } from "../clock.ts";
 import { closedError, closedText, inContext, type MetaStoreError } from "../errors.ts";
-import type { Written } from "../keys/write.ts";
-import { allKeys, type Bytes, checkBytes, checkKey } from "../kv/key.ts";
+import { allKeys } from "../kv/key.ts";
 import type { Header } from "../kv/key-value.ts";
 import type { LeaseKeepAlive } from "../lease/keep-alive.ts";
-import { type WriteCallOptions, writeCallOptionKinds } from "../options.ts";
 import { Scope } from "../scope.ts";
 import { checkOnRead, onAbort } from "../transport/abort.ts";
 import { checkOptions, kinds, type OptionKinds } from "../validate.ts";
@@ -86,7 +84,7 @@ export async function grantLease(scope: Scope, options: LeaseOptions, cancel?: A
 
 /**
  * A lease that is renewed until it is revoked or lost. Create it with {@link Namespace.lease}. Closing the
- * client revokes it.
+ * client revokes it. To attach a key, pass it as the option `lease` of a put.
  *
  * A lease is also lost when the cluster begins a new history, as after a restore. A lost lease stays lost. To have keys written again with a new lease, use a {@link Session}.
  */
@@ -147,29 +145,6 @@ export class Lease implements AsyncDisposable {
    */
   get remainingMs(): number {
     return this.#keepAlive.remainingMs;
-  }
-
-  /**
-   * Writes a key that is deleted when the lease ends.
-   *
-   * @param key - The key, within the namespace in which the lease was created.
-   * @param value - The value.
-   * @param options - Timeout and cancellation.
-   * @returns The revision of the write.
-   * @throws {@link LeaseLostError} if the lease is lost. Nothing was written.
-   * @throws {@link MetaStoreError} if the call fails.
-   * @throws TypeError if an argument has the wrong type or an option is unknown.
-   */
-  async put(key: Bytes, value: Bytes, options: WriteCallOptions = {}): Promise<Written> {
-    checkKey("lease.put", key);
-    checkBytes("lease.put", "the value", value);
-    checkOptions("lease.put", options, writeCallOptionKinds);
-    const scope = this.#scope;
-    const put = () => scope.kv.put(key, value, { ...options, lease: this.id });
-    const { header } = await scope.run("lease.put", key, () =>
-      this.use("lease.put", scope.fullKey(key), put),
-    );
-    return { revision: header.revision };
   }
 
   /**

@@ -2,6 +2,7 @@
 
 import { callSafely } from "../emitter.ts";
 import type { MetaStoreError } from "../errors.ts";
+import { View } from "../keys/view.ts";
 import {
   type ConditionOptions,
   type CreateOptions,
@@ -12,15 +13,16 @@ import {
   writeKey,
 } from "../keys/write.ts";
 import { type Bytes, checkBytes, checkKey, checkTarget, type KeyTarget } from "../kv/key.ts";
-import { TxnBuilder } from "../kv/txn.ts";
+import type { TxnResult } from "../kv/results.ts";
+import { type Txn, toTxnRequest } from "../kv/txn.ts";
 import { type WriteCallOptions, writeCallOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { checkArgument, checkOptions, kinds } from "../validate.ts";
 import { acquire, campaignOptionKinds, checkName, type LockOptions } from "./acquire.ts";
 import { type AtomicOptions, runAtomic } from "./atomic.ts";
-import { runFenced } from "./fenced-kv.ts";
+import { fenceScope, runFenced } from "./fenced-kv.ts";
 import type { QueueEntry } from "./queue-entry.ts";
-import type { Transaction } from "./transaction.ts";
+import { prefixOfView, type Transaction } from "./transaction.ts";
 
 /** Implements `client.lock()`. */
 export async function acquireLock(scope: Scope, name: string, options: LockOptions): Promise<Lock> {
@@ -55,7 +57,7 @@ function acquireEntry(
  * A lock that this client has acquired, with {@link Namespace.withLock} or {@link Namespace.lock}.
  *
  * A lock can be lost at any time, for example during a network partition. Stop the protected work when
- * {@link Lock.signal | signal} is aborted. Pass {@link Lock.revision | revision} to other systems.
+ * {@link Lock.signal | signal} is aborted. Pass {@link Lock.token | token} to other systems.
  *
  * Write to the store with the methods of the lock. They take the same arguments and return the same results as
  * those of the lock's {@link Namespace}, but are fenced: the server applies a write only if the lock is still
@@ -69,7 +71,7 @@ export class Lock implements AsyncDisposable {
    * The fencing token: the create revision of the key. Every later holder has a higher one, unless a restore
    * from a backup lowers the store's revision.
    */
-  readonly revision: number;
+  readonly token: number;
   /** The id of the lease that the lock's key is attached to. */
   readonly leaseId: bigint;
   /**
@@ -90,7 +92,7 @@ export class Lock implements AsyncDisposable {
   constructor(entry: QueueEntry) {
     this.#entry = entry;
     this.key = entry.key;
-    this.revision = entry.revision;
+    this.token = entry.revision;
     this.leaseId = entry.lease.id;
     this.signal = entry.signal;
   }
@@ -144,19 +146,41 @@ export class Lock implements AsyncDisposable {
   }
 
   /**
-   * Starts building a transaction that runs only if the lock is still held. Otherwise, neither branch runs and
-   * `commit()` rejects with a {@link LockLostError}. `succeeded` reports only the caller's own conditions.
+   * Sends a transaction as {@link Namespace.txn} does, if the lock is still held.
    *
-   * @param options - Timeout and cancellation of the commit.
-   * @returns An empty transaction.
-   * @throws TypeError if an option is unknown or has the wrong type.
+   * @param txn - The conditions and the two lists of operations.
+   * @param options - The note, timeout and cancellation.
+   * @returns Which branch ran, and the results of its operations. `succeeded` reports only the caller's own conditions.
+   * @throws {@link LockLostError} if the lock is no longer held. Neither branch has run.
    */
-  txn(options: WriteCallOptions = {}): TxnBuilder {
+  async txn(txn: Txn, options: WriteCallOptions = {}): Promise<TxnResult> {
     const call = this.#callName("txn");
+    const request = toTxnRequest(txn, call);
     checkOptions(call, options, writeCallOptionKinds);
-    return new TxnBuilder((request) =>
-      runFenced(this.#entry, call, this.#entry.queue.name, ({ kv }) => kv.commit(request, options)),
-    );
+    return runFenced(this.#entry, call, this.#entry.queue.name, ({ kv }) => kv.commit(request, options));
+  }
+
+  /**
+   * Returns a copy of a view whose `put`, `create`, `update` and `delete` are applied only if the lock is still held.
+   * Otherwise, they reject with a {@link LockLostError}. To fence a transaction, use {@link Lock.atomic | atomic}.
+   *
+   * @typeParam T - The type of the values that are read.
+   * @typeParam Input - The type of the values that are written.
+   * @param view - A view of the same client, whose prefix is inside the namespace of the lock.
+   * @returns The view with fenced writes.
+   * @throws TypeError if the view belongs to another client or lies outside the namespace.
+   *
+   * @example
+   * ```ts
+   * const states = client.view("export-states/", text);
+   * await client.withLock("export-lock", (lock) => lock.view(states).put("orders", "done"));
+   * ```
+   */
+  view<T, Input>(view: View<T, Input>): View<T, Input> {
+    const call = this.#callName("view");
+    const prefix = prefixOfView(call, this.#entry.queue.scope, view);
+    const { scope, codec } = view.parts;
+    return new View(fenceScope(this.#entry, call, scope, prefix), codec);
   }
 
   /**
@@ -172,8 +196,8 @@ export class Lock implements AsyncDisposable {
    * ```ts
    * const run = await client.withLock("payroll-lock", (lock) =>
    *   lock.atomic(async (tx) => {
-   *     const next = ((await tx.getJson<number>("payroll-runs")) ?? 0) + 1;
-   *     tx.putJson("payroll-runs", next);
+   *     const next = Number((await tx.get("payroll-runs"))?.string() ?? 0) + 1;
+   *     tx.put("payroll-runs", String(next));
    *     return next;
    *   }),
    * );

@@ -18,7 +18,7 @@ import type { KeyValue } from "../kv/key-value.ts";
 import type { Compare } from "../kv/messages.ts";
 import type { RangeOptions } from "../kv/requests.ts";
 import type { TxnResult } from "../kv/results.ts";
-import { compare, op } from "../kv/txn.ts";
+import { compare, op, toTxnRequest } from "../kv/txn.ts";
 import type { Scope } from "../scope.ts";
 import { checkOnRead, onAbort, unlessAborted } from "../transport/abort.ts";
 import type { WatchOptions } from "../watch/watcher.ts";
@@ -147,7 +147,7 @@ export class QueueEntry {
     return withAnySignal([cancel, this.signal], async (signal) => {
       for (;;) {
         const result = await this.#retry(signal, () =>
-          scope.kv.txn({ signal }).if(this.isQueued).do(readPredecessor).commit(),
+          scope.kv.commit(toTxnRequest({ if: [this.isQueued], then: [readPredecessor] }), { signal }),
         );
         if (!this.lease.checkHistory(result).succeeded) this.markDeleted();
         this.signal.throwIfAborted();
@@ -260,9 +260,10 @@ export class QueueEntry {
 
   /** Detects a deletion of the key after a request to stop, which has ended the watch. */
   async #checkQueued(): Promise<void> {
-    const txn = this.queue.scope.kv.txn({ signal: this.lease.lost }).if(this.isQueued);
+    const { kv } = this.queue.scope;
+    const check = kv.commit(toTxnRequest({ if: [this.isQueued] }), { signal: this.lease.lost });
     // As with a disconnected watch, the lock counts as held for as long as its lease is valid.
-    if ((await txn.commit().catch(() => undefined))?.succeeded === false) this.markDeleted();
+    if ((await check.catch(() => undefined))?.succeeded === false) this.markDeleted();
   }
 
   /** Aborts the signal, but keeps the place in the queue. */
@@ -282,13 +283,13 @@ export class QueueEntry {
   async #create(value: Bytes, signal: AbortSignal): Promise<TxnResult> {
     const { scope, name, operation } = this.queue;
     const readFirst = op.range(prefix(`${name}/`), { ...firstInQueue, keysOnly: true });
-    const txn = scope.kv
-      .txn({ signal })
-      .if(compare.createRevision(this.key).equals(0))
-      .do(op.put(this.key, value, { lease: this.lease.id }), readFirst)
-      .else(op.range(this.key, { keysOnly: true }), readFirst);
+    const request = toTxnRequest({
+      if: [compare.createRevision(this.key).equals(0)],
+      then: [op.put(this.key, value, { lease: this.lease.id }), readFirst],
+      else: [op.range(this.key, { keysOnly: true }), readFirst],
+    });
     try {
-      return await this.lease.use(operation, scope.fullKey(name), () => txn.commit());
+      return await this.lease.use(operation, scope.fullKey(name), () => scope.kv.commit(request, { signal }));
     } catch (error) {
       if (error instanceof MetaStoreError && error.outcome === "unknown") this.#creationsInDoubt += 1;
       throw error;
@@ -334,7 +335,7 @@ export class QueueEntry {
 
   /** Deletes this client's lock or election key, and returns the store's revision. */
   async #delete(): Promise<number> {
-    const { header } = await this.queue.scope.kv.txn().do(op.delete(this.key)).commit();
+    const { header } = await this.queue.scope.kv.commit(toTxnRequest({ then: [op.delete(this.key)] }));
     this.isDeleted = true;
     return header.revision;
   }

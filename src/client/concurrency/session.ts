@@ -7,18 +7,17 @@
  * deleted again, so the session replaces its lease after a creation with an unknown outcome.
  */
 
-import { types } from "node:util";
 import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
 import { Emitter } from "../emitter.ts";
 import { MetaStoreError } from "../errors.ts";
 import { ConflictError } from "../keys/errors.ts";
-import { type Bytes, checkKey, toByteString } from "../kv/key.ts";
+import { type Bytes, checkBytes, checkKey, toByteString } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import type { RequestOp } from "../kv/messages.ts";
-import { compare, op } from "../kv/txn.ts";
+import { compare, op, toTxnRequest } from "../kv/txn.ts";
 import type { Scope } from "../scope.ts";
 import { abortWith, onAbort, pause } from "../transport/abort.ts";
-import { checkOptions, describeValue } from "../validate.ts";
+import { checkOptions } from "../validate.ts";
 import { cancelledError, isLeaseNotFound, LeaseLostError } from "./errors.ts";
 import { checkMargin, grantLease, type Lease, type LeaseOptions, leaseOptionKinds } from "./lease.ts";
 import { untilChanged } from "./queue-entry.ts";
@@ -136,16 +135,17 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
    * for that lease to expire. A later call for the same key cancels the wait.
    *
    * @param key - The key. With authentication, the user needs permission to read and write it.
-   * @param value - The value. A string or `Uint8Array` is stored as it is, and any other value as JSON.
+   * @param value - The value, as text or bytes. Use `JSON.stringify()` for an object.
    * @throws {@link ConflictError} if the key has no lease, or if its owner keeps renewing the lease.
    * @throws {@link MetaStoreError} if the call fails. The session does not remember the value then. If the
    *   `outcome` is `"unknown"`, the value may be written, but not after a later call for the key has succeeded.
-   * @throws TypeError if the key has the wrong type, or the value cannot be represented as JSON.
+   * @throws TypeError if the key or the value has the wrong type.
    */
-  async register(key: Bytes, value: unknown): Promise<void> {
+  async register(key: Bytes, value: Bytes): Promise<void> {
     const operation = "session.register";
     checkKey(operation, key);
-    const [name, bytes] = [toByteString(key), toBytes(toByteString(encode(value)))];
+    checkBytes(operation, "the value", value);
+    const [name, bytes] = [toByteString(key), toBytes(toByteString(value))];
     const wait = new AbortController();
     this.#cancelWait(name);
     this.#waits.set(name, wait);
@@ -513,7 +513,9 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
     change: RequestOp,
   ): Promise<number | undefined> {
     const isUnchanged = compare.modRevision(toBytes(name)).equals(seen?.modRevision ?? 0);
-    const { succeeded, header } = await this.#scope.kv.txn().if(isUnchanged).do(change).commit();
+    const { succeeded, header } = await this.#scope.kv.commit(
+      toTxnRequest({ if: [isUnchanged], then: [change] }),
+    );
     return succeeded ? header.revision : undefined;
   }
 
@@ -545,15 +547,4 @@ function describeOwner({ lease }: KeyValue): string {
 
 function ignoreLeaseLoss(error: unknown): void {
   if (!(error instanceof LeaseLostError)) throw error;
-}
-
-/** Returns strings and bytes unchanged, and other values as JSON. */
-function encode(value: unknown): Bytes {
-  if (typeof value === "string" || types.isUint8Array(value)) return value;
-  const text: string | undefined = JSON.stringify(value);
-  if (text === undefined)
-    throw new TypeError(
-      `session.register: the value must be representable as JSON, not ${describeValue(value)}`,
-    );
-  return text;
 }

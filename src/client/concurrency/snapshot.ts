@@ -31,17 +31,12 @@ export class Snapshot {
   }
 
   /** Returns true if the conditions cover the key, whether or not it exists. */
-  hasSeen(key: ByteString): boolean {
+  #hasSeen(key: ByteString): boolean {
     return this.#seen.has(key) || this.#ranges.some((range) => contains(range, key));
   }
 
-  /** Returns the pair if the transaction has seen that the key exists. */
-  seen(key: ByteString): KeyValue | undefined {
-    return this.#seen.get(key);
-  }
-
   async get(key: ByteString): Promise<KeyValue | undefined> {
-    if (this.hasSeen(key)) return this.seen(key);
+    if (this.#hasSeen(key)) return this.#seen.get(key);
     if (!this.#reads.has(key)) {
       const read = this.read(new KeyRange(key, EMPTY), 1).then(([kv]) => {
         this.#seen.set(key, kv);
@@ -99,39 +94,39 @@ export class Snapshot {
   conditions(): Compare[] {
     const conditions: Compare[] = [];
     const add = (start: ByteString, end: ByteString, key: ByteString | undefined): void => {
-      const kv = key === undefined ? undefined : this.seen(key);
+      const kv = key === undefined ? undefined : this.#seen.get(key);
       conditions.push(compare.modRevision(new KeyRange(start, end)).equals(kv?.modRevision ?? 0));
     };
     const ranges = union(this.#ranges);
     const keys = [...this.#seen.keys()].sort();
     for (const key of keys) if (!ranges.some((range) => contains(range, key))) add(key, EMPTY, key);
     for (const range of ranges) {
-      const inside = keys.filter((key) => this.seen(key) !== undefined && contains(range, key));
-      add(range.start, inside[1] ?? range.end, inside[0]);
+      const inside = keys.filter((key) => this.#seen.get(key) !== undefined && contains(range, key));
+      add(range.key, inside[1] ?? range.rangeEnd, inside[0]);
       for (let index = 1; index < inside.length; index++)
-        add(inside[index]!, inside[index + 1] ?? range.end, inside[index]);
+        add(inside[index]!, inside[index + 1] ?? range.rangeEnd, inside[index]);
     }
     return conditions;
   }
 }
 
-export function contains({ start, end }: KeyRange, key: ByteString): boolean {
+export function contains({ key: start, rangeEnd: end }: KeyRange, key: ByteString): boolean {
   return key >= start && (end === OPEN_END || key < end);
 }
 
 /** Returns the part of a range that ends with the key `last`. */
-export function upTo({ start }: KeyRange, last: ByteString): KeyRange {
-  return new KeyRange(start, keyAfter(last));
+export function upTo({ key }: KeyRange, last: ByteString): KeyRange {
+  return new KeyRange(key, keyAfter(last));
 }
 
 /** Merges overlapping ranges, so that no key uses up two comparisons. */
 function union(ranges: readonly KeyRange[]): KeyRange[] {
   const merged: KeyRange[] = [];
-  for (const range of ranges.toSorted((left, right) => (left.start < right.start ? -1 : 1))) {
+  for (const range of ranges.toSorted((left, right) => (left.key < right.key ? -1 : 1))) {
     const last = merged.at(-1);
-    if (last === undefined || !contains(last, range.start)) merged.push(range);
-    else if (last.end !== OPEN_END && contains(range, last.end))
-      merged[merged.length - 1] = new KeyRange(last.start, range.end);
+    if (last === undefined || !contains(last, range.key)) merged.push(range);
+    else if (last.rangeEnd !== OPEN_END && contains(range, last.rangeEnd))
+      merged[merged.length - 1] = new KeyRange(last.key, range.rangeEnd);
   }
   return merged;
 }

@@ -1,32 +1,31 @@
 /** The object that the function passed to `atomic()` receives. It reads from a snapshot and buffers its writes. */
 
-import { type ByteString, EMPTY, toBytes } from "../../lib/bytes.ts";
-import { MetaStoreError } from "../errors.ts";
-import { type Codec, decodeEntry, type Entry, json } from "../keys/codec.ts";
-import { encodeInput, encodeOutput } from "../keys/conversion.ts";
-import { checkRange } from "../keys/list.ts";
-import { copyOf } from "../keys/plain.ts";
-import { missingKeyError, type UpdateOptions, type View } from "../keys/view.ts";
-import { allKeys, type Bytes, checkBytes, checkKey, KeyRange, toByteString, toInterval } from "../kv/key.ts";
+import { type ByteString, toBytes } from "../../lib/bytes.ts";
+import { grpcCode } from "../../lib/errors.ts";
+import { MetaStoreError, NotFoundError } from "../errors.ts";
+import { type Codec, decodeEntry, type Entry } from "../keys/codec.ts";
+import { encodeInput, encodeUpdate } from "../keys/conversion.ts";
+import { requireRange } from "../keys/list.ts";
+import type { UpdateOptions, View } from "../keys/view.ts";
+import {
+  allKeys,
+  type Bytes,
+  checkBytes,
+  checkKey,
+  checkUnambiguous,
+  KeyRange,
+  toByteString,
+  toInterval,
+} from "../kv/key.ts";
 import { KeyPrefix } from "../kv/key-prefix.ts";
 import { KeyValue } from "../kv/key-value.ts";
 import type { Compare, RequestOp } from "../kv/messages.ts";
-import { compare, op } from "../kv/txn.ts";
+import { checkOneLease, leaseIdOf, type PutLeaseOptions, putLeaseKinds } from "../kv/requests.ts";
+import { op, toTxnRequest } from "../kv/txn.ts";
 import type { WriteCallOptions } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { checkArgument, checkOptions, type Kind, kinds } from "../validate.ts";
 import { contains, type Snapshot, upTo } from "./snapshot.ts";
-
-/** Options of the methods that write a key in a {@link Transaction}. */
-export interface TransactionPutOptions {
-  /**
-   * The id of the lease to attach the key to, or `0n` to detach the key from its lease.
-   *
-   * @defaultValue An existing key keeps its lease. This needs permission to read the key, and counts as a read
-   *   towards the server's `--max-txn-ops`
-   */
-  readonly lease?: bigint;
-}
 
 /** Options of {@link Transaction.list}. */
 export interface TransactionListOptions {
@@ -44,7 +43,7 @@ export interface TransactionListOptions {
  * {@link InvalidValueError} and writes nothing.
  *
  * @typeParam T - The type of the values that are read.
- * @typeParam Input - The type of the values that `put` accepts.
+ * @typeParam Input - The type of the values that are written.
  */
 export interface TransactionView<T, Input = T> {
   /** Reads and decodes a key, like {@link Transaction.get}. Returns undefined if the key does not exist. */
@@ -52,15 +51,15 @@ export interface TransactionView<T, Input = T> {
   /** Reads and decodes all keys of the view, like {@link Transaction.list}. */
   list(options?: TransactionListOptions): Promise<Entry<T>[]>;
   /** Encodes a value and writes it when the transaction commits, like {@link Transaction.put}. */
-  put(key: string, value: Input, options?: TransactionPutOptions): void;
+  put(key: string, value: Input, options?: PutLeaseOptions): void;
   /** Reads a key and writes the result of a function, like {@link View.update}. Returns the new value. */
   update(
     key: string,
-    change: (value: T) => T | Promise<T>,
-    options?: Pick<UpdateOptions<T>, "initial">,
+    change: (stored: Input, decoded: T) => Input | Promise<Input>,
+    options?: Pick<UpdateOptions<Input>, "initial">,
   ): Promise<T>;
   /** Deletes a key when the transaction commits. */
-  delete(key: string): void;
+  delete(key: Bytes): void;
 }
 
 /** A buffered put or deletion. */
@@ -75,6 +74,28 @@ const viewKind: Kind = {
   description: "a view from client.view()",
   matches: (value) => (value as Partial<View<unknown>> | null | undefined)?.parts?.codec !== undefined,
 };
+
+/**
+ * Returns the prefix of a view, relative to the namespace of a transaction or a lock.
+ *
+ * @throws TypeError if the view belongs to another client or lies outside the namespace.
+ */
+export function prefixOfView<T, Input>(call: string, outer: Scope, view: View<T, Input>): KeyPrefix {
+  checkArgument(call, "the argument", view, viewKind);
+  const { scope } = view.parts;
+  const owner = call === "tx.view" ? "transaction" : "lock";
+  if (scope.leases !== outer.leases)
+    throw new TypeError(
+      `${call}: the view belongs to another client; create it with the client of the ${owner}`,
+    );
+  if (!scope.prefix.bytes.startsWith(outer.prefix.bytes)) {
+    const [inner, own] = [scope, outer].map((each) => JSON.stringify(each.fullKey(allKeys)));
+    throw new TypeError(
+      `${call}: the view's prefix ${inner} is outside the ${owner}'s namespace ${own}; use a namespace that contains the view`,
+    );
+  }
+  return new KeyPrefix(scope.prefix.bytes.slice(outer.prefix.bytes.length) as ByteString);
+}
 
 /**
  * The reads and writes of one attempt of {@link Namespace.atomic}.
@@ -111,42 +132,28 @@ export class Transaction {
   }
 
   /**
-   * Reads a key and parses its value as JSON.
-   *
-   * @typeParam T - The type that the value is assumed to have. It is not checked.
-   * @param key - The key.
-   * @returns The parsed value, or undefined if the key does not exist.
-   * @throws {@link InvalidValueError} if the value is not valid JSON.
-   * @throws {@link MetaStoreError} if the read fails.
-   */
-  async getJson<T = unknown>(key: Bytes): Promise<T | undefined> {
-    const kv = await this.get(key);
-    return kv && (await decodeEntry(this.#scope, json<T>(), "atomic", kv)).value;
-  }
-
-  /**
    * Reads a range. The function runs again if another client creates, changes or deletes a key in the range before
    * the commit. If the transaction writes, each stored key counts as a read towards the server's `--max-txn-ops`.
    *
-   * @param range - A range such as `prefix("jobs/")`.
+   * @param target - A prefix such as `"jobs/"`, or a range.
    * @param options - The maximum number of keys.
    * @returns The key-value pairs in ascending key order, as {@link Transaction.get | get} would return them.
    * @throws {@link MetaStoreError} if the read fails.
-   * @throws TypeError if `range` is not a range, or an option is invalid.
+   * @throws TypeError if `target` is one key, or an option is invalid.
    *
    * @example Never give out more than three seats
    * ```ts
    * const isSeated = await client.atomic(async (tx) => {
-   *   if ((await tx.list(prefix("seats/"))).length >= 3) return false;
+   *   if ((await tx.list("seats/")).length >= 3) return false;
    *   tx.put("seats/alice", "");
    *   return true;
    * });
    * console.log(isSeated); // => true
    * ```
    */
-  async list(range: KeyRange, options: TransactionListOptions = {}): Promise<KeyValue[]> {
+  async list(target: KeyRange | string, options: TransactionListOptions = {}): Promise<KeyValue[]> {
     this.#checkActive("list");
-    checkRange("tx.list", range);
+    const range = requireRange("tx.list", target);
     checkOptions("tx.list", options, { limit: kinds.count });
     const { limit = Number.POSITIVE_INFINITY } = options;
     const writes = new Map([...this.#writes].filter(([key]) => contains(range, key)));
@@ -160,43 +167,27 @@ export class Transaction {
   }
 
   /**
-   * Writes a key when the transaction commits. An existing key keeps its lease, unless `lease` is given.
+   * Writes a key when the transaction commits. Without `lease` or `keepLease`, the key does not expire, even
+   * if it had a lease before. With `keepLease`, `atomic()` fails with a {@link NotFoundError} if the key does not exist.
    *
    * @param key - The key.
    * @param value - The value.
-   * @param options - The lease to attach.
+   * @param options - The lease to attach or keep.
    * @throws TypeError if an argument has the wrong type or an option is unknown.
    */
-  put(key: Bytes, value: Bytes, options: TransactionPutOptions = {}): void {
+  put(key: Bytes, value: Bytes, options: PutLeaseOptions = {}): void {
     checkBytes("tx.put", "the value", value);
     this.#put("put", key, options, () => toByteString(value));
-  }
-
-  /**
-   * Writes a key with a value in JSON when the transaction commits, like {@link Transaction.put | put}.
-   *
-   * @param key - The key.
-   * @param value - The value, which is serialized immediately.
-   * @param options - The lease to attach.
-   * @throws TypeError if the value cannot be represented in JSON, or another argument is invalid.
-   */
-  putJson(key: Bytes, value: unknown, options: TransactionPutOptions = {}): void {
-    this.#put("putJson", key, options, () => {
-      try {
-        return toByteString(json().encode(value));
-      } catch (cause) {
-        throw new TypeError(`tx.putJson: ${(cause as Error).message}`, { cause });
-      }
-    });
   }
 
   /**
    * Deletes a key when the transaction commits.
    *
    * @param key - The key.
-   * @throws TypeError if `key` is not a single key.
+   * @throws TypeError if `key` is not a single key, or is a string that ends in `/`.
    */
   delete(key: Bytes): void {
+    checkUnambiguous("tx.delete", key, { takesRanges: false });
     this.#writes.set(this.#checkKey("delete", key), { value: undefined, lease: 0n });
   }
 
@@ -211,7 +202,9 @@ export class Transaction {
    *
    * @example
    * ```ts
-   * const stock = client.view("stock/", json<number>());
+   * import { z } from "zod";
+   *
+   * const stock = client.view("stock/", json(z.number()));
    * await stock.put("apples", 10);
    * await client.atomic(async (tx) => {
    *   await tx.view(stock).update("apples", (count) => count - 3);
@@ -222,24 +215,8 @@ export class Transaction {
    */
   view<T, Input>(view: View<T, Input>): TransactionView<T, Input> {
     this.#checkActive("view");
-    checkArgument("tx.view", "the argument", view, viewKind);
-    const { scope, codec } = view.parts;
-    const outer = this.#scope;
-    if (scope.leases !== outer.leases)
-      throw new TypeError(
-        "tx.view: the view belongs to another client; create it with the client that runs atomic()",
-      );
-    if (!scope.prefix.bytes.startsWith(outer.prefix.bytes)) {
-      const [inner, own] = [scope, outer].map((each) => JSON.stringify(each.fullKey(allKeys)));
-      throw new TypeError(
-        `tx.view: the view's prefix ${inner} is outside the transaction's namespace ${own}; call atomic() on a namespace that contains the view`,
-      );
-    }
-    return this.#typed(
-      scope,
-      codec,
-      new KeyPrefix(scope.prefix.bytes.slice(outer.prefix.bytes.length) as ByteString),
-    );
+    const prefix = prefixOfView("tx.view", this.#scope, view);
+    return this.#typed(view.parts.scope, view.parts.codec, prefix);
   }
 
   /** @internal Runs the function passed to `atomic()`, and waits until the values that it has put are validated. */
@@ -264,60 +241,34 @@ export class Transaction {
     return this.#writes.size > 0;
   }
 
-  /**
-   * @internal Sends the writes, and returns false if `guards` do not hold or what the function read has changed.
-   *
-   * Only an existing key can be written with `ignoreLease`, and any other put detaches the lease. For a key that the
-   * function has not read, the first request therefore assumes that there is no lease. If the request fails, it
-   * reports which of these keys exist, and the next request assumes that.
-   */
+  /** @internal Sends the writes, and returns false if `guards` do not hold or what the function read has changed. */
   async commit(guards: readonly Compare[], options: WriteCallOptions): Promise<boolean> {
-    const writes = await Promise.all(
-      [...this.#writes].map(async ([key, { value, lease }]) => ({ key, value: await value, lease })),
+    const operations = await Promise.all(
+      [...this.#writes].map(async ([key, { value, lease }]): Promise<RequestOp> => {
+        if (value === undefined) return op.delete(toBytes(key));
+        return op.put(
+          toBytes(key),
+          toBytes(await value),
+          lease === undefined ? { keepLease: true } : { lease },
+        );
+      }),
     );
-    const snapshot = this.#snapshot;
-    const conditions = [...guards, ...snapshot.conditions()];
-    const unread = writes.flatMap(({ key, lease }) =>
-      lease === undefined && !snapshot.hasSeen(key) ? [key] : [],
-    );
-    const single = (key: ByteString) => new KeyRange(key, EMPTY);
-    const failure = unread.map((key) => op.range(single(key), { countOnly: true }));
-    let existing = new Set<ByteString>();
-    for (;;) {
-      const assumptions = unread.map((key) =>
-        existing.has(key)
-          ? compare.version(single(key)).greaterThan(0)
-          : compare.lease(single(key)).equals(0n),
-      );
-      const success = writes.map(({ key, value, lease }): RequestOp => {
-        if (value === undefined) return op.delete(single(key));
-        const ignoreLease = lease === undefined && (existing.has(key) || snapshot.seen(key) !== undefined);
-        return op.put(toBytes(key), toBytes(value), { lease: lease ?? 0n, ignoreLease });
-      });
-      const request = { compare: [...conditions, ...assumptions], success, failure };
-      const { succeeded, responses } = await this.#scope.kv
-        .commit(request, options)
-        .catch((error: unknown) => {
-          if (!(error instanceof MetaStoreError)) throw error;
-          const mayBeWriteOnly = error.etcdCode === "permissionDenied" && unread.length > 0;
-          if (!mayBeWriteOnly && error.etcdCode !== "tooManyOps") throw error;
-          // The advice is appended afterwards, because `etcdCode` is derived from the server's exact text.
-          const explained = error.with({ operation: "atomic", key: this.#scope.fullKey(allKeys) });
-          explained.message += mayBeWriteOnly
-            ? ": a put needs read permission in order to keep the key's lease; if the user may only write the key, pass { lease: 0n }"
-            : `: the commit depends on ${request.compare.length} keys and writes ${success.length}, and each count must be within the server's --max-txn-ops (default 128); it depends on each key that was read or listed, or put without the lease option; split the transaction, list with a limit, or raise --max-txn-ops`;
-          throw explained;
-        });
-      if (succeeded) return true;
-      const counts = responses.map((response) => (response.kind === "range" ? response.count : 0));
-      if (unread.every((key, index) => existing.has(key) === counts[index]! > 0)) return false;
-      existing = new Set(unread.filter((_, index) => counts[index]! > 0));
+    const conditions = [...guards, ...this.#snapshot.conditions()];
+    try {
+      return (await this.#scope.kv.commit(toTxnRequest({ if: conditions, then: operations }), options))
+        .succeeded;
+    } catch (error) {
+      if (!(error instanceof MetaStoreError) || error.etcdCode !== "tooManyOps") throw error;
+      // The advice is appended afterwards, because `etcdCode` is derived from the server's exact text.
+      const explained = error.with({ operation: "atomic", key: this.#scope.fullKey(allKeys) });
+      explained.message += `: the commit depends on ${conditions.length} keys and writes ${operations.length}, and each count must be within the server's --max-txn-ops (default 128); it depends on each key that was read or listed; split the transaction, list with a limit, or raise --max-txn-ops`;
+      throw explained;
     }
   }
 
   /** Implements `view()`. `scope` is the view's, and `prefix` is the view's prefix within the transaction's scope. */
   #typed<T, Input>(scope: Scope, codec: Codec<T, Input>, prefix: KeyPrefix): TransactionView<T, Input> {
-    const outerKey = (method: string, key: string): Buffer =>
+    const outerKey = (method: string, key: Bytes): Buffer =>
       toBytes((prefix.bytes + this.#checkKey(`view().${method}`, key)) as ByteString);
     const decode = ({ message }: KeyValue): Promise<Entry<T>> => {
       const key = message.key.slice(prefix.bytes.length) as ByteString;
@@ -349,15 +300,16 @@ export class Transaction {
         for (;;) {
           const write = this.#writes.get(id);
           const kv = await this.#visible(id, write);
-          if (kv === undefined && options.initial === undefined) throw missingKeyError("atomic", scope, key);
-          const next = await change(copyOf(kv ? (await decode(kv)).value : options.initial!));
-          const { bytes, value } = await encodeOutput(destination(key), next, kv);
+          const { bytes, value } = await encodeUpdate(destination(key), kv, change, options.initial);
           if (this.#writes.get(id) !== write) continue;
-          this.#put("view().update", toBytes(id), {}, () => toByteString(bytes));
+          this.#put("view().update", toBytes(id), { keepLease: kv !== undefined }, () => toByteString(bytes));
           return value;
         }
       },
-      delete: (key) => this.delete(outerKey("delete", key)),
+      delete: (key) => {
+        checkUnambiguous("tx.view().delete", key, { takesRanges: false });
+        this.delete(outerKey("delete", key));
+      },
     };
   }
 
@@ -365,14 +317,24 @@ export class Transaction {
   #put(
     method: string,
     key: Bytes,
-    options: TransactionPutOptions,
+    options: PutLeaseOptions,
     encode: () => ByteString | Promise<ByteString>,
   ): void {
     const id = this.#checkKey(method, key);
-    checkOptions(`tx.${method}`, options, { lease: kinds.id });
+    checkOptions(`tx.${method}`, options, putLeaseKinds);
+    checkOneLease(`tx.${method}`, options);
     const previous = this.#writes.get(id);
-    const value = encode();
-    this.#writes.set(id, { value, lease: options.lease ?? previous?.lease });
+    if (options.keepLease && previous !== undefined && previous.value === undefined) {
+      throw new NotFoundError({
+        grpc: grpcCode.notFound,
+        message: "the transaction has deleted the key, so it has no lease to keep; omit keepLease",
+        endpoint: "",
+        operation: `tx.${method}`,
+        key: this.#scope.fullKey(key),
+      });
+    }
+    const lease = options.keepLease ? previous?.lease : leaseIdOf(options.lease);
+    this.#writes.set(id, { value: encode(), lease });
   }
 
   /** Returns the pair that a key has after `write`, or in the snapshot if there is no write. */

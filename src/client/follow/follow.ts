@@ -2,7 +2,7 @@
 
 import { callSafely } from "../emitter.ts";
 import { closedError, type MetaStoreError } from "../errors.ts";
-import { type Codec, decodeEntry } from "../keys/codec.ts";
+import { type Decoder, decodeEntry } from "../keys/codec.ts";
 import { InvalidValueError } from "../keys/errors.ts";
 import { allKeys, checkTarget, type KeyTarget } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
@@ -120,7 +120,7 @@ export function followKeys(
  */
 export function followValues<T>(
   scope: Scope,
-  codec: Codec<T, never>,
+  codec: Decoder<T>,
   options: ViewFollowOptions,
 ): AsyncGenerator<ValueChange<T> | Synced, void, undefined> {
   checkOptions("follow", options, { ...followOptionKinds, onInvalid: kinds.callback });
@@ -155,7 +155,7 @@ async function* keyChanges(
 
 async function* valueChanges<T>(
   scope: Scope,
-  codec: Codec<T, never>,
+  codec: Decoder<T>,
   options: ViewFollowOptions,
   returned: AbortSignal,
 ): AsyncGenerator<ValueChange<T> | Synced, void, undefined> {
@@ -173,7 +173,7 @@ async function* valueChanges<T>(
 export async function decodeChange<T>(
   operation: string,
   scope: Scope,
-  codec: Codec<T, never>,
+  codec: Decoder<T>,
   { type, kv }: Pick<KeyChange, "type" | "kv">,
 ): Promise<ValueChange<T> | InvalidValueError> {
   const key = kv.keyString();

@@ -1,17 +1,17 @@
 /**
- * Implements `mirror()`: a local copy of the keys under a prefix that stays current and is read
+ * Implements `mirror()`: a local copy of one key, or of the keys under a prefix, that stays current and is read
  * synchronously.
  */
 
 import { createDeferred } from "../../lib/async/deferred.ts";
-import { type ByteString, toUtf8 } from "../../lib/bytes.ts";
+import { type ByteString, toBytes, toUtf8 } from "../../lib/bytes.ts";
 import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { grpcCode } from "../../lib/errors.ts";
 import { Emitter } from "../emitter.ts";
 import { closedText, MetaStoreError } from "../errors.ts";
-import type { Codec } from "../keys/codec.ts";
+import type { Decoder } from "../keys/codec.ts";
 import { InvalidValueError } from "../keys/errors.ts";
-import { allKeys, type Bytes, toByteString } from "../kv/key.ts";
+import { type Bytes, type KeyTarget, rangeOf, toByteString, toInterval, toPrefixBytes } from "../kv/key.ts";
 import { type CallOptions, callOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { abortWith, onAbort } from "../transport/abort.ts";
@@ -102,17 +102,25 @@ interface Stored<T> {
 }
 
 /**
- * A local copy of the keys under a prefix. Create it with {@link Namespace.mirror}.
+ * A local copy of one key, or of the keys under a prefix. Create it with {@link Namespace.mirror}.
  *
  * Reads are synchronous and never show a partly applied transaction or reload. The mirror keeps its data during
- * outages and catches up afterwards, even after a compaction or a restore from a backup. Keys do not include the
- * prefix. All readers share the decoded values, so do not modify them.
+ * outages and catches up afterwards, even after a compaction or a restore from a backup. All readers share the
+ * decoded values, so do not modify them.
+ *
+ * In a mirror of a prefix, keys do not include the prefix, and the key that equals the prefix is `""`. A mirror of one
+ * key holds that key under the name that was passed to `mirror()`.
  *
  * @typeParam T - The type of the decoded values.
  */
 export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[string, T]>, AsyncDisposable {
   readonly #scope: Scope;
-  readonly #codec: Codec<T, never>;
+  readonly #target: KeyTarget;
+  /** The key of a mirror of one key, and undefined in a mirror of a prefix. */
+  readonly #onlyKey: ByteString | undefined;
+  /** The number of bytes that the mirror removes from the start of each key. */
+  readonly #prefixLength: number;
+  readonly #codec: Decoder<T>;
   readonly #maxBytes: number;
   readonly #hasInvalidHandler: boolean;
   readonly #freshness: Freshness;
@@ -136,17 +144,22 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
   /** The latest failure after which the mirror tried again, and its time on the client's clock. */
   #lastRetry: { readonly error: MetaStoreError; readonly atMs: number } | undefined;
 
-  private constructor(scope: Scope, codec: Codec<T, never>, options: MirrorOptions) {
+  private constructor(scope: Scope, target: KeyTarget, codec: Decoder<T>, options: MirrorOptions) {
     super();
     this.#scope = scope;
+    this.#target = target;
+    const range = rangeOf(target);
+    const { key: firstKey } = toInterval(target);
+    this.#onlyKey = range === undefined ? firstKey : undefined;
+    this.#prefixLength = range === undefined ? 0 : toPrefixBytes("mirror", range).length;
     this.#codec = codec;
     this.#maxBytes = options.maxBytes ?? 64 * 1024 * 1024;
     this.#hasInvalidHandler = options.onInvalid !== undefined;
     if (options.onInvalid) this.on("invalid", options.onInvalid);
     if (options.onRetry) this.on("retry", options.onRetry);
-    // Reading one key is cheap, whereas the server counts all keys of a range. Any key of the prefix will do.
+    // Reading one key is cheap, whereas the server counts all keys of a range. The user may read the first key.
     const read = async (signal: AbortSignal): Promise<number> =>
-      (await scope.kv.range("\0", { countOnly: true, signal })).header.revision;
+      (await scope.kv.range(toBytes(firstKey), { countOnly: true, signal })).header.revision;
     const readRevision = (signal: AbortSignal) => scope.parts.revisionReader.revision(read, signal);
     this.#freshness = new Freshness(scope.clock, readRevision, options.probeIntervalMs ?? 1_000);
     this.signal.addEventListener("abort", () => {
@@ -158,12 +171,17 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
     abortWith(this.#ended, options.signal, scope.closing);
   }
 
-  /** @internal Creates a local copy of the keys under a prefix, and resolves once the initial load has finished. */
-  static async open<T>(scope: Scope, codec: Codec<T, never>, options: MirrorOptions): Promise<Mirror<T>> {
+  /** @internal Creates a mirror, and resolves once the initial load has finished. */
+  static async open<T>(
+    scope: Scope,
+    target: KeyTarget,
+    codec: Decoder<T>,
+    options: MirrorOptions,
+  ): Promise<Mirror<T>> {
     checkOptions("mirror", options, mirrorOptionKinds);
     // `staleMs` depends on progress notifications. A server withholds them from a whole stream while any watch
     // on that stream is catching up or waits for a future revision.
-    const mirror = new Mirror(scope.withOwnWatchStream(), codec, options);
+    const mirror = new Mirror(scope.withOwnWatchStream(), target, codec, options);
     const timeoutMs = Math.min(options.timeoutMs ?? TIMER_MS_MAX, TIMER_MS_MAX);
     const timer = scope.clock.after(timeoutMs, () => {
       const text = `the initial load did not finish within ${timeoutMs} ms (keys read: ${mirror.#staged.size})`;
@@ -206,9 +224,10 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
    *
    * @param key - The key, without the mirror's prefix.
    * @returns The decoded value, or undefined if the key does not exist or the mirror has no valid value for it.
+   * @throws TypeError if this is a mirror of one key, and `key` is another one.
    */
   get(key: Bytes): T | undefined {
-    return this.#entries.get(toByteString(key))?.value;
+    return this.#entries.get(this.#nameOf("get", key))?.value;
   }
 
   /**
@@ -216,9 +235,10 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
    *
    * @param key - The key, without the mirror's prefix.
    * @returns True if the mirror has a value for the key.
+   * @throws TypeError if this is a mirror of one key, and `key` is another one.
    */
   has(key: Bytes): boolean {
-    return this.#entries.has(toByteString(key));
+    return this.#entries.has(this.#nameOf("has", key));
   }
 
   /**
@@ -226,8 +246,35 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
    *
    * @returns An iterator over `[key, value]` pairs, which later changes do not affect.
    */
-  [Symbol.iterator](): IterableIterator<[string, T]> {
+  entries(): IterableIterator<[string, T]> {
     return Array.from(this.#entries, ([key, { value }]): [string, T] => [toUtf8(key), value]).values();
+  }
+
+  /**
+   * Iterates over the keys as they are at the time of the call, in no particular order.
+   *
+   * @returns An iterator that later changes do not affect.
+   */
+  keys(): IterableIterator<string> {
+    return Array.from(this.#entries.keys(), (key) => toUtf8(key)).values();
+  }
+
+  /**
+   * Iterates over the values as they are at the time of the call, in the order of {@link Mirror.keys | keys}.
+   *
+   * @returns An iterator that later changes do not affect.
+   */
+  values(): IterableIterator<T> {
+    return Array.from(this.#entries.values(), ({ value }) => value).values();
+  }
+
+  /**
+   * Iterates like {@link Mirror.entries | entries}.
+   *
+   * @returns An iterator over `[key, value]` pairs.
+   */
+  [Symbol.iterator](): IterableIterator<[string, T]> {
+    return this.entries();
   }
 
   /**
@@ -287,12 +334,22 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
     this.close();
   }
 
+  /** Returns the name under which `key` is held. A mirror of one key rejects others, because it can never have them. */
+  #nameOf(method: string, key: Bytes): ByteString {
+    const name = toByteString(key);
+    if (this.#onlyKey === undefined || name === this.#onlyKey) return name;
+    const [own, given] = [this.#onlyKey, name].map((each) => JSON.stringify(toUtf8(each)));
+    throw new TypeError(
+      `mirror.${method}: the mirror holds only the key ${own}, not ${given}; call ${method}(${own}), or mirror a prefix that ends in "/"`,
+    );
+  }
+
   async #run(): Promise<void> {
     const onRetry = (error: MetaStoreError): void => {
       this.#lastRetry = { error, atMs: this.#scope.clock.nowMs() };
       this.emitSafely("retry", error);
     };
-    const feed = new Feed(this.#scope, "mirror", allKeys, this.signal, onRetry, this.#freshness);
+    const feed = new Feed(this.#scope, "mirror", this.#target, this.signal, onRetry, this.#freshness);
     for await (const batch of feed.batches()) {
       if (batch.type !== "synced") for (const change of batch.changes) await this.#stage(change);
       if (this.signal.aborted) return;
@@ -303,7 +360,8 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
   async #stage(raw: FeedChange): Promise<void> {
     const change = await decodeChange("mirror", this.#scope, this.#codec, raw);
     if (this.signal.aborted) return;
-    const { key, value } = raw.kv.message;
+    const { value } = raw.kv.message;
+    const key = raw.kv.message.key.slice(this.#prefixLength) as ByteString;
     if (this.#invalidKeys.delete(key)) this.#invalidBytes -= key.length + entryOverheadBytes;
     if (change instanceof InvalidValueError) {
       this.#invalidKeys.add(key);
@@ -313,7 +371,7 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
     }
     const bytes = change.type === "put" ? key.length + value.length + entryOverheadBytes : 0;
     this.#stagedBytes += bytes - (this.#staged.get(key)?.bytes ?? 0);
-    this.#staged.set(key, { change, bytes });
+    this.#staged.set(key, { change: { ...change, key: toUtf8(key) }, bytes });
     this.#checkSize(this.#stagedBytes);
   }
 
@@ -377,7 +435,7 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
       message,
       endpoint: "",
       operation: "mirror",
-      key: this.#scope.fullKey(allKeys),
+      key: this.#scope.fullKey(this.#target),
       cause,
     });
   }

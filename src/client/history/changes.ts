@@ -3,8 +3,8 @@
  * with a watch, and ends the watch when an event or a progress notification proves that the range is complete.
  */
 
+import { catchUpProgressHeader } from "../../lib/api/key-history.ts";
 import { grpcCode } from "../../lib/errors.ts";
-import { catchUpProgressHeader } from "../../lib/key-history.ts";
 import { CompactedError, closedError, inContext, MetaStoreError, RevisionTooLargeError } from "../errors.ts";
 import { tombstone } from "../follow/digests.ts";
 import { checkTarget, type KeyTarget } from "../kv/key.ts";

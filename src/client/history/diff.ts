@@ -27,7 +27,11 @@ export interface DiffOptions extends CallOptions {
   readonly onProgress?: (keys: number) => void;
 }
 
-/** A key whose value, lease or existence differs between the two revisions that `diff()` compares. */
+/**
+ * A key whose value, lease or existence differs between the two revisions that `diff()` compares.
+ *
+ * @experimental
+ */
 export interface Difference {
   /**
    * How the key differs between the revisions or times `from` and `to` of `diff()`. It is `"added"` if the

@@ -7,7 +7,7 @@
 import { CompactedError, MetaStoreError } from "../errors.ts";
 import { tombstone } from "../follow/digests.ts";
 import { commitTimes } from "../keys/commit-times.ts";
-import { type Bytes, checkKey, toByteString } from "../kv/key.ts";
+import { type Bytes, checkKey, oneKey, toByteString } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import { type CallOptions, callOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
@@ -26,7 +26,11 @@ export interface HistoryOptions extends CallOptions {
   readonly revision?: number;
 }
 
-/** One change in the history of a key. */
+/**
+ * One change in the history of a key.
+ *
+ * @experimental
+ */
 export interface HistoryChange {
   /** `"put"` if the key was created or updated, and `"delete"` if it was deleted or its lease ended. */
   readonly type: "put" | "delete";
@@ -40,7 +44,11 @@ export interface HistoryChange {
   readonly stamp: Stamp | undefined;
 }
 
-/** The last item in the history of a key if the store has been compacted. Older changes may be missing. */
+/**
+ * The last item in the history of a key if the store has been compacted. Older changes may be missing.
+ *
+ * @experimental
+ */
 export interface HistoryCompacted {
   /** Always `"compacted"`. */
   readonly type: "compacted";
@@ -68,7 +76,7 @@ export function keyHistory(
   checkKey("history", key);
   checkOptions("history", options, historyOptionKinds);
   const { revision = 0, ...callOptions } = options;
-  const read = () => new HistoryReader(scope.inOneHistory(), key, callOptions).changes(revision);
+  const read = () => new HistoryReader(scope.inOneHistory(), oneKey(key), callOptions).changes(revision);
   return { [Symbol.asyncIterator]: read };
 }
 

@@ -1,8 +1,8 @@
 /** Reads the stamps of versions: who made each change, when and why. Only MetaStore records them. */
 
 import type { KeyVersion, Stamp as StampMessage } from "../../codec/index.ts";
+import { authorKinds } from "../../lib/api/stamp.ts";
 import { limits } from "../../lib/limits.ts";
-import { authorKinds } from "../../lib/rest/stamp.ts";
 import { MetaStoreError } from "../errors.ts";
 import { allKeys, type Bytes, checkKey, toByteString } from "../kv/key.ts";
 import { type CallOptions, callOptionKinds } from "../options.ts";
@@ -10,7 +10,11 @@ import type { Scope } from "../scope.ts";
 import { methods } from "../transport/methods.ts";
 import { checkArgument, checkOptions, kinds } from "../validate.ts";
 
-/** Who made a change, when and why. The author and the note can contain any characters, so escape them for display. */
+/**
+ * Who made a change, when and why. The author and the note can contain any characters, so escape them for display.
+ *
+ * @experimental
+ */
 export interface Stamp {
   /** The name or address of the author, as the server has determined it. It is empty for the kind `"server"`. */
   readonly author: string;

@@ -4,23 +4,35 @@ import { parseJson } from "../../lib/json.ts";
 import type { Bytes } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import type { Scope } from "../scope.ts";
-import { checkArgument, describeValue, type Kind } from "../validate.ts";
+import { checkArgument, checkOptions, describeValue, type Kind, kinds } from "../validate.ts";
 import { InvalidValueError } from "./errors.ts";
-import { rememberOutput } from "./outputs.ts";
+import { findMismatch, isPlain, isRecord, nameOf } from "./plain.ts";
 
 /**
  * Converts values to and from their stored bytes. Use {@link json} or {@link text}, or implement this
- * interface for another format.
+ * interface for another format or unit. `encode` must then reverse `decode`.
  *
  * @typeParam T - The type of the decoded values.
  * @typeParam Input - The type of the values that are encoded. It differs if a schema has defaults or conversions.
  */
 export interface Codec<T, Input = T> {
   /** Converts a value to the bytes to store. It throws if the value cannot be stored. */
-  encode(value: Input): Bytes;
+  readonly encode: (value: Input) => Bytes;
   /** Converts stored bytes to a value. It throws or rejects if the bytes are invalid. */
-  decode(bytes: Buffer): T | Promise<T>;
+  readonly decode: (bytes: Buffer) => T | Promise<T>;
+  /**
+   * Converts bytes that `decode` has accepted back to what `encode` was given, for {@link View.update}. A view
+   * requires it if `Input` differs from `T`.
+   *
+   * @defaultValue `decode`
+   *
+   * @experimental
+   */
+  readonly decodeInput?: (bytes: Buffer) => Input | Promise<Input>;
 }
+
+/** The part of a codec that reads need. */
+export type Decoder<T> = Pick<Codec<T>, "decode">;
 
 /**
  * A validator that implements [Standard Schema](https://standardschema.dev), as zod, valibot and ArkType do.
@@ -86,20 +98,28 @@ const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 /** The codec for values that are UTF-8 text. It rejects bytes that are not valid UTF-8. */
 export const text: Codec<string> = { encode: (value) => value, decode: (bytes) => utf8.decode(bytes) };
 
-/** Marks a codec that has a validator. The symbol is registered, so that other copies of the package know it. */
-const schemaMark = Symbol.for("metastore-kv.schemaCodec");
-
-/** Returns true if the codec is from `json()` and has a validator, which may convert the stored values. */
-export function hasSchema(codec: object): boolean {
-  return schemaMark in codec;
+/** Options of {@link json}. */
+export interface JsonOptions {
+  /**
+   * Whether a write may store fields that the validator drops from its result. A validator that renames fields
+   * needs this.
+   *
+   * @defaultValue `false`
+   *
+   * @experimental
+   */
+  readonly allowDroppedFields?: boolean;
 }
 
-/** Marks the methods of a codec from `json()`. An application may copy such a codec and replace a method. */
-const jsonMark = Symbol.for("metastore-kv.jsonMethod");
+/**
+ * Holds the options on the `decode` function of a codec from `json()`, because an application may copy such a codec
+ * and replace that function. The symbol is registered, so that other copies of the package know it.
+ */
+const jsonMark = Symbol.for("metastore-kv.jsonOptions");
 
-/** Returns true if the codec is from `json()`, so that it reads every number as a double. */
-export function isJsonCodec({ encode, decode }: Codec<unknown, never>): boolean {
-  return jsonMark in encode && jsonMark in decode;
+/** Returns the options of a codec from `json()`, and undefined for any other codec. */
+export function jsonOptionsOf({ decode }: Decoder<unknown>): JsonOptions | undefined {
+  return Reflect.get(decode, jsonMark);
 }
 
 /** Parses stored JSON without validating it. */
@@ -108,15 +128,41 @@ export function parseBytes(bytes: Buffer): unknown {
 }
 
 /**
- * Creates a codec for JSON values. The store holds the values as they are given to `put()`, which is the validator's
- * input. Reads return the validator's output, with its defaults and conversions.
+ * Creates a codec for JSON values that a schema validates. The store holds the schema's input, as it is given to
+ * `put()`. Reads return the schema's output, with its defaults and conversions. The support for those is experimental.
  *
- * @typeParam T - The type of the values that are read. Without a validator, the type is not checked at run time.
- * @typeParam Input - The type of the values that are written. It is inferred from a schema.
- * @param validator - A {@link StandardSchema} such as a zod schema, or a function that returns the valid value
- *   and throws for an invalid one. It checks the values that are read and the values that are written.
+ * A write is rejected if it has a field that the schema drops, or if two reads of it would differ.
+ *
+ * @typeParam T - The type of the values that are read.
+ * @typeParam Input - The type of the values that are written.
+ * @param schema - A {@link StandardSchema}, such as a zod or valibot schema.
+ * @param options - The handling of fields that the schema drops.
  * @returns The codec.
- * @throws TypeError if `validator` is neither a function nor a Standard Schema.
+ * @throws TypeError if `schema` is not a Standard Schema, or an option is invalid.
+ *
+ * @example
+ * ```ts
+ * import { z } from "zod";
+ *
+ * const queues = client.view("queues/", json(z.object({ workers: z.number().default(4) })));
+ * await queues.put("mail", {});
+ * console.log((await queues.get("mail"))?.value); // => { workers: 4 }
+ * ```
+ */
+export function json<T, Input = T>(
+  schema: StandardSchema<T, Input>,
+  options?: JsonOptions,
+): Required<Codec<T, Input>>;
+/**
+ * Creates a codec for JSON values that a function validates. Writes are checked as they are with a schema.
+ *
+ * A function has no separate input type. {@link View.update} therefore fails if the function adds a field to the
+ * stored value, or changes the type of one. Use a schema for such defaults and conversions.
+ *
+ * @typeParam T - The type of the values.
+ * @param validator - Returns the valid value, and throws for an invalid one.
+ * @param options - The handling of fields that the function drops.
+ * @returns The codec.
  *
  * @example
  * ```ts
@@ -127,21 +173,63 @@ export function parseBytes(bytes: Buffer): unknown {
  * await client.view("ports/", port).put("api", 8080);
  * ```
  */
-export function json<T = unknown, Input = T>(
-  validator?: StandardSchema<T, Input> | ((value: unknown) => T | Promise<T>),
-): Codec<T, Input> {
-  const validate = validator === undefined ? (value: unknown) => value as T : toFunction(validator);
-  const codec: Codec<T, Input> = {
-    encode(value) {
-      const encoded = JSON.stringify(value);
-      if (encoded === undefined) throw new TypeError(`JSON cannot represent ${describeValue(value)}`);
-      return encoded;
-    },
-    decode: (bytes) => validate(parseBytes(bytes)),
-    ...(validator !== undefined && { [schemaMark]: true }),
+export function json<T>(validator: (value: unknown) => T | Promise<T>, options?: JsonOptions): Codec<T>;
+/**
+ * Creates a codec for any JSON value. Nothing is validated, so the values have the type `unknown`.
+ *
+ * @returns The codec.
+ */
+export function json(): Codec<unknown>;
+export function json(
+  validator?: StandardSchema<unknown> | ((value: unknown) => unknown),
+  options: JsonOptions = {},
+): Codec<unknown> {
+  checkOptions("json", options, { allowDroppedFields: kinds.flag });
+  const validate = validator === undefined ? (value: unknown) => value : toFunction(validator);
+  const decode = Object.assign((bytes: Buffer) => validate(parseBytes(bytes)), { [jsonMark]: options });
+  const encode = (value: unknown) => stringify(value, validator !== undefined);
+  if (validator === undefined) return { encode, decode };
+  if ("~standard" in validator) return { encode, decode, decodeInput: parseBytes };
+  const decodeInput = async (bytes: Buffer) => {
+    const input = parseBytes(bytes);
+    const path = findMismatch(input, await decode(bytes), hasTypeOf);
+    if (path === undefined) return input;
+    throw new TypeError(
+      `the validator function adds ${nameOf(path)} or changes its type, so update() cannot pass on the stored value; give json() a schema, which has an input type`,
+    );
   };
-  for (const method of [codec.encode, codec.decode]) Object.assign(method, { [jsonMark]: true });
-  return codec;
+  return { encode, decode, decodeInput };
+}
+
+function hasTypeOf(input: unknown, output: unknown): boolean {
+  return (
+    output === undefined || input === output || (typeof input === typeof output && typeof input !== "object")
+  );
+}
+
+/**
+ * Works like `JSON.stringify`, but throws instead of losing data. Undefined fields are omitted.
+ *
+ * @param hasValidator - Whether to accept a `Date` or an instance of a class, which only a validator can restore.
+ */
+function stringify(root: unknown, hasValidator: boolean): string {
+  return JSON.stringify(root, function (this: Record<string, unknown>, name, converted: unknown) {
+    const value = hasValidator ? converted : this[name];
+    const isScalar = value === null || typeof value === "string" || typeof value === "boolean";
+    const isOmitted = value === undefined && root !== undefined && !Array.isArray(this);
+    if (
+      isScalar ||
+      isOmitted ||
+      Number.isFinite(value) ||
+      (hasValidator && isRecord(value)) ||
+      isPlain(value)
+    )
+      return converted;
+    const what = typeof value === "function" ? "a function" : describeValue(value);
+    throw new TypeError(
+      `${name && `${name}: `}JSON cannot represent ${what}; convert it first, or use a codec of your own`,
+    );
+  });
 }
 
 function toFunction<T>(
@@ -194,20 +282,12 @@ export function checkCodec(call: string, codec: unknown): void {
  */
 export async function decodeEntry<T>(
   scope: Scope,
-  codec: Codec<T, never>,
+  codec: Decoder<T>,
   operation: string,
   kv: KeyValue,
 ): Promise<Entry<T>> {
   try {
-    const value = await codec.decode(kv.value);
-    if (hasSchema(codec)) {
-      const convertAgain = async () => codec.decode(Buffer.from(codec.encode(value as never)));
-      // A cyclic output cannot be inspected, but it cannot be written back either.
-      await rememberOutput(scope.fullKey(kv.key), parseBytes(kv.value), value, convertAgain).catch(
-        () => undefined,
-      );
-    }
-    return { key: kv.keyString(), value, revision: kv.modRevision };
+    return { key: kv.keyString(), value: await codec.decode(kv.value), revision: kv.modRevision };
   } catch (error) {
     throw new InvalidValueError(operation, scope.fullKey(kv.key), kv.modRevision, error);
   }

@@ -1,10 +1,8 @@
 /** Converts between revisions and the times at which they were committed. Only MetaStore records these times. */
 
 import type { CommitTimesRequest, CommitTimesResponse } from "../../codec/index.ts";
-import { errorTable } from "../../lib/errors.ts";
-import { brand } from "../../lib/brand.ts";
 import { limits } from "../../lib/limits.ts";
-import { MetaStoreError } from "../errors.ts";
+import { CompactedError, MetaStoreError } from "../errors.ts";
 import { allKeys } from "../kv/key.ts";
 import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts";
 import type { Scope } from "../scope.ts";
@@ -19,33 +17,6 @@ export interface OldestRevision {
   readonly time: Date | undefined;
 }
 
-/**
- * The error for a time that is before the retained history: the revisions of that time are compacted, or the
- * cluster did not record commit times yet. Its `etcdCode` is `"compacted"`.
- */
-export class TimeCompactedError extends MetaStoreError {
-  /** Always `"TimeCompactedError"`. */
-  override readonly name = "TimeCompactedError";
-  /** Always `"compacted"`. */
-  override readonly etcdCode = "compacted";
-  /** The oldest revision that can be read. */
-  readonly oldestRevision: number;
-  /** The earliest time at which the store can be read, or undefined if no time has been recorded yet. */
-  readonly oldestTime: Date | undefined;
-
-  /** @internal Creates the error for a read at `time`, which is before the retained history. */
-  constructor(operation: string, time: Date, oldestRevision: number, oldestTime: Date | undefined) {
-    const available = oldestTime
-      ? `the earliest available time is ${oldestTime.toISOString()}`
-      : "the server has not recorded the time of any revision yet";
-    const message = `the history does not reach back to ${time.toISOString()}: ${available}, and the oldest available revision is ${oldestRevision}`;
-    super({ grpc: errorTable.compacted.grpc, message, endpoint: "", operation });
-    this.oldestRevision = oldestRevision;
-    this.oldestTime = oldestTime;
-  }
-}
-brand(TimeCompactedError, "TimeCompactedError");
-
 /** Returns the latest revision that was committed at or before `time`. */
 export async function revisionAt(
   scope: Scope,
@@ -57,7 +28,12 @@ export async function revisionAt(
   checkOptions(operation, options, callOptionKinds);
   const response = await call(scope, { revisions: [], timeMs: time.getTime() }, options);
   if (response.revision > 0) return response.revision;
-  throw new TimeCompactedError(operation, time, response.oldestRevision, toDate(response.earliestTimeMs));
+  const oldestTime = toDate(response.earliestTimeMs);
+  const available = oldestTime
+    ? `the earliest available time is ${oldestTime.toISOString()}`
+    : "the server has not recorded the time of any revision yet";
+  const message = `the history does not reach back to ${time.toISOString()}: ${available}, and the oldest available revision is ${response.oldestRevision}`;
+  throw new CompactedError(response.oldestRevision, "", { message, operation, isForTime: true, oldestTime });
 }
 
 /** Throws a TypeError if the options of a read select both a time and a revision. */

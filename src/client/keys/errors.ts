@@ -1,7 +1,7 @@
 /** The errors of conditional writes and typed views. A call that fails with one has not changed any key. */
 
-import { grpcCode } from "../../lib/errors.ts";
 import { brand } from "../../lib/brand.ts";
+import { grpcCode } from "../../lib/errors.ts";
 import { MetaStoreError } from "../errors.ts";
 
 /** The error for a conditional write whose key is not at the expected revision. Nothing was written. */
@@ -30,18 +30,6 @@ export class ExistsError extends ConflictError {
   }
 }
 brand(ExistsError, "ExistsError");
-
-/** The error with which {@link View.update} fails if the key does not exist. */
-export class NotFoundError extends MetaStoreError {
-  /** Always `"NotFoundError"`. */
-  override readonly name = "NotFoundError";
-
-  /** @internal Creates the error for a key that does not exist. */
-  constructor(operation: string, key: string, message: string) {
-    super({ grpc: grpcCode.notFound, message, endpoint: "", operation, key });
-  }
-}
-brand(NotFoundError, "NotFoundError");
 
 /**
  * The error for a value that a {@link Codec} rejects, such as invalid JSON or an object that does not match

@@ -1,6 +1,6 @@
 /** Implements `list()`, which reads a range of keys in pages, all at one revision. */
 
-import { KeyRange, type KeyTarget } from "../kv/key.ts";
+import { type KeyRange, type KeyTarget, rangeOf } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts";
 import type { Scope } from "../scope.ts";
@@ -24,6 +24,8 @@ export interface ListOptions extends CallOptions {
    * `revision`, and etcd does not support it.
    *
    * @defaultValue The present
+   *
+   * @experimental
    */
   readonly at?: Date;
   /**
@@ -59,12 +61,13 @@ export const listOptionKinds: OptionKinds<ListOptions> = {
   pageSize: kinds.count,
 };
 
-/** Throws a TypeError if `range` is not a range. A string would select one key, although it is meant as a prefix. */
-export function checkRange(call: string, range: unknown): void {
-  if (range instanceof KeyRange) return;
-  const example = JSON.stringify(typeof range === "string" ? range : "jobs/");
+/** Returns the range that a target selects. Throws a TypeError for one key, which was probably meant as a prefix. */
+export function requireRange(call: string, target: KeyRange | string): KeyRange {
+  const range = rangeOf(target);
+  if (range !== undefined) return range;
+  const example = JSON.stringify(typeof target === "string" ? target : "jobs/");
   throw new TypeError(
-    `${call}: expected a range, not ${describeValue(range)}; use prefix(${example}) for the keys under a prefix, or get() for one key`,
+    `${call}: expected a range or a string that ends in "/", not ${describeValue(target)}; use prefix(${example}) for the keys under a prefix, or get() for one key`,
   );
 }
 
@@ -72,11 +75,11 @@ export function checkRange(call: string, range: unknown): void {
  * Implements `list()`: validates the options and returns an iterable over a key range. Nothing is read until it is
  * iterated.
  */
-export function listKeys(scope: Scope, target: KeyRange, options: ListOptions): Listing {
-  checkRange("list", target);
+export function listKeys(scope: Scope, target: KeyRange | string, options: ListOptions): Listing {
+  const range = requireRange("list", target);
   checkOptions("list", options, listOptionKinds);
   checkAt("list", options);
-  const pages = () => readPages(scope, "list", target, options);
+  const pages = () => readPages(scope, "list", range, options);
   return {
     pages,
     async *[Symbol.asyncIterator]() {

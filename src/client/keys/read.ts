@@ -1,6 +1,6 @@
 /** Reads a single key for the high-level API. */
 
-import { type Bytes, checkKey } from "../kv/key.ts";
+import { type Bytes, checkKey, oneKey } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import type { RangeOptions } from "../kv/requests.ts";
 import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts";
@@ -15,6 +15,8 @@ export interface GetOptions extends CallOptions, Pick<RangeOptions, "revision" |
    * `revision`, and etcd does not support it. With this option, `serializable` is ignored.
    *
    * @defaultValue The present
+   *
+   * @experimental
    */
   readonly at?: Date;
 }
@@ -33,11 +35,11 @@ export async function readKey(scope: Scope, key: Bytes, options: GetOptions): Pr
   checkAt("get", options);
   const { at, ...rangeOptions } = options;
   const read = async () => {
-    if (at === undefined) return scope.kv.range(key, rangeOptions);
+    if (at === undefined) return scope.kv.range(oneKey(key), rangeOptions);
     const callOptions = sharedDeadline(options, scope.parts);
     const revision = await revisionAt(scope, "get", at, callOptions());
     // A serializable read could reach a member that does not have the revision yet.
-    return scope.kv.range(key, { ...callOptions(), revision });
+    return scope.kv.range(oneKey(key), { ...callOptions(), revision });
   };
   return (await scope.run("get", key, read)).kvs[0];
 }

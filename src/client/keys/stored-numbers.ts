@@ -34,10 +34,8 @@ export function withStoredNumbers(updated: string, stored: string): string {
   const [textsByPath, textsByField] = [new Map<string, string>(), new Map<string, string>()];
   /** The exact values of the stored numbers that are rounded to each double. */
   const exactValues = new Map<number, Set<string>>();
-  replaceNumbers(stored, ids, (text, { path, pathId, fieldId }) => {
+  replaceNumbers(stored, ids, (text, { pathId, fieldId }) => {
     const value = Number(text);
-    if (!Number.isFinite(value))
-      throw refusal(path, "is stored as a number that is too large for JavaScript");
     textsByPath.set(`${pathId} ${value}`, text);
     textsByField.set(`${fieldId} ${value}`, text);
     exactValues.set(value, (exactValues.get(value) ?? new Set<string>()).add(exactValueOf(text)));

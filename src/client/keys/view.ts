@@ -4,7 +4,7 @@ import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { grpcCode } from "../../lib/errors.ts";
 import { MetaStoreError } from "../errors.ts";
 import { followValues, type Synced, type ValueChange, type ViewFollowOptions } from "../follow/follow.ts";
-import { allKeys, checkKey } from "../kv/key.ts";
+import { allKeys, type Bytes, checkKey, checkUnambiguous, oneKey } from "../kv/key.ts";
 import { op } from "../kv/txn.ts";
 import { type CallOptions, sharedDeadline, type WriteCallOptions, writeCallOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
@@ -13,10 +13,9 @@ import { conflictBackoffMs } from "../transport/backoff.ts";
 import { checkArgument, checkOptions, kinds } from "../validate.ts";
 import { type Codec, decodeEntry, type Entry } from "./codec.ts";
 import { checkAt } from "./commit-times.ts";
-import { encodeInput, encodeOutput } from "./conversion.ts";
-import { ConflictError, NotFoundError } from "./errors.ts";
+import { encodeInput, encodeUpdate } from "./conversion.ts";
+import { ConflictError } from "./errors.ts";
 import { type ListOptions, listOptionKinds, readPages } from "./list.ts";
-import { copyOf } from "./plain.ts";
 import { type GetOptions, readKey } from "./read.ts";
 import {
   type ConditionOptions,
@@ -34,16 +33,15 @@ import {
  * Options of {@link View.update}. `timeoutMs` covers all attempts together, including the time spent in the
  * function.
  *
- * @typeParam T - The type of the values.
+ * @typeParam Input - The type of the values that are written.
  */
-export interface UpdateOptions<T> extends WriteCallOptions {
+export interface UpdateOptions<Input> extends WriteCallOptions {
   /**
-   * The value to pass to the update function if the key does not exist. The function's result is then stored as a
-   * whole, so a key with a field that the schema scales must be created with {@link View.create} instead.
+   * The value to start from if the key does not exist. It must be valid, like a value for {@link View.put}.
    *
    * @defaultValue The update fails if the key does not exist
    */
-  readonly initial?: T;
+  readonly initial?: Input;
 }
 
 /**
@@ -56,7 +54,7 @@ export interface UpdateOptions<T> extends WriteCallOptions {
  * To use a view in a transaction, pass it to {@link Transaction.view}.
  *
  * @typeParam T - The type of the values that are read.
- * @typeParam Input - The type of the values that `put` and `create` accept. With a schema, this is its input type, in
+ * @typeParam Input - The type of the values that are written. With a schema, this is its input type, in
  *   which fields with defaults are optional.
  */
 export class View<T, Input = T> {
@@ -89,8 +87,7 @@ export class View<T, Input = T> {
   /**
    * Encodes and stores a value, creating the key or replacing its value.
    *
-   * The value is the schema's input. It is rejected if it has a field that a read of the key has returned in this
-   * process and that the schema would convert again. To change a value that you have read, use
+   * The value is the schema's input, whereas reads return its output. To change a stored value, use
    * {@link View.update | update}.
    *
    * @param key - The key, without the view's prefix.
@@ -98,7 +95,8 @@ export class View<T, Input = T> {
    * @param options - The TTL, the expected revision, timeout and cancellation.
    * @returns The revision of the write.
    * @throws {@link ConflictError} if the key does not have the revision `ifRevision`.
-   * @throws {@link InvalidValueError} if the value is invalid, or if the schema would convert it a second time.
+   * @throws {@link InvalidValueError} if the value is invalid, has a field that the schema drops, or would differ on
+   *   each read.
    */
   put(key: string, value: Input, options: WriteOptions = {}): Promise<Written> {
     return this.#write("put", key, value, options);
@@ -121,30 +119,33 @@ export class View<T, Input = T> {
    * Replaces a value with the result of a function, without overwriting concurrent changes. If another client
    * changes the key first, the function is called again with the newer value. The key keeps its lease.
    *
-   * The function receives and returns the value as reads return it. A field that the function leaves unchanged
-   * keeps its stored form.
+   * The function receives the value as it is stored, which is the schema's input, and returns the new input. Spread
+   * the stored value into the result to keep the fields that the schema does not know. The second argument is the
+   * value as reads return it, with the schema's defaults.
    *
    * @param key - The key, without the view's prefix.
    * @param change - Computes the new value. It can run several times, so it should have no side effects.
    * @param options - The value to start from if the key does not exist, timeout and cancellation.
    * @returns The new value and its revision.
    * @throws {@link NotFoundError} if the key does not exist and `initial` is not given.
-   * @throws {@link InvalidValueError} if the result is invalid, or if the schema would do more than normalize a
-   *   changed field. Use {@link View.put | put} for such a field.
+   * @throws {@link InvalidValueError} if the stored value is invalid, or if {@link View.put | put} would reject the
+   *   result. Dropped fields that are already stored are accepted.
    * @throws {@link ConflictError} if the key still changes concurrently when the timeout is about to expire.
    * @throws {@link OutcomeUnknownError} if the write may have been applied. Such a write is never retried.
    *
    * @example
    * ```ts
-   * const counters = client.view("counters/", json<number>());
+   * import { z } from "zod";
+   *
+   * const counters = client.view("counters/", json(z.number()));
    * const { value } = await counters.update("visits", (count) => count + 1, { initial: 0 });
    * console.log(value); // => 1
    * ```
    */
   async update(
     key: string,
-    change: (value: T) => T | Promise<T>,
-    options: UpdateOptions<T> = {},
+    change: (stored: Input, decoded: T) => Input | Promise<Input>,
+    options: UpdateOptions<Input> = {},
   ): Promise<Entry<T>> {
     checkKey("update", key);
     checkArgument("update", "the second argument", change, kinds.callback);
@@ -153,14 +154,11 @@ export class View<T, Input = T> {
     const codec = this.#codec;
     const callOptions = sharedDeadline(options, scope.parts);
     const attempt = async (): Promise<Entry<T>> => {
-      const kv = await scope.kv.get(key, callOptions());
-      if (kv === undefined && options.initial === undefined) throw missingKeyError("update", scope, key);
-      const compute = async () => {
-        const old = kv ? (await decodeEntry(scope, codec, "update", kv)).value : options.initial!;
-        return encodeOutput({ scope, codec, operation: "update", key }, await change(copyOf(old)), kv);
-      };
+      const kv = (await scope.kv.range(oneKey(key), callOptions())).kvs[0];
+      const compute = () =>
+        encodeUpdate({ scope, codec, operation: "update", key }, kv, change, options.initial);
       const { bytes, value } = await withinLimits(scope, "the update function", compute, callOptions());
-      const put = op.put(key, bytes, { ignoreLease: kv !== undefined });
+      const put = op.put(key, bytes, { keepLease: kv !== undefined });
       const writeOptions = { ...callOptions(), note: options.note };
       const { header } = await commitIf(scope, "update", key, kv?.modRevision ?? 0, put, writeOptions);
       return { key, value, revision: header.revision };
@@ -185,13 +183,14 @@ export class View<T, Input = T> {
   /**
    * Deletes one key. Deleting a key that does not exist is not an error.
    *
-   * @param key - The key, without the view's prefix.
+   * @param key - The key, without the view's prefix. Pass a Buffer if the key ends in `/`.
    * @param options - The expected revision, timeout and cancellation.
    * @returns The number of deleted keys, which is 0 or 1.
    * @throws {@link ConflictError} if the key does not have the revision `ifRevision`.
    */
-  async delete(key: string, options: ConditionOptions = {}): Promise<Deleted> {
+  async delete(key: Bytes, options: ConditionOptions = {}): Promise<Deleted> {
     checkKey("delete", key);
+    checkUnambiguous("delete", key, { takesRanges: false });
     return this.#scope.run("delete", key, () => deleteKeys(this.#scope, key, options));
   }
 
@@ -243,12 +242,6 @@ export class View<T, Input = T> {
       return writeKey(scope, operation, key, bytes, { ...options, ...callOptions() });
     });
   }
-}
-
-/** Returns the error for an update of a key that does not exist. */
-export function missingKeyError(operation: string, scope: Scope, key: string): NotFoundError {
-  const message = 'the key does not exist; to create it, pass a starting value in the "initial" option';
-  return new NotFoundError(operation, scope.fullKey(key), message);
 }
 
 /** Waits before the next attempt. The wait ends early when the client begins to close, so as not to delay it. */

@@ -1,21 +1,21 @@
 /** Writes and deletes for the high-level API, with an optional TTL or condition on the key's revision. */
 
 import { MetaStoreError } from "../errors.ts";
-import type { Bytes, KeyTarget } from "../kv/key.ts";
-import { KeyRange } from "../kv/key.ts";
+import { type Bytes, KeyRange, type KeyTarget, oneKey } from "../kv/key.ts";
 import type { RequestOp } from "../kv/messages.ts";
+import { checkOneLease, leaseIdOf, type PutLeaseOptions, putLeaseKinds } from "../kv/requests.ts";
 import type { TxnResult } from "../kv/results.ts";
-import { compare, op } from "../kv/txn.ts";
+import { compare, op, toTxnRequest } from "../kv/txn.ts";
 import { sharedDeadline, type WriteCallOptions, writeCallOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { checkOptions, kinds, type OptionKinds } from "../validate.ts";
 import { ConflictError, ExistsError } from "./errors.ts";
 
 /** Options of {@link Namespace.create}. */
-export interface CreateOptions extends WriteCallOptions {
+export interface CreateOptions extends WriteCallOptions, Pick<PutLeaseOptions, "lease"> {
   /**
-   * Deletes the key after about this many seconds, by attaching it to a new lease. A later `put` detaches the
-   * key from that lease, but {@link View.update} does not. The server enforces a minimum, which is 2 by default.
+   * Deletes the key after about this many seconds, by attaching it to a new lease. The server enforces a minimum,
+   * which is 2 by default. It cannot be combined with `lease`.
    *
    * The lease occupies about 300 bytes of the store until it expires, even without the key. Use `lease` for a
    * key that is written often.
@@ -23,8 +23,6 @@ export interface CreateOptions extends WriteCallOptions {
    * @defaultValue The key does not expire
    */
   readonly ttl?: number;
-  /** The id of an existing lease to attach the key to. It cannot be combined with `ttl`. */
-  readonly lease?: bigint;
 }
 
 /** Options of {@link Namespace.delete}. */
@@ -32,16 +30,15 @@ export interface ConditionOptions extends WriteCallOptions {
   /**
    * Changes the key only if its latest change has this revision. With 0, the key must not exist.
    *
-   * An explicit `undefined` means 0. `{ ifRevision: entry?.revision }` therefore never overwrites a key that
-   * was created after the read.
+   * An explicit `undefined` is a `TypeError`. For a key that may not exist, write `entry?.revision ?? 0`.
    *
    * @defaultValue No condition
    */
-  readonly ifRevision?: number | undefined;
+  readonly ifRevision?: number;
 }
 
 /** Options of {@link Namespace.put}. */
-export interface WriteOptions extends CreateOptions, ConditionOptions {}
+export interface WriteOptions extends CreateOptions, ConditionOptions, PutLeaseOptions {}
 
 /** The result of a write. */
 export interface Written {
@@ -60,10 +57,10 @@ export interface Deleted {
 const createKinds: OptionKinds<CreateOptions> = {
   ...writeCallOptionKinds,
   ttl: kinds.count,
-  lease: kinds.id,
+  lease: putLeaseKinds.lease,
 };
 const conditionKinds: OptionKinds<ConditionOptions> = { ...writeCallOptionKinds, ifRevision: kinds.whole };
-const writeKinds: OptionKinds<WriteOptions> = { ...createKinds, ...conditionKinds };
+const writeKinds: OptionKinds<WriteOptions> = { ...createKinds, ...conditionKinds, ...putLeaseKinds };
 
 /** Implements `put()` and `create()`. `create()` succeeds only if the key does not exist. */
 export async function writeKey(
@@ -74,18 +71,20 @@ export async function writeKey(
   options: WriteOptions,
 ): Promise<Written> {
   checkWriteOptions(operation, options);
-  if (options.ttl !== undefined && options.lease !== undefined)
-    throw new TypeError(`${operation}: the options ttl and lease cannot be combined`);
-  const expected = operation === "create" ? 0 : expectedRevision(options);
+  const expected = operation === "create" ? 0 : options.ifRevision;
   const callOptions = sharedDeadline(options, scope.parts);
   const write = async (lease: bigint): Promise<Written> => {
+    const leaseOptions = { lease, keepLease: options.keepLease ?? false };
     const writeOptions = { ...callOptions(), note: options.note };
     const { header } = await (expected === undefined
-      ? scope.kv.put(key, value, { lease, ...writeOptions })
-      : commitIf(scope, operation, key, expected, op.put(key, value, { lease }), writeOptions));
+      ? scope.kv.put(key, value, { ...leaseOptions, ...writeOptions })
+      : commitIf(scope, operation, key, expected, op.put(key, value, leaseOptions), writeOptions));
     return { revision: header.revision };
   };
-  if (options.ttl === undefined) return write(options.lease ?? 0n);
+  const leaseId = leaseIdOf(options.lease);
+  if (typeof options.lease === "object")
+    return options.lease.use(operation, scope.fullKey(key), () => write(leaseId));
+  if (options.ttl === undefined) return write(leaseId);
   const { id } = await scope.leases.grant(options.ttl, callOptions()).catch((error: unknown) => {
     // A lease may have been granted, but the key has certainly not been written.
     throw error instanceof MetaStoreError ? error.with({ outcome: "not-applied" }) : error;
@@ -106,8 +105,8 @@ export async function deleteKeys(
   options: ConditionOptions,
 ): Promise<Deleted> {
   checkOptions("delete", options, conditionKinds);
-  const expected = expectedRevision(options);
-  const { ifRevision: _, ...callOptions } = options;
+  checkIfRevision("delete", options);
+  const { ifRevision: expected, ...callOptions } = options;
   if (expected === undefined) {
     const { deleted, header } = await scope.kv.delete(target, callOptions);
     return { deleted, revision: header.revision };
@@ -118,8 +117,13 @@ export async function deleteKeys(
   return { deleted: expected === 0 ? 0 : 1, revision: header.revision };
 }
 
-function expectedRevision(options: ConditionOptions): number | undefined {
-  return "ifRevision" in options ? (options.ifRevision ?? 0) : undefined;
+/** Rejects `ifRevision: undefined`, which could mean either that there is no condition or that the key must not exist. */
+function checkIfRevision(operation: string, options: ConditionOptions): void {
+  if ("ifRevision" in options && options.ifRevision === undefined) {
+    throw new TypeError(
+      `${operation}: ifRevision is undefined; write entry?.revision ?? 0 to require that a missing key still does not exist, or omit the option`,
+    );
+  }
 }
 
 /**
@@ -135,12 +139,14 @@ export async function commitIf(
   change: RequestOp,
   options: WriteCallOptions,
 ): Promise<TxnResult> {
-  const result = await scope.kv
-    .txn(options)
-    .if(compare.modRevision(key).equals(expected))
-    .do(change)
-    .else(op.range(key, { keysOnly: true }))
-    .commit();
+  const result = await scope.kv.commit(
+    toTxnRequest({
+      if: [compare.modRevision(oneKey(key)).equals(expected)],
+      then: [change],
+      else: [op.range(oneKey(key), { keysOnly: true })],
+    }),
+    options,
+  );
   if (result.succeeded) return result;
   const [read] = result.responses;
   const actual = (read?.kind === "range" && read.kvs[0]?.modRevision) || 0;
@@ -154,4 +160,6 @@ export async function commitIf(
 /** Throws a TypeError if an option of `put` or `create` is unknown or has the wrong type. */
 export function checkWriteOptions(operation: "put" | "create", options: WriteOptions): void {
   checkOptions<CreateOptions>(operation, options, operation === "put" ? writeKinds : createKinds);
+  checkOneLease(operation, options);
+  checkIfRevision(operation, options);
 }

@@ -3,9 +3,8 @@
  * response, as in the `namespace` package of etcd's Go client.
  */
 
-import type { KeyValue as KeyValueMessage, RequestOp } from "../../codec/index.ts";
+import type { KeyValue as KeyValueMessage, RequestOp, TxnRequest, TxnResponse } from "../../codec/index.ts";
 import { type ByteString, EMPTY, OPEN_END, prefixEnd } from "../../lib/bytes.ts";
-import type { TxnRequest, TxnResponse } from "./messages.ts";
 
 interface Keyed {
   readonly key: ByteString;

@@ -3,37 +3,65 @@
 import { isUtf8 } from "node:buffer";
 import { type InspectOptions, inspect } from "node:util";
 import type { KeyValue as KeyValueMessage } from "../../codec/index.ts";
-import { toBytes, toUtf8 } from "../../lib/bytes.ts";
 import { brand } from "../../lib/brand.ts";
+import { toBytes, toUtf8 } from "../../lib/bytes.ts";
 import { parseJson } from "../../lib/json.ts";
+import { InvalidValueError } from "../keys/errors.ts";
+
+// The key and the value are own properties, so that spreading and deep comparisons include them. They are getters,
+// because most callers read only the text. All pairs share the getters, which lets V8 give them one hidden class.
+const lazyKey = {
+  enumerable: true,
+  get(this: KeyValue): Buffer {
+    return toBytes(this.message.key);
+  },
+};
+const lazyValue = {
+  enumerable: true,
+  get(this: KeyValue): Buffer {
+    return toBytes(this.message.value);
+  },
+};
 
 /**
  * A key with its value and revision metadata (`mvccpb.KeyValue` in etcd's API).
  *
  * @example
  * ```ts
- * await client.kv.put("config/limits", JSON.stringify({ connections: 100 }));
- * const pair = await client.kv.get("config/limits");
+ * await client.put("config/limits", JSON.stringify({ connections: 100 }));
+ * const pair = await client.get("config/limits");
  * console.log(pair?.keyString(), pair?.json(), pair?.modRevision);
  * ```
  */
 export class KeyValue {
-  /** @internal The protobuf message, whose key and value are byte strings. */
-  readonly message: KeyValueMessage;
+  /** The key as bytes. Each access returns a new Buffer. */
+  declare readonly key: Buffer;
+  /** The value as bytes. Each access returns a new Buffer. */
+  declare readonly value: Buffer;
+  /** The revision at which the key was created. It is 0 in a delete event. */
+  declare readonly createRevision: number;
+  /** The revision of the latest change to the key. */
+  declare readonly modRevision: number;
+  /** The number of writes to the key since it was created, starting at 1. It is 0 in a delete event. */
+  declare readonly version: number;
+  /** The id of the lease that the key is attached to, or `0n` if there is none. */
+  declare readonly lease: bigint;
+  readonly #message: KeyValueMessage;
 
   /** @internal Wraps a decoded `mvccpb.KeyValue` protobuf message. */
   constructor(message: KeyValueMessage) {
-    this.message = message;
+    this.#message = message;
+    Object.defineProperty(this, "key", lazyKey);
+    Object.defineProperty(this, "value", lazyValue);
+    this.createRevision = message.createRevision;
+    this.modRevision = message.modRevision;
+    this.version = message.version;
+    this.lease = message.lease;
   }
 
-  /** The key as bytes. Each access returns a new Buffer. */
-  get key(): Buffer {
-    return toBytes(this.message.key);
-  }
-
-  /** The value as bytes. Each access returns a new Buffer. */
-  get value(): Buffer {
-    return toBytes(this.message.value);
+  /** @internal The protobuf message, whose key and value are byte strings. */
+  get message(): KeyValueMessage {
+    return this.#message;
   }
 
   /**
@@ -57,32 +85,15 @@ export class KeyValue {
   /**
    * Parses the value as JSON.
    *
-   * @typeParam T - The type that the value is assumed to have. It is not checked.
-   * @returns The parsed value.
-   * @throws SyntaxError if the value is not valid JSON.
+   * @returns The parsed value. To validate it and get a type, use a {@link View}.
+   * @throws {@link InvalidValueError} if the value is not valid JSON.
    */
-  json<T = unknown>(): T {
-    return parseJson(this.string()) as T;
-  }
-
-  /** The revision at which the key was created. It is 0 in a delete event. */
-  get createRevision(): number {
-    return this.message.createRevision;
-  }
-
-  /** The revision of the latest change to the key. */
-  get modRevision(): number {
-    return this.message.modRevision;
-  }
-
-  /** The number of writes to the key since it was created, starting at 1. It is 0 in a delete event. */
-  get version(): number {
-    return this.message.version;
-  }
-
-  /** The id of the lease that the key is attached to, or `0n` if there is none. */
-  get lease(): bigint {
-    return this.message.lease;
+  json(): unknown {
+    try {
+      return parseJson(this.string());
+    } catch (error) {
+      throw new InvalidValueError("json", this.keyString(), this.modRevision || undefined, error);
+    }
   }
 
   /**

@@ -3,8 +3,16 @@
  */
 
 import { types } from "node:util";
-import { type ByteString, EMPTY, fromBytes, fromUtf8, OPEN_END, prefixEnd } from "../../lib/bytes.ts";
 import { brand } from "../../lib/brand.ts";
+import {
+  type ByteString,
+  EMPTY,
+  fromBytes,
+  fromUtf8,
+  OPEN_END,
+  prefixEnd,
+  toBytes,
+} from "../../lib/bytes.ts";
 import { checkArgument, checkText, describeValue, kinds } from "../validate.ts";
 
 /**
@@ -13,7 +21,14 @@ import { checkArgument, checkText, describeValue, kinds } from "../validate.ts";
  */
 export type Bytes = string | Uint8Array;
 
-/** A single key, or a range from {@link prefix}, {@link fromKey}, {@link between} or {@link allKeys}. */
+/**
+ * One key or a range of keys:
+ *
+ * - {@link prefix}, {@link fromKey}, {@link between} and {@link allKeys} select a range.
+ * - A string that ends in `/` selects that prefix. Deletes, comparisons and permissions reject such a string with a
+ *   `TypeError`, so that an empty id in `"jobs/" + id` cannot affect all jobs.
+ * - Any other string, and any `Uint8Array`, selects exactly one key.
+ */
 export type KeyTarget = Bytes | KeyRange;
 
 /**
@@ -21,15 +36,25 @@ export type KeyTarget = Bytes | KeyRange;
  * {@link allKeys}.
  */
 export class KeyRange {
-  /** The first key of the range. */
-  readonly start: ByteString;
-  /** The exclusive end of the range. As in etcd's API, `"\0"` means that the range has no end. */
-  readonly end: ByteString;
+  /** @internal The first key as a byte string. */
+  readonly key: ByteString;
+  /** @internal The exclusive end as a byte string. As in etcd's API, an empty end selects only `key`. */
+  readonly rangeEnd: ByteString;
 
-  /** @internal Creates the key range from `start` (inclusive) to `end` (exclusive). */
-  constructor(start: ByteString, end: ByteString) {
-    this.start = start;
-    this.end = end;
+  /** @internal Creates the key range from `key` (inclusive) to `rangeEnd` (exclusive). */
+  constructor(key: ByteString, rangeEnd: ByteString) {
+    this.key = key;
+    this.rangeEnd = rangeEnd;
+  }
+
+  /** The first key of the range. */
+  get start(): Buffer {
+    return toBytes(this.key);
+  }
+
+  /** The exclusive end of the range. As in etcd's API, a single zero byte means that the range has no end. */
+  get end(): Buffer {
+    return toBytes(this.rangeEnd);
   }
 }
 brand(KeyRange, "KeyRange");
@@ -43,8 +68,7 @@ brand(KeyRange, "KeyRange");
  *
  * @example
  * ```ts
- * const { kvs } = await client.kv.range(prefix("services/"));
- * console.log(kvs.length);
+ * await client.delete(prefix("drafts/"));
  * ```
  */
 export function prefix(bytes: Bytes): KeyRange {
@@ -74,11 +98,11 @@ export function fromKey(key: Bytes): KeyRange {
  *   is not valid {@link Bytes}.
  */
 export function between(start: Bytes, end: Bytes): KeyRange {
-  const range = new KeyRange(fromKey(start).start, toByteString(end));
+  const range = new KeyRange(fromKey(start).key, toByteString(end));
   // In etcd's API, an empty end selects only `start`, and "\0" selects all keys from `start` on.
-  if (range.end === EMPTY)
+  if (range.rangeEnd === EMPTY)
     throw new TypeError("between: the end must not be empty; use fromKey() for a range without an end");
-  if (range.end === OPEN_END)
+  if (range.rangeEnd === OPEN_END)
     throw new TypeError('between: the end must not be "\\0"; use fromKey() for a range without an end');
   return range;
 }
@@ -120,8 +144,50 @@ export function checkTarget(call: string, target: unknown): void {
   if (!(target instanceof KeyRange)) checkKey(call, target);
 }
 
-/** Converts a key or a key range to the `key` and `rangeEnd` fields of an etcd request. */
+/** Returns true for a string that selects a prefix. This is the only place that has the rule of {@link KeyTarget}. */
+function isPrefixText(target: unknown): target is `${string}/` {
+  return typeof target === "string" && target.endsWith("/");
+}
+
+/** Returns the range that a target selects, or undefined if it selects one key. */
+export function rangeOf(target: KeyTarget): KeyRange | undefined {
+  if (isPrefixText(target)) return prefix(target);
+  return target instanceof KeyRange ? target : undefined;
+}
+
+/** Returns a target that selects exactly `key`, even if the key ends in "/". */
+export function oneKey(key: Bytes): Bytes {
+  return isPrefixText(key) ? toBytes(toByteString(key)) : key;
+}
+
+/** Throws a TypeError for a string that ends in "/". It guards the calls for which a wrong guess would do harm. */
+export function checkUnambiguous(call: string, target: KeyTarget, { takesRanges = true } = {}): void {
+  if (!isPrefixText(target)) return;
+  const text = JSON.stringify(target);
+  const range = takesRanges ? `prefix(${text})` : "delete(prefix(...)) of a client or namespace";
+  throw new TypeError(
+    `${call}: ${text} is ambiguous, because it ends in "/"; use ${range} for all keys under it, or Buffer.from(${text}) for that one key`,
+  );
+}
+
+/**
+ * Returns the bytes of a prefix that is given as bytes, as text or as the result of {@link prefix}.
+ *
+ * @throws TypeError for any other range, and for invalid bytes.
+ */
+export function toPrefixBytes(call: string, given: Bytes | KeyRange): ByteString {
+  if (!(given instanceof KeyRange)) {
+    checkBytes(call, "the prefix", given);
+    return toByteString(given);
+  }
+  if (given.key === OPEN_END && given.rangeEnd === OPEN_END) return EMPTY;
+  if (given.rangeEnd === prefixEnd(given.key)) return given.key;
+  throw new TypeError(`${call}: the range must be a prefix; use prefix() instead of between() or fromKey()`);
+}
+
+/** Converts a target to the `key` and `rangeEnd` fields of an etcd request. */
 export function toInterval(target: KeyTarget): { key: ByteString; rangeEnd: ByteString } {
-  if (target instanceof KeyRange) return { key: target.start, rangeEnd: target.end };
-  return { key: toByteString(target), rangeEnd: EMPTY };
+  const range = rangeOf(target);
+  if (range !== undefined) return { key: range.key, rangeEnd: range.rangeEnd };
+  return { key: toByteString(target as Bytes), rangeEnd: EMPTY };
 }

@@ -1,5 +1,6 @@
 /** The client for etcd's KV service. */
 
+import type { TxnRequest } from "../../codec/index.ts";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import {
   type CallOptions,
@@ -12,8 +13,7 @@ import type { Caller } from "../transport/unary-caller.ts";
 import { checkArgument, checkOptions, kinds } from "../validate.ts";
 import { type Bytes, KeyRange, type KeyTarget } from "./key.ts";
 import type { KeyPrefix } from "./key-prefix.ts";
-import { type Header, type KeyValue, toHeader } from "./key-value.ts";
-import type { TxnRequest, TxnResponse } from "./messages.ts";
+import { type Header, toHeader } from "./key-value.ts";
 import {
   type CompactOptions,
   type DeleteOptions,
@@ -33,13 +33,15 @@ import {
   toRangeResult,
   toTxnResult,
 } from "./results.ts";
-import { isReadOnlyTxn, TxnBuilder } from "./txn.ts";
+import { isReadOnlyTxn } from "./txn.ts";
 
 /**
  * Reads and writes keys. Available as {@link Namespace.kv}.
  *
  * Reads are linearizable by default. Writes resolve once they are durable on a majority of the voting
  * members. The client retries a write only if it is certain that the write was not applied.
+ *
+ * @experimental
  */
 export class KvClient {
   readonly #caller: Caller;
@@ -49,30 +51,6 @@ export class KvClient {
   constructor(caller: Caller, prefix: KeyPrefix) {
     this.#prefix = prefix;
     this.#caller = caller;
-  }
-
-  /**
-   * Reads one key.
-   *
-   * @param key - The key. Use {@link KvClient.range | range} to read several keys.
-   * @param options - The revision and consistency of the read, timeout and cancellation.
-   * @returns The key-value pair, or undefined if the key does not exist.
-   * @throws {@link MetaStoreError} if the call fails. Common values of `etcdCode` are `"compacted"`,
-   *   `"futureRevision"` and `"permissionDenied"`.
-   * @throws TypeError if an argument has the wrong type or an option is unknown.
-   *
-   * @example
-   * ```ts
-   * const pair = await client.kv.get("config/colour");
-   * console.log(pair?.string() ?? "not set");
-   * ```
-   */
-  async get(key: Bytes, options: RangeOptions & CallOptions = {}): Promise<KeyValue | undefined> {
-    if ((key as KeyTarget) instanceof KeyRange) {
-      throw new TypeError("get: expected a single key; use range() to read a range");
-    }
-    const result = await this.range(key, options);
-    return result.kvs[0];
   }
 
   /**
@@ -112,13 +90,14 @@ export class KvClient {
   }
 
   /**
-   * Stores a value under a key, creating the key or replacing its value.
+   * Stores a value under a key, creating the key or replacing its value and its lease.
    *
    * @param key - The key; must not be empty.
    * @param value - The value. The whole request must fit in the server's `--max-request-bytes` (default 1.5
    *   MiB).
    * @param options - The lease to attach, whether to return the replaced pair, timeout and cancellation.
    * @returns The revision of the write in `header.revision`, and the replaced pair if it was requested.
+   * @throws {@link NotFoundError} if `keepLease` or `ignoreValue` is set and the key does not exist.
    * @throws {@link MetaStoreError} if the call fails. If its `outcome` is `"unknown"`, the write may have
    *   been applied: read the key before retrying. Common values of `etcdCode` are `"leaseNotFound"`,
    *   `"requestTooLarge"`, `"noSpace"` and `"permissionDenied"`.
@@ -161,60 +140,17 @@ export class KvClient {
     );
   }
 
-  /**
-   * Starts building a transaction. Nothing is sent until {@link TxnBuilder.commit} is called.
-   *
-   * @param options - The note, timeout and cancellation of the commit.
-   * @returns An empty transaction.
-   * @throws TypeError if an option is unknown or has the wrong type.
-   *
-   * @example Create a key only if it does not exist
-   * ```ts
-   * const { succeeded } = await client.kv
-   *   .txn()
-   *   .if(compare.version("owner").equals(0))
-   *   .do(op.put("owner", "worker-1"))
-   *   .commit();
-   * console.log(succeeded ? "created" : "already exists");
-   * ```
-   */
-  txn(options: WriteCallOptions = {}): TxnBuilder {
-    checkOptions("txn", options, writeCallOptionKinds);
-    return new TxnBuilder((request) => this.commit(request, options));
-  }
-
-  /**
-   * Commits a transaction that has already been built. Most code uses {@link KvClient.txn | txn} instead.
-   *
-   * @param request - The transaction, from {@link TxnBuilder.request} or assembled from {@link compare} and
-   *   {@link op}.
-   * @param options - The note, timeout and cancellation.
-   * @returns Which branch ran, and the results of its operations.
-   * @throws {@link MetaStoreError} if the call fails. If its `outcome` is `"unknown"`, the transaction may
-   *   have been applied.
-   * @throws TypeError if an option is unknown or has the wrong type.
-   */
+  /** @internal Sends a transaction that is given as a request message. Applications call `client.txn()` instead. */
   async commit(request: TxnRequest, options: WriteCallOptions = {}): Promise<TxnResult> {
-    return toTxnResult(await this.rawTxn(request, options));
-  }
-
-  /**
-   * Commits a transaction and returns the response in the shape of etcd's protobuf message. The namespace's prefix
-   * is still removed from its keys. Most code uses {@link KvClient.commit | commit} instead.
-   *
-   * @param request - The transaction.
-   * @param options - The note, timeout and cancellation.
-   * @returns The response message.
-   * @throws {@link MetaStoreError} if the call fails. If its `outcome` is `"unknown"`, the transaction may
-   *   have been applied.
-   * @throws TypeError if an option is unknown or has the wrong type.
-   */
-  async rawTxn(request: TxnRequest, options: WriteCallOptions = {}): Promise<TxnResponse> {
     checkOptions("txn", options, writeCallOptionKinds);
     const prefixed = this.#prefix.addToTxn(request);
-    return this.#prefix.removeFromTxn(
-      await this.#caller.callWithRetries(methods.txn, prefixed, options, isReadOnlyTxn(request)),
+    const response = await this.#caller.callWithRetries(
+      methods.txn,
+      prefixed,
+      options,
+      isReadOnlyTxn(request),
     );
+    return toTxnResult(this.#prefix.removeFromTxn(response));
   }
 
   /**

@@ -1,22 +1,15 @@
-/** The protobuf messages of etcd's API that appear in the client's public signatures. */
+/** The conditions and operations of transactions. At run time, they are etcd's protobuf messages. */
 
-import type * as codec from "../../codec/index.ts";
+declare const opaque: unique symbol;
 
-/** A condition of a transaction (`etcdserverpb.Compare`). Create it with {@link compare}. */
-export type Compare = codec.Compare;
-
-/** An operation of a transaction (`etcdserverpb.RequestOp`). Create it with {@link op}. */
-export type RequestOp = codec.RequestOp;
-
-/** A transaction as it is sent to the server (`etcdserverpb.TxnRequest`). */
-export interface TxnRequest {
-  /** The conditions that decide which branch of the transaction runs. */
-  compare: Compare[];
-  /** The operations that run if all conditions hold. */
-  success: RequestOp[];
-  /** The operations that run if any condition of the transaction does not hold. */
-  failure: RequestOp[];
+/** A condition of a transaction. Create it with {@link compare}. Its content is not part of the API. */
+export interface Compare {
+  /** @hidden */
+  readonly [opaque]: "condition";
 }
 
-/** The unconverted response to a transaction (`etcdserverpb.TxnResponse`). Its keys and values are {@link ByteString}s. */
-export type TxnResponse = codec.TxnResponse;
+/** An operation of a transaction. Create it with {@link op}. Its content is not part of the API. */
+export interface RequestOp {
+  /** @hidden */
+  readonly [opaque]: "operation";
+}

@@ -14,8 +14,8 @@ import {
   type WriteCallOptions,
   writeCallOptionKinds,
 } from "../options.ts";
-import { checkOptions, kinds, type OptionKinds, oneOf } from "../validate.ts";
-import { type Bytes, type KeyTarget, toByteString, toInterval } from "./key.ts";
+import { checkOptions, type Kind, kinds, type OptionKinds, oneOf } from "../validate.ts";
+import { type Bytes, checkUnambiguous, type KeyTarget, toByteString, toInterval } from "./key.ts";
 
 /** Options for reading keys. */
 export interface RangeOptions {
@@ -100,14 +100,38 @@ export interface CompactOptions extends CallOptions {
   readonly physical?: boolean;
 }
 
-/** Options for writing a key. */
-export interface PutOptions {
+/** What a put needs of a {@link Lease}. */
+export interface AttachableLease {
+  /** The id of the lease. */
+  readonly id: bigint;
+  /** Aborted when the lease is revoked or lost. */
+  readonly signal: AbortSignal;
+  /** @internal Sends a request that needs the lease. */
+  use<T>(operation: string, key: string, request: () => Promise<T>): Promise<T>;
+}
+
+/**
+ * The options of every method named `put` that decide the key's lease. Without them, a put detaches the key from its
+ * lease, so that the key no longer expires.
+ */
+export interface PutLeaseOptions {
   /**
-   * The id of the lease to attach the key to. The key is deleted when the lease expires or is revoked.
+   * The {@link Lease} to attach the key to, or its id. The key is deleted when the lease expires or is revoked.
    *
-   * @defaultValue `0n`, which detaches the key from any lease
+   * @defaultValue No lease
    */
-  readonly lease?: bigint;
+  readonly lease?: AttachableLease | bigint;
+  /**
+   * Keeps the key's current lease, if it has one. If the key does not exist, as after the lease has expired, the
+   * write fails with a {@link NotFoundError}. It cannot be combined with `lease` or `ttl`.
+   *
+   * @defaultValue `false`
+   */
+  readonly keepLease?: boolean;
+}
+
+/** Options for writing a key. */
+export interface PutOptions extends PutLeaseOptions {
   /**
    * Makes a put also return the key-value pair that it overwrote, in {@link PutResult.previous}.
    *
@@ -121,12 +145,6 @@ export interface PutOptions {
    * @defaultValue `false`
    */
   readonly ignoreValue?: boolean;
-  /**
-   * Makes a put keep the key's current lease. The key must exist, and `lease` must not be set.
-   *
-   * @defaultValue `false`
-   */
-  readonly ignoreLease?: boolean;
 }
 
 /** Options for deleting keys. */
@@ -154,12 +172,16 @@ const rangeOptionKinds: OptionKinds<RangeOptions & CallOptions> = {
   minCreateRevision: kinds.whole,
   maxCreateRevision: kinds.whole,
 };
+const leaseKind: Kind = {
+  description: "a lease from client.lease(), or a lease id as a signed 64-bit bigint",
+  matches: (value) => kinds.id.matches(value) || typeof (value as Partial<AttachableLease> | null)?.use === "function",
+};
+export const putLeaseKinds: OptionKinds<PutLeaseOptions> = { lease: leaseKind, keepLease: kinds.flag };
 const putOptionKinds: OptionKinds<PutOptions & WriteCallOptions> = {
   ...writeCallOptionKinds,
-  lease: kinds.id,
+  ...putLeaseKinds,
   previous: kinds.flag,
   ignoreValue: kinds.flag,
-  ignoreLease: kinds.flag,
 };
 const deleteOptionKinds: OptionKinds<DeleteOptions & WriteCallOptions> = {
   ...writeCallOptionKinds,
@@ -193,19 +215,31 @@ export function toRangeRequest(target: KeyTarget, options: RangeOptions = {}): R
   };
 }
 
+/** Returns the id for the option `lease`, which is `0n` if the option is absent. */
+export function leaseIdOf(lease: AttachableLease | bigint = 0n): bigint {
+  return typeof lease === "bigint" ? lease : lease.id;
+}
+
+/** Throws a TypeError if more than one option decides the lease of a key. */
+export function checkOneLease(call: string, options: PutLeaseOptions & { readonly ttl?: number }): void {
+  const given = (["ttl", "lease", "keepLease"] as const).filter((name) => options[name]);
+  if (given.length > 1) throw new TypeError(`${call}: the options ${given.join(" and ")} cannot be combined`);
+}
+
 export function toPutRequest(key: Bytes, value: Bytes, options: PutOptions = {}): PutRequest {
   checkOptions("put", options, putOptionKinds);
   return {
     key: toByteString(key),
     value: options.ignoreValue ? EMPTY : toByteString(value),
-    lease: options.lease ?? 0n,
+    lease: leaseIdOf(options.lease),
     prevKv: options.previous ?? false,
     ignoreValue: options.ignoreValue ?? false,
-    ignoreLease: options.ignoreLease ?? false,
+    ignoreLease: options.keepLease ?? false,
   };
 }
 
 export function toDeleteRangeRequest(target: KeyTarget, options: DeleteOptions = {}): DeleteRangeRequest {
+  checkUnambiguous("delete", target);
   checkOptions("delete", options, deleteOptionKinds);
   return { ...toInterval(target), prevKv: options.previous ?? false };
 }

@@ -48,7 +48,7 @@ export interface TxnResult {
    * changes.
    */
   readonly header: Header;
-  /** True if all conditions held and the `do` branch ran; false if the `else` branch ran. */
+  /** True if all conditions held and the `then` branch ran; false if the `else` branch ran. */
   readonly succeeded: boolean;
   /** The result of each operation of the branch that ran, in order. */
   readonly responses: readonly OperationResult[];

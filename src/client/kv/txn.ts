@@ -1,10 +1,10 @@
-/** Builders for transactions: conditions (`compare`), operations (`op`) and the transaction itself. */
+/** The parts of transactions: conditions (`compare`), operations (`op`) and the transaction itself. */
 
-import { type CompareUnion, compareResult, compareTarget } from "../../codec/index.ts";
-import { brand } from "../../lib/brand.ts";
-import { checkArgument, type Kind, kinds } from "../validate.ts";
-import { type Bytes, type KeyTarget, toByteString, toInterval } from "./key.ts";
-import type { Compare, RequestOp, TxnRequest } from "./messages.ts";
+import type * as codec from "../../codec/index.ts";
+import { compareResult, compareTarget } from "../../codec/index.ts";
+import { checkArgument, describeValue, type Kind, kinds } from "../validate.ts";
+import { type Bytes, checkUnambiguous, type KeyTarget, toByteString, toInterval } from "./key.ts";
+import type { Compare, RequestOp } from "./messages.ts";
 import {
   type DeleteOptions,
   type PutOptions,
@@ -13,7 +13,25 @@ import {
   toPutRequest,
   toRangeRequest,
 } from "./requests.ts";
-import type { TxnResult } from "./results.ts";
+
+/**
+ * A transaction for {@link Namespace.txn}. If all conditions hold, the `then` operations run; otherwise the `else`
+ * operations run. It is atomic, and all of its changes share one revision.
+ *
+ * A branch must not put the same key twice, or both put and delete it. By default, the server allows 128 conditions,
+ * and 128 operations in each branch. Nested transactions have lower limits.
+ */
+export interface Txn {
+  /** The conditions, created with {@link compare}. Without any, the `then` operations always run. */
+  readonly if?: readonly Compare[];
+  /** The operations that run if all conditions hold, created with {@link op}. */
+  readonly then?: readonly RequestOp[];
+  /** The operations that run if any condition does not hold. */
+  readonly else?: readonly RequestOp[];
+}
+
+const asCondition = (message: codec.Compare) => message as unknown as Compare;
+const asOperation = (message: codec.RequestOp) => message as unknown as RequestOp;
 
 /**
  * Creates a condition that compares one attribute of a key with an operand. The stored attribute is the
@@ -46,11 +64,13 @@ export interface Comparison<T> {
 function comparison<T>(
   target: number,
   keys: KeyTarget,
-  toUnion: (operand: T) => CompareUnion,
+  toUnion: (operand: T) => codec.CompareUnion,
 ): Comparison<T> {
+  checkUnambiguous("compare", keys);
   const compareWith =
     (result: number) =>
-    (operand: T): Compare => ({ result, target, ...toInterval(keys), union: toUnion(operand) });
+    (operand: T): Compare =>
+      asCondition({ result, target, ...toInterval(keys), union: toUnion(operand) });
   return {
     equals: compareWith(compareResult.equal),
     notEquals: compareWith(compareResult.notEqual),
@@ -65,7 +85,7 @@ function checked<T>(operand: T, kind: Kind): T {
 }
 
 /**
- * Creates conditions for {@link TxnBuilder.if}.
+ * Creates conditions for {@link Namespace.txn}.
  *
  * A condition on a range holds if it holds for every key in the range. A key that does not exist has 0 as its
  * version, revisions and lease, and every comparison of its value is false. A range without any keys is
@@ -75,7 +95,7 @@ function checked<T>(operand: T, kind: Kind): T {
  * ```ts
  * const doesNotExist = compare.version("lock").equals(0);
  * const isBlue = compare.value("config/colour").equals("blue");
- * await client.kv.txn().if(doesNotExist, isBlue).do(op.put("lock", "held")).commit();
+ * await client.txn({ if: [doesNotExist, isBlue], then: [op.put("lock", "held")] });
  * ```
  */
 export const compare = {
@@ -109,124 +129,62 @@ export const compare = {
 };
 
 /**
- * Creates operations for {@link TxnBuilder.do} and {@link TxnBuilder.else}. Each function throws a
- * `TypeError` if an argument has the wrong type or an option is unknown.
+ * Describes operations for {@link Namespace.txn}. These functions send nothing: an operation has no effect unless
+ * it is passed to `txn()`, even if it is awaited. Inside {@link Namespace.atomic}, use the methods of `tx` instead.
+ *
+ * Each function throws a `TypeError` if an argument has the wrong type or an option is unknown.
  */
 export const op = {
   /** Reads a key or a range, like {@link KvClient.range}. */
-  range: (target: KeyTarget, options?: RangeOptions): RequestOp => ({
-    case: "range",
-    request: toRangeRequest(target, options),
-  }),
+  range: (target: KeyTarget, options?: RangeOptions): RequestOp =>
+    asOperation({ case: "range", request: toRangeRequest(target, options) }),
   /** Writes a key, like {@link KvClient.put}. */
-  put: (key: Bytes, value: Bytes, options?: PutOptions): RequestOp => ({
-    case: "put",
-    request: toPutRequest(key, value, options),
-  }),
+  put: (key: Bytes, value: Bytes, options?: PutOptions): RequestOp =>
+    asOperation({ case: "put", request: toPutRequest(key, value, options) }),
   /** Deletes a key or a range, like {@link KvClient.delete}. */
-  delete: (target: KeyTarget, options?: DeleteOptions): RequestOp => ({
-    case: "deleteRange",
-    request: toDeleteRangeRequest(target, options),
-  }),
-  /**
-   * Creates an operation that runs a nested transaction. The nested transaction is sent with the outer one,
-   * so do not commit it separately.
-   */
-  txn: (builder: TxnBuilder): RequestOp => ({ case: "txn", request: builder.request() }),
+  delete: (target: KeyTarget, options?: DeleteOptions): RequestOp =>
+    asOperation({ case: "deleteRange", request: toDeleteRangeRequest(target, options) }),
+  /** Runs a nested transaction as part of the outer one. */
+  txn: (txn: Txn): RequestOp => asOperation({ case: "txn", request: toTxnRequest(txn, "op.txn") }),
 };
 
-const condition = {
+const condition: Kind = {
   description: "a condition such as compare.version(key).equals(0)",
-  matches: (value: unknown) => (value as Partial<Compare> | undefined)?.union !== undefined,
+  matches: (value) => (value as Partial<codec.Compare> | undefined)?.union !== undefined,
 };
-const operation = {
+const operation: Kind = {
   description: "an operation such as op.put(key, value)",
-  matches: (value: unknown) => (value as Partial<RequestOp> | undefined)?.case !== undefined,
+  matches: (value) => (value as Partial<codec.RequestOp> | undefined)?.case !== undefined,
 };
+const fieldNames = ["if", "then", "else"] as const;
 
-/**
- * Builds a transaction. Create it with {@link KvClient.txn}.
- *
- * If all conditions hold, the `do` operations run; otherwise the `else` operations run. The transaction is
- * atomic, and all of its changes share one revision. A branch must not put the same key twice, or both put
- * and delete it. By default, the server allows 128 conditions, and 128 operations in each branch. Nested
- * transactions have lower limits.
- */
-export class TxnBuilder {
-  readonly #compare: Compare[] = [];
-  readonly #success: RequestOp[] = [];
-  readonly #failure: RequestOp[] = [];
-  readonly #commit: (request: TxnRequest) => Promise<TxnResult>;
-
-  /** @internal Creates an empty transaction, which is sent with the given `commit` function. */
-  constructor(commit: (request: TxnRequest) => Promise<TxnResult>) {
-    this.#commit = commit;
-  }
-
-  /**
-   * Adds conditions. A transaction without conditions always runs its `do` branch.
-   *
-   * @param conditions - Conditions created with {@link compare}.
-   * @returns This builder.
-   * @throws TypeError if an argument is not a condition.
-   */
-  if(...conditions: readonly Compare[]): this {
-    for (const each of conditions) checkArgument("txn.if", "a condition", each, condition);
-    this.#compare.push(...conditions);
-    return this;
-  }
-
-  /**
-   * Adds operations that run if all conditions hold. etcd's Go client calls this `Then`, but a method named
-   * `then` would make the builder look like a promise.
-   *
-   * @param operations - Operations created with {@link op}.
-   * @returns This builder.
-   * @throws TypeError if an argument is not an operation.
-   */
-  do(...operations: readonly RequestOp[]): this {
-    for (const each of operations) checkArgument("txn.do", "an operation", each, operation);
-    this.#success.push(...operations);
-    return this;
-  }
-
-  /**
-   * Adds operations that run if any condition does not hold.
-   *
-   * @param operations - Operations created with {@link op}.
-   * @returns This builder.
-   * @throws TypeError if an argument is not an operation.
-   */
-  else(...operations: readonly RequestOp[]): this {
-    for (const each of operations) checkArgument("txn.else", "an operation", each, operation);
-    this.#failure.push(...operations);
-    return this;
-  }
-
-  /**
-   * Builds the request without sending it.
-   *
-   * @returns The request, which can be passed to {@link KvClient.commit}.
-   */
-  request(): TxnRequest {
-    return { compare: [...this.#compare], success: [...this.#success], failure: [...this.#failure] };
-  }
-
-  /**
-   * Sends the transaction. A condition that does not hold is not an error; it is reported in `succeeded`.
-   *
-   * @returns Which branch ran, and the results of its operations.
-   * @throws {@link MetaStoreError} if the call fails. If its `outcome` is `"unknown"`, the transaction may
-   *   have been applied. Common values of `etcdCode` are `"duplicateKey"` and `"tooManyOps"`.
-   */
-  commit(): Promise<TxnResult> {
-    return this.#commit(this.request());
-  }
+/** @internal Builds a Txn request. Throws a TypeError if the transaction has no field, or an unknown or invalid one. */
+export function toTxnRequest(txn: Txn, call = "txn"): codec.TxnRequest {
+  const form = "{ if: [...], then: [...], else: [...] }";
+  if (typeof txn !== "object" || txn === null || Array.isArray(txn))
+    throw new TypeError(`${call}: the transaction must have the form ${form}, not ${describeValue(txn)}`);
+  const unknown = Object.keys(txn).find((name) => !fieldNames.some((known) => known === name));
+  if (unknown !== undefined)
+    throw new TypeError(
+      `${call}: unknown field ${JSON.stringify(unknown)}; a transaction has the form ${form}`,
+    );
+  if (fieldNames.every((name) => txn[name] === undefined))
+    throw new TypeError(`${call}: the transaction is empty; give at least one field of ${form}`);
+  const messages = <Message>(name: keyof Txn, kind: Kind): Message[] => {
+    const { [name]: items = [] } = txn;
+    checkArgument(call, `"${name}"`, items, kinds.list);
+    for (const item of items) checkArgument(call, `each item of "${name}"`, item, kind);
+    return [...items] as Message[];
+  };
+  return {
+    compare: messages("if", condition),
+    success: messages("then", operation),
+    failure: messages("else", operation),
+  };
 }
-brand(TxnBuilder, "TxnBuilder");
 
-/** Returns true if neither branch can change anything, so that the transaction is safe to retry. */
-export function isReadOnlyTxn(request: TxnRequest): boolean {
+/** @internal Returns true if neither branch can change anything, so that the transaction is safe to retry. */
+export function isReadOnlyTxn(request: codec.TxnRequest): boolean {
   return [...request.success, ...request.failure].every(
     (operation) =>
       operation.case === "range" || (operation.case === "txn" && isReadOnlyTxn(operation.request)),

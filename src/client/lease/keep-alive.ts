@@ -50,6 +50,8 @@ export interface LeaseKeepAliveFeed {
  *
  * Use {@link LeaseKeepAlive.signal | signal} to stop the work that the lease protects. The object is an
  * `EventEmitter` with the events in {@link LeaseKeepAliveEvents}.
+ *
+ * @experimental
  */
 export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
   /** The id of the lease. */

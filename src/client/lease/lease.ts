@@ -71,6 +71,8 @@ export interface LeaseGrantResult {
  * A lease expires unless it is renewed within its time to live (TTL). Keys that are attached to it are
  * deleted when it expires or is revoked. Every method fails with a `TypeError` if an argument has the wrong
  * type or an option is unknown.
+ *
+ * @experimental
  */
 export class LeaseClient {
   readonly #caller: UnaryCaller;
@@ -106,7 +108,7 @@ export class LeaseClient {
    * @example Write a key that expires after a minute
    * ```ts
    * const { id } = await client.leases.grant(60);
-   * await client.kv.put("sessions/alice", "active", { lease: id });
+   * await client.put("sessions/alice", "active", { lease: id });
    * ```
    */
   async grant(ttl: number, options: LeaseGrantOptions = {}): Promise<LeaseGrantResult> {
@@ -197,7 +199,7 @@ export class LeaseClient {
    * const { id } = await client.leases.grant(10);
    * const keepAlive = client.leases.keepAlive(id);
    * keepAlive.on("lost", (error) => console.error("lease lost:", error.message));
-   * await client.kv.put("services/api", "10.0.0.1:80", { lease: id });
+   * await client.put("services/api", "10.0.0.1:80", { lease: id });
    *
    * // On shutdown:
    * keepAlive.stop();

@@ -1,8 +1,8 @@
 /** Password authentication: obtains a token with Auth.Authenticate and supplies it to every call. */
 
 import { Metadata } from "@grpc/grpc-js";
+import { localLoginHeader } from "../../lib/api/local-login.ts";
 import { errorTable, grpcCode } from "../../lib/errors.ts";
-import { localLoginHeader } from "../../lib/rest/local-login.ts";
 import { publishRetry } from "../diagnostics.ts";
 import { isTokenRejection } from "../errors.ts";
 import type { ResolvedOptions } from "../options.ts";

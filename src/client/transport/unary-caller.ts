@@ -1,8 +1,8 @@
 /** Sends unary calls, with deadlines, failover and retries. */
 
 import type { Metadata } from "@grpc/grpc-js";
+import { noteHeader } from "../../lib/api/stamp.ts";
 import { DecodeError, grpcCode } from "../../lib/errors.ts";
-import { noteHeader } from "../../lib/rest/stamp.ts";
 import type { ClientClock, Timer } from "../clock.ts";
 import { type CallProgress, publishRetry, traceCall } from "../diagnostics.ts";
 import { createError, isMemberUnavailable, type MetaStoreError, readOnlyError, reasonOf } from "../errors.ts";

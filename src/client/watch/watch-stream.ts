@@ -341,7 +341,7 @@ const watchOptionKinds: OptionKinds<WatchOptions> = {
 
 function toCreateRequest(target: KeyTarget, options: WatchOptions): WatchCreateRequest {
   // Servers reject an empty key in other requests, but a watch takes it as "\0", which is outside any namespace.
-  checkKey("watch", target instanceof KeyRange ? target.start : target);
+  checkKey("watch", target instanceof KeyRange ? target.key : target);
   checkOptions("watch", options, watchOptionKinds);
   const filters =
     options.only === "put" ? [watchFilter.noDelete] : options.only === "delete" ? [watchFilter.noPut] : [];

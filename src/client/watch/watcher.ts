@@ -44,7 +44,11 @@ export interface WatchOptions {
   readonly signal?: AbortSignal;
 }
 
-/** The events of a {@link Watcher}, with the arguments of their listeners. */
+/**
+ * The events of a {@link Watcher}, with the arguments of their listeners. Prefer iterating over the watcher.
+ *
+ * @experimental
+ */
 export interface WatcherEvents {
   /**
    * A key has changed. Listening to this event is the alternative to iterating. Events are buffered until the
@@ -87,7 +91,7 @@ export interface WatcherFeed {
 /**
  * A watch on a key or a range. Create it with {@link Namespace.watch}.
  *
- * Consume the events with `for await`, or listen to `event` (see {@link WatcherEvents}). Events arrive in
+ * Consume the events with `for await`, or listen to the experimental {@link WatcherEvents}. Events arrive in
  * revision order, without gaps or duplicates, even across reconnections. With etcd, that does not hold if the store
  * was restored from a backup meanwhile. If there are several iterators, each event goes to only one of them.
  *

@@ -108,7 +108,6 @@ const operationOf = (txn: z.ZodType) =>
 const txnOf = (condition: z.ZodType, operation: z.ZodType) =>
   z.strictObject({
     if: z.array(condition).optional().describe("The conditions."),
-    // biome-ignore lint/suspicious/noThenProperty: the format has this field, and its value is never a function.
     then: z.array(operation).nullish().describe("The operations to run if all conditions hold."),
     else: z.array(operation).nullish().describe("The operations to run otherwise."),
   });

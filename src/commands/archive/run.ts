@@ -15,7 +15,7 @@ import {
   parseSize,
   stopRequested,
 } from "../../cli/index.ts";
-import { listenOn, parseListenAddress } from "../../cli/input/listen-address.ts";
+import { bind } from "../../lib/bind.ts";
 import { SystemClock } from "../../lib/clock.ts";
 import { errorCode, UsageError } from "../../lib/errors.ts";
 import { guardServer } from "../../lib/exceptions/guard-server.ts";
@@ -164,8 +164,20 @@ async function serveMetrics(metrics: MetricsRegistry, address: string, log: Logg
   guardServer(server, log);
   server.maxConnections = METRICS_CONNECTIONS_MAX;
   server.timeout = METRICS_IDLE_TIMEOUT_MS;
-  await listenOn(server, host, port).catch((error: Error) => {
+  await bind(server, { host, port }).catch((error: Error) => {
     throw new UsageError(`cannot listen: ${error.message}`, "choose another --metrics-addr");
   });
   return server;
+}
+
+/**
+ * Parses HOST:PORT, with an IPv6 address in brackets.
+ * @throws UsageError if the text has another form.
+ */
+function parseListenAddress(text: string): { readonly host: string; readonly port: number } {
+  const [, host, port] = /^(\[[^\]]+\]|[^:]+):(\d{1,5})$/.exec(text) ?? [];
+  if (host === undefined || Number(port) > 65_535) {
+    throw new UsageError(`invalid address ${JSON.stringify(text)}`, "use HOST:PORT, such as 127.0.0.1:23790");
+  }
+  return { host: host.replace(/^\[|\]$/g, ""), port: Number(port) };
 }

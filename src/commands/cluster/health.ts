@@ -6,11 +6,8 @@ import {
   type Connected,
   ConnectedCommand,
   checkMembers,
-  conflictText,
   ExitWith,
   exitCode,
-  findConflict,
-  identityText,
   isForbidden,
   type JsonRecord,
   memberLabel,
@@ -21,6 +18,7 @@ import {
 } from "../../cli/index.ts";
 import type { EndpointHealth, Member, MetaStoreClient, MetaStoreError } from "../../client/index.ts";
 import { hexId } from "../../lib/text/format.ts";
+import { conflictText, findConflict, identityText } from "../../monitor/index.ts";
 
 export default class ClusterHealth extends ConnectedCommand {
   static override summary = "Check the health of each endpoint.";

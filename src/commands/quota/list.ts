@@ -2,7 +2,7 @@
 
 import { ConnectedCommand, countText, type JsonRecord, keyText, toJsonField } from "../../cli/index.ts";
 import type { Quota } from "../../client/index.ts";
-import { quotaResources, usageText } from "../../lib/rest/quota.ts";
+import { quotaResources, usageText } from "../../lib/api/quota.ts";
 
 export default class QuotaList extends ConnectedCommand {
   static override summary = "List the quotas per prefix and their usage.";

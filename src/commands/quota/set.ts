@@ -11,9 +11,9 @@ import {
   wholeNumberFlag,
   withProgramName,
 } from "../../cli/index.ts";
+import { compactionWarning } from "../../lib/api/key-history.ts";
+import { amountText, quotaResources } from "../../lib/api/quota.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { compactionWarning } from "../../lib/key-history.ts";
-import { amountText, quotaResources } from "../../lib/rest/quota.ts";
 
 const sizeFlag = Flags.custom<number>({
   helpValue: "<size>",

@@ -6,6 +6,7 @@ import {
   keyArg,
   keyArgument,
   keyText,
+  noticePrefix,
   type TargetFlags,
   targetFlags,
   toTarget,
@@ -33,14 +34,18 @@ export default class RoleGrant extends ConnectedCommand {
   static override flags = targetFlags;
 
   protected override async execute(): Promise<void> {
-    const { args, flags } = await this.parse(RoleGrant);
+    const parsed = await this.parse(RoleGrant);
+    const { args, flags } = parsed;
     const out = this.outputFor(flags);
-    const { client, library } = await this.connect(flags);
+    const connected = await this.connect(flags);
+    const { client, library } = connected;
     const target = toTarget(library, args.key, args.rangeEnd, flags);
     const type = args.type === "readwrite" ? "readWrite" : (args.type as PermissionType);
     await client.auth.roleGrantPermission(args.role, type, target);
     if (out.isJson) await out.json({ role: args.role, type, granted: true });
     else await out.line(grantedText(args, verbs[type], flags));
+    const use = { name: "role grant", key: args.key, parsed, leadingArgs: [args.role, args.type] } as const;
+    if (target === args.key) await noticePrefix(this, connected, out, use);
   }
 }
 

@@ -1,7 +1,16 @@
 /** Implements `metastore role revoke`, which removes a permission from a role. */
 
 import { Args } from "@oclif/core";
-import { ConnectedCommand, keyArg, keyArgument, targetFlags, toTarget } from "../../cli/index.ts";
+import {
+  ConnectedCommand,
+  ExplainedError,
+  keyArg,
+  keyArgument,
+  shellWord,
+  targetFlags,
+  toTarget,
+} from "../../cli/index.ts";
+import type { MetaStoreError } from "../../client/index.ts";
 
 export default class RoleRevoke extends ConnectedCommand {
   static override summary = "Revoke a permission from a role.";
@@ -20,7 +29,11 @@ export default class RoleRevoke extends ConnectedCommand {
     const out = this.outputFor(flags);
     const { client, library } = await this.connect(flags);
     const target = toTarget(library, args.key, args.rangeEnd, flags);
-    await client.auth.roleRevokePermission(args.role, target);
+    await client.auth.roleRevokePermission(args.role, target).catch((error: MetaStoreError) => {
+      if (error.etcdCode !== "permissionNotGranted") throw error;
+      const hint = `name the keys as they were granted, with --prefix for a prefix; see "metastore role show ${shellWord(args.role)}"`;
+      throw new ExplainedError(error, { hint });
+    });
     if (out.isJson) await out.json({ role: args.role, revoked: true });
     else await out.line(`permission revoked from role ${args.role}`);
   }

@@ -23,7 +23,7 @@ export default class SnapshotLs extends BaseCommand {
 In a pipe, prints one key per line, escaped as by ls. With -o json or -o jsonl, prints the same records as get, without values. A prefix that matches no keys is not an error.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> backup.snap",
-    "<%= config.bin %> <%= command.id %> backup.snap /config/ -o jsonl | jq .modRevision",
+    "<%= config.bin %> <%= command.id %> backup.snap config/ -o jsonl | jq .modRevision",
     "gunzip < backup.snap.gz | <%= config.bin %> <%= command.id %> -",
     "<%= config.bin %> <%= command.id %> s3://bucket/backup.snap.gz.age --identity key.txt",
   ];

@@ -53,7 +53,6 @@ Clients may have seen revisions newer than the snapshot. When the restored clust
   static override examples = [
     "<%= config.bin %> <%= command.id %> backup.snap --data-dir restored.metastore",
     "<%= config.bin %> <%= command.id %> backup.snap --data-dir n1.metastore --name n1 --initial-cluster n1=http://10.0.0.1:2380,n2=http://10.0.0.2:2380,n3=http://10.0.0.3:2380 --initial-advertise-peer-urls http://10.0.0.1:2380",
-    "<%= config.bin %> <%= command.id %> backup.snap --data-dir d2 --id 2 --cluster http://10.0.0.1:2380,http://10.0.0.2:2380,http://10.0.0.3:2380",
     "<%= config.bin %> <%= command.id %> backup.snap --data-dir as-it-was.metastore --bump-revision 0",
     "<%= config.bin %> <%= command.id %> backup.snap --data-dir on-disk.metastore --storage rocksdb",
     "<%= config.bin %> <%= command.id %> backups --data-dir restored.metastore --if-empty",

@@ -16,7 +16,7 @@ The status is "committed", "unknown", "skipped:repeated" (a second copy of a com
 Text output shortens values to 64 bytes. -o json and -o jsonl contain whole requests in the format of etcd's JSON gateway, with keys and values in base64. Password hashes and token signing keys are never printed, but stored values are.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> --data-dir n1.metastore | tail",
-    "<%= config.bin %> <%= command.id %> --data-dir n1.metastore | grep key=/config/mode",
+    "<%= config.bin %> <%= command.id %> --data-dir n1.metastore | grep key=config/mode",
     `<%= config.bin %> <%= command.id %> --data-dir n1.metastore -o jsonl | jq 'select(.kind == "memberChange")'`,
   ];
   static override flags = {

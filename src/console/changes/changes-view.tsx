@@ -1,7 +1,7 @@
 /** The changes view: the revisions that changed keys under a prefix, newest first. */
 
 import { useEffect, useMemo, useState } from "preact/hooks";
-import type { ChangeFilter, ChangeList, RevisionSummary } from "../../lib/rest/types.ts";
+import type { ChangeFilter, ChangeList, RevisionSummary } from "../../lib/api/rest-types.ts";
 import {
   Button,
   EmptyState,

@@ -1,6 +1,6 @@
 /** The URLs and the read requests of the changes view. */
 
-import type { ChangeFilter, ChangeList, RevisionChanges } from "../../lib/rest/types.ts";
+import type { ChangeFilter, ChangeList, RevisionChanges } from "../../lib/api/rest-types.ts";
 import { requestJson } from "../api.ts";
 import { type Bytes, percentEncode } from "../keys/model/bytes.ts";
 

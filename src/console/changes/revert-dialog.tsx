@@ -1,8 +1,8 @@
 /** The dialog that reverts a revision, or shows the command if the console cannot do so. */
 
 import { useState } from "preact/hooks";
-import { noteProblemOf } from "../../lib/rest/stamp.ts";
-import type { RevisionSummary } from "../../lib/rest/types.ts";
+import type { RevisionSummary } from "../../lib/api/rest-types.ts";
+import { noteProblemOf } from "../../lib/api/stamp.ts";
 import { hasCode } from "../api.ts";
 import { Button, Dialog, ErrorNotice, LoadingState, Notice } from "../components/index.ts";
 import { KeyText } from "../keys/display.tsx";

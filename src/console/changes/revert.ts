@@ -1,6 +1,6 @@
 /** Plans and writes the revert of one revision as one transaction. Every other case is left to `metastore revert`. */
 
-import type { RevisionSummary } from "../../lib/rest/types.ts";
+import type { RevisionSummary } from "../../lib/api/rest-types.ts";
 import { hasCode } from "../api.ts";
 import { type Bytes, hexOf, keyOf } from "../keys/model/bytes.ts";
 import { transact, valueIn } from "../keys/requests.ts";
@@ -57,7 +57,6 @@ export async function writeRevert(items: readonly Item[], note: string): Promise
       : { put: { keyB64: btoa(key), valueB64: btoa(wanted) } },
   );
   try {
-    // biome-ignore lint/suspicious/noThenProperty: the name is part of the REST API.
     return (await transact({ if: conditions, then: operations }, note)).revision;
   } catch (error) {
     if (hasCode(error, "too-many-ops") || hasCode(error, "request-too-large")) return "tooLarge";

@@ -1,7 +1,7 @@
 /** Shows one revision in the changes view: its heading, the first of its keys, and its diffs. */
 
 import { useState } from "preact/hooks";
-import type { ChangeKind, KeyChange, RevisionSummary } from "../../lib/rest/types.ts";
+import type { ChangeKind, KeyChange, RevisionSummary } from "../../lib/api/rest-types.ts";
 import { hasCode } from "../api.ts";
 import { Button, ErrorState, LoadingState, Notice, type Tone } from "../components/index.ts";
 import { DiffLines, KeyText } from "../keys/display.tsx";

@@ -1,8 +1,8 @@
 /** The cluster view: health, alarms, totals, members, quotas, charts, storage and recent events. */
 
 import type { ComponentChildren } from "preact";
-import type { MemberSample } from "../../lib/rest/member-sample.ts";
-import type { ClusterStatus } from "../../lib/rest/types.ts";
+import type { MemberSample } from "../../lib/api/member-sample.ts";
+import type { ClusterStatus } from "../../lib/api/rest-types.ts";
 import { countText } from "../../lib/text/format.ts";
 import {
   type ClusterHealth,

@@ -7,7 +7,7 @@ import {
   quotaResources,
   quotaWarningRatio,
   usageText,
-} from "../../lib/rest/quota.ts";
+} from "../../lib/api/quota.ts";
 import { requestJson } from "../api.ts";
 import { Card, Meter, Table } from "../components/index.ts";
 import { useResource } from "../use-resource.ts";

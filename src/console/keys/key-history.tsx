@@ -1,7 +1,7 @@
 /** The history tab: a timeline of the changes to a key, and the diff of the selected change. */
 
 import { useState } from "preact/hooks";
-import type { HistoryChange } from "../../lib/rest/types.ts";
+import type { HistoryChange } from "../../lib/api/rest-types.ts";
 import { hasCode } from "../api.ts";
 import { Badge, Button, EmptyState, ErrorState, LoadingState, Notice } from "../components/index.ts";
 import { Link } from "../router.tsx";

@@ -8,7 +8,7 @@
 
 import { createParser } from "eventsource-parser";
 import { useEffect, useMemo, useState } from "preact/hooks";
-import type { Identity, WatchEvent } from "../../lib/rest/types.ts";
+import type { Identity, WatchEvent } from "../../lib/api/rest-types.ts";
 import { request } from "../api.ts";
 import { Store, useStore } from "../store.ts";
 import type { Resource } from "../use-resource.ts";

@@ -1,7 +1,7 @@
 /** The requests of the keys view. They convert between byte strings and the formats of the REST API. */
 
-import { noteHeader } from "../../lib/rest/stamp.ts";
-import type { History, JsonValue, KeyList, KeyValue } from "../../lib/rest/types.ts";
+import type { History, JsonValue, KeyList, KeyValue } from "../../lib/api/rest-types.ts";
+import { noteHeader } from "../../lib/api/stamp.ts";
 import { DisconnectedError, hasCode, request, requestJson } from "../api.ts";
 import { type Bytes, fromArray, keyOf, percentEncode, toArray } from "./model/bytes.ts";
 import { DELIMITER, type Entry, type Page } from "./model/tree.ts";
@@ -62,7 +62,6 @@ export function valueIn({ value, valueB64 }: JsonValue): Bytes {
 /** Reads a key at `revision`, by default the current one. Returns null if the key does not exist. */
 export async function readKey(key: Bytes, revision?: number): Promise<Stored | null> {
   if (key.length > URL_KEY_BYTES_MAX) {
-    // biome-ignore lint/suspicious/noThenProperty: the name is part of the REST API.
     const kv = (await transact({ then: [{ get: { keyB64: btoa(key), revision } }] })).results[0]?.get?.kvs[0];
     return kv === undefined ? null : { ...kv, value: valueIn(kv), lease: kv.lease };
   }
@@ -112,7 +111,6 @@ export async function compareAndSwap(
         value === null
           ? { delete: { keyB64 } }
           : { put: { keyB64, valueB64: btoa(value), ignoreLease: keepLease } };
-      // biome-ignore lint/suspicious/noThenProperty: the name is part of the REST API.
       await transact({ if: [{ keyB64, mod: expected?.modRevision ?? 0 }], then: [operation] }, note);
       return true;
     }

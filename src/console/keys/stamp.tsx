@@ -1,6 +1,6 @@
 /** Shows the author, time and note of a change, and asks for the note of a write. */
 
-import { type JsonStamp, noteProblemOf } from "../../lib/rest/stamp.ts";
+import { type JsonStamp, noteProblemOf } from "../../lib/api/stamp.ts";
 import { Field, Icon, sentence } from "../components/index.ts";
 import { PlainText } from "./display.tsx";
 

@@ -4,8 +4,8 @@
  */
 
 import { useEffect, useMemo, useState } from "preact/hooks";
-import { noteProblemOf } from "../../lib/rest/stamp.ts";
-import type { Identity } from "../../lib/rest/types.ts";
+import type { Identity } from "../../lib/api/rest-types.ts";
+import { noteProblemOf } from "../../lib/api/stamp.ts";
 import { ApiError } from "../api.ts";
 import { Button, Dialog, ErrorNotice, Notice } from "../components/index.ts";
 import { useSession } from "../session.ts";

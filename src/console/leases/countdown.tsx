@@ -1,7 +1,7 @@
 /** Shows the remaining time of a lease, and counts it down between two polls. */
 
 import { useEffect, useState } from "preact/hooks";
-import type { Lease } from "../../lib/rest/types.ts";
+import type { Lease } from "../../lib/api/rest-types.ts";
 import { Meter } from "../components/index.ts";
 
 /** Interval at which leases are reloaded from the member. */

@@ -1,7 +1,7 @@
 /** The lease view: one page of the cluster's leases, and the lease that `?id=` selects. */
 
 import { useLayoutEffect, useRef } from "preact/hooks";
-import type { Lease, LeaseList } from "../../lib/rest/types.ts";
+import type { Lease, LeaseList } from "../../lib/api/rest-types.ts";
 import { countText } from "../../lib/text/format.ts";
 import { formatCount } from "../../monitor/model/index.ts";
 import { ApiError, hasCode, requestJson } from "../api.ts";

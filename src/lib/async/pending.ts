@@ -76,7 +76,6 @@ export class Pending<T> implements PromiseLike<T> {
     return new Promise((resolve, reject) => this.listen({ onValue: resolve, onError: reject }));
   }
 
-  // biome-ignore lint/suspicious/noThenProperty: a Pending is meant to be awaited like a promise.
   then<R = T, S = never>(
     onValue?: ((value: T) => R | PromiseLike<R>) | null,
     onError?: ((error: unknown) => S | PromiseLike<S>) | null,

@@ -10,7 +10,7 @@ type Subject = Destroyable & { readonly socket?: unknown; readonly session?: unk
 /**
  * Makes the listeners of a TCP, TLS, HTTP or HTTP/2 server run inside the boundary of the connection that the
  * event is about. The same applies to the listeners of the sockets, requests, responses and streams that the
- * server hands out. Every listener of a member or proxy is passed to this function, which a policy test checks.
+ * server hands out. Every listener of a member is passed to this function, which a policy test checks.
  */
 export function guardServer<S extends Emitter>(server: S, log: Logger): S {
   const emit = server.emit;

@@ -1,5 +1,5 @@
 /**
- * Finds the operating system's limit on open files. The server and the proxies use it to decide how many
+ * Finds the operating system's limit on open files. The server uses it to decide how many
  * connections to accept.
  */
 

@@ -12,9 +12,9 @@ import { mkdtemp, open, readdir, readFile, rm, stat, symlink, writeFile } from "
 import { connect, createServer } from "node:net";
 import { basename, dirname, join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { bind } from "../bind.ts";
 import { errorCode } from "../errors.ts";
 import { crc32 } from "../hash/crc32.ts";
-import { bind } from "../bind.ts";
 import { secretUint32 } from "../secure-random.ts";
 
 const POLL_INTERVAL_MS = 10;

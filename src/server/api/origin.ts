@@ -4,10 +4,10 @@
  */
 
 import { isUtf8 } from "node:buffer";
+import { noteHeader } from "../../lib/api/stamp.ts";
 import { type ByteString, EMPTY, fromBytes } from "../../lib/bytes.ts";
 import { grpcCode, StatusError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
-import { noteHeader } from "../../lib/rest/stamp.ts";
 import type { Caller } from "../auth/index.ts";
 import { authorKind, type Origin, toAuthor } from "../state/index.ts";
 import type { CallContext } from "./transport/transport.ts";

@@ -5,12 +5,12 @@
 
 import { isUtf8 } from "node:buffer";
 import { alarmAction, alarmType } from "../../codec/index.ts";
+import { localLoginHeader } from "../../lib/api/local-login.ts";
 import { andThen, type MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { localLoginHeader } from "../../lib/rest/local-login.ts";
 import { type Caller, memberItself } from "../auth/index.ts";
 import type { Config } from "../config/index.ts";
 import type { MemberNode } from "../node/index.ts";

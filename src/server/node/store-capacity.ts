@@ -3,9 +3,9 @@
  * arrives, and while the log is applied.
  */
 
+import { compactionWarning } from "../../lib/api/key-history.ts";
 import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { compactionWarning } from "../../lib/key-history.ts";
 import { leaseCostBytes } from "../mvcc/index.ts";
 import type { StateChunk, StateMachine } from "../state/index.ts";
 import { costOf } from "../storage/index.ts";

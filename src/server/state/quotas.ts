@@ -4,10 +4,10 @@
  */
 
 import type { QuotaRule, QuotaRules } from "../../codec/index.ts";
+import { quotedPrefix } from "../../lib/api/quota.ts";
 import { type ByteString, compare, EMPTY } from "../../lib/bytes.ts";
 import { DecodeError, RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
-import { quotedPrefix } from "../../lib/rest/quota.ts";
 import type { UsageCounter } from "../mvcc/index.ts";
 
 /** Throws RequestError `quotaInvalid` unless the rule can be stored. */

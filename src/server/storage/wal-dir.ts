@@ -7,8 +7,8 @@
  */
 
 import { join, resolve } from "node:path";
-import { isResourceShortage, StorageFailure, UsageError } from "../../lib/errors.ts";
 import { docsPointer } from "../../lib/docs-pointer.ts";
+import { isResourceShortage, StorageFailure, UsageError } from "../../lib/errors.ts";
 import {
   createDirectoryDurably,
   readWhole,

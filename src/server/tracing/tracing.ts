@@ -7,6 +7,7 @@ import type { Attributes, Context, Span, Tracer } from "@opentelemetry/api";
 import { createDeferred } from "../../lib/async/deferred.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { codeNameOf, type GrpcCode, grpcCode, UsageError } from "../../lib/errors.ts";
+import { importOptional } from "../../lib/import-optional.ts";
 import { installCommand } from "../../lib/install-command.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { CallObserver } from "../api/index.ts";
@@ -15,13 +16,13 @@ import type { TracingConfig } from "../config/index.ts";
 type Api = typeof import("@opentelemetry/api");
 
 /**
- * The packages that must be installed for tracing. They are not dependencies because few users need them and
- * they would double the installed size.
+ * The packages that must be installed for tracing, with their oldest accepted versions. They are not dependencies
+ * because few users need them and they would double the installed size.
  */
 export const tracingPackages = {
   "@opentelemetry/api": "1.9.0",
   "@opentelemetry/resources": "2.12.1",
-  "@opentelemetry/sdk-trace-base": "2.12.1",
+  "@opentelemetry/sdk-trace": "2.12.1",
   "@opentelemetry/exporter-trace-otlp-grpc": "0.223.2",
 } as const;
 
@@ -51,24 +52,24 @@ const serverErrorCodes: ReadonlySet<GrpcCode> = new Set([
   grpcCode.dataLoss,
 ]);
 
-/** Starts the exporter. Throws UsageError if the OpenTelemetry packages are not installed. */
+/** Starts the exporter. Throws UsageError if the OpenTelemetry packages are missing or too old. */
 export async function openTracing(config: TracingConfig, clock: Clock, log: Logger): Promise<Tracing> {
   const { address, serviceName, instanceId, samplesPerMillion } = config;
-  const load = <T>(name: keyof typeof tracingPackages): Promise<T> => importOptional<T>(name);
   const api = await load<Api>("@opentelemetry/api");
   const { resourceFromAttributes } =
     await load<typeof import("@opentelemetry/resources")>("@opentelemetry/resources");
-  const sdk = await load<typeof import("@opentelemetry/sdk-trace-base")>("@opentelemetry/sdk-trace-base");
+  const sdk = await load<typeof import("@opentelemetry/sdk-trace")>("@opentelemetry/sdk-trace");
   const { OTLPTraceExporter } = await load<typeof import("@opentelemetry/exporter-trace-otlp-grpc")>(
     "@opentelemetry/exporter-trace-otlp-grpc",
   );
-  const provider = new sdk.BasicTracerProvider({
+  const exporter = new OTLPTraceExporter({ url: `http://${address}` });
+  const provider = new sdk.TracerProvider({
     resource: resourceFromAttributes({
       "service.name": serviceName,
       ...(instanceId === "" ? {} : { "service.instance.id": instanceId }),
     }),
     sampler: new sdk.ParentBasedSampler({ root: new sdk.TraceIdRatioBasedSampler(samplesPerMillion / 1e6) }),
-    spanProcessors: [new sdk.BatchSpanProcessor(new OTLPTraceExporter({ url: `http://${address}` }))],
+    spanProcessors: [new sdk.BatchSpanProcessor({ exporter })],
   });
   const report = createFailureReporter(clock, log);
   forwardDiagnostics(api, report);
@@ -143,15 +144,15 @@ function parentOf({ trace, ROOT_CONTEXT }: Api, header = ""): Context {
   return trace.setSpanContext(ROOT_CONTEXT, { traceId, spanId, traceFlags, isRemote: true });
 }
 
-async function importOptional<T>(name: keyof typeof tracingPackages): Promise<T> {
+async function load<T>(name: keyof typeof tracingPackages): Promise<T> {
   try {
-    return (await import(name as string)) as T;
+    return await importOptional<T>({ name, version: tracingPackages[name], isAnyMajorAccepted: true });
   } catch (error) {
     const all = Object.entries(tracingPackages).map(([each, version]) => `${each}@${version}`);
     throw new UsageError(
       `--enable-distributed-tracing needs the module ${name}, which cannot be loaded: ` +
         `${(error as Error).message.split("\n")[0]}`,
-      `Install the tracing packages next to MetaStore: ${installCommand(all)}`,
+      `Install these or later versions of the tracing packages next to MetaStore: ${installCommand(all)}`,
     );
   }
 }

@@ -7,18 +7,12 @@ import { isUtf8 } from "node:buffer";
 import * as fs from "node:fs";
 import { basename, dirname, join, sep } from "node:path";
 import { setImmediate as nextLoopIteration } from "node:timers/promises";
+import { quotedKey, shellWord } from "../../cli/output/escape.ts";
+import { inputError } from "../../cli/plan/origin.ts";
 import { type ByteString, toBytes, toUtf8 } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { quotedKey, shellWord } from "../../cli/output/escape.ts";
 import type { ExportedKey } from "./entry.ts";
-import {
-  assertEntrySize,
-  type EntrySink,
-  type FormatTraits,
-  inputError,
-  readSource,
-  unrepresentable,
-} from "./entry.ts";
+import { assertEntrySize, type EntrySink, type FormatTraits, readSource, unrepresentable } from "./entry.ts";
 import { type ExportPoint, type Source, toSourceToken } from "./source.ts";
 
 export const directoryTraits: FormatTraits = { recordsLeases: false, recordsSource: true };

@@ -1,10 +1,10 @@
 /** What all formats of `export` and `import` share: the entry, the interface of a format, and errors. */
 
 import { isUtf8 } from "node:buffer";
-import type { KeyValue } from "../../client/index.ts";
-import { UsageError } from "../../lib/errors.ts";
 import { CommandError, exitCode } from "../../cli/errors/exit-codes.ts";
 import { quotedKey } from "../../cli/output/escape.ts";
+import { inputError, type Origin } from "../../cli/plan/origin.ts";
+import type { KeyValue } from "../../client/index.ts";
 import { type ExportPoint, fromSourceToken, isTokenLike, type Source, toSourceToken } from "./source.ts";
 
 /**
@@ -31,8 +31,6 @@ export type ExportedKey = Pick<
   KeyValue,
   "key" | "value" | "createRevision" | "modRevision" | "version" | "lease"
 >;
-
-export type Origin = number | string;
 
 /** Receives the keys and values that a parser reads from the input of `import`. */
 export interface EntrySink {
@@ -125,14 +123,6 @@ export function readSource(token: unknown, origin: Origin, key?: Buffer): Source
     "the source token, which identifies the exported cluster and revision, is invalid",
     "export the keys again, and make sure that your edit changes only keys and values",
   );
-}
-
-export function originText(origin: Origin): string {
-  return typeof origin === "number" ? `line ${origin}` : `file ${origin}`;
-}
-
-export function inputError(origin: Origin, problem: string, hint = "correct the input"): UsageError {
-  return new UsageError(`${originText(origin)}: ${problem}`, `${hint}; nothing was written`);
 }
 
 export function unrepresentable(key: Buffer, reason: string): CommandError {

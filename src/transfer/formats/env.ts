@@ -1,12 +1,12 @@
 /** The env format: `NAME='value'` lines that a POSIX shell can source. A name is a key without the prefix. */
 
 import { isUtf8 } from "node:buffer";
+import { inputError } from "../../cli/plan/origin.ts";
 import {
   assertEntrySize,
   CLOSING_COMMENT,
   type Format,
   forEachLine,
-  inputError,
   openingComments,
   readComment,
   unrepresentable,

@@ -1,10 +1,11 @@
 /** Reads the JSON of other tools, which encode bytes in base64: `etcdctl get -w json` and `consul kv export`. */
 
-import { UsageError } from "../../lib/errors.ts";
-import { hexId } from "../../lib/text/format.ts";
 import { quotedKey } from "../../cli/output/escape.ts";
 import type { JsonRecord } from "../../cli/output/json-records.ts";
-import { base64Bytes, type EntrySink, inputError, textBytes } from "./entry.ts";
+import { inputError } from "../../cli/plan/origin.ts";
+import { UsageError } from "../../lib/errors.ts";
+import { hexId } from "../../lib/text/format.ts";
+import { base64Bytes, type EntrySink, textBytes } from "./entry.ts";
 import type { Source } from "./source.ts";
 
 const etcdFields = ["key", "value", "create_revision", "mod_revision", "version", "lease"];

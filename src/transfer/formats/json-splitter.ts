@@ -3,7 +3,8 @@
  * punctuation between the pieces; parsing a piece checks the rest.
  */
 
-import { assertEntrySize, decodeText, inputError } from "./entry.ts";
+import { inputError } from "../../cli/plan/origin.ts";
+import { assertEntrySize, decodeText } from "./entry.ts";
 
 /**
  * Callbacks for the pieces into which a large JSON object is split. Each receives the JSON text of a piece

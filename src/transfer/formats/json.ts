@@ -1,11 +1,12 @@
 /** The JSON formats: JSON Lines, an object of keys and values, and the output of `get -o json`. */
 
 import { isUtf8 } from "node:buffer";
+import { escapeJsonControls } from "../../cli/output/escape.ts";
+import { type JsonRecord, toPutRecord } from "../../cli/output/json-records.ts";
+import { inputError } from "../../cli/plan/origin.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { parseJson } from "../../lib/json.ts";
 import { hexId } from "../../lib/text/format.ts";
-import { escapeJsonControls } from "../../cli/output/escape.ts";
-import { type JsonRecord, toPutRecord } from "../../cli/output/json-records.ts";
 import {
   assertEntrySize,
   base64Bytes,
@@ -13,7 +14,6 @@ import {
   type EntrySink,
   type Format,
   forEachLine,
-  inputError,
   keyText,
   readSource,
   textBytes,

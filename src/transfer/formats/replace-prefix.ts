@@ -1,7 +1,8 @@
 /** Implements `import --replace-prefix`, which imports keys under another prefix than the one they had. */
 
 import { quotedKey } from "../../cli/output/escape.ts";
-import { type EntrySink, inputError } from "./entry.ts";
+import { inputError } from "../../cli/plan/origin.ts";
+import type { EntrySink } from "./entry.ts";
 
 /**
  * Returns a sink that replaces `oldPrefix` with the prefix of `sink` in every key, and rejects a key that does

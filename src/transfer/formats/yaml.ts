@@ -2,13 +2,13 @@
 
 import { isMap, isNode, isScalar, LineCounter, parseDocument } from "yaml";
 import { toYaml } from "../../cli/output/yaml.ts";
+import { inputError } from "../../cli/plan/origin.ts";
 import {
   assertEntrySize,
   CLOSING_COMMENT,
   type Entry,
   type Format,
   forEachLine,
-  inputError,
   keyText,
   openingComments,
   readComment,

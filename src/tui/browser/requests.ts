@@ -49,8 +49,8 @@ export async function* searchKeys(
   const wanted = text.toLowerCase();
   const rows: Row[] = [];
   let [scannedKeys, bytes] = [0, 0];
-  for (let start = whole.start; ; ) {
-    const range = new library.KeyRange(start, whole.end);
+  for (let start = whole.key; ; ) {
+    const range = new library.KeyRange(start, whole.rangeEnd);
     const { kvs, more } = await client.kv.range(range, { keysOnly: true, limit: searchPageKeys });
     for (const { message, modRevision } of kvs) {
       scannedKeys++;
@@ -107,11 +107,10 @@ export async function commitWrite({ client, library }: Store, write: Write): Pro
   const { current, value } = write;
   const key = toBytes(write.key);
   const { compare, op } = library;
-  const { succeeded, header } = await client
-    .txn()
-    .if(compare.modRevision(key).equals(current?.modRevision ?? 0))
-    .do(value === undefined ? op.delete(key) : op.put(key, value, { ignoreLease: current !== undefined }))
-    .commit();
+  const { succeeded, header } = await client.txn({
+    if: [compare.modRevision(key).equals(current?.modRevision ?? 0)],
+    then: [value === undefined ? op.delete(key) : op.put(key, value, { keepLease: current !== undefined })],
+  });
   if (!succeeded)
     return { text: "Nothing was written, because another client changed the key.", tone: "bad" };
   const verb = value === undefined ? "Deleted the key" : "Stored the value";

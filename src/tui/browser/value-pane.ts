@@ -3,7 +3,7 @@
 import { hexId } from "../../cli/index.ts";
 import { byText } from "../../cli/output/stamp-text.ts";
 import type { KeyValue } from "../../client/index.ts";
-import { toJsonStamp } from "../../lib/rest/stamp.ts";
+import { toJsonStamp } from "../../lib/api/stamp.ts";
 import { failureText, formatClock, formatCount, formatSize } from "../../monitor/index.ts";
 import { type StyledLine, type Tone, toned, wrapLine } from "../styled-line.ts";
 import {

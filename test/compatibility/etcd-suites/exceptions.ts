@@ -52,6 +52,14 @@ export const exceptions: readonly Exception[] = [
     "expects metrics of Go's allocator (mspan, mcache) and of bbolt (spill, rebalance), which MetaStore does not use",
     "TestNoMetricsMissing",
   ),
+  ...because(
+    "runs `etcd gateway` or `etcd grpc-proxy`, which MetaStore does not have; etcd's own proxies work with MetaStore",
+    "TestGateway",
+    "TestGrpcProxyAutoSync",
+    "TestGrpcProxyTLSVersions",
+    "TestGrpcproxyAndCommonName",
+    "TestGrpcproxyAndListenCipherSuite",
+  ),
   // The robustness suite and the cluster scenarios block both directions.
   ...because(
     ONE_WAY_CUT,

@@ -24,10 +24,11 @@ const seed = Number(process.env["METASTORE_SEED"] ?? 1);
 const transferCount = process.env["METASTORE_FULL"] === "1" ? 1_000 : 50;
 
 const putAll = (store: Namespace, keys: readonly string[]) =>
-  store
-    .txn()
-    .do(...keys.map((key) => op.put(key, "old")))
-    .commit();
+  store.txn({ then: keys.map((key) => op.put(key, "old")) });
+
+const getJson = async (tx: Transaction, key: string) => (await tx.get(key))?.json();
+const getNumber = (tx: Transaction, key: string) => getJson(tx, key) as Promise<number | undefined>;
+const putJson = (tx: Transaction, key: string, value: unknown) => tx.put(key, JSON.stringify(value));
 
 forEachServer("The client's atomic() transactions", (server) => {
   it("a transaction reads its own writes, commits them in one revision and returns its callback's result", async () => {
@@ -35,9 +36,9 @@ forEachServer("The client's atomic() transactions", (server) => {
     const { revision } = await store.put("old", "1");
     const result = await store.atomic(async (tx) => {
       tx.put("a", "first");
-      tx.putJson("a", { n: await tx.getJson("old") });
+      putJson(tx, "a", { n: await getJson(tx, "old") });
       tx.delete("old");
-      return [await tx.getJson("a"), await tx.get("old"), await store.get("a")];
+      return [await getJson(tx, "a"), await tx.get("old"), await store.get("a")];
     });
     assert.deepEqual(result, [{ n: 1 }, undefined, undefined]);
     const { kvs, header } = await store.kv.range(allKeys);
@@ -47,18 +48,14 @@ forEachServer("The client's atomic() transactions", (server) => {
   it("a transaction's reads, including concurrent ones, see one snapshot while another client writes", async () => {
     const store = server.connect();
     const keys = ["a", "b", "c", "d", "e", "f"];
-    const writeAll = (value: number) =>
-      store
-        .txn()
-        .do(...keys.map((key) => op.put(key, `${value}`)))
-        .commit();
+    const writeAll = (value: number) => store.txn({ then: keys.map((key) => op.put(key, `${value}`)) });
     for (let round = 0; round < 20; round++) {
       const racing = Promise.all([0, 1, 2].map((index) => writeAll(round * 4 + index)));
       const values = await store.atomic(async (tx) => {
-        const early = await Promise.all(keys.slice(1).map((key) => tx.getJson(key)));
+        const early = await Promise.all(keys.slice(1).map((key) => getJson(tx, key)));
         await racing;
         await writeAll(round * 4 + 3);
-        return [...early, await tx.getJson("a")];
+        return [...early, await getJson(tx, "a")];
       });
       assert.equal(new Set(values).size, 1, `read ${values}`);
     }
@@ -69,9 +66,9 @@ forEachServer("The client's atomic() transactions", (server) => {
     const interference = [() => store.put("in", "1"), () => store.put("in", "2"), () => store.delete("in")];
     const seen: unknown[] = [];
     await store.atomic(async (tx) => {
-      seen.push(await tx.getJson("in"));
+      seen.push(await getJson(tx, "in"));
       await interference.shift()?.();
-      tx.putJson("out", seen.length);
+      putJson(tx, "out", seen.length);
     });
     assert.deepEqual(seen, [undefined, 1, 2, undefined]);
     assert.equal((await store.get("out"))?.string(), "4");
@@ -86,16 +83,16 @@ forEachServer("The client's atomic() transactions", (server) => {
       [() => store.put("r/e", ""), true],
       [() => store.put("r/e", "changed"), true],
       [() => store.delete("r/e"), true],
-      [() => store.delete("r/"), true],
+      [() => store.delete(Buffer.from("r/")), true],
       [() => store.delete("r/z"), true],
-      [() => store.txn().do(op.delete("r/d"), op.put("r/c", "")).commit(), true],
+      [() => store.txn({ then: [op.delete("r/d"), op.put("r/c", "")] }), true],
       [() => store.delete("r/c"), true],
       [() => putAll(store, ["r", "r0"]), false],
     ];
     for (const [change, isRetried] of changes) {
       let attempts = 0;
       await store.atomic(async (tx) => {
-        tx.putJson("count", (await tx.list(prefix("r/"))).length);
+        putJson(tx, "count", (await tx.list(prefix("r/"))).length);
         if (++attempts === 1) await change();
       });
       assert.equal(attempts, isRetried ? 2 : 1, String(change));
@@ -135,29 +132,26 @@ forEachServer("The client's atomic() transactions", (server) => {
     assert.equal((await store.atomic((tx) => tx.list(allKeys))).length, 129);
   });
 
-  it("a put keeps the lease of its key, unless the transaction chooses another or has deleted the key", async () => {
+  it("keepLease keeps the lease that an earlier put of the transaction chose, and rejects a key that it has deleted", async () => {
     const store = server.connect();
     const { id: lease } = await store.leases.grant(300);
-    const keys = ["deleted", "detached", "listed", "read", "reread", "unread"];
-    await store
-      .txn()
-      .do(...keys.map((key) => op.put(key, "old", { lease })))
-      .commit();
-    let attempts = 0;
+    await store.put("stored", "old", { lease });
     await store.atomic(async (tx) => {
-      attempts += 1;
-      await Promise.all([tx.get("read"), tx.list(prefix("listed"))]);
-      tx.delete("deleted");
-      tx.put("detached", "", { lease: 0n });
-      for (const key of [...keys, "late", "missing"]) tx.put(key, "new");
-      assert.equal((await tx.get("reread"))?.lease, lease);
-      await store.put("late", "old", { lease });
+      tx.put("created", "old", { lease });
+      for (const key of ["created", "stored"]) {
+        tx.put(key, "new", { keepLease: true });
+        assert.equal((await tx.get(key))?.lease, lease);
+      }
     });
+    const recreate = (tx: Transaction) => {
+      tx.delete("stored");
+      tx.put("stored", "", { keepLease: true });
+    };
+    await assert.rejects(store.atomic(recreate), { name: "NotFoundError", key: `${server.namespace}stored` });
     const { kvs } = await store.kv.range(allKeys);
-    assert.deepEqual([attempts, kvs.map((kv) => kv.string())], [1, Array(8).fill("new")]);
     assert.deepEqual(
-      kvs.filter((kv) => kv.lease === lease).map((kv) => kv.keyString()),
-      ["late", "listed", "read", "reread", "unread"],
+      kvs.map((kv) => [kv.string(), kv.lease]),
+      Array(2).fill(["new", lease]),
     );
   });
 
@@ -173,12 +167,12 @@ forEachServer("The client's atomic() transactions", (server) => {
       const view = tx.view(jobs);
       view.delete("gone");
       view.put("a", { wait: 30 });
-      await Promise.all([1, 2].map(() => view.update("a", (job) => ({ ...job, runs: job.runs + 1 }))));
+      await Promise.all([1, 2].map(() => view.update("a", (job, { runs }) => ({ ...job, runs: runs + 1 }))));
       return view.list();
     });
     assert.deepEqual(listed, [{ key: "a", value: { wait: 30_000, runs: 2 }, revision: 0 }]);
     const invalid = { name: "InvalidValueError", key: `${server.namespace}app/jobs/a` };
-    for (const change of [{ runs: 3 }, { wait: "soon" as never }]) {
+    for (const change of [{ unknown: 3 }, { wait: "soon" as never }]) {
       const writeBack = async (tx: Transaction) => {
         tx.put("other", "");
         tx.view(jobs).put("a", { ...(await tx.view(jobs).get("a"))!.value, ...change });
@@ -203,7 +197,7 @@ forEachServer("The client's atomic() transactions", (server) => {
     const result = await store.atomic(async (tx) => {
       await tx.get("a");
       if (++attempts < 3) await compactAll(server.connectAsRoot());
-      return attempts === 1 ? tx.getJson("b") : tx.getJson("b").catch(() => "failed");
+      return attempts === 1 ? getJson(tx, "b") : getJson(tx, "b").catch(() => "failed");
     });
     assert.deepEqual([result, attempts], [2, 3]);
   });
@@ -229,7 +223,7 @@ forEachServer("The client's atomic() transactions", (server) => {
       let attempts = 0;
       const running = server.connect({ endpoints: gate.endpoint }).atomic(async (tx) => {
         attempts += 1;
-        tx.putJson("count", ((await tx.getJson<number>("count")) ?? 0) + 1);
+        putJson(tx, "count", ((await getNumber(tx, "count")) ?? 0) + 1);
         gate.dropResponses();
       });
       const rejected = assert.rejects(running, OutcomeUnknownError);
@@ -250,11 +244,11 @@ forEachServer("The client's atomic() transactions", (server) => {
     });
     await assert.rejects(running, {
       etcdCode: "tooManyOps",
-      message: /depends on 129 keys and writes 129.*--max-txn-ops/,
+      message: /depends on 0 keys and writes 129.*--max-txn-ops/,
     });
     await store.put("bad", "{");
     await assert.rejects(
-      store.atomic((tx) => tx.getJson("bad")),
+      store.atomic((tx) => tx.view(store.view("", json())).get("bad")),
       { name: "InvalidValueError", key: `${server.namespace}bad` },
     );
   });
@@ -307,10 +301,10 @@ forEachServer("The client's atomic() transactions", (server) => {
       return clients[index % clients.length]!.atomic(
         async (tx) => {
           const [source, target] = await Promise.all(
-            [from, to].map((account) => tx.getJson<number>(`${account}`)),
+            [from, to].map((account) => getNumber(tx, `${account}`)),
           );
-          tx.putJson(`${from}`, source! - amount);
-          tx.putJson(`${to}`, target! + amount);
+          putJson(tx, `${from}`, source! - amount);
+          putJson(tx, `${to}`, target! + amount);
         },
         { timeoutMs },
       );

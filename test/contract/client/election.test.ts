@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Leadership, LockLostError, LockTimeoutError, prefix } from "../../../src/client/index.ts";
 import { findProgram } from "../../support/harness/index.ts";
@@ -31,6 +32,21 @@ forEachServer("The client's leader elections", (server) => {
     await server.process.ready(60_000);
     assert.equal((await campaign).signal.aborted, false);
     assert.equal(retries[0], server.process.endpoint);
+  });
+
+  it("a waiting candidate reports each lost connection once", async () => {
+    await server.connect().election("scheduler").campaign("a", { ttl: 600 });
+    const client = server.connect();
+    const errors: Error[] = [];
+    const election = client.election("scheduler").on("retry", (error) => errors.push(error));
+    election.campaign("b", { ttl: 600 }).catch(() => undefined);
+    while ((await client.kv.range("scheduler/")).count < 2);
+    // The candidate starts its second watch after one more read, which this round trip outlasts.
+    await client.put("other", "");
+    await Promise.all([once(election, "retry"), server.process.kill()]);
+    server.process.spawn();
+    await server.process.ready(60_000);
+    assert.equal(new Set(errors).size, errors.length);
   });
 
   it("run() campaigns again after a loss and after an outage, but only when the callback has returned", async () => {
@@ -110,7 +126,7 @@ forEachServer("The client's leader elections", (server) => {
       [undefined, { done: false, value: undefined }],
     );
     const [seen, first] = await Promise.all([observed(), election.campaign("a")]);
-    assert.deepEqual([seen, (await election.leader())?.revision], ["a", first.revision]);
+    assert.deepEqual([seen, (await election.leader())?.token], ["a", first.token]);
     await assert.rejects(election.campaign("b", { waitMs: 0 }), LockTimeoutError);
     const campaign = election.campaign("c");
     assert.deepEqual(await Promise.all([observed(), first.proclaim("a2")]), ["a2", undefined]);

@@ -53,10 +53,10 @@ forEachServer("The client's everyday calls", (server) => {
     assert.equal((await store.delete("a", { ifRevision: revision })).deleted, 1);
   });
 
-  it("put() requires the key not to exist if the ifRevision option is explicitly set to undefined", async () => {
+  it("put() requires the key not to exist if ifRevision is 0", async () => {
     const store = server.connect();
-    await store.put("a", "1", { ifRevision: undefined });
-    await assert.rejects(store.put("a", "2", { ifRevision: undefined }), ConflictError);
+    await store.put("a", "1", { ifRevision: 0 });
+    await assert.rejects(store.put("a", "2", { ifRevision: 0 }), ConflictError);
   });
 
   it("lets exactly one of several concurrent create calls succeed, and revokes the leases of the others", async () => {
@@ -77,14 +77,11 @@ forEachServer("The client's everyday calls", (server) => {
   it("list() reads all pages at the revision of the first page, although keys change meanwhile", async () => {
     const store = server.connect();
     const keys = Array.from({ length: 10 }, (_, index) => `job/${index}`);
-    await store
-      .txn()
-      .do(...keys.map((key) => op.put(key, "old")))
-      .commit();
+    await store.txn({ then: keys.map((key) => op.put(key, "old")) });
     const seen = [];
     for await (const kv of store.list(prefix("job/"), { pageSize: 3 })) {
       seen.push(`${kv.keyString()}=${kv.string()}`);
-      await store.txn().do(op.delete("job/8"), op.put("job/9", "new"), op.put("job/99", "new")).commit();
+      await store.txn({ then: [op.delete("job/8"), op.put("job/9", "new"), op.put("job/99", "new")] });
     }
     assert.deepEqual(
       seen,
@@ -106,7 +103,7 @@ forEachServer("The client's everyday calls", (server) => {
 
   it("list() fails with an error that names the prefix if its revision is compacted between pages", async () => {
     const store = server.connect();
-    await store.txn().do(op.put("job/1", ""), op.put("job/2", "")).commit();
+    await store.txn({ then: [op.put("job/1", ""), op.put("job/2", "")] });
     const listing = store.list(prefix("job/"), { pageSize: 1 })[Symbol.asyncIterator]();
     await listing.next();
     await server.connectAsRoot().kv.compact((await store.put("other", "")).revision);
@@ -120,19 +117,15 @@ forEachServer("The client's everyday calls", (server) => {
   it("keeps ranges, transactions and watches of a namespace inside its prefix", async () => {
     const store = server.connect();
     const shop = store.namespace("shop/");
-    await store
-      .txn()
-      .do(op.put("shop", "outside"), op.put("shop0", "outside"), op.put("a", "outside"))
-      .commit();
+    await store.txn({
+      then: [op.put("shop", "outside"), op.put("shop0", "outside"), op.put("a", "outside")],
+    });
     const watcher = shop.watch(allKeys, { previous: true });
     await watcher.created;
     await store.put("shop0", "still outside");
     await shop.put("a", "1");
-    const nested = shop
-      .txn()
-      .if(compare.value("a").equals("1"))
-      .do(op.put("a", "2", { previous: true }));
-    const [result] = (await shop.txn().do(op.txn(nested)).commit()).responses;
+    const nested = { if: [compare.value("a").equals("1")], then: [op.put("a", "2", { previous: true })] };
+    const [result] = (await shop.txn({ then: [op.txn(nested)] })).responses;
     const put = result?.kind === "txn" && result.responses[0];
     assert.equal(put && put.kind === "put" && put.previous?.keyString(), "a");
     for (const range of [allKeys, prefix(""), fromKey("a"), between("", "z")])

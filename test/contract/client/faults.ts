@@ -26,10 +26,10 @@ export function unknownOutcome(): OutcomeUnknownError {
 
 /** Replaces the next transaction of any client by `intercept`, which can call `send` at any later time. */
 export function interceptNextTxn(intercept: <T>(send: () => Promise<T>) => Promise<T>): void {
-  const { rawTxn } = KvClient.prototype;
-  KvClient.prototype.rawTxn = function (request) {
-    KvClient.prototype.rawTxn = rawTxn;
-    return intercept(() => rawTxn.call(this, request));
+  const { commit } = KvClient.prototype;
+  KvClient.prototype.commit = function (request) {
+    KvClient.prototype.commit = commit;
+    return intercept(() => commit.call(this, request));
   };
 }
 

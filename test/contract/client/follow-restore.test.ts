@@ -144,7 +144,7 @@ for (const kind of ["metastore", "etcd"] as const) {
         waiter.catch(() => undefined);
         await until(async () => (await writer.kv.range(prefix("kept/"))).count === 2);
         const waiterRevision = (await writer.kv.range("kept")).header.revision;
-        await lease.put(`attached/${lease.id.toString(16)}`, "");
+        await client.put(`attached/${lease.id.toString(16)}`, "", { lease });
         for (const key of ["changed", "removed", "taken"]) await session.register(`svc/${key}`, "old");
         await writer.put("svc/attached", "app", { lease: (await writer.get("svc/taken"))!.lease });
         await save();
@@ -185,7 +185,7 @@ for (const kind of ["metastore", "etcd"] as const) {
           await untilEqual(() => [scene.lease.signal.aborted, scene.kept.signal.aborted], [true, true]);
           await assert.rejects(scene.kept.put("fenced", ""), { name: "LockLostError" });
           await scene.kept.release();
-          assert.ok((await scene.waiter).revision > scene.waiterRevision);
+          assert.ok((await scene.waiter).token > scene.waiterRevision);
         });
 
       it("aborts the AbortSignal of a lock that is missing from the backup", async () => {
@@ -235,7 +235,7 @@ for (const kind of ["metastore", "etcd"] as const) {
         if (choice < 65) return writer.kv.put(randomKey(), value);
         if (choice < 85) return writer.kv.delete(randomKey());
         if (choice < 87) return writer.kv.delete(prefix(`random/${random.below(20)}/`));
-        return writer.txn().do(op.put("random/left", value), op.put("random/right", value)).commit();
+        return writer.txn({ then: [op.put("random/left", value), op.put("random/right", value)] });
       }
       async function writeMany(count: number, label: string, hasFaults: boolean): Promise<void> {
         for (let index = 0; index < count; index++) {

@@ -1,6 +1,7 @@
 /** Checks `follow`: current values, changes, and recovery from outages and compactions. */
 
 import assert from "node:assert/strict";
+import { z } from "zod";
 import {
   allKeys,
   type InvalidValueError,
@@ -20,10 +21,7 @@ async function take<T>(iterator: AsyncIterator<T, void>, count: number): Promise
 }
 
 const putMany = (store: Namespace, keys: readonly string[]) =>
-  store
-    .txn()
-    .do(...keys.map((key) => op.put(key, "1")))
-    .commit();
+  store.txn({ then: keys.map((key) => op.put(key, "1")) });
 
 forEachServer("Following a key range", (server) => {
   let gate: Gate;
@@ -152,7 +150,7 @@ forEachServer("Following a key range", (server) => {
   it("following a typed view of keys throws InvalidValueError if a stored value cannot be parsed", async () => {
     const store = server.connect();
     const { revision } = await store.put("n/a", "1");
-    const changes = store.view("n/", json<number>()).follow();
+    const changes = store.view("n/", json(z.number())).follow();
     assert.deepEqual(await take(changes, 2), [
       { type: "put", key: "a", value: 1, revision },
       { type: "synced", revision },
@@ -166,7 +164,7 @@ forEachServer("Following a key range", (server) => {
     await store.put("n/a", "{");
     const { revision } = await store.put("n/b", "2");
     const errors: InvalidValueError[] = [];
-    const changes = store.view("n/", json<number>()).follow({ onInvalid: (error) => errors.push(error) });
+    const changes = store.view("n/", json(z.number())).follow({ onInvalid: (error) => errors.push(error) });
     assert.deepEqual(await take(changes, 1), [{ type: "put", key: "b", value: 2, revision }]);
     assert.deepEqual(
       errors.map(({ key }) => key),

@@ -68,7 +68,7 @@ forEachServer("history, changes and diff", (server) => {
   it("changes() yields the events of exactly the given revisions and ends, whether or not later events exist", async () => {
     const store = server.connect();
     const { revision: from } = await store.put("a", "1");
-    await store.txn().do(op.put("a", "2"), op.put("b", "1")).commit();
+    await store.txn({ then: [op.put("a", "2"), op.put("b", "1")] });
     await store.delete(allKeys);
     const to = (await server.connectAsRoot().put("unrelated", "")).revision;
     assert.deepEqual(await changesOf(store, { from: from + 1, to: from + 1 }), ["put a -", "put b -"]);
@@ -114,11 +114,7 @@ forEachServer("history, changes and diff", (server) => {
   it("diff() keeps comparing the same two revisions across several pages, even while the keys are being deleted", async () => {
     const store = server.connect();
     const keys = Array.from({ length: 100 }, (_, index) => `k${100 + index}`);
-    const writeAll = (value: string) =>
-      store
-        .txn()
-        .do(...keys.map((key) => op.put(key, value)))
-        .commit();
+    const writeAll = (value: string) => store.txn({ then: keys.map((key) => op.put(key, value)) });
     const from = (await writeAll("old")).header.revision;
     await writeAll("new");
     const seen: string[] = [];

@@ -14,6 +14,7 @@ import {
   type MetaStoreError,
   op,
   prefix,
+  text,
 } from "../../../src/client/index.ts";
 import { Connection } from "../../../src/client/transport/connection.ts";
 import { createDeferred } from "../../../src/lib/async/deferred.ts";
@@ -47,10 +48,7 @@ forEachServer("The client's distributed locks", (server) => {
     const client = server.connect();
     let holder = await client.lock("job", { ttl });
     const [first] = await queueOf(client);
-    assert.deepEqual(
-      [holder.key, holder.revision],
-      [`job/${first!.lease.toString(16)}`, first!.createRevision],
-    );
+    assert.deepEqual([holder.key, holder.token], [`job/${first!.lease.toString(16)}`, first!.createRevision]);
     const waiters = [];
     for (const length of [2, 3]) {
       waiters.push(server.connect().lock("job", { ttl }));
@@ -60,7 +58,7 @@ forEachServer("The client's distributed locks", (server) => {
       const release = holder.release();
       assert.ok(holder.signal.reason instanceof LockLostError);
       const [next] = await Promise.all([waiter, release, holder.release()]);
-      assert.ok(next.revision > holder.revision && !next.signal.aborted);
+      assert.ok(next.token > holder.token && !next.signal.aborted);
       assert.equal(holder.remainingMs, 0);
       holder = next;
     }
@@ -87,7 +85,7 @@ forEachServer("The client's distributed locks", (server) => {
   it("lock() does not treat an existing key under the lock's prefix as its own just because the key has the same lease", async () => {
     const client = server.connect();
     const lease = await client.lease({ ttl });
-    await lease.put(`job/${lease.id.toString(16)}`, "");
+    await client.put(`job/${lease.id.toString(16)}`, "", { lease });
     await assert.rejects(client.lock("job", { lease, waitMs: 0 }), LockTimeoutError);
     assert.equal((await queueOf(client)).length, 1);
   });
@@ -163,7 +161,7 @@ forEachServer("The client's distributed locks", (server) => {
     const lock = await client.lock("job", { ttl });
     assert.deepEqual(
       (await queueOf(client)).map((kv) => kv.createRevision),
-      [lock.revision],
+      [lock.token],
     );
   });
 
@@ -200,7 +198,7 @@ forEachServer("The client's distributed locks", (server) => {
     await server.connect().leases.revoke(lease.id);
     await Promise.all([client.delete(deleted!.key), rejection, holder.release()]);
     const lock = await waiter;
-    assert.ok(lock.revision > deleted!.createRevision);
+    assert.ok(lock.token > deleted!.createRevision);
     await lock.put("now", "held");
   });
 
@@ -294,11 +292,10 @@ forEachServer("The client's distributed locks", (server) => {
     const lock = await client.lock("job", { ttl });
     const { revision } = await lock.put("a", "1");
     assert.equal((await client.get("a"))?.modRevision, revision);
-    const result = await lock
-      .txn()
-      .if(compare.version("a").equals(0))
-      .else(op.range("a"), op.put("b", "2"))
-      .commit();
+    const result = await lock.txn({
+      if: [compare.version("a").equals(0)],
+      else: [op.range("a"), op.put("b", "2")],
+    });
     assert.deepEqual([result.succeeded, result.header.revision], [false, revision + 1]);
     assert.equal(result.responses[0]?.kind === "range" && result.responses[0].kvs[0]?.keyString(), "a");
     assert.equal((await lock.delete("b")).deleted, 1);
@@ -311,8 +308,9 @@ forEachServer("The client's distributed locks", (server) => {
       put: (lock) => lock.put("a", "new", { ttl }),
       create: (lock) => lock.create("b", "new"),
       delete: (lock) => lock.delete("a"),
-      txn: (lock) => lock.txn().do(op.put("a", "then")).else(op.put("a", "else")).commit(),
+      txn: (lock) => lock.txn({ then: [op.put("a", "then")], else: [op.put("a", "else")] }),
       atomic: (lock) => lock.atomic((tx) => tx.put("a", "new")),
+      view: (lock) => lock.view(client.view("", text)).put("a", "new"),
     };
     for (const [kind, write] of Object.entries(writes)) {
       const lock = await client.lock("job", { ttl });
@@ -321,6 +319,30 @@ forEachServer("The client's distributed locks", (server) => {
       await assert.rejects(write(lock), expected);
       assert.deepEqual([(await client.get("a"))?.string(), await client.get("b")], ["kept", undefined]);
     }
+  });
+
+  it("a view of a lock writes under the view's prefix while the lock is held, and afterwards only reads", async () => {
+    const client = server.connect();
+    const states = client.view("app/states/", text);
+    const lock = await client.namespace("app/").lock("job", { ttl });
+    const fenced = lock.view(states);
+    await Promise.all([fenced.create("a", "1"), fenced.put("b", "2")]);
+    await assert.rejects(fenced.create("a", "2"), {
+      name: "ExistsError",
+      key: `${server.namespace}app/states/a`,
+    });
+    await fenced.update("a", (value) => `${value}0`);
+    assert.equal((await fenced.delete("b")).deleted, 1);
+    assert.throws(() => lock.view(client.view("other/", text)), /outside the lock's namespace/);
+    await lock.release();
+    for (const write of [
+      () => fenced.put("a", "late"),
+      () => fenced.create("b", "late"),
+      () => fenced.update("a", () => "late"),
+      () => fenced.delete("a"),
+    ])
+      await assert.rejects(write, { name: "LockLostError" });
+    assert.deepEqual([(await fenced.get("a"))?.value, await states.get("b")], ["10", undefined]);
   });
 
   it("fenced writes take the options of ordinary writes, and give the same results and errors", async () => {
@@ -372,6 +394,7 @@ forEachServer("The client's distributed locks", (server) => {
           // The next renewal is due after a third of the TTL.
           await clock.fire(ttl * 250, ttl * 334);
           await assert.rejects(other.lock("job", { waitMs: 0 }), LockTimeoutError);
+          await lock.view(client.view("", text)).put("a", "typed step");
           await lock.atomic((tx) => tx.put("a", "last step"));
           return (await client.get("a"))!.string();
         };

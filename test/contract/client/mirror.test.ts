@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { setImmediate as nextIteration } from "node:timers/promises";
-import { json, op, prefix } from "../../../src/client/index.ts";
+import { allKeys, json, op, prefix } from "../../../src/client/index.ts";
 import { startCluster } from "../../../src/testing/index.ts";
 import { untilEqual } from "../../support/harness/polling.ts";
 import { compactAll, Gate } from "./follow-fixture.ts";
@@ -42,11 +42,7 @@ forEachServer("The client's in-memory copy of a prefix (mirror)", (server) => {
   it("a local copy of a prefix never shows a partly applied transaction or reload, even if values are decoded asynchronously", async () => {
     const store = server.connect();
     const keys = Array.from({ length: 50 }, (_, index) => `m/${index}`);
-    const writeAll = (value: string) =>
-      store
-        .txn()
-        .do(...keys.map((key) => op.put(key, value)))
-        .commit();
+    const writeAll = (value: string) => store.txn({ then: keys.map((key) => op.put(key, value)) });
     const states = new Set<string>();
     let observe = (): void => undefined;
     const codec = json(async (value) => {
@@ -185,7 +181,9 @@ forEachServer("The client's in-memory copy of a prefix (mirror)", (server) => {
   it("a local copy of a prefix emits an error if the user has lost read permission by the time it reconnects", async () => {
     const { auth } = server.connectAsRoot();
     await auth.roleGrantPermission(user.name, "read", prefix("temporary/"));
-    const mirror = await server.connect({ endpoints: gate.endpoint, namespace: "temporary/" }).mirror("");
+    const mirror = await server
+      .connect({ endpoints: gate.endpoint, namespace: "temporary/" })
+      .mirror(allKeys);
     const failed = once(mirror, "error");
     await auth.roleRevokePermission(user.name, prefix("temporary/"));
     gate.shut();

@@ -34,12 +34,12 @@ function eventsOf(session: Session): string[] {
 /** Fails the transactions that compare `key` with a server's error, until `mock.restoreAll()` is called. */
 function rejectTxnsOf(key: string, name: ErrorName): void {
   const { grpc, text } = errorTable[name];
-  const { rawTxn } = KvClient.prototype;
-  const rejecting: typeof rawTxn = function (this: KvClient, request, ...others) {
-    if (!request.compare[0]?.key.endsWith(key)) return rawTxn.call(this, request, ...others);
+  const { commit } = KvClient.prototype;
+  const rejecting: typeof commit = function (this: KvClient, request, ...others) {
+    if (!request.compare[0]?.key.endsWith(key)) return commit.call(this, request, ...others);
     return Promise.reject(new MetaStoreError({ grpc, message: text, endpoint: "" }));
   };
-  mock.method(KvClient.prototype, "rawTxn", rejecting);
+  mock.method(KvClient.prototype, "commit", rejecting);
 }
 
 /** Ends the time for which a session waits after a revocation, unless that time has already passed. */
@@ -53,7 +53,7 @@ forEachServer("The client's lease objects and sessions", (server) => {
   it("revoking a lease aborts its AbortSignal and deletes its keys", async () => {
     const client = server.connect();
     const lease = await client.lease({ ttl: 600 });
-    const { revision } = await lease.put("a", "1");
+    const { revision } = await client.put("a", "1", { lease });
     const kv = await client.get("a");
     assert.deepEqual([kv?.lease, kv?.modRevision, lease.ttl], [lease.id, revision, 600]);
     assert.ok(lease.remainingMs > 400_000 && lease.remainingMs <= 600_000);
@@ -61,29 +61,35 @@ forEachServer("The client's lease objects and sessions", (server) => {
     assert.ok(lease.signal.reason instanceof LeaseLostError);
     await Promise.all([revocation, lease[Symbol.asyncDispose]()]);
     assert.deepEqual([await client.get("a"), lease.remainingMs], [undefined, 0]);
-    await assert.rejects(lease.put("a", "2"), { name: "LeaseLostError", key: `${server.namespace}a` });
+    await assert.rejects(client.put("a", "2", { lease }), {
+      name: "LeaseLostError",
+      key: `${server.namespace}a`,
+    });
   });
 
   it("a lease object notices at its next write or renewal that another client revoked the lease, and can still be disposed", async () => {
     const [client, other] = [server.connect(), server.connect()];
     const [written, renewed] = [await client.lease({ ttl: 600 }), await client.lease({ ttl: 2 })];
     for (const { id } of [renewed, written]) await other.leases.revoke(id);
-    await assert.rejects(written.put("a", "1"), LeaseLostError);
+    await assert.rejects(client.put("a", "1", { lease: written }), LeaseLostError);
     assert.ok(written.signal.aborted);
     await untilAborted(renewed.signal);
     for (const lease of [written, renewed]) await lease[Symbol.asyncDispose]();
   });
 
-  it("a session stores strings and bytes unchanged and other values as JSON, and keeps its keys until it is closed", async () => {
+  it("a session stores strings and bytes, rejects other values, and keeps its keys until it is closed", async () => {
     const client = server.connect();
     const session = client.session({ ttl: 600 });
-    const values = { text: "a", bytes: Buffer.from("b"), object: { url: "c" }, gone: 1, taken: 2 };
+    const values = { text: "a", bytes: Buffer.from("b"), gone: "1", taken: "2" };
     await Promise.all(Object.entries(values).map(([key, value]) => session.register(key, value)));
     await Promise.all([once(session, "lost"), client.put("taken", "by another client")]);
     for (const key of ["gone", "taken", "unknown"]) await session.unregister(key);
-    await assert.rejects(session.register("bad", undefined), /TypeError: session.register: the value/);
+    await assert.rejects(
+      session.register("bad", { url: "c" } as never),
+      /TypeError: session.register: the value/,
+    );
     const others = { taken: "by another client" };
-    assert.deepEqual(await contentsOf(client), { text: "a", bytes: "b", object: '{"url":"c"}', ...others });
+    assert.deepEqual(await contentsOf(client), { text: "a", bytes: "b", ...others });
     session.on("lost", () => assert.fail("closing is not a loss"));
     await Promise.all([session.close(), session[Symbol.asyncDispose]()]);
     assert.deepEqual(await contentsOf(client), others);
@@ -95,7 +101,7 @@ forEachServer("The client's lease objects and sessions", (server) => {
     const client = server.connect({ connectTimeoutMs: 30_000 }, clock);
     const session = client.session({ ttl: 600 });
     const events = eventsOf(session);
-    for (const [key, value] of ["a1", "a2", "b1"]) await session.register(key!, value);
+    for (const [key, value] of ["a1", "a2", "b1"]) await session.register(key!, value!);
     await session.unregister("b");
     const [lost, restored] = [once(session, "lost"), once(session, "restored")];
     await client.leases.revoke(session.leaseId!);
@@ -282,7 +288,7 @@ forEachServer("The client's lease objects and sessions", (server) => {
       const client = require("metastore-kv").connect(${JSON.stringify(options)});
       (async () => {
         const lease = await client.lease({ ttl: 600 });
-        await lease.put("leased", "1");
+        await client.put("leased", "1", { lease });
         await client.session({ ttl: 600 }).register("registered", "1");
         const leadership = await client.election("election").campaign("1", { lease });
         await client.lock("lock", { ttl: 600, marginMs: 1 });

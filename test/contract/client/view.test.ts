@@ -82,7 +82,7 @@ forEachServer("Typed views", (server) => {
 
   it("update() ends on its timeout or AbortSignal even while its callback is still computing the new value", async () => {
     const clock = new TestClock();
-    const counters = server.connect({}, clock).view("", json<number>());
+    const counters = server.connect({}, clock).view("", json(z.number()));
     const never = new Promise<number>(() => undefined);
     const outlastTimeout = () => {
       clock.advance(60_000);
@@ -121,28 +121,24 @@ forEachServer("Typed views", (server) => {
     const store = server.connectAsRoot().namespace(server.namespace);
     const emptyStart = { key: "", rangeEnd: "\0", prevKv: false };
     const condition = { ...compare.version(allKeys).equals(0), key: "" } as never;
-    const nested = { case: "txn", request: store.txn().if(condition).request() } as const;
+    const nested = op.txn({ if: [condition] });
     for (const call of [
       () => store.kv.range(""),
       () => store.kv.put("", ""),
       () => store.kv.delete(""),
-      () => store.txn().if(compare.version("").equals(0)).commit(),
-      () => store.txn().if(condition).commit(),
-      () => store.txn().do(nested).commit(),
-      () => store.txn().do(op.range("")).commit(),
-      () =>
-        store
-          .txn()
-          .do({ case: "deleteRange", request: emptyStart } as never)
-          .commit(),
+      () => store.txn({ if: [compare.version("").equals(0)] }),
+      () => store.txn({ if: [condition] }),
+      () => store.txn({ then: [nested] }),
+      () => store.txn({ then: [op.range("")] }),
+      () => store.txn({ then: [{ case: "deleteRange", request: emptyStart } as never] }),
     ])
       await assert.rejects(call, /key is not provided/, String(call));
-    for (const target of ["", Buffer.alloc(0), new KeyRange("" as never, allKeys.end)])
+    for (const target of ["", Buffer.alloc(0), new KeyRange("" as never, allKeys.rangeEnd)])
       assert.throws(() => store.watch(target), /^TypeError: watch: the key must not be empty/);
   });
 
   it("update() applies each of 30 concurrent read-modify-write operations on a key exactly once", async () => {
-    const counters = server.connect().view("counters/", json<number>());
+    const counters = server.connect().view("counters/", json(z.number()));
     await Promise.all(
       Array.from({ length: 30 }, () => counters.update("a", (count) => count + 1, { initial: 0 })),
     );
@@ -151,45 +147,41 @@ forEachServer("Typed views", (server) => {
 
   it("update() changes a key's value but keeps its lease", async () => {
     const store = server.connect();
-    const counters = store.view("", json<number>());
+    const counters = store.view("", json(z.number()));
     await counters.put("a", 1, { ttl: 300 });
     const { lease } = (await store.get("a"))!;
     await counters.update("a", (count) => count + 1);
     assert.equal((await store.get("a"))?.lease, lease);
   });
 
-  it("a typed view does not let a schema convert a value twice, whichever way the value is written back", async () => {
+  it("a typed view stores a schema's input, whatever it has read before", async () => {
     const store = server.connect();
     const schema = z.object({
       wait: z.number().transform((seconds) => seconds * 1000),
       runs: z.number().default(0),
     });
     const jobs = store.view("", json(schema));
-    await jobs.create("a", { wait: 20 });
-    await jobs.put("a", { wait: 30 });
-    const { value, revision } = await jobs.update("a", (job) => ({ ...job, runs: job.runs + 1 }));
-    assert.deepEqual(value, { wait: 30_000, runs: 1 });
-    const read = (await jobs.get("a"))!.value;
-    for (const writeBack of [
-      () => jobs.update("a", (job) => ({ ...job, wait: job.wait * 2 })),
-      () => jobs.update("b", (job) => job, { initial: value }),
-      () => jobs.put("a", { ...read, runs: 2 }),
-      () => jobs.put("a", { ...read, runs: 2 }, { ifRevision: revision }),
-      () => jobs.create("b", read),
+    await jobs.create("a", { wait: 30 });
+    const { value } = await jobs.update("a", (job, { runs }) => ({ wait: job.wait * 2, runs: runs + 1 }));
+    assert.deepEqual(value, { wait: 60_000, runs: 1 });
+    assert.deepEqual((await jobs.get("a"))?.value, value);
+    assert.deepEqual([...(await readAll(store))], [["a", '{"wait":60,"runs":1}']]);
+    await jobs.put("a", { wait: 60_000 });
+    const body = { wait: 1, isAdmin: true };
+    for (const write of [
+      () => jobs.put("a", body),
+      () => jobs.create("b", body),
+      () => jobs.update("a", () => body),
     ])
-      await assert.rejects(
-        writeBack,
-        { name: "InvalidValueError", message: /the field "wait"/ },
-        String(writeBack),
-      );
-    assert.deepEqual([...(await readAll(store))], [["a", '{"wait":30,"runs":1}']]);
+      await assert.rejects(write, { name: "InvalidValueError", message: /drops the field "isAdmin"/ });
+    assert.deepEqual([...(await readAll(store))], [["a", '{"wait":60000}']]);
   });
 
   it("update() rejects a missing key unless an initial value is given", async () => {
     await assert.rejects(
       server
         .connect()
-        .view("", json<number>())
+        .view("", json(z.number()))
         .update("a", (count) => count),
       NotFoundError,
     );

@@ -108,10 +108,8 @@ describe("The web console's changes view", function () {
   it("restores a binary value and deletes a created key, and leaves out the keys outside the prefix", async () => {
     const binary = Buffer.from([0xff, 0, 0xfe]);
     await root.kv.put("shop/mixed/a", binary);
-    const txn = await root.kv.commit({
-      compare: [],
-      success: ["shop/mixed/a", "shop/mixed/b", "elsewhere"].map((key) => op.put(key, "new")),
-      failure: [],
+    const txn = await root.txn({
+      then: ["shop/mixed/a", "shop/mixed/b", "elsewhere"].map((key) => op.put(key, "new")),
     });
     await openRevert("shop/mixed/", txn.header.revision, "root");
     await says("It leaves out 1 key that the revision changed elsewhere.");

@@ -39,14 +39,14 @@ function transfer(workload: Workload, client: MetaStoreClient): Promise<void> {
   const amount = 1 + prng.below(20);
   return workload.recordWrite("transfer", (receiptKey, id) =>
     client.atomic(async (tx) => {
-      const balanceOf = async (key: string): Promise<number> => (await tx.getJson<number>(key))!;
+      const balanceOf = async (key: string): Promise<number> => Number((await tx.get(key))?.string());
       await balanceOf(accounts[from]!);
       await sleep(prng.below(300));
       const balances = await Promise.all(accounts.map(balanceOf));
       const total = balances.reduce((sum, balance) => sum + balance);
       if (total !== TOTAL_BALANCE) workload.violate(`a transaction read a total balance of ${total}`);
-      tx.putJson(accounts[from]!, balances[from]! - amount);
-      tx.putJson(accounts[to]!, balances[to]! + amount);
+      tx.put(accounts[from]!, String(balances[from]! - amount));
+      tx.put(accounts[to]!, String(balances[to]! + amount));
       tx.put(receiptKey, id);
     }),
   );

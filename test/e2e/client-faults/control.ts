@@ -1,7 +1,7 @@
 /** The control of the suite: clients with deliberate bugs, and the violations that the checks must report for them. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { type MetaStoreClient, MetaStoreError, op } from "../../../src/client/index.ts";
+import { type MetaStoreClient, MetaStoreError, op, type RequestOp } from "../../../src/client/index.ts";
 import { OUTAGE_MS_MAX } from "./availability.ts";
 import { accounts } from "./checks.ts";
 import type { Fault } from "./faults.ts";
@@ -74,15 +74,15 @@ function breakCalls(client: MetaStoreClient): void {
   // two transfers do not overlap in every run.
   const isDropped = every(3);
   replace(client, "atomic", async (_, body) => {
-    const txn = client.txn();
+    const operations: RequestOp[] = [];
     await body({
-      getJson: async (key: string) => Number((await client.get(key))?.string()),
+      get: (key: string) => client.get(key),
       list: async (range: string) => (await client.kv.range(range)).kvs,
-      put: (key: string, value: string) => txn.do(op.put(key, value)),
-      putJson: (key: string, value: number) => isDropped() || txn.do(op.put(key, String(value))),
-      delete: (key: string) => txn.do(op.delete(key)),
+      put: (key: string, value: string) =>
+        (accounts.includes(key) && isDropped()) || operations.push(op.put(key, value)),
+      delete: (key: string) => operations.push(op.delete(key)),
     });
-    await txn.commit();
+    await client.txn({ then: operations });
   });
 }
 
@@ -108,9 +108,9 @@ function breakStreams(client: MetaStoreClient): void {
 function breakRecipes(client: MetaStoreClient): void {
   // The work starts after the lock has been released, and its writes are not fenced.
   replace(client, "withLock", async (withLock, name, work, options) => {
-    const revision = await withLock(name, (lock: { revision: number }) => lock.revision, options);
+    const token = await withLock(name, (lock: { token: number }) => lock.token, options);
     const put = (key: string, value: string) => client.kv.put(key, value);
-    await work({ revision, signal: new AbortController().signal, put, atomic: client.atomic });
+    await work({ token, signal: new AbortController().signal, put, atomic: client.atomic });
   });
   replace(client, "session", (create, ...args) =>
     Object.assign(create(...args), { unregister: async () => {} }),

@@ -36,7 +36,7 @@ async function hold(workload: Workload, queue: QueueName, lock: Lock): Promise<v
     if (!lock.signal.aborted) untilMs = nowMs;
   };
   const sampler = setInterval(sampleSignal, 50);
-  const [key, token] = [`fenced/${queue}`, String(lock.revision)];
+  const [key, token] = [`fenced/${queue}`, String(lock.token)];
   const putAtomically = (receiptKey: string, id: string): Promise<void> =>
     lock.atomic((tx) => {
       tx.put(key, token);
@@ -51,7 +51,7 @@ async function hold(workload: Workload, queue: QueueName, lock: Lock): Promise<v
   }
   clearInterval(sampler);
   sampleSignal();
-  journal.holds.push({ contender: workload.name, queue, token: lock.revision, fromMs, untilMs });
+  journal.holds.push({ contender: workload.name, queue, token: lock.token, fromMs, untilMs });
   journal.count(`${queue}: acquired`);
   if (lock.signal.aborted && !workload.stopping.aborted) journal.count(`${queue}: lost while held`);
 }

@@ -299,10 +299,7 @@ async function createCertificates(folder: string): Promise<{ flags: string[]; tl
 async function prepareStore({ endpoint }: Member): Promise<void> {
   await using client = connect({ endpoints: endpoint, namespace, timeoutMs: STEP_MS_MAX });
   const balance = String(TOTAL_BALANCE / accounts.length);
-  await client
-    .txn()
-    .do(...accounts.map((key) => op.put(key, balance)))
-    .commit();
+  await client.txn({ then: accounts.map((key) => op.put(key, balance)) });
   for (const { name, password } of [root, user]) {
     await client.auth.userAdd(name, password);
     await client.auth.roleAdd(name);

@@ -50,8 +50,8 @@ class Counter {
       try {
         const before = compare.value(key).equals(String(this.count));
         const next = op.put(key, String(this.count + 1));
-        await this.#client.kv.txn({ timeoutMs: 1_500 }).if(before).do(next).commit();
-        this.count = Number((await this.#client.kv.get(key))!.string());
+        await this.#client.txn({ if: [before], then: [next] }, { timeoutMs: 1_500 });
+        this.count = Number((await this.#client.get(key))!.string());
       } catch (error) {
         if (!(error instanceof MetaStoreError)) throw error;
       }
@@ -141,7 +141,7 @@ async function assertWatchAndLeaseSurvive(cluster: Cluster, options: ConnectOpti
       Array.from({ length: counter.count }, (_, index) => index + 1),
     );
     assert.ok(observer.silenceMs < silenceMsMax, `the watch was silent for ${observer.silenceMs} ms`);
-    assert.equal((await direct.kv.get("survival/lease"))?.version, 1);
+    assert.equal((await direct.get("survival/lease"))?.version, 1);
   } finally {
     client.destroy();
     direct.destroy();

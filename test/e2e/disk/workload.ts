@@ -61,17 +61,16 @@ export class Workload {
     }
     const [counter, deleted] = [counterOf(writer), deletedBy(writer, step)];
     this.sent = { ...this.sent, [writer]: Math.max(step, this.sent[writer]) };
-    const { succeeded } = await client.kv
-      .txn()
-      .if(compare.version(counter).equals(step - 1))
-      .do(
+    const { succeeded } = await client.txn({
+      if: [compare.version(counter).equals(step - 1)],
+      then: [
         op.put(counter, String(step)),
         op.put(keyOf(writer, step), contentOf(writer, step), writer === "leased" ? { lease: LEASE_ID } : {}),
         ...(deleted === undefined ? [] : [op.delete(deleted)]),
-      )
-      .commit();
+      ],
+    });
     if (!succeeded) {
-      const found = (await client.kv.get(counter))?.version ?? 0;
+      const found = (await client.get(counter))?.version ?? 0;
       assert.equal(found, step, `${writer} is at step ${found}, but step ${step - 1} was acknowledged`);
     }
     this.#acknowledge({ [writer]: step });
@@ -135,7 +134,7 @@ export class Workload {
     const { compactRevision } = this.acknowledged;
     if (compactRevision > 1) {
       await client.kv
-        .get("any", { revision: compactRevision - 1 })
+        .range("any", { revision: compactRevision - 1 })
         .then(
           () => assert.fail(`lost the acknowledged compaction at revision ${compactRevision}`),
           ignoreCompacted,

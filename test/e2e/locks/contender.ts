@@ -73,7 +73,7 @@ async function holdOnce(queue: QueueName): Promise<void> {
   let fencedOut = 0;
   for (let steps = 1 + prng.below(4); steps > 0 && !lock.signal.aborted; steps--) {
     sampleSignals();
-    const write = lock.put(`fenced/${queue}`, String(lock.revision), { timeoutMs: 10_000 });
+    const write = lock.put(`fenced/${queue}`, String(lock.token), { timeoutMs: 10_000 });
     // The write is sent only after the event loop runs again, when another contender may be the holder.
     if (prng.below(25) === 0) blockEventLoop(options.lease.ttl * (500 + prng.below(1_000)));
     await write.catch((error) => {
@@ -88,7 +88,7 @@ async function holdOnce(queue: QueueName): Promise<void> {
   const untilMs = heldUntilMs.get(lock)!;
   heldUntilMs.delete(lock);
   const times = Number.isFinite(untilMs) ? { fromMs, untilMs } : { fromMs };
-  const hold: Omit<Hold, "contender"> = { queue, token: lock.revision, ...times, wasLost, fencedOut };
+  const hold: Omit<Hold, "contender"> = { queue, token: lock.token, ...times, wasLost, fencedOut };
   console.log(JSON.stringify(hold));
 }
 

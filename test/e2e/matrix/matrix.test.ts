@@ -49,7 +49,7 @@ async function exercise(row: Row, deployment: Deployment): Promise<void> {
     await write();
     const { members } = await untilSucceeds(() => deployment.client.cluster.memberList(), WAIT_LIMIT_MS);
     assert.equal(members.filter(({ isLearner }) => !isLearner).length, row.size);
-    const read = deployment.asAnonymous(({ kv }) => kv.get("any"));
+    const read = deployment.asAnonymous(({ kv }) => kv.range("any"));
     await (row.auth === "none" ? read : assert.rejects(read, /user name is empty|permission denied/));
   };
 

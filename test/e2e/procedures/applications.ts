@@ -144,7 +144,7 @@ export class Applications {
       assertMatches(name, this.#model, keys());
     }
     const stored = (key: string | Buffer) => site.admin.namespace(NAMESPACE).get(key);
-    const isHeld = async ({ key, revision }: Lock) => (await stored(key))?.createRevision === revision;
+    const isHeld = async ({ key, token }: Lock) => (await stored(key))?.createRevision === token;
     await site.eventually("the election has a leader", async () => {
       assert.ok(this.#leadership?.signal.aborted === false, "no candidate has won");
       assert.ok(await isHeld(this.#leadership), "the leader has not noticed that its key is gone");
@@ -191,11 +191,10 @@ export class Applications {
     return key;
   }
 
-  #checkToken(kind: "lock" | "election", { revision }: Lock): void {
+  #checkToken(kind: "lock" | "election", { token }: Lock): void {
     const last = this.#tokens[kind];
-    if (revision <= last)
-      this.#site.fail(`the fencing token of the ${kind} went from ${last} to ${revision}`);
-    this.#tokens[kind] = revision;
+    if (token <= last) this.#site.fail(`the fencing token of the ${kind} went from ${last} to ${token}`);
+    this.#tokens[kind] = token;
   }
 
   /** Lists and watches, as the client's guide says. */

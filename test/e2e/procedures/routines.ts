@@ -136,7 +136,7 @@ export async function keepPlanAndExport(scenario: Scenario): Promise<void> {
   scenario.plans.push({ file: plan, keys, history: model.history });
   const [key, file] = [scenario.newName("data/exported"), `${scenario.newName("kept/export")}.jsonl`];
   await scenario.put(key, "exported");
-  await site.expect(0, "export", `--prefix=${key}`, `--file=${file}`, IN_NAMESPACE);
+  await site.expect(0, "export", key, `--file=${file}`, IN_NAMESPACE);
   await scenario.put(key, "changed");
   scenario.exports.push({ file, key, history: model.history });
 }

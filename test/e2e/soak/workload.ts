@@ -118,12 +118,11 @@ export class Workload {
     txn: () =>
       this.#withEntry(async (entry) => {
         const value = this.#newValue();
-        const { header, succeeded, responses } = await this.#client
-          .txn()
-          .if(compare.modRevision(entry.key).equals(entry.modRevision))
-          .do(op.range(entry.key), op.put(entry.key, value))
-          .else(op.range(entry.key))
-          .commit();
+        const { header, succeeded, responses } = await this.#client.txn({
+          if: [compare.modRevision(entry.key).equals(entry.modRevision)],
+          then: [op.range(entry.key), op.put(entry.key, value)],
+          else: [op.range(entry.key)],
+        });
         assert.ok(responses[0]?.kind === "range");
         entry.observe(responses[0].kvs[0]);
         if (succeeded) entry.acknowledge(header.revision, value);

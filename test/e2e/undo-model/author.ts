@@ -66,10 +66,7 @@ export class Author {
 
   async #commit(operations: readonly RequestOp[], note: string | undefined): Promise<void> {
     try {
-      const { header, responses } = await this.#client
-        .txn({ note })
-        .do(...operations)
-        .commit();
+      const { header, responses } = await this.#client.txn({ then: operations }, { note });
       if (responses.some((response) => !("deleted" in response) || response.deleted > 0))
         this.#model.acknowledged.set(header.revision, { author: this.name, note });
     } catch (error) {
@@ -93,7 +90,7 @@ export class Author {
     // A restore brings back the keys of earlier holders, so the name is new for each client.
     const name = `locks/${this.name}${this.#lockLease.id % 1_000_000n}`;
     this.#lock = await this.#client.lock(name, isLeaseKept ? { lease: this.#lockLease } : { ttl: 3_600 });
-    this.#model.acknowledged.set(this.#lock.revision, { author: this.name });
+    this.#model.acknowledged.set(this.#lock.token, { author: this.name });
     this.#model.releases.set(this.#lock.leaseId.toString(16), { author: this.name });
   }
 }

@@ -33,12 +33,7 @@ export class OtherClients {
   async commit(operations: readonly RequestOp[] = [], lease = 0n): Promise<number> {
     const marker = op.put(`${this.#history.markerPrefix}${lease}`, "", { lease });
     const batch = operations.slice(0, limits.txnOpsMax - 1);
-    const { header } = await untilSucceeds(() =>
-      this.#client
-        .txn()
-        .do(marker, ...batch)
-        .commit(),
-    );
+    const { header } = await untilSucceeds(() => this.#client.txn({ then: [marker, ...batch] }));
     if (operations.length > batch.length) return this.commit(operations.slice(batch.length), lease);
     await until(() => this.#history.revision >= header.revision, "the watch has delivered the write");
     return header.revision;

@@ -47,10 +47,9 @@ describe("Encrypted backups and export --snapshot", function () {
     compacted = (await client.kv.put("ns/app/a", "a known value")).header.revision;
     await client.kv.compact(compacted);
     await client.kv.delete("ns/app/gone");
-    await client.kv
-      .txn()
-      .do(op.put("ns/app/z", Buffer.from([0xff, 0])), op.put("ns/app/lock", "", { lease: id }))
-      .commit();
+    await client.txn({
+      then: [op.put("ns/app/z", Buffer.from([0xff, 0])), op.put("ns/app/lock", "", { lease: id })],
+    });
     recipient = (await ok("archive keygen @key.txt")).trim();
     await ok("snapshot save @plain.snap LIVE");
     await ok(`snapshot save --encrypt-to ${recipient} @secret.age LIVE`);

@@ -4,11 +4,12 @@ import assert from "node:assert/strict";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Connected } from "../../../src/cli/base-command.ts";
-import { editKey, Hierarchy, type HierarchyEntry } from "../../../src/cli/browse/index.ts";
-import { treeLines } from "../../../src/cli/browse/tree-lines.ts";
+import { Hierarchy, type HierarchyEntry } from "../../../src/cli/browse/index.ts";
 import { formatErrorReport, toErrorReport } from "../../../src/cli/errors/error-report.ts";
 import * as library from "../../../src/client/index.ts";
 import { usageOf } from "../../../src/commands/du.ts";
+import { editKey } from "../../../src/commands/edit.ts";
+import { treeLines } from "../../../src/commands/ls.ts";
 import { fromUtf8 } from "../../../src/lib/bytes.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
@@ -42,10 +43,7 @@ describe("The CLI commands for browsing and editing keys", function () {
       const puts = Array.from({ length: 100 }, (_, index) =>
         library.op.put(`l/${batch % 3}/${batch}-${index}`, ""),
       );
-      await client
-        .txn()
-        .do(...puts)
-        .commit();
+      await client.txn({ then: puts });
     }
     let keysRead = 0;
     const range: typeof client.kv.range = async (...args) => {
@@ -117,7 +115,7 @@ describe("The CLI commands for browsing and editing keys", function () {
 
   const readingWith = (range: typeof client.kv.range): Connected => ({
     ...connected,
-    client: { kv: { range }, txn: () => client.txn() } as library.MetaStoreClient,
+    client: { kv: { range }, txn: client.txn.bind(client) } as library.MetaStoreClient,
   });
 
   it("edit stores nothing if the cluster has begun a new history meanwhile", async () => {

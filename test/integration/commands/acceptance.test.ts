@@ -228,6 +228,9 @@ describe("CLI commands against a single server", function () {
       ["--debug put k v", "expected a command, but got --debug", "put the command before its flags; .*"],
       ["help nosuch", 'unknown command "nosuch"', "metastore --help"],
       ["stop", 'unknown command "stop"', "stop a server gracefully with Ctrl-C, .*"],
+      ["undo", 'unknown command "undo"', "metastore revert REV; .*"],
+      ["archive log", 'unknown command "archive log"', "metastore log PREFIX --archive .*"],
+      ["get a --jq .b", "unknown flag --jq", "pipe the output into jq, .*"],
       ["get a --prefx", "unknown flag --prefx", "--prefix"],
       ["put -dash val", "unknown flag -dash", 'if a key or value starts with a dash, put "--" before it; .*'],
       ["put k two words", 'unexpected argument "words"', "quote keys and values .*"],
@@ -313,16 +316,16 @@ describe("CLI commands against a single server", function () {
     assert.match(rejected.stderr, /nothing was stored/);
     assert.equal((await run(["put", "c", "2", "--if-value", "1"])).exitCode, 0);
     assert.equal((await run(["put", "c", "3", "--if-rev", "1"])).exitCode, 6);
-    assert.equal((await client.kv.get("c"))?.string(), "2");
+    assert.equal((await client.get("c"))?.string(), "2");
   });
 
   it("del treats several arguments as separate keys, not as a range", async () => {
     for (const key of ["d1", "d2", "d3"]) await client.kv.put(key, "x");
     assert.equal(await text(["del", "d1", "d3", "--prev"]), "2\nd1\tx\nd3\tx\n");
-    assert.equal((await client.kv.get("d2"))?.string(), "x");
+    assert.equal((await client.get("d2"))?.string(), "x");
     assert.equal(await text(["del", "d", "--prefix", "--dry-run"]), "1\nd2\tx\n");
     assert.equal((await run(["del", "", "--prefix"])).exitCode, 2);
-    assert.equal((await client.kv.get("d2"))?.string(), "x");
+    assert.equal((await client.get("d2"))?.string(), "x");
   });
 
   it("parses --prev-kv=true as a boolean flag, not as a flag and a key", async () => {
@@ -349,7 +352,7 @@ describe("CLI commands against a single server", function () {
       const { exitCode, stderr } = await run(["del", ...args, "--must-exist"]);
       assert.deepEqual([exitCode, stderr], [3, `Error: ${message}\n`]);
     }
-    assert.equal(await client.kv.get("there"), undefined);
+    assert.equal(await client.get("there"), undefined);
   });
 
   it("txn accepts text, YAML and JSON", async () => {
@@ -362,7 +365,7 @@ describe("CLI commands against a single server", function () {
     assert.equal(JSON.parse(second.stdout.toString("utf8")).succeeded, true, second.stderr);
     const json = '{"if":[{"key":"t","version":99}],"then":["del t"]}';
     assert.equal((await run(["txn"], json)).exitCode, 6);
-    assert.equal((await client.kv.get("t"))?.string(), "3");
+    assert.equal((await client.get("t"))?.string(), "3");
   });
 
   it("txn deletes every key only with --yes", async () => {
@@ -370,16 +373,16 @@ describe("CLI commands against a single server", function () {
     const document = '{"then":[{"delete":{"key":"","prefix":true}}]}';
     const { exitCode, stderr } = await run(["txn"], document);
     assert.equal(exitCode, 2, stderr);
-    assert.notEqual(await client.kv.get("survivor"), undefined);
+    assert.notEqual(await client.get("survivor"), undefined);
     assert.equal((await run(["txn", "--yes"], document)).exitCode, 0);
-    assert.equal(await client.kv.get("survivor"), undefined);
+    assert.equal(await client.get("survivor"), undefined);
   });
 
   it("del in a batch requires --yes to delete from the smallest key, a zero byte", async () => {
     await client.kv.put("survivor", "1");
     const { exitCode, stderr } = await run(["batch"], 'del "\\0" --from-key\n');
     assert.equal(exitCode, 2, stderr);
-    assert.notEqual(await client.kv.get("survivor"), undefined);
+    assert.notEqual(await client.get("survivor"), undefined);
   });
 
   it("grants, shows, renews and revokes leases, and deletes their keys", async () => {
@@ -393,7 +396,7 @@ describe("CLI commands against a single server", function () {
     assert.equal(await text(["lease", "keep-alive", id, "--once"]), `lease ${id} keepalived with TTL(60)\n`);
     assert.ok((await text(["lease", "list"])).split("\n").includes(id));
     assert.equal((await run(["lease", "revoke", id])).exitCode, 0);
-    assert.equal(await client.kv.get("leased"), undefined);
+    assert.equal(await client.get("leased"), undefined);
     assert.equal((await run(["lease", "show", id])).exitCode, 3);
     assert.equal(await text(["lease", "revoke", id]), `lease ${id} already expired or revoked\n`);
     assert.equal((await run(["lease", "revoke", id])).exitCode, 0);
@@ -446,10 +449,10 @@ describe("CLI commands against a single server", function () {
   it("version prints the client and server versions", async () => {
     const version = JSON.parse(await text(["version", "-w", "json"]));
     assert.match(version.client, /^\d+\.\d+\.\d+/);
-    assert.match(version.server, /^3\./);
-    assert.equal(version.metastoreVersion, version.client);
+    assert.match(version.etcdApi, /^3\./);
+    assert.equal(version.server, version.client);
     const [member] = JSON.parse(await text(["cluster", "status", "-o", "json"])).members;
-    assert.deepEqual([member.metastoreVersion, member.version], [version.client, version.server]);
+    assert.deepEqual([member.metastoreVersion, member.version], [version.server, version.etcdApi]);
   });
 
   it("version names the endpoint that responded if the first endpoint is down", async () => {

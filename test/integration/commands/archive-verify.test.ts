@@ -2,11 +2,10 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { connect, type MetaStoreClient } from "../../../src/client/index.ts";
 import { until } from "../../support/harness/polling.ts";
-import { freePort } from "../../support/harness/ports.ts";
 import { run } from "../grammar/in-process.ts";
 import { cleanUp, startCli, startTestServer, temporaryFolder } from "../support/cli-process.ts";
 
-describe("An archive of a member with authentication, behind grpc-proxy", function () {
+describe("An archive of a member with authentication", function () {
   this.timeout(120_000);
   const clients: MetaStoreClient[] = [];
   after(() => {
@@ -18,10 +17,8 @@ describe("An archive of a member with authentication, behind grpc-proxy", functi
     const { endpoint } = await startTestServer({
       flags: ["--listen-peer-urls=http://127.0.0.1:0", "--bcrypt-cost=4"],
     });
-    const proxy = `127.0.0.1:${await freePort()}`;
-    await startCli(["grpc-proxy", "start", "--listen-addr", proxy, "--endpoints", endpoint]);
     const [root, other] = ["root", "other"].map((name) => {
-      clients.push(connect({ endpoints: proxy, user: { name, password: "password" }, timeoutMs: 60_000 }));
+      clients.push(connect({ endpoints: endpoint, user: { name, password: "password" }, timeoutMs: 60_000 }));
       return clients.at(-1)!;
     }) as [MetaStoreClient, MetaStoreClient];
     await root.ready();
@@ -33,7 +30,7 @@ describe("An archive of a member with authentication, behind grpc-proxy", functi
     });
 
     const url = join(temporaryFolder(), "archive");
-    const connection = ["--endpoints", proxy, "--user", "root:password", "--timeout", "60s"];
+    const connection = ["--endpoints", endpoint, "--user", "root:password", "--timeout", "60s"];
     await startCli([
       "archive",
       "run",

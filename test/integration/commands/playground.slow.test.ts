@@ -35,7 +35,7 @@ describe("metastore playground", function () {
     const { playground, ready } = await play(1);
     const client = connect({ endpoints: ready.endpoints });
     await client.kv.put("greeting", "hello");
-    assert.equal((await client.kv.get("greeting"))?.string(), "hello");
+    assert.equal((await client.get("greeting"))?.string(), "hello");
     client.destroy();
     assert.match(await (await fetch(ready.console)).text(), /<div id="console">/);
     assert.ok(existsSync(join(ready.dataDir, "n1")));

@@ -20,15 +20,12 @@ function readMigrationCommands(): [toMetaStore: string, serve: string, toEtcd: s
   return blocks.map((block) => block.trim().replaceAll("\n", " && ")) as [string, string, string];
 }
 
-async function putMany({ kv }: MetaStoreClient): Promise<void> {
+async function putMany(client: MetaStoreClient): Promise<void> {
   for (let first = 0; first < MANY_KEYS; first += KEYS_PER_TXN) {
     const puts = Array.from({ length: KEYS_PER_TXN }, (_, i) =>
       op.put(`many/${first + i}`, `value ${first + i}`),
     );
-    await kv
-      .txn()
-      .do(...puts)
-      .commit();
+    await client.txn({ then: puts });
   }
 }
 
@@ -44,19 +41,17 @@ async function enableAuth({ auth }: MetaStoreClient): Promise<void> {
 }
 
 /** Writes a varied history: puts, leases, deletions, several keys in one revision, and a compaction in the middle. */
-async function fill({ kv, leases }: MetaStoreClient): Promise<void> {
+async function fill(client: MetaStoreClient): Promise<void> {
+  const { kv, leases } = client;
   const granted = [await leases.grant(3_000), await leases.grant(4_000)];
   for (let i = 0; i < 60; i++) {
     const value = `${i}`.padEnd(i * 37, "v");
     const { id } = granted[i % 2]!;
-    await kv
-      .txn()
-      .do(
-        ...[0, 1, 2].map((part) =>
-          op.put(`key/${(i * 7 + part) % 80}`, value, part === 0 ? { lease: id } : {}),
-        ),
-      )
-      .commit();
+    await client.txn({
+      then: [0, 1, 2].map((part) =>
+        op.put(`key/${(i * 7 + part) % 80}`, value, part === 0 ? { lease: id } : {}),
+      ),
+    });
     if (i % 5 === 0) await kv.delete(`key/${i}`);
   }
   await kv.compact(40);
@@ -117,9 +112,9 @@ describe("Migration as in docs/operations/migrate-from-etcd.md", function () {
 
   async function assertHolds(endpoint: string, content: unknown): Promise<void> {
     assert.deepEqual(await contentOf(clientOf(endpoint, root)), content);
-    const { kv } = clientOf(endpoint, alice);
-    assert.equal((await kv.get("many/1"))?.string(), "value 1");
-    await assert.rejects(kv.get("many/2"), { code: "PERMISSION_DENIED" });
+    const asAlice = clientOf(endpoint, alice);
+    assert.equal((await asAlice.get("many/1"))?.string(), "value 1");
+    await assert.rejects(asAlice.get("many/2"), { code: "PERMISSION_DENIED" });
   }
 
   it(`preserves ${MANY_KEYS} keys, history, leases, users, roles and hashes from etcd to MetaStore and back`, async () => {

@@ -169,13 +169,12 @@ describe("snapshot commands", function () {
     const writers = Array.from({ length: 8 }, async (_, writer) => {
       while (!isOver) {
         // Write both keys in one revision, so that a consistent snapshot has both or neither.
-        await client.kv
-          .txn()
-          .do(
+        await client.txn({
+          then: [
             op.put(`load/a/${writer}/${writes % 200}`, `${writes}`),
             op.put(`load/b/${writer}/${writes % 200}`, `${writes}`),
-          )
-          .commit();
+          ],
+        });
         writes++;
       }
     });
@@ -275,8 +274,8 @@ describe("snapshot commands", function () {
     const { revision } = JSON.parse(await succeeds(["snapshot", "status", backup, "-o", "json"]));
     for (const endpoint of endpoints) {
       const { kv, maintenance, leases } = clientOf(endpoint);
-      assert.equal((await kv.get("after"))?.string(), "restore");
-      assert.equal((await kv.get("key/7"))?.string().trimEnd().startsWith("value 32"), true);
+      assert.equal((await kv.range("after")).kvs[0]?.string(), "restore");
+      assert.equal((await kv.range("key/7")).kvs[0]?.string().trimEnd().startsWith("value 32"), true);
       const hash = (await clientOf(server.endpoint).maintenance.hashKv(revision)).hash;
       assert.equal((await maintenance.hashKv(revision)).hash, hash);
       assert.equal((await leases.list()).length, 1);
@@ -391,7 +390,7 @@ describe("snapshot commands", function () {
     assert.ok(firstRevision >= floor, String(firstRevision));
     assert.equal(forkRevision, revision);
     assert.equal((await kv.put("k", "v")).header.revision, firstRevision + 1);
-    await assert.rejects(kv.get("k", { revision }), /compacted/);
+    await assert.rejects(kv.range("k", { revision }), /compacted/);
     const again = await run(["watch", "k", "--rev", String(revision)], restored.endpoint);
     assert.equal(again.exitCode, 8, again.err);
     await restored.stop();

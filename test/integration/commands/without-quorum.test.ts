@@ -9,8 +9,8 @@ import { makeCertificates } from "../../../src/cli/certs/certificate-directory.t
 import { exitCode } from "../../../src/cli/errors/exit-codes.ts";
 import type { MetaStoreClient } from "../../../src/client/index.ts";
 import { decodeAuthenticateResponse, encodeAuthenticateRequest } from "../../../src/codec/index.ts";
+import { localLoginHeader } from "../../../src/lib/api/local-login.ts";
 import { errorTable } from "../../../src/lib/errors.ts";
-import { localLoginHeader } from "../../../src/lib/rest/local-login.ts";
 import { rpcTable } from "../../../src/server/api/index.ts";
 import { startCluster, type TestCluster, type TestMember } from "../../../src/testing/index.ts";
 import { until } from "../../support/harness/polling.ts";

@@ -1,12 +1,6 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
-import {
-  allKeys,
-  connect,
-  type MetaStoreClient,
-  TimeCompactedError,
-  text,
-} from "../../../src/client/index.ts";
+import { allKeys, CompactedError, connect, type MetaStoreClient, text } from "../../../src/client/index.ts";
 import { limits } from "../../../src/lib/limits.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { findProgram, ServerProcess } from "../../support/harness/index.ts";
@@ -92,9 +86,9 @@ describe("The client's lookup of revisions by commit time", function () {
     const [firstTime, time] = await client.commitTimes([first, second]);
     assert.equal(firstTime, undefined);
     assert.deepEqual(await client.oldest(), { revision: second, time });
-    const expected = { etcdCode: "compacted", oldestRevision: second, oldestTime: time };
+    const expected = { etcdCode: "compacted", compactRevision: second, oldestTime: time };
     await assert.rejects(client.get("app/colour", { at: between }), expected);
-    await assert.rejects(client.revisionAt(new Date(-1)), TimeCompactedError);
+    await assert.rejects(client.revisionAt(new Date(-1)), CompactedError);
     assert.equal(await client.revisionAt(time!), second);
   });
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { connect, type MetaStoreClient, prefix, type Stamp } from "../../../src/client/index.ts";
+import type { History } from "../../../src/lib/api/rest-types.ts";
 import { limits } from "../../../src/lib/limits.ts";
-import type { History } from "../../../src/lib/rest/types.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { findProgram, ServerProcess } from "../../support/harness/index.ts";
 import { skip } from "../../support/harness/skip.ts";
@@ -74,7 +74,7 @@ for (const storage of ["memory", "rocksdb"]) {
         atomic: (key) => noted.atomic((tx) => tx.put(key, ""), { note }),
         update: (key) => view.update(key, String, { note, initial: "" }),
         lockPut: (key) => lock.put(key, "", { note }),
-        leasePut: (key) => lease.put(key, "", { note }),
+        leasePut: (key) => noted.put(key, "", { lease, note }),
       };
       for (const [key, write] of Object.entries(writes)) {
         await write(key);

@@ -43,11 +43,7 @@ describe("Shell completion", function () {
     cluster = await startCluster({ members: 1, flags: { "max-txn-ops": 2_000 } });
     const many = Array.from({ length: 700 }, (_, index) => `many/a${1_000 + index}`);
     const all = [...keys, Buffer.from("i/\xff/a", "latin1"), ...many, "many/b"];
-    await cluster
-      .connect()
-      .kv.txn()
-      .do(...all.map((key) => op.put(key, "")))
-      .commit();
+    await cluster.connect().txn({ then: all.map((key) => op.put(key, "")) });
     folder = temporaryFolder();
     const { endpoints } = cluster;
     const contexts = {

@@ -103,9 +103,9 @@ END`,
   });
 
   it("with the readOnly setting, the client sends a transaction only if neither branch writes", async () => {
-    const { kv } = cluster.connect({ ...root, readOnly: true });
-    await kv.txn().do(op.range("a")).commit();
-    await assert.rejects(kv.txn().do(op.range("a")).else(op.put("a", "1")).commit(), {
+    const reader = cluster.connect({ ...root, readOnly: true });
+    await reader.txn({ then: [op.range("a")] });
+    await assert.rejects(reader.txn({ then: [op.range("a")], else: [op.put("a", "1")] }), {
       code: "PERMISSION_DENIED",
       outcome: "not-applied",
     });

@@ -21,8 +21,8 @@ describe("The definitions of all commands", () => {
   before(async () => {
     for (const [name, load] of Object.entries(commands)) {
       const { args, flags } = (await load()).default as { args?: Definitions; flags?: Definitions };
-      // The flags of these servers are etcd's.
-      if (name !== "serve" && name !== "grpc-proxy") all.push({ name, args: args ?? {}, flags: flags ?? {} });
+      // The flags of the server are etcd's.
+      if (name !== "serve") all.push({ name, args: args ?? {}, flags: flags ?? {} });
     }
   });
 
@@ -62,7 +62,7 @@ describe("The definitions of all commands", () => {
     for (const { name, flags } of all) {
       for (const [flag, definition] of Object.entries(flags)) {
         if (definition.helpValue !== "<time>" && !/^(at|since|until|.*-time)$/.test(flag)) continue;
-        for (const text of ["20m", "20m ago", "2026-01-31T09:00:00Z"])
+        for (const text of ["20m", "20m ago", "2026-01-31T09:00:00Z", "2026-01-31 09:00"])
           assert.ok(
             (await definition.parse(text, {}, { name: flag })) instanceof Date,
             `${name} --${flag} ${text}`,

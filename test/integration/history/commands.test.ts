@@ -66,7 +66,7 @@ for (const kind of ["metastore", "etcd"] as const) {
         "-x",
         "",
       ]);
-      assert.equal((await client.kv.range("/")).header.revision, 5);
+      assert.equal((await client.kv.range("any")).header.revision, 5);
     });
 
     it("history --limit prints the newest changes of a deleted key, with times if the server records them", async () => {
@@ -115,7 +115,10 @@ for (const kind of ["metastore", "etcd"] as const) {
       );
       const totals = "1 created, 0 overwritten, 0 deleted, 0 unchanged, 1 skipped (conflict)";
       assert.equal(stdout, `CREATE\t/cfg/b\nCONFLICT\t/cfg/a\n${totals}\n`);
-      assert.match(stderr, /add --prefix\n.*skipped 1 key that changed again later: "\/cfg\/a"/s);
+      assert.match(
+        stderr,
+        /rollback \/cfg\/ --prefix --rev 2\n.*skipped 1 key that changed again later: "\/cfg\/a"/s,
+      );
     });
 
     it("reading a compacted revision exits with 8 and names the oldest available one, and 'history' warns of missing changes", async () => {

@@ -49,17 +49,13 @@ export function loseNextResponse(
   client: MetaStoreClient,
   meanwhile: (commit: () => Promise<unknown>) => Promise<unknown>,
 ): void {
-  const newTransaction = client.txn.bind(client);
-  client.txn = (options) => {
-    if (options?.note === undefined) return newTransaction(options);
+  const send = client.txn.bind(client);
+  client.txn = async (txn, options) => {
+    const note = options?.note;
+    if (note === undefined) return send(txn, options);
+    client.txn = send;
     // The caller's signal is left out, because it cannot stop a request that is already on its way.
-    const transaction = newTransaction({ note: options.note });
-    client.txn = newTransaction;
-    const commit = transaction.commit.bind(transaction);
-    transaction.commit = async () => {
-      await meanwhile(commit);
-      throw new OutcomeUnknownError({ grpc: 4, message: "timed out", endpoint: "" });
-    };
-    return transaction;
+    await meanwhile(() => send(txn, { note }));
+    throw new OutcomeUnknownError({ grpc: 4, message: "timed out", endpoint: "" });
   };
 }

@@ -54,10 +54,9 @@ describe("LogReader", function () {
   it("lists each revision of several prefixes once, newest first, even if they do not fit in memory", async () => {
     const expected: string[] = [];
     for (let index = 0; index < 20; index++) {
-      const { header } = await store
-        .txn()
-        .do(op.put(`b/${index}`, ""), op.put(`a/${index}`, ""), op.put("c", ""))
-        .commit();
+      const { header } = await store.txn({
+        then: [op.put(`b/${index}`, ""), op.put(`a/${index}`, ""), op.put("c", "")],
+      });
       expected.unshift(
         `${await put(`${"ab"[index % 2]}/single${index}`)} +1 ~0 -0`,
         `${header.revision} +2 ~0 -0`,
@@ -67,13 +66,13 @@ describe("LogReader", function () {
   });
 
   it("lists and follows a revision that is too large for a watch", async () => {
-    const from = (await store.txn().do(op.put("a/1", ""), op.put("a/2", ""), op.put("b", "")).commit()).header
+    const from = (await store.txn({ then: [op.put("a/1", ""), op.put("a/2", ""), op.put("b", "")] })).header
       .revision;
     const entries = (await open()).follow(0, { onLive: () => undefined, onInterrupted: assert.fail });
     await entries.next();
     Object.assign(watchCatchUpLimits, { revisionBytesMax: 1 });
-    const change = store.txn().do(op.delete(prefix("a/")), op.put("b", ""), op.put("c", ""));
-    const to = (await change.commit()).header.revision;
+    const change = store.txn({ then: [op.delete(prefix("a/")), op.put("b", ""), op.put("c", "")] });
+    const to = (await change).header.revision;
     assert.deepEqual(await list(await open()), [`${to} +1 ~1 -2`, `${from} +3 ~0 -0`]);
     assert.equal(lineOf((await entries.next()).value!), `${to} +1 ~1 -2`);
     await entries.return();

@@ -31,12 +31,7 @@ forEachServer("log and blame", (server) => {
   it("list the revisions and keys with escaped notes, summarize a large revision, and include leased keys", async () => {
     const store = server.connect();
     const puts = Array.from({ length: 100 }, (_, index) => op.put(`db/${100 + index}`, "v"));
-    const first = (
-      await store
-        .txn()
-        .do(...puts)
-        .commit()
-    ).header.revision;
+    const first = (await store.txn({ then: puts })).header.revision;
     await server.connectAsRoot().namespace(server.namespace).kv.delete(allKeys, { note: "a\tb\u001b[2J" });
     await store.put("fix", "1", { note: "hotfix" });
     await store.put("lock", "", { ttl: 600 });

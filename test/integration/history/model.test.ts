@@ -4,7 +4,7 @@
  */
 
 import assert from "node:assert/strict";
-import { Spool } from "../../../src/transfer/index.ts";
+import { Spool } from "../../../src/cli/plan/index.ts";
 import { between, type KeyValue, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
 import { planRollback } from "../../../src/undo/index.ts";
@@ -81,10 +81,7 @@ class Model {
     const operations = [...writes].map(([key, put]) =>
       put ? op.put(bytes(key), bytes(put.value), { lease: put.lease }) : op.delete(bytes(key)),
     );
-    const { header } = await this.#client
-      .txn()
-      .do(...operations)
-      .commit();
+    const { header } = await this.#client.txn({ then: operations });
     this.log.push({ revision: header.revision, writes });
   }
 

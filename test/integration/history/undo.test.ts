@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { appendFileSync, readFileSync, statSync, truncateSync } from "node:fs";
-import { assertSameCluster, PlanFile } from "../../../src/cli/plan/index.ts";
+import { PlanFile, Spool } from "../../../src/cli/plan/index.ts";
 import { Journal } from "../../../src/cli/plan/journal.ts";
 import { Plan } from "../../../src/cli/plan/plan.ts";
-import { Spool } from "../../../src/transfer/index.ts";
 import { allKeys, type MetaStoreClient, op } from "../../../src/client/index.ts";
+import { assertSameCluster } from "../../../src/commands/resume.ts";
 import { keySetOf, planRevert, planRollback, Selection } from "../../../src/undo/index.ts";
 import type { SelectionFlagValues } from "../../../src/undo/selection.ts";
 import { readAll } from "../../contract/client/follow-fixture.ts";
@@ -24,8 +24,8 @@ forEachServer("The plans of rollback and revert", (server) => {
 
   async function putAll(keys: Iterable<string>, value: string): Promise<number> {
     const operations = [...keys].map((key) => op.put(key, value));
-    const transaction = store.txn().do(...operations);
-    return (await transaction.commit()).header.revision;
+    const transaction = store.txn({ then: operations });
+    return (await transaction).header.revision;
   }
   const contents = async () => Object.fromEntries(await readAll(store));
   const currentRevision = async () => (await store.kv.range("a")).header.revision;
@@ -114,8 +114,8 @@ forEachServer("The plans of rollback and revert", (server) => {
       "/registry/secrets/gone/a",
     ] as const;
     for (const key of keys) await store.put(key, "");
-    const mistake = store.txn().do(op.delete(keys[0]), op.put(keys[1], "changed"), op.delete(keys[2]));
-    const plan = await revert((await mistake.commit()).header.revision);
+    const mistake = store.txn({ then: [op.delete(keys[0]), op.put(keys[1], "changed"), op.delete(keys[2])] });
+    const plan = await revert((await mistake).header.revision);
     assert.deepEqual(await write(store, plan), [
       `overwrite ${keys[1]}`,
       `create ${keys[2]}`,
@@ -125,7 +125,7 @@ forEachServer("The plans of rollback and revert", (server) => {
 
   it("reverts a change again after its revert was undone", async () => {
     await putAll("ab", "old");
-    const mistake = (await store.txn().do(op.put("a", "bad"), op.delete("b")).commit()).header.revision;
+    const mistake = (await store.txn({ then: [op.put("a", "bad"), op.delete("b")] })).header.revision;
     await write(store, await revert(mistake));
     await write(store, await revert(mistake + 1));
     assert.deepEqual(await write(store, await revert(mistake)), ["overwrite a", "create b"]);

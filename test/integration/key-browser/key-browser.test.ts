@@ -51,10 +51,7 @@ describe("The interactive key browser (metastore browse)", function () {
     cluster = await startCluster({ members: 1, flags: { "max-txn-ops": 5_000 } });
     client = cluster.connect({ timeoutMs: 30_000 });
     const puts = Array.from({ length: 5_000 }, (_, at) => library.op.put(`many/${10_000 + at}`, ""));
-    await client
-      .txn()
-      .do(...puts)
-      .commit();
+    await client.txn({ then: puts });
   });
   afterEach(() => browser?.close());
   after(() => cluster.close());
@@ -66,7 +63,7 @@ describe("The interactive key browser (metastore browse)", function () {
     await shows(/▸ +a +●[\s\S]*first/);
     await client.put("live/a", "second", { note: "\u001b[2J" });
     await shows(/by 127\.0\.0\.1: \\x1b\[2J[\s\S]*second/);
-    await client.txn().do(library.op.delete("live/a"), library.op.put("live/b", "")).commit();
+    await client.txn({ then: [library.op.delete("live/a"), library.op.put("live/b", "")] });
     await shows(/▸ +a +✖[\s\S]*The key was deleted/);
   });
 

@@ -44,10 +44,7 @@ describe("metastore mirror (copies keys to another cluster), from etcd to MetaSt
       const puts = Array.from({ length: 100 }, (_, i) =>
         op.put(keyOf(first + i), `${first + i}`.padEnd(100, ".")),
       );
-      await source
-        .txn()
-        .do(...puts)
-        .commit();
+      await source.txn({ then: puts });
     }
     const writing = new AbortController();
     cleanUps.push(() => writing.abort());

@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { ExitWith } from "../../../src/cli/errors/exit-codes.ts";
+import type { HeldSignals } from "../../../src/cli/plan/index.ts";
+import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { Continuity } from "../../../src/mirror/continuity.ts";
 import {
   assertDistinct,
@@ -12,8 +14,6 @@ import {
   runMirror,
   verify,
 } from "../../../src/mirror/index.ts";
-import type { HeldSignals } from "../../../src/cli/plan/index.ts";
-import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { startCluster, startServer, type TestCluster } from "../../../src/testing/index.ts";
 import { findProgram, ServerProcess } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
@@ -99,10 +99,7 @@ describe("metastore mirror (copies keys to another cluster)", function () {
     });
     await watcher.created;
     const transact = (n: number) =>
-      source
-        .txn()
-        .do(..."abcde".split("").map((key) => op.put(`${n % 7}${key}`, String(n))))
-        .commit();
+      source.txn({ then: "abcde".split("").map((key) => op.put(`${n % 7}${key}`, String(n))) });
     const results = await Promise.all(Array.from({ length: 100 }, (_, n) => transact(n)));
     await reaches(await contents(source, ""));
     const last = Math.max(...(await destination.kv.range(prefix(""))).kvs.map((kv) => kv.modRevision));

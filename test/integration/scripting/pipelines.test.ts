@@ -104,7 +104,7 @@ for (const kind of ["MetaStore", "etcd"] as const) {
         'metastore lock deploy -- ./deploy.sh ; metastore elect leader "$HOSTNAME" -- ./run-as-leader.sh',
       );
       await listener.prints('"value":"host-1"', "stdout");
-      const { revision } = (await client.election("leader").leader())!;
+      const { token: revision } = (await client.election("leader").leader())!;
       line.process.stdin!.write("\n");
       assert.equal(await line.exited, 0, line.stderr);
       assert.equal(line.stdout, `deployed\nfence ${revision}\n`);

@@ -32,7 +32,7 @@ describe("data directory shared by two containers", function () {
       const next = await startTestServer(options);
       const nextClient = connect({ endpoints: next.endpoint });
       try {
-        assert.equal((await nextClient.kv.get("b"))?.string(), "2");
+        assert.equal((await nextClient.get("b"))?.string(), "2");
       } finally {
         nextClient.destroy();
         const closed = once(next.process, "close");

@@ -54,7 +54,7 @@ describe("Exit of CLI commands", function () {
     await sleep(2_000);
     server.process.kill("SIGCONT");
     assert.equal((await writing).exitCode, 0);
-    assert.equal((await client.kv.get("unread"))?.string(), "1");
+    assert.equal((await client.get("unread"))?.string(), "1");
     const rejected = await shell("metastore put unread 2 --if-absent | true", env);
     assert.equal(rejected.exitCode, 6);
   });

@@ -39,7 +39,7 @@ describe("client across a kill -9 and restart of its server", function () {
       if (seen.length === 2) break;
     }
     assert.deepEqual(seen, ["k/1=before", "k/2=after"]);
-    assert.equal((await client.kv.get("k/1"))?.string(), "before");
+    assert.equal((await client.get("k/1"))?.string(), "before");
     assert.equal(keepAlive.signal.aborted, false);
     assert.equal((await client.leases.timeToLive(lease.id))?.grantedTtl, 30);
     keepAlive.stop();

@@ -63,14 +63,6 @@ describe("systemd readiness notification", function () {
     assert.equal(JSON.parse(await lineWith("NotifyAccess=all", log)).level, "info");
   });
 
-  for (const command of ["gateway", "grpc-proxy"]) {
-    it(`${command} sends READY=1`, async function () {
-      const { env, heard: received } = await listen(this);
-      await startCli([command, "start", "--listen-addr=127.0.0.1:0"], env);
-      await lineWith("READY=1", received);
-    });
-  }
-
   for (const [condition, env] of [
     ["systemd-notify is missing", { PATH: "/nowhere" }],
     ["nothing listens on NOTIFY_SOCKET", {}],

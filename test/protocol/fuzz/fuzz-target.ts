@@ -2,7 +2,7 @@ import { connect as connectHttp2 } from "node:http2";
 import { connect as connectTcp } from "node:net";
 import { Duplex } from "node:stream";
 import { EXCEPTION_MESSAGE } from "../../../src/lib/exceptions/connection-boundary.ts";
-import { errorLogger } from "../../../src/lib/logger.ts";
+import { silentLogger } from "../../../src/lib/logger.ts";
 import type { Transport, TransportFactory } from "../../../src/server/api/index.ts";
 import { defaultConfig } from "../../../src/server/config/index.ts";
 import { transportOptions } from "../../contract/transport-fixture.ts";
@@ -33,7 +33,13 @@ export class FuzzTarget {
       headerBytesMax: 16_384,
       config: defaultConfig({ concurrentStreamsMax: 100 }),
       clock: new FastClock(SPEEDUP),
-      log: errorLogger((text) => isTransportBug(text) && onException(text)),
+      log: {
+        ...silentLogger,
+        error(message, { error } = {}) {
+          const text = `${message}: ${error instanceof Error ? error.stack : error}`;
+          if (isTransportBug(text)) onException(text);
+        },
+      },
     });
   }
 

@@ -13,6 +13,7 @@ import {
 import { assert } from "../../../src/lib/assert.ts";
 import { createDeferred } from "../../../src/lib/async/deferred.ts";
 import { grpcCode } from "../../../src/lib/errors.ts";
+import { unknownPathText } from "../../../src/server/api/grpc/grpc-server.ts";
 import { Listeners } from "../../../src/server/api/transport/listener.ts";
 import type {
   MethodHandler,
@@ -20,7 +21,6 @@ import type {
   Transport,
   TransportOptions,
 } from "../../../src/server/api/transport/transport.ts";
-import { unknownPathText } from "../../../src/server/api/transport/unknown-path.ts";
 import { type Http2Seam, openHttp2Seam } from "./http2-seam.ts";
 import { enforcePingPolicy } from "./ping-policy.ts";
 import { SessionLiveness } from "./session-liveness.ts";

@@ -633,6 +633,16 @@ describe("An archive", () => {
       assert.equal(exitCode, 0);
     });
 
+    it("shows milliseconds if a period contains no whole second", async () => {
+      // The period is from 0.5 to 0.75 seconds after the start.
+      await addChain([
+        [0.5 / 3_600, 10],
+        [0.75 / 3_600, 20],
+      ]);
+      const { text } = await status(0);
+      assert.match(text, /^ {2}2026-01-01T00:00:00.500Z to 2026-01-01T00:00:00.750Z {2}revisions 10 to 20$/m);
+    });
+
     it("shows where each history forked, and judges its age by the newest", async () => {
       await addUsualChain();
       await addHour(4, 20, restoredAt(4, 2));

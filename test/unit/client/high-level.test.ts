@@ -74,7 +74,7 @@ describe("The client's high-level calls when the server fails", () => {
       unary: { "KV/Range": () => emptyRange, "KV/Txn": timeOut },
     });
     let runs = 0;
-    const view = open({ endpoints: endpoint }).view("", json<number>());
+    const view = open({ endpoints: endpoint }).view("", json(z.number()));
     await assert.rejects(
       view.update("a", () => ++runs, { initial: 0 }),
       OutcomeUnknownError,
@@ -142,8 +142,11 @@ describe("Argument validation in the client's high-level calls", () => {
     [() => client.put("a", "1", { ttl: 5, lease: 1n }), /^put: the options ttl and lease cannot be combined/],
     [() => client.create("a", "1", { ifRevision: 1 } as never), /^create: unknown option "ifRevision"/],
     [() => client.delete(allKeys, { ifRevision: 1 }), /^delete: ifRevision requires a single key/],
-    [() => client.list("p/" as never), /^list: expected a range, not "p\/"; use prefix\("p\/"\)/],
-    [() => client.atomic((tx) => tx.list("p/" as never)), /^tx.list: expected a range/],
+    [
+      () => client.list("p"),
+      /^list: expected a range or a string that ends in "\/", not "p"; use prefix\("p"\)/,
+    ],
+    [() => client.atomic((tx) => tx.list("p")), /^tx.list: expected a range/],
     [() => client.atomic((tx) => tx.view("p/" as never)), /^tx.view: the argument must be a view/],
     [() => client.list(allKeys, { pageSize: 0 }), /^list: pageSize must be a positive integer/],
     [
@@ -152,8 +155,7 @@ describe("Argument validation in the client's high-level calls", () => {
     ],
     [() => client.auth.userDelete(1 as never), /^auth.userDelete: name must be a string/],
     [() => client.watch(undefined as never), /^watch: the key must be a string or a Uint8Array/],
-    [() => client.atomic((tx) => tx.putJson("a", undefined)), /^tx.putJson: JSON cannot represent undefined/],
-    [() => client.atomic((tx) => tx.putJson("", 1)), /^tx.putJson: the key must not be empty/],
+    [() => client.atomic((tx) => tx.put("", "1")), /^tx.put: the key must not be empty/],
     [() => json({} as never), /^json: the validator must be a function or a Standard Schema/],
     [() => connect({ tls: { ca: "ca.pem" } }), /^connect: tls: ca must be the contents of a PEM file/],
   ];

@@ -5,8 +5,8 @@ import {
   encodeHeaderOnlyResponse,
   encodeSnapshotResponse,
 } from "../../../src/codec/index.ts";
+import { localLoginHeader } from "../../../src/lib/api/local-login.ts";
 import { corruptSourceText, errorTable, grpcCode } from "../../../src/lib/errors.ts";
-import { localLoginHeader } from "../../../src/lib/rest/local-login.ts";
 import { startFakeNetwork, stopFakeNetworks } from "../../support/harness/fake-network.ts";
 import { isBlocked, settleIo, until } from "../../support/harness/polling.ts";
 import { freePort } from "../../support/harness/ports.ts";

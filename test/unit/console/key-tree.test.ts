@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { isAllowed, rootOf, watchScope } from "../../../src/console/keys/model/access.ts";
 import { type List, Tree } from "../../../src/console/keys/model/tree.ts";
-import type { Identity } from "../../../src/lib/rest/types.ts";
+import type { Identity } from "../../../src/lib/api/rest-types.ts";
 
 const folder = (path: string) => ({ path, isFolder: true });
 const key = (path: string) => ({ path, isFolder: false });

@@ -7,9 +7,9 @@ import cluster from "node:cluster";
 import { readdirSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
+import { bind } from "../../../src/lib/bind.ts";
 import { errorCode } from "../../../src/lib/errors.ts";
 import { lockFile } from "../../../src/lib/fs/file-lock.ts";
-import { bind } from "../../../src/lib/bind.ts";
 
 if (cluster.isPrimary) {
   const worker = cluster.fork();

@@ -14,7 +14,7 @@ const onWindows = (parent: string, ...files: string[]): string =>
     exists: (path) => files.some((file) => path === `${parent}\\${file}`),
   });
 
-describe("The suggested npm command for installing an optional dependency", () => {
+describe("The suggested command for installing an optional dependency", () => {
   it("passes the project directory as --prefix for a local installation, even if that directory is called lib", () => {
     assert.equal(
       onLinux("/app/lib", "package.json", "node_modules/.bin"),
@@ -40,7 +40,13 @@ describe("The suggested npm command for installing an optional dependency", () =
     assert.equal(onWindows("C:\\My npm", "metastore.cmd"), 'npm install --global --prefix "C:\\My npm" a@1');
   });
 
-  it("has no --prefix if MetaStore was installed by a package manager other than npm", () => {
-    assert.equal(onLinux("/app/node_modules/.pnpm/metastore-kv@0.1.0"), "npm install a@1");
+  it("uses pnpm or Yarn if one of them has installed MetaStore", () => {
+    assert.equal(onLinux("/app/node_modules/.pnpm/metastore-kv@0.1.0"), "pnpm add a@1");
+    assert.equal(onLinux("/home/jo/.yarn/berry/cache/metastore-kv.zip"), "yarn add a@1");
+    assert.equal(onWindows("C:\\app", "package.json", "node_modules\\.bin", "yarn.lock"), "yarn add a@1");
+  });
+
+  it("has no --prefix if the kind of installation is unknown", () => {
+    assert.equal(onLinux("/opt"), "npm install a@1");
   });
 });

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import type { Continuity } from "../../../src/mirror/continuity.ts";
-import { Guard } from "../../../src/mirror/guard.ts";
 import type { KeyValue, MetaStoreClient, TxnResult } from "../../../src/client/index.ts";
 import { fromUtf8 } from "../../../src/lib/bytes.ts";
+import type { Continuity } from "../../../src/mirror/continuity.ts";
+import { Guard } from "../../../src/mirror/guard.ts";
 
 describe("The guard of a mirror's destination", () => {
   it("detects another client's put that precedes its own latest write, although the watch has reported neither", async () => {

@@ -41,7 +41,7 @@ describe("A server that is set up like etcd", function () {
     await assert.rejects(backupOfStopped(fs, data, fixture.folder).next(), usageError(/is missing/));
     await assertReadable(moved);
     const again = await fixture.start({ "wal-dir": moved });
-    assert.equal((await fixture.connect(again).kv.get("a"))?.value.toString(), "only in the log");
+    assert.equal((await fixture.connect(again).get("a"))?.value.toString(), "only in the log");
     assert.deepEqual(
       fixture.logged().filter((message) => message.includes("unexpected file")),
       [],
@@ -75,7 +75,7 @@ describe("A server that is set up like etcd", function () {
       await client.maintenance.alarms();
       await client.maintenance.status();
       await client.cluster.memberList();
-      await assert.rejects(client.kv.get("health"), { etcdCode: "permissionDenied" });
+      await assert.rejects(client.get("health"), { etcdCode: "permissionDenied" });
       await assert.rejects(client.leases.grant(10), { etcdCode: "permissionDenied" });
     } finally {
       client.destroy();

@@ -67,7 +67,7 @@ describe("Metrics of a running server", () => {
     await client.kv.put("a", "1");
     await seen;
     await client.kv.put("a", "2");
-    await client.kv.txn().do(op.put("b", "1"), op.delete("a")).commit();
+    await client.txn({ then: [op.put("b", "1"), op.delete("a")] });
     const { header } = await client.kv.delete("b");
     const lease = await client.leases.grant(60);
     await client.leases.keepAliveOnce(lease.id);

@@ -26,7 +26,7 @@ describe("startServer", () => {
     const server = await fixture.start();
     const client = fixture.connect(server);
     await client.kv.put("a", "1");
-    assert.equal((await client.kv.get("a"))?.value.toString(), "1");
+    assert.equal((await client.get("a"))?.value.toString(), "1");
     const health = await fetch(`http://${server.addresses.client[0]}/health`);
     assert.deepEqual(await health.json(), { health: "true", reason: "" });
   });
@@ -38,7 +38,7 @@ describe("startServer", () => {
       const response = await fetch(origin + path, { method: "POST", body: '{"key":"YQ=="}' });
       assert.deepEqual([response.status, await response.text()], [404, "404 page not found\n"]);
     }
-    assert.equal(await fixture.connect(server).kv.get("a"), undefined);
+    assert.equal(await fixture.connect(server).get("a"), undefined);
     assert.equal((await fetch(`${origin}/health`)).status, 200);
   });
 
@@ -57,7 +57,7 @@ describe("startServer", () => {
     assert.deepEqual([await responseTo(128, put), await responseTo(129, put)], [128, tooMany]);
     assert.deepEqual([await responseTo(129, {}), await responseTo(130, {})], [129, tooMany]);
     await server.close();
-    assert.equal((await fixture.connect(await fixture.start()).kv.get("a"))?.value.toString(), "deep");
+    assert.equal((await fixture.connect(await fixture.start()).get("a"))?.value.toString(), "deep");
   });
 
   it("rejects a request above requestSizeBytesMax with etcd's error, or with gRPC's if the excess is over grpcOverheadBytes", async () => {
@@ -98,7 +98,7 @@ describe("startServer", () => {
     const second = await fixture.start({ "initial-cluster-token": "another" });
     assert.equal(second.memberId, first.memberId);
     assert.equal(second.clusterId, first.clusterId);
-    assert.equal((await fixture.connect(second).kv.get("a"))?.value.toString(), "1");
+    assert.equal((await fixture.connect(second).get("a"))?.value.toString(), "1");
   });
 
   it("keeps its keys across a restart with RocksDB, and fails to start with the other engine", async function () {
@@ -114,10 +114,10 @@ describe("startServer", () => {
       return true;
     });
     const again = fixture.connect(await fixture.start({ storage: "rocksdb" }));
-    assert.equal((await again.kv.get("k49"))?.value.toString(), "49");
-    assert.equal(await again.kv.get("k1"), undefined);
+    assert.equal((await again.get("k49"))?.value.toString(), "49");
+    assert.equal(await again.get("k1"), undefined);
     await again.kv.put("k1", "rewritten");
-    assert.equal((await again.kv.get("k1"))?.value.toString(), "rewritten");
+    assert.equal((await again.get("k1"))?.value.toString(), "rewritten");
   });
 
   it("restarts after a snapshot with RocksDB and a separate WAL directory", async function () {
@@ -128,7 +128,7 @@ describe("startServer", () => {
     for (let i = 0; i < 200; i++) await client.kv.put(`k${i}`, `${i}`);
     await first.close();
     const again = fixture.connect(await fixture.start(flags));
-    assert.equal((await again.kv.get("k199"))?.value.toString(), "199");
+    assert.equal((await again.get("k199"))?.value.toString(), "199");
   });
 
   it("has a single-member cluster at the latest cluster version before it serves clients", async () => {
@@ -290,7 +290,7 @@ describe("startServer", () => {
     });
     const client = fixture.connect(server, { ca: readFileSync(tlsFile("cert")) });
     await client.kv.put("a", "1");
-    assert.equal((await client.kv.get("a"))?.value.toString(), "1");
+    assert.equal((await client.get("a"))?.value.toString(), "1");
     await assert.rejects(fetch(`http://${server.addresses.client[0]}/health`));
   });
 
@@ -315,7 +315,7 @@ describe("startServer", () => {
     assert.match(metrics, /^etcd_server_has_leader 1$/m);
     const key = `http://${server.addresses.keys}/a`;
     await fetch(key, { method: "PUT", body: "1" });
-    assert.equal((await fixture.connect(server).kv.get("a"))?.value.toString(), "1");
+    assert.equal((await fixture.connect(server).get("a"))?.value.toString(), "1");
     assert.equal((await fetch(`http://${server.addresses.metrics[0]}/a`)).status, 404);
   });
 
@@ -333,7 +333,7 @@ describe("startServer", () => {
     await until(() => fixture.logged().includes("completed auto periodic compaction"));
     assert.ok(fixture.logged().some((message) => message.includes("unsafe-no-fsync")));
     for (const message of [
-      "starting an etcd server",
+      "starting a MetaStore server",
       "Skipping defragmentation",
       "serving client traffic insecurely; this is strongly discouraged!",
       "ready to serve client requests",

@@ -24,7 +24,7 @@ describe("The in-process test cluster (startCluster)", function () {
   const clientOf = (cluster: TestCluster, { endpoint }: TestMember): MetaStoreClient =>
     cluster.connect({ endpoints: endpoint, timeoutMs: 30_000 });
   const read = async (client: MetaStoreClient, key: string, serializable = false) =>
-    (await client.kv.get(key, { serializable }))?.string();
+    (await client.get(key, { serializable }))?.string();
 
   it("runs several independent clusters at once", async () => {
     const [one, three] = await Promise.all([start(), start({ members: 3 })]);
@@ -61,7 +61,7 @@ describe("The in-process test cluster (startCluster)", function () {
     const client = clientOf(cluster, leader);
     await client.kv.put("large", "x".repeat(1_000_000));
     await leader.kill();
-    await assert.rejects(client.kv.get("large", { timeoutMs: 50 }));
+    await assert.rejects(client.get("large", { timeoutMs: 50 }));
     const next = await cluster.leader();
     assert.notEqual(next, leader);
     await clientOf(cluster, next).kv.put("a", "while down");
@@ -91,7 +91,7 @@ describe("The in-process test cluster (startCluster)", function () {
     await client.kv.put("a", "old");
     await leader.isolate();
     await clientOf(cluster, await cluster.leader()).kv.put("a", "new");
-    await assert.rejects(client.kv.get("a", { timeoutMs: 100 }));
+    await assert.rejects(client.get("a", { timeoutMs: 100 }));
     assert.equal(await read(client, "a", true), "old");
     await leader.heal();
     assert.equal(await read(client, "a"), "new");
@@ -121,7 +121,7 @@ describe("The in-process test cluster (startCluster)", function () {
     assert.equal(await cluster.compact(), first + 1);
     assert.equal(await cluster.compact(), first + 1);
     for (const member of cluster.members) {
-      const old = clientOf(cluster, member).kv.get("a", { revision: first, serializable: true });
+      const old = clientOf(cluster, member).get("a", { revision: first, serializable: true });
       await assert.rejects(old, /has been compacted/);
     }
     await assert.rejects(cluster.compact(99), /compact\(99\): .*future revision/);
@@ -238,7 +238,7 @@ describe("The in-process test cluster (startCluster)", function () {
     const restart = assert.rejects(cluster.members[1]!.restart(), /was killed|closed/);
     await cluster[Symbol.asyncDispose]();
     await restart;
-    await assert.rejects(client.kv.get("a"), /closed/);
+    await assert.rejects(client.get("a"), /closed/);
     assert.throws(() => cluster.connect(), /is closed/);
     await assert.rejects(cluster.members[0].restart(), /the cluster is closed/);
   });

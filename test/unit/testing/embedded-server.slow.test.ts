@@ -18,9 +18,9 @@ describe("startServer for embedding", function () {
     const client = first.connect();
     await client.kv.put("a", "kept");
     await first[Symbol.asyncDispose]();
-    await assert.rejects(client.kv.get("a"), /closed/);
+    await assert.rejects(client.get("a"), /closed/);
     const second = await startServer({ dataDir });
-    assert.equal((await second.connect().kv.get("a"))?.string(), "kept");
+    assert.equal((await second.connect().get("a"))?.string(), "kept");
     await second.close();
   });
 

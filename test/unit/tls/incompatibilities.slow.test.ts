@@ -7,12 +7,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect, createServer, type TLSSocket } from "node:tls";
 import { certificateProblems, certificatesAt } from "../../../src/cli/certs/certificate-info.ts";
-import {
-  admitConnection,
-  type CertifiedKey,
-  connectTls,
-  incompatibilitiesOf,
-} from "../../../src/tls/index.ts";
+import { type CertifiedKey, connectTls, incompatibilitiesOf } from "../../../src/tls/index.ts";
+import { admitConnection } from "../../../src/tls/verify-peer.ts";
 import { listenOnLoopback } from "../../support/harness/ports.ts";
 import { certificate, createCa, requireOpenssl } from "./tls-fixture.ts";
 

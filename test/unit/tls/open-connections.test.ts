@@ -10,8 +10,8 @@ import {
   listeningOptions,
   secureServer,
   type TlsMaterial,
-  type Trust,
 } from "../../../src/tls/index.ts";
+import type { Trust } from "../../../src/tls/source.ts";
 import { listenOnLoopback } from "../../support/harness/ports.ts";
 import { caFile, certificate, createCa, serialsOf } from "./tls-fixture.ts";
 

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect, createServer, type TLSSocket } from "node:tls";
-import { admitConnection, certificateOf, verifiedCommonName } from "../../../src/tls/index.ts";
+import { certificateOf, verifiedCommonName } from "../../../src/tls/index.ts";
+import { admitConnection } from "../../../src/tls/verify-peer.ts";
 import { listenOnLoopback } from "../../support/harness/ports.ts";
 import { certificate, createCa } from "./tls-fixture.ts";
 

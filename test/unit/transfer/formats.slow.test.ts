@@ -14,6 +14,9 @@ import { join } from "node:path";
 import { Readable } from "node:stream";
 import fc from "fast-check";
 import { Output } from "../../../src/cli/output/output.ts";
+import { KeyValue } from "../../../src/client/index.ts";
+import { exportToFile, exportToStdout } from "../../../src/commands/export.ts";
+import type { ByteString } from "../../../src/lib/bytes.ts";
 import type { Entry } from "../../../src/transfer/formats/entry.ts";
 import {
   readDirectory,
@@ -22,9 +25,6 @@ import {
   textFormats,
   writeDirectory,
 } from "../../../src/transfer/index.ts";
-import { KeyValue } from "../../../src/client/index.ts";
-import { exportToFile, exportToStdout } from "../../../src/commands/export.ts";
-import type { ByteString } from "../../../src/lib/bytes.ts";
 
 /** Keys and values as Latin-1 text, so that any bytes can be written down. */
 type Pairs = readonly (readonly [key: string, value: string])[];

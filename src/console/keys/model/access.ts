@@ -3,7 +3,7 @@
  * authorizes every request.
  */
 
-import type { Identity, Permission } from "../../../lib/rest/types.ts";
+import type { Identity, Permission } from "../../../lib/api/rest-types.ts";
 import { type Bytes, keyOf } from "./bytes.ts";
 import type { Entry } from "./tree.ts";
 

@@ -3,7 +3,7 @@
  * compare in the store's key order with `<` and work as Map keys.
  */
 
-import type { JsonKey } from "../../../lib/rest/types.ts";
+import type { JsonKey } from "../../../lib/api/rest-types.ts";
 
 /** Bytes stored in a string, one byte per character. */
 export type Bytes = string;

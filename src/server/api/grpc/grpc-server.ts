@@ -17,7 +17,6 @@ import type {
   TransportOptions,
   WaitForPendingWrites,
 } from "../transport/transport.ts";
-import { unknownPathText } from "../transport/unknown-path.ts";
 import { invalidContentType } from "./grpc-status.ts";
 import { RepeatedField } from "./hpack/hpack-encoder.ts";
 import { HttpStream } from "./http-stream.ts";
@@ -224,4 +223,17 @@ export class GrpcServer implements Transport, ConnectionHooks {
     this.#toFlushLate = [];
     for (const connection of connections) connection.boundary.run(() => connection.flushLate());
   };
+}
+
+/**
+ * Returns grpc-go's error text for a path that has no handler: a malformed name, an unknown service or an
+ * unknown method.
+ */
+export function unknownPathText(path: string, services: ReadonlySet<string>): string {
+  const slash = path.lastIndexOf("/");
+  if (path.charCodeAt(0) !== 0x2f || slash <= 0) return `malformed method name: ${JSON.stringify(path)}`;
+  const service = path.slice(1, slash);
+  return services.has(service)
+    ? `unknown method ${path.slice(slash + 1)} for service ${service}`
+    : `unknown service ${service}`;
 }

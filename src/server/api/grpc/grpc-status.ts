@@ -1,7 +1,6 @@
 /** Builds the header fields that carry a gRPC status ("Responses" in the gRPC over HTTP2 specification). */
 
 import { errorTable, grpcCode, outcomeTrailer } from "../../../lib/errors.ts";
-import { percentEncoded } from "../../../lib/grpc-message.ts";
 import type { CallStatus } from "../transport/status.ts";
 
 const contentType = ["content-type", "application/grpc"] as const;
@@ -45,3 +44,25 @@ export const tooManyRequests: CallStatus = {
   code: errorTable.tooManyRequests.grpc,
   text: errorTable.tooManyRequests.text,
 };
+
+/**
+ * Matches text that needs no encoding: printable ASCII without "%", and without leading or trailing spaces,
+ * which a header value would lose.
+ */
+const plain = /^(?! )[\x20-\x24\x26-\x7e]*(?<! )$/;
+
+/**
+ * Percent-encodes a status message as specified in "gRPC over HTTP2" (Status-Message). If any byte needs
+ * encoding, spaces are encoded too.
+ */
+function percentEncoded(text: string): string {
+  if (plain.test(text)) return text;
+  let encoded = "";
+  for (const byte of Buffer.from(text, "utf8")) {
+    encoded +=
+      byte > 0x20 && byte <= 0x7e && byte !== 0x25
+        ? String.fromCharCode(byte)
+        : `%${byte.toString(16).toUpperCase().padStart(2, "0")}`;
+  }
+  return encoded;
+}

@@ -105,7 +105,7 @@ export function createHttpApp(options: HttpAppOptions): RequestListener {
       if (!checkHost(req, res)) return;
       const isGatewayCall = gateway !== undefined && gatewayTarget.test(url);
       if (aliases !== undefined && !isGatewayCall && !statusTarget.test(url) && !isStartPageRequest(req))
-        return await aliases(req, res);
+        return aliases(req as Request, res as Response, (error) => handleError(error, req, res, options.log));
       if (!applyCors(req, res)) return;
       // The gateway has its own route table, and Express would add much to the CPU time of each call.
       if (isGatewayCall) await gateway(req, res);
@@ -116,7 +116,7 @@ export function createHttpApp(options: HttpAppOptions): RequestListener {
   };
 }
 
-/** Creates the Express application, which serves every endpoint except the JSON gateway and the REST API. */
+/** Creates the Express application, which serves every endpoint except the JSON gateway, the REST API and its aliases. */
 function createExpressApp(options: HttpAppOptions): RequestListener {
   const { operations, surface, config, metrics, clock, log } = options;
   const { node } = operations;

@@ -4,9 +4,9 @@
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { compactionWarning } from "../../../lib/api/key-history.ts";
 import { type GrpcCode, grpcCode, RequestError, StatusError, StorageFailure } from "../../../lib/errors.ts";
 import { boundaryOf, guardConnection, isException } from "../../../lib/exceptions/connection-boundary.ts";
-import { compactionWarning } from "../../../lib/key-history.ts";
 import type { Logger } from "../../../lib/logger.ts";
 
 /**

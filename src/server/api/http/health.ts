@@ -5,11 +5,11 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { alarmType, createRangeRequest } from "../../../codec/index.ts";
+import { diskStallText } from "../../../lib/api/member-sample.ts";
 import { grpcCode, StatusError } from "../../../lib/errors.ts";
 import { isException } from "../../../lib/exceptions/connection-boundary.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { Metrics } from "../../../lib/metrics/metrics.ts";
-import { diskStallText } from "../../../lib/rest/member-sample.ts";
 import type { MemberNode } from "../../node/index.ts";
 import { sendBody, sendPlainError } from "./errors.ts";
 

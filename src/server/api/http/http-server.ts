@@ -14,12 +14,12 @@ import {
 import { createServer as createTlsServer } from "node:https";
 import { type AddressInfo, Server as NetServer, Socket } from "node:net";
 import type { Duplex } from "node:stream";
+import { bind } from "../../../lib/bind.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { guardServer } from "../../../lib/exceptions/guard-server.ts";
 import { freeSocketPath } from "../../../lib/fs/socket-path.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import { bind } from "../../../lib/bind.ts";
 import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../../tls/index.ts";
 import { FairScheduler } from "../grpc/index.ts";
 import { costBytes } from "../memory/client-account.ts";

@@ -14,9 +14,9 @@ import {
   type Permission,
   permissionType,
 } from "../../../codec/index.ts";
+import { localLoginHeader } from "../../../lib/api/local-login.ts";
 import { EMPTY, OPEN_END } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
-import { localLoginHeader } from "../../../lib/rest/local-login.ts";
 import { type AuthChange, authChange, type Caller, ROOT } from "../../auth/index.ts";
 import { enableAuthChange } from "../credentials/credentials.ts";
 import type { Handlers } from "../dispatch/rpc-table.ts";

@@ -6,13 +6,13 @@
 import { type AddressInfo, createServer as createTcpServer, type Server, type Socket } from "node:net";
 import { createServer as createTlsServer, TLSSocket } from "node:tls";
 import { assert } from "../../../lib/assert.ts";
+import { bind } from "../../../lib/bind.ts";
 import { afterIdleTimeout } from "../../../lib/clock.ts";
 import { IntMap } from "../../../lib/collections/int-map.ts";
 import { guardConnection } from "../../../lib/exceptions/connection-boundary.ts";
 import { guardServer } from "../../../lib/exceptions/guard-server.ts";
 import { freeSocketPath } from "../../../lib/fs/socket-path.ts";
 import { limits } from "../../../lib/limits.ts";
-import { bind } from "../../../lib/bind.ts";
 import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../../tls/index.ts";
 import { costBytes } from "../memory/client-account.ts";
 import { addressOf } from "./bind-address.ts";

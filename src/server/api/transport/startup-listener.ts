@@ -4,12 +4,12 @@
  */
 
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
+import { bind } from "../../../lib/bind.ts";
 import type { Clock, Timer } from "../../../lib/clock.ts";
 import { errorCode } from "../../../lib/errors.ts";
 import { guardServer } from "../../../lib/exceptions/guard-server.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Logger } from "../../../lib/logger.ts";
-import { bind } from "../../../lib/bind.ts";
 import { addressOf } from "./bind-address.ts";
 import type { ConnectionLimiter } from "./connection-limiter.ts";
 

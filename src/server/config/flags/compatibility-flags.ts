@@ -104,7 +104,12 @@ export const compatibilityFlags: readonly CompatibilityFlag[] = [
     "",
     "v2 discovery no longer exists; use --initial-cluster, or --discovery-token with --discovery-endpoints",
   ),
-  unsupported("proxy", "string", "off", 'the v2 proxy no longer exists; use "metastore grpc-proxy"'),
+  unsupported(
+    "proxy",
+    "string",
+    "off",
+    "the v2 proxy no longer exists; use the grpc-proxy command of etcd itself",
+  ),
 
   // In etcd, these flags take a value only after "=".
   ...obsoleteNames.map((name) => legacy(name, "boolean", "", "{flag} is ignored: etcd ignores it too")),

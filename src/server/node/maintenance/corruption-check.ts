@@ -2,8 +2,8 @@
 
 import { alarmAction, alarmType } from "../../../codec/index.ts";
 import type { Timer } from "../../../lib/clock.ts";
-import { RequestError, StorageFailure } from "../../../lib/errors.ts";
 import { docsPointer } from "../../../lib/docs-pointer.ts";
+import { RequestError, StorageFailure } from "../../../lib/errors.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { memberItself } from "../../auth/index.ts";
 import type { ContentHash } from "../../mvcc/index.ts";

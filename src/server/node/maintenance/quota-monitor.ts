@@ -4,8 +4,8 @@
  */
 
 import { alarmAction, alarmType } from "../../../codec/index.ts";
+import { compactionWarning } from "../../../lib/api/key-history.ts";
 import type { Timer } from "../../../lib/clock.ts";
-import { compactionWarning } from "../../../lib/key-history.ts";
 import type { LogFields, Logger } from "../../../lib/logger.ts";
 import { memberItself } from "../../auth/index.ts";
 import type { MemberNode } from "../node.ts";

@@ -1,10 +1,10 @@
 /** Admits this member's writes under one prefix that has a quota. See "Quotas per prefix" in ../DESIGN.md. */
 
 import type { PutRequest, QuotaRule, RequestOp } from "../../../codec/index.ts";
+import { type QuotaResource, quotaResources, quotedPrefix } from "../../../lib/api/quota.ts";
 import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
 import type { ByteString } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
-import { type QuotaResource, quotaResources, quotedPrefix } from "../../../lib/rest/quota.ts";
 import { type PrefixUsage, putCost } from "../../mvcc/index.ts";
 import { costOf } from "../../storage/index.ts";
 import type { MemberNode } from "../node.ts";

@@ -4,12 +4,12 @@
  */
 
 import type { QuotaStatus } from "../../../codec/index.ts";
+import { prefixText, type QuotaResource, quotaResources } from "../../../lib/api/quota.ts";
 import { createDeferred } from "../../../lib/async/deferred.ts";
 import { Pending } from "../../../lib/async/pending.ts";
 import type { ByteString } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import type { Series } from "../../../lib/metrics/metrics.ts";
-import { prefixText, type QuotaResource, quotaResources } from "../../../lib/rest/quota.ts";
 import { type Command, encodeProposed, specOf } from "../../state/index.ts";
 import type { MemberNode } from "../node.ts";
 import type { ClientCall } from "../types.ts";

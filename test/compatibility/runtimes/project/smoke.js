@@ -21,7 +21,7 @@ export async function smoke(library, rootClient) {
   for (const type of [library.ExistsError, library.ConflictError, library.MetaStoreError])
     await assert.rejects(client.create("services/a", "2"), isInstanceOf(type));
 
-  await client.txn().if(compare.version("services/a").equals(1)).do(op.put("services/b", "2")).commit();
+  await client.txn({ if: [compare.version("services/a").equals(1)], then: [op.put("services/b", "2")] });
   const keys = [];
   for await (const kv of client.list(prefix("services/"))) keys.push(kv.keyString());
   assert.deepEqual(keys, ["services/a", "services/b"]);

@@ -5,6 +5,7 @@
 
 import {
   between,
+  type Compare as Condition,
   compare,
   type Header,
   type KeyTarget,
@@ -12,12 +13,9 @@ import {
   type MetaStoreClient,
   type OperationResult,
   op,
+  type RequestOp,
 } from "../../../../src/client/index.ts";
-import type {
-  Compare as CompareMessage,
-  KeyValue as KeyValueMessage,
-  RequestOp,
-} from "../../../../src/codec/index.ts";
+import type { KeyValue as KeyValueMessage } from "../../../../src/codec/index.ts";
 import { toUtf8 } from "../../../../src/lib/bytes.ts";
 import type {
   Compare,
@@ -88,12 +86,14 @@ async function write(
       };
     }
   }
-  const result = await client.kv
-    .txn({ timeoutMs })
-    .if(...request.compares.map(comparison))
-    .do(...request.success.map(operation))
-    .else(...request.failure.map(operation))
-    .commit();
+  const result = await client.txn(
+    {
+      if: request.compares.map(comparison),
+      then: request.success.map(operation),
+      else: request.failure.map(operation),
+    },
+    { timeoutMs },
+  );
   return {
     kind: "txn",
     revision: result.header.revision,
@@ -129,7 +129,7 @@ function leaseId(lease: string): bigint {
   return lease === "" ? 0n : BigInt(lease);
 }
 
-function comparison({ key, target, equals }: Compare): CompareMessage {
+function comparison({ key, target, equals }: Compare): Condition {
   if (target === "value") return compare.value(key).equals(String(equals));
   return compare[target](key).equals(Number(equals));
 }

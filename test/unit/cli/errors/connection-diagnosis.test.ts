@@ -49,7 +49,7 @@ describe("withDiagnosis (the CLI's explanation of connection failures)", () => {
     const options = { endpoints, retryRoundsMax: 1, timeoutMs: 5_000, ...(tls === undefined ? {} : { tls }) };
     const client = library.connect(options);
     try {
-      const error = await client.kv.get("a").then(
+      const error = await client.get("a").then(
         () => assert.fail("the read should have failed"),
         (failure: Error) => failure,
       );

@@ -6,7 +6,6 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { findMembers } from "../../../../src/cli/cluster/discovery.ts";
 import { clientPemFlags, readCaFile, readPair } from "../../../../src/cli/input/pem-files.ts";
-import { tlsOf } from "../../../../src/commands/grpc-proxy.ts";
 import { UsageError } from "../../../../src/lib/errors.ts";
 
 const pem = (name: string): string =>
@@ -37,18 +36,6 @@ describe("The functions that read TLS certificate and key files", () => {
       readPair(cert, join(folder, "none"), clientPemFlags),
       usageError(/^cannot read .*none/),
     );
-  });
-
-  it("name the gRPC proxy's own flag, such as --cert-file, in the error for an invalid file", async () => {
-    const valid = {
-      "cert-file": cert,
-      "key-file": key,
-      "tls-min-version": "TLS1.2",
-      "tls-max-version": "TLS1.3",
-    };
-    await assert.rejects(tlsOf({ ...valid, "cert-file": key }), /: --cert-file: /);
-    await assert.rejects(tlsOf({ ...valid, "key-file": cert }), /: --key-file: /);
-    await assert.rejects(tlsOf({ ...valid, "trusted-ca-file": key }), /: --trusted-ca-file: /);
   });
 
   it("name the discovery flag, such as --discovery-cacert, in the error for an invalid file", async () => {

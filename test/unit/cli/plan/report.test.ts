@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
+import { Output } from "../../../../src/cli/output/output.ts";
+import type { Journal } from "../../../../src/cli/plan/journal.ts";
 import type { Step } from "../../../../src/cli/plan/plan.ts";
-import { questionFor } from "../../../../src/cli/plan/report.ts";
+import { printReport, questionFor } from "../../../../src/cli/plan/report.ts";
 
 const creation = (key: string, after = "k8s\0") =>
   ({ action: "create", key, modRevision: 0, before: undefined, after }) as Step;
@@ -31,5 +33,30 @@ describe("questionFor", () => {
   it("shows the key and the value if another application uses /registry/", () => {
     const { details } = questionFor([creation("/registry/web/eu/host-1", "10.0.0.1")]);
     assert.deepEqual(details, ['create     /registry/web/eu/host-1: "10.0.0.1"']);
+  });
+});
+
+describe("printReport on a terminal", () => {
+  async function listedKeys(isPlanShown: boolean): Promise<string[]> {
+    const lines: string[] = [];
+    const stream = { isTTY: true, write: (chunk: string | Uint8Array) => lines.push(`${chunk}`) > 0 };
+    const out = new Output({ format: "table", isColored: false, isQuiet: true }, stream, stream);
+    const journal = {
+      results: () => [
+        [creation("a"), "create"],
+        [creation("b"), "conflict"],
+      ],
+      counts: () => ({ create: 1, conflict: 1 }),
+    } as unknown as Journal;
+    await printReport(out, journal, { listsWrites: true, isPlanShown, fields: {} });
+    return lines.slice(0, -1);
+  }
+
+  it("aligns the keys", async () => {
+    assert.deepEqual(await listedKeys(false), ["CREATE     a\n", "CONFLICT   b\n"]);
+  });
+
+  it("lists only the outcomes that differ from the plan if the question has shown it", async () => {
+    assert.deepEqual(await listedKeys(true), ["CONFLICT   b\n"]);
   });
 });

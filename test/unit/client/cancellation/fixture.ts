@@ -281,7 +281,7 @@ export class CancellationFixture {
   }
 
   async #writeKeys(rival: Namespace): Promise<number> {
-    const { header } = await rival.txn().do(op.put("a/1", "1"), op.put("a/2", "2")).commit();
+    const { header } = await rival.txn({ then: [op.put("a/1", "1"), op.put("a/2", "2")] });
     return header.revision;
   }
 

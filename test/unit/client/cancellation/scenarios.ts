@@ -9,7 +9,7 @@ type Run = Scenario["run"];
 
 const keys = prefix("a/");
 const long = { ttl: 600 };
-const viewOf = ({ client }: Context) => client.view("a/", json<number>());
+const viewOf = ({ client }: Context) => client.view("a/", json(Number));
 const denied = (run: Run): Scenario => ({ run, isDenied: true });
 const asRoot = (run: Run): Scenario => ({ run, isRoot: true });
 const withTtl = (run: Run): Scenario => ({ run, hasTtl: true });
@@ -102,7 +102,6 @@ const namespace: Record<string, Run | Scenario> = {
       { signal },
     ),
   "Transaction.get": ({ client, signal }) => client.atomic((tx) => tx.get("a/1"), { signal }),
-  "Transaction.getJson": ({ client, signal }) => client.atomic((tx) => tx.getJson("a/1"), { signal }),
   "Transaction.list": ({ client, signal }) => client.atomic((tx) => tx.list(keys), { signal }),
   "TransactionView.get": (c) => c.client.atomic((tx) => tx.view(viewOf(c)).get("1"), { signal: c.signal }),
   "TransactionView.list": (c) => c.client.atomic((tx) => tx.view(viewOf(c)).list(), { signal: c.signal }),
@@ -148,7 +147,7 @@ const following: Record<string, Run | Scenario> = {
 
 const coordination: Record<string, Run | Scenario> = {
   "Namespace.lease": async ({ client }) => (await client.lease(long)).revoke(),
-  "Lease.put": withLease((lease, { signal }) => lease.put("b", "", { signal })),
+  "Namespace.put (lease)": withLease((lease, { client, signal }) => client.put("b", "", { lease, signal })),
   "Lease.revoke": withLease((lease) => lease.revoke()),
   "Lease.[Symbol.asyncDispose]": withLease(dispose),
   "Namespace.lock": async (c) => {
@@ -175,6 +174,7 @@ const coordination: Record<string, Run | Scenario> = {
   "Lock.put": withLock((lock, { signal }) => lock.put("b", "", { signal })),
   "Lock.create": withTtl(withLock((lock, { signal }) => lock.create("b", "", { ...long, signal }))),
   "Lock.delete": withLock((lock, { signal }) => lock.delete("a/1", { signal })),
+  "Lock.txn": withLock((lock, { signal }) => lock.txn({ then: [op.put("b", "")] }, { signal })),
   "Lock.atomic": withLock((lock, { signal }) =>
     lock.atomic(async (tx) => tx.put("b", (await tx.get("a/1"))!.value), { signal }),
   ),
@@ -228,14 +228,11 @@ const coordination: Record<string, Run | Scenario> = {
 };
 
 const lowLevel: Record<string, Run | Scenario> = {
-  "KvClient.get": ({ client, signal }) => client.kv.get("a/1", { signal }),
   "KvClient.range": ({ client, signal }) => client.kv.range(keys, { signal }),
   "KvClient.put": ({ client, signal }) => client.kv.put("b", "", { signal }),
   "KvClient.delete": ({ client, signal }) => client.kv.delete(keys, { signal }),
-  "KvClient.commit": ({ client, signal }) => client.kv.commit(client.txn().request(), { signal }),
-  "KvClient.rawTxn": ({ client, signal }) => client.kv.rawTxn(client.txn().request(), { signal }),
   "KvClient.compact": denied(({ client, signal }) => client.kv.compact(1, { signal })),
-  "TxnBuilder.commit": ({ client, signal }) => client.txn({ signal }).do(op.put("b", "")).commit(),
+  "Namespace.txn": ({ client, signal }) => client.txn({ then: [op.put("b", "")] }, { signal }),
   "LeaseClient.grant": async (c) => c.keepLease((await c.client.leases.grant(600, { signal: c.signal })).id),
   "LeaseClient.revoke": async (c) => c.client.leases.revoke(await c.grantRivalLease(), { signal: c.signal }),
   "LeaseClient.timeToLive": ({ client, signal }) => client.leases.timeToLive(1n, { signal }),

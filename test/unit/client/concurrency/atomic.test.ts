@@ -30,7 +30,7 @@ describe("The error of a transaction", () => {
     assert.doesNotMatch(message, /contention/);
   });
 
-  it("suggests the lease option if a put is denied, and a view's put makes no read", async () => {
+  it("is the server's rejection if a put is denied, because a put makes no read", async () => {
     const deny = () => {
       throw new Rejection(errorTable.permissionDenied.grpc, errorTable.permissionDenied.text);
     };
@@ -41,6 +41,6 @@ describe("The error of a transaction", () => {
       json((seconds) => Number(seconds) * 1000),
     );
     for (const put of [(tx: Transaction) => tx.put("a", ""), (tx: Transaction) => tx.view(view).put("a", 1)])
-      await assert.rejects(client.atomic(put), { etcdCode: "permissionDenied", message: /lease: 0n/ });
+      await assert.rejects(client.atomic(put), { etcdCode: "permissionDenied" });
   });
 });

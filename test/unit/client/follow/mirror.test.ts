@@ -123,7 +123,7 @@ describe("Listings, mirrors and follow() against a scripted server", () => {
       if (countOnly && isRevoked) throw new Rejection(grpc, text);
     });
     let isRevoked = false;
-    const mirror = await client.mirror("");
+    const mirror = await client.mirror(allKeys);
     const codes: unknown[] = [];
     mirror.on("error", (error) => codes.push((error as MetaStoreError).code));
     mirror.on("retry", () => codes.push("retry"));
@@ -139,7 +139,7 @@ describe("Listings, mirrors and follow() against a scripted server", () => {
     const { client } = await startSlow(1, 70_000);
     await assert.rejects(client.list(allKeys)[Symbol.asyncIterator]().next(), { code: "DEADLINE_EXCEEDED" });
     const codes = new Set<string>();
-    const mirror = await client.mirror("", undefined, { onRetry: ({ code }) => codes.add(code) });
+    const mirror = await client.mirror(allKeys, undefined, { onRetry: ({ code }) => codes.add(code) });
     assert.deepEqual([mirror.size, [...codes]], [1, ["DEADLINE_EXCEEDED"]]);
   });
 
@@ -177,7 +177,7 @@ describe("Listings, mirrors and follow() against a scripted server", () => {
 
   it("waitFor() fails after its timeout, when its signal is aborted and when the mirror is closed, and leaves no timer", async () => {
     const { client, clock } = await start(0, () => undefined);
-    const mirror = await client.mirror("");
+    const mirror = await client.mirror(allKeys);
     const late = mirror.waitFor(2, { timeoutMs: 1 });
     clock.advance(1);
     await assert.rejects(late, {
@@ -202,7 +202,7 @@ describe("Listings, mirrors and follow() against a scripted server", () => {
   > = {
     "a mirror": async (client, signal, step) => {
       const codec = { encode: String, decode: () => step() };
-      await (await client.mirror("", codec, { signal })).waitFor(2);
+      await (await client.mirror(allKeys, codec, { signal })).waitFor(2);
     },
     "follow()": async (client, signal, step) => {
       for await (const _ of client.follow(allKeys, { signal })) void step();

@@ -1,57 +1,185 @@
-/** Checks what is stored for values that a schema converts, and the types of a schema's input and output. */
+/** Checks what views store and reject, and the types of a codec's input and output. */
 
 import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
 import * as v from "valibot";
 import { z } from "zod";
-import { type Codec, connect, json, KeyValue, type View } from "../../../../src/client/index.ts";
-import { decodeEntry } from "../../../../src/client/keys/codec.ts";
-import { encodeInput, encodeOutput } from "../../../../src/client/keys/conversion.ts";
+import { type Codec, connect, json, type Mirror, text, type View } from "../../../../src/client/index.ts";
+import { encodeInput, encodeUpdate } from "../../../../src/client/keys/conversion.ts";
+import { KeyValue } from "../../../../src/client/kv/key-value.ts";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
-import { openClients, startFakeServer } from "../fake-server.ts";
+
+// biome-ignore lint/suspicious/noExplicitAny: Each case has a value of another shape.
+type Any = any;
+type Change = (stored: Any, decoded: Any) => unknown;
 
 const client = connect("127.0.0.1:1");
 const milliseconds = z.number().transform((seconds) => seconds * 1000);
-const limited = milliseconds.transform((ms) => Math.min(ms, 60_000));
-const expanded = z.string().transform((text) => text.replace("$PW", "secret"));
-const sorted = z.array(z.string().toLowerCase()).transform((all) => all.toSorted());
-const derived = z.object({ n: z.number() }).transform(({ n }) => ({ n, isBig: n > 1 }));
+const increment = (value: { n: number }) => ({ ...value, n: value.n + 1 });
+const invalid = (message: RegExp) => ({ name: "InvalidValueError", message });
 
-function pairOf(value: string, key = "a"): KeyValue {
-  return new KeyValue({
-    key: fromUtf8(key),
-    value: fromUtf8(value),
-    createRevision: 1,
-    modRevision: 1,
-    version: 1,
-    lease: 0n,
-  });
+function destinationOf(codec: Codec<Any>) {
+  return { scope: client.view("", codec).parts.scope, codec, operation: "write", key: "a" };
 }
 
-function destinationOf<T, Input>(codec: Codec<T, Input>, key: string) {
-  return { scope: client.view("", codec).parts.scope, codec, operation: "write", key };
+/** Returns what a put stores. */
+async function put(codec: Codec<Any>, value: unknown): Promise<string> {
+  return String(await encodeInput(destinationOf(codec), value));
 }
 
 /** Returns what an update stores if the key has the value `stored`. */
-async function update<T, Input>(
-  codec: Codec<T, Input>,
-  stored: unknown,
-  change: (value: T) => T,
-): Promise<unknown> {
-  const kv = pairOf(JSON.stringify(stored));
-  const { bytes } = await encodeOutput(destinationOf(codec, "a"), change(await codec.decode(kv.value)), kv);
-  return JSON.parse(bytes.toString());
+async function update(
+  stored: string | undefined,
+  change: Change,
+  codec: Codec<Any> = json(),
+  initial?: unknown,
+) {
+  const fields = { key: fromUtf8("a"), createRevision: 1, modRevision: 1, version: 1, lease: 0n };
+  const kv = stored === undefined ? undefined : new KeyValue({ ...fields, value: fromUtf8(stored) });
+  return String((await encodeUpdate(destinationOf(codec), kv, change, initial)).bytes);
 }
 
-const increment = <T extends { n: number }>(value: T): T => ({ ...value, n: value.n + 1 });
+describe("The fields that a schema drops", () => {
+  const schemas = {
+    zod: z.object({ users: z.array(z.object({ name: z.string() })) }),
+    valibot: v.object({ users: v.array(v.object({ name: v.string() })) }),
+    "a function": (value: Any) => ({ users: value.users.map(({ name }: Any) => ({ name })) }),
+  };
+  const users = [{ name: "a" }, { name: "b", isAdmin: true }];
+  const dropped = invalid(/drops the field "users.isAdmin".*allowDroppedFields/);
+
+  for (const [title, schema] of Object.entries<Any>(schemas)) {
+    it(`are rejected at any depth unless they are allowed, with ${title}`, async () => {
+      await assert.rejects(put(json(schema), { users }), dropped);
+      await assert.rejects(put(json(schema), { users: [], constructor: 1 }), invalid(/"constructor"/));
+      await assert.rejects(
+        update('{"users":[]}', () => ({ users }), json(schema)),
+        dropped,
+      );
+      await assert.rejects(
+        update(undefined, (same) => same, json(schema), { users }),
+        dropped,
+      );
+      const lenient = json(schema, { allowDroppedFields: true });
+      assert.equal(await put(lenient, { users }), JSON.stringify({ users }));
+    });
+
+    it(`survive an update if they are stored, even in items that move, with ${title}`, async () => {
+      const reverse: Change = (stored) => ({ ...stored, users: stored.users.reverse() });
+      const stored = await update(JSON.stringify({ users, newer: { a: 1 } }), reverse, json(schema));
+      assert.deepEqual(JSON.parse(stored), { users: users.toReversed(), newer: { a: 1 } });
+    });
+  }
+
+  it("do not include those of sorted items, or of an object that becomes a Map", async () => {
+    const sorted = z.array(z.object({ a: z.number().optional() })).transform((all) => all.toReversed());
+    assert.equal(await put(json(sorted), [{ a: 1 }, {}]), '[{"a":1},{}]');
+    const map = z.record(z.string(), z.number()).transform((all) => new Map(Object.entries(all)));
+    assert.equal(await put(json(map), { a: 1 }), '{"a":1}');
+  });
+});
+
+describe("The value that a put stores", () => {
+  class Point {
+    readonly x = 1;
+  }
+
+  it("is rejected if it would differ on each read", async () => {
+    const codec = json(z.object({ id: z.string().default(() => randomUUID()) }));
+    await assert.rejects(put(codec, {}), invalid(/the field "id" would differ on each read/));
+    assert.equal(await put(codec, { id: "1" }), '{"id":"1"}');
+    assert.equal(await put(json(z.string().transform((name) => () => name)), "a"), '"a"');
+  });
+
+  it("is rejected if JSON would lose a part of it", async () => {
+    for (const codec of [json(), json(z.unknown())]) {
+      for (const part of [new Map([[1, 2]]), new Set(), /a/, Number.NaN, 1n, [undefined], () => 1])
+        await assert.rejects(put(codec, { part }), invalid(/(part|0): JSON cannot represent/));
+      await assert.rejects(put(codec, undefined), invalid(/JSON cannot represent undefined/));
+    }
+  });
+
+  it("omits undefined fields", async () => {
+    assert.equal(await put(json(z.object({ a: z.null() })), { a: null, b: undefined }), '{"a":null}');
+  });
+
+  it("may have a Date or an instance of a class only if a validator accepts its JSON form", async () => {
+    assert.equal(await put(json(z.coerce.date()), new Date(0)), '"1970-01-01T00:00:00.000Z"');
+    assert.equal(
+      await put(
+        json(() => new Point()),
+        new Point(),
+      ),
+      '{"x":1}',
+    );
+    await assert.rejects(put(json(z.date()), new Date(0)), invalid(/expected date/));
+    for (const value of [new Date(0), new Point()])
+      await assert.rejects(put(json(), [value]), invalid(/JSON cannot represent an instance of/));
+  });
+
+  it("is not waited for if the call is aborted while the validator is pending", async () => {
+    const controller = new AbortController();
+    const codec = json(() => new Promise<number>(() => controller.abort()));
+    await assert.rejects(client.view("", codec).put("a", 1, { signal: controller.signal }), {
+      outcome: "not-applied",
+    });
+  });
+});
+
+describe("The arguments of an update function", () => {
+  it("are the stored input and its output, also for the initial value", async () => {
+    const both: Change = (stored, decoded) => stored + decoded;
+    for (const codec of [json(milliseconds), json((seconds) => Number(seconds) * 1000)]) {
+      assert.equal(await update("2", both, codec), "2002");
+      assert.equal(await update(undefined, both, codec, 2), "2002");
+    }
+  });
+
+  it("are both the decoded value with a two-way codec", async () => {
+    const codec: Codec<number> = {
+      encode: (ms) => String(ms / 1000),
+      decode: (bytes) => Number(bytes) * 1000,
+    };
+    assert.equal(await update("2", (stored, decoded) => stored + decoded, codec), "4");
+  });
+
+  it("share nothing with the initial value or a default", async () => {
+    const [initial, acl] = [{ ids: [1] }, { deny: ["a"] }];
+    const codec = json(z.object({ ids: z.array(z.number()), acl: z.any().default(acl) }));
+    const change: Change = (stored, decoded) => {
+      stored.ids.push(2);
+      decoded.ids.push(3);
+      decoded.acl.deny.push("b");
+      return stored;
+    };
+    assert.equal(await update(undefined, change, codec, initial), '{"ids":[1,2]}');
+    assert.deepEqual([initial, acl], [{ ids: [1] }, { deny: ["a"] }]);
+  });
+
+  it("are not passed if the stored value lacks the type that a validator function returns", async () => {
+    for (const [stored, n] of [
+      ['{"n":"1"}', 1],
+      ["{}", 1],
+      ['{"n":{}}', new Map()],
+    ] as const)
+      await assert.rejects(
+        update(
+          stored,
+          increment,
+          json(() => ({ n })),
+        ),
+        invalid(/"n".*give json\(\) a schema/),
+      );
+  });
+
+  it("are not passed if the stored value is invalid", () =>
+    assert.rejects(
+      update('"1"', () => 1, json(z.number())),
+      invalid(/stored at revision 1/),
+    ));
+});
 
 describe("The numbers that an update stores", () => {
-  // biome-ignore lint/suspicious/noExplicitAny: Each case has a value of another shape.
-  type Change = (value: any) => unknown;
-  const updateText = async (stored: string, change: Change, codec: Codec<unknown> = json()) => {
-    const kv = pairOf(stored);
-    const { bytes } = await encodeOutput(destinationOf(codec, "a"), change(await codec.decode(kv.value)), kv);
-    return bytes.toString();
-  };
   const [id, nextId] = ["9007199254740993001", "9007199254740993002"];
 
   for (const [title, codec] of [
@@ -60,7 +188,7 @@ describe("The numbers that an update stores", () => {
   ] as const) {
     it(`keep their stored text if they are unchanged, with ${title}`, async () => {
       const others = String.raw`"id":${id},"a\"[":{"":[{},"1.0,",[1,1.0,1e0],-0.0]},"pi":3.14159265358979323846,"e":1E21`;
-      assert.equal(await updateText(`{"n": 0, ${others}}`, increment, codec), `{"n":1,${others}}`);
+      assert.equal(await update(`{"n": 0, ${others}}`, increment, codec), `{"n":1,${others}}`);
     });
   }
 
@@ -87,7 +215,7 @@ describe("The numbers that an update stores", () => {
     ],
   ];
   for (const [title, stored, change, expected] of cases)
-    it(title, async () => assert.equal(await updateText(stored, change), expected));
+    it(title, async () => assert.equal(await update(stored, change), expected));
 
   const rejected: [title: string, stored: string, change: Change, message: RegExp][] = [
     ["moves to another field", `{"a":${id}}`, ({ a }) => ({ b: a }), /"b" may be a rounded copy/],
@@ -97,292 +225,15 @@ describe("The numbers that an update stores", () => {
       (all) => all.slice(1),
       /"0" is one of several/,
     ],
-    [
-      "is read as Infinity",
-      '{"n":1,"a":[0,1e999]}',
-      increment,
-      /"a.1" is stored as a number that is too large/,
-    ],
+    ["is read as Infinity", '{"n":1,"a":[0,1e999]}', increment, /JSON cannot represent Infinity/],
   ];
   for (const [title, stored, change, message] of rejected)
     it(`are rejected if a rounded number ${title}`, () =>
-      assert.rejects(updateText(stored, change), { name: "InvalidValueError", message }));
+      assert.rejects(update(stored, change), { name: "InvalidValueError", message }));
 
   it("are left to a codec that replaces the methods of json()", async () => {
     const codec = { ...json(), encode: String, decode: (bytes: Buffer) => BigInt(bytes.toString()) };
-    assert.equal(await updateText(id, (old) => old + 1n, codec), nextId);
-  });
-});
-
-describe("The value that an update stores", () => {
-  const fields: [title: string, schema: z.ZodType, stored: unknown][] = [
-    ["scales a number", milliseconds, 30],
-    ["scales and limits a number", limited, 30],
-    ["expands a variable", expanded, "pg://u:$PW@h"],
-    ["limits a number", z.number().transform((n) => Math.min(n, 10)), 50],
-    ["has a fallback", z.enum(["a"]).catch("a"), "newer"],
-    ["drops unknown fields", z.object({}), { newer: true }],
-    ["splits a string", z.string().transform((text) => text.split(",")), "a,b"],
-    ["returns a bigint", z.string().transform(BigInt), "12"],
-    [
-      "returns a Map",
-      z.record(z.string(), z.number()).transform((all) => new Map(Object.entries(all))),
-      { a: 1 },
-    ],
-    [
-      "renames an optional field",
-      z.object({ s: z.number().optional() }).transform(({ s }) => ({ ms: s })),
-      { s: 3 },
-    ],
-  ];
-  for (const [title, field, stored] of fields) {
-    it(`keeps the stored form of an unchanged field whose schema ${title}`, async () => {
-      const codec = json(z.object({ field, n: z.number() }));
-      assert.deepEqual(await update(codec, { field: stored, n: 1 }, increment), { field: stored, n: 2 });
-      const inPlace = await update(codec, { field: stored, n: 1 }, (old) => Object.assign(old, { n: 2 }));
-      assert.deepEqual(inPlace, { field: stored, n: 2 });
-    });
-  }
-
-  it("keeps the stored form of array items that the function has moved, in place", async () => {
-    const codec = json(z.array(z.object({ wait: milliseconds })));
-    const stored = await update(codec, [{ wait: 1 }, { wait: 2 }, { wait: 3 }], (items) =>
-      items.reverse().slice(1),
-    );
-    assert.deepEqual(stored, [{ wait: 2 }, { wait: 1 }]);
-  });
-
-  it("has a changed field whose conversion JSON reverses", async () => {
-    const codec = json(z.object({ at: z.string().transform((text) => new Date(text)) }));
-    const stored = await update(codec, { at: "2020-01-01" }, () => ({ at: new Date(0) }));
-    assert.deepEqual(stored, { at: "1970-01-01T00:00:00.000Z" });
-  });
-
-  it("has a change that the schema only normalizes", async () => {
-    assert.deepEqual(await update(json(sorted), ["c", "b"], (all) => [...all, "a"]), ["b", "c", "a"]);
-    assert.deepEqual(await update(json(derived), { n: 1 }, increment), { n: 2 });
-    const codec = json(z.object({ wait: milliseconds, name: z.string().toLowerCase() }));
-    for (const name of ["Bob", "A"]) {
-      const stored = await update(codec, { wait: 1, name: "a" }, (old) => ({ ...old, name }));
-      assert.deepEqual(stored, { wait: 1, name });
-    }
-  });
-
-  it("is rejected if the schema would ignore the change, or scale it up to a limit", async () => {
-    const renamed = json(z.object({ s: z.number() }).transform(({ s }) => ({ n: s })));
-    await assert.rejects(update(renamed, { s: 1 }, increment), /the field "n"/);
-    await assert.rejects(update(json(z.object({ n: limited })), { n: 30 }, increment), /the field "n"/);
-  });
-
-  const ignored: [title: string, schema: z.ZodType, stored: unknown, wanted: unknown][] = [
-    ["parses a boolean", z.preprocess((text) => text === "true", z.boolean()), "false", true],
-    ["has a fallback", z.unknown().transform((name) => (name === "debug" ? 2 : 0)), "off", 2],
-    ["replaces an empty array", z.array(z.string()).min(1).catch(["a"]), ["b"], []],
-    [
-      "renames a field of a new item",
-      z.array(z.object({ r: z.string().default("guest") }).transform(({ r }) => ({ role: r }))),
-      [],
-      [{ role: "admin" }],
-    ],
-    [
-      "returns a Map",
-      z.record(z.string(), z.string()).transform((all) => new Map(Object.entries(all))),
-      {},
-      new Map([["a", "b"]]),
-    ],
-  ];
-  for (const [title, field, stored, wanted] of ignored) {
-    it(`is rejected if the change is lost in a schema that ${title}`, async () => {
-      const updating = update(json(z.object({ field })), { field: stored }, () => ({ field: wanted }));
-      await assert.rejects(updating, /the field "field.*(ignores it|JSON cannot represent)/);
-    });
-  }
-
-  /** Switches a union from a branch with the field `from` to one with the field `to`. Both compute `url`. */
-  function switchBranch(from: z.ZodType, to: z.ZodType, field?: unknown) {
-    const branch = (kind: string, field: z.ZodType) =>
-      z.object({ kind: z.literal(kind), field, pw: expanded });
-    const schema = z
-      .union([branch("a", from), branch("b", to)])
-      .transform((all) => ({ ...all, url: all.pw }));
-    return update(json(schema), { kind: "a", field, pw: "$PW" }, (old) => ({ ...old, kind: "b" }));
-  }
-
-  it("has the default of the previous branch of a union, and no expanded secret", async () => {
-    for (const to of [z.number().default(443), z.number()])
-      assert.deepEqual(await switchBranch(z.number().default(80), to), { kind: "b", field: 80, pw: "$PW" });
-  });
-
-  it("is rejected if another branch of a union would change a field", async () => {
-    await assert.rejects(switchBranch(milliseconds, z.number(), 30), /the field "field"/);
-    await assert.rejects(switchBranch(z.number(), milliseconds, 30), /the field "field"/);
-    await assert.rejects(switchBranch(expanded, z.string(), "$PW"), /the field "field"/);
-    await assert.rejects(
-      switchBranch(z.number().default(80), z.number().min(443).default(443)),
-      /the field "field"/,
-    );
-  });
-
-  it("lets a computed field follow the change, if it is stored or the schema is strict", async () => {
-    assert.deepEqual(await update(json(derived), { n: 1, isBig: false }, increment), { n: 2, isBig: false });
-    const strict = z.strictObject({ n: z.number() }).transform(({ n }) => ({ n, isBig: n > 1 }));
-    assert.deepEqual(await update(json(strict), { n: 1 }, increment), { n: 2 });
-  });
-
-  it("lacks an omitted field that has a default, and is rejected if that field is not stored", async () => {
-    const codec = json<{ n?: number }, unknown>(z.object({ n: z.number().default(3) }));
-    assert.deepEqual(await update(codec, { n: 4 }, () => ({})), {});
-    await assert.rejects(
-      update(codec, {}, () => ({})),
-      /"n" cannot be removed, because it is not stored/,
-    );
-  });
-
-  it("has the changes to all entries of a large record, without decoding it for each of them", async () => {
-    const recordOf = (n: number) =>
-      Object.fromEntries(Array.from({ length: 3000 }, (_, index) => [`k${index}`, n]));
-    let decodings = 0;
-    const codec = json((value) => {
-      decodings++;
-      return value;
-    });
-    assert.deepEqual(await update(codec, recordOf(1), () => recordOf(2)), recordOf(2));
-    assert.ok(decodings < 10, `${decodings} decodings`);
-  });
-
-  it("is rejected if private fields could hide a change", async () => {
-    class Money {
-      readonly currency = "EUR";
-      #cents: number;
-      constructor(cents: number) {
-        this.#cents = cents;
-      }
-      add(cents: number): this {
-        this.#cents += cents;
-        return this;
-      }
-    }
-    const codec = json(z.object({ price: z.number().transform((cents) => new Money(cents)) }));
-    await assert.rejects(
-      update(codec, { price: 5 }, () => ({ price: new Money(6) })),
-      /toJSON/,
-    );
-    await assert.rejects(
-      update(codec, { price: 5 }, ({ price }) => ({ price: price.add(1) })),
-      /toJSON/,
-    );
-  });
-
-  it("is rejected if it is unclear which stored item an item of an array comes from", async () => {
-    const users = json(z.array(z.object({ name: expanded })));
-    const rename = (all: { name: string }[]) => all.slice(1).map(() => ({ name: "bobby" }));
-    const [alice, bob] = [{ name: "alice", admin: true }, { name: "bob" }];
-    await assert.rejects(update(users, [alice, bob], rename), /which stored item/);
-    await assert.rejects(
-      update(users, [alice, { name: "alice" }], (all) => all.slice(1)),
-      /which stored item/,
-    );
-    await assert.rejects(
-      update(json(sorted), ["B", "a"], (all) => all.slice(1)),
-      /which stored item/,
-    );
-    await assert.rejects(update(users, [bob, { name: "carol", deny: [] }], rename), /which stored item/);
-    const edited = await update(users, [alice, bob], (all) => [all[0]!, ...rename(all)]);
-    assert.deepEqual(edited, [alice, { name: "bobby" }]);
-  });
-
-  it("is rejected with advice if the key is new and the schema would convert the initial value", async () => {
-    for (const n of [milliseconds, limited]) {
-      const destination = destinationOf(json(z.object({ n })), "new");
-      await assert.rejects(encodeOutput(destination, { n: 30_000 }, undefined), /the field "n".*create\(\)/);
-    }
-  });
-
-  it("may lose details that the format cannot hold if there is no schema", async () => {
-    assert.deepEqual(await update(json<number[]>(), [1], () => [Number.NaN]), [null]);
-  });
-
-  it("is rejected if a function or a custom codec would convert it again", async () => {
-    const scaled = json((value) => (value as number) * 1000);
-    const custom: Codec<number> = { encode: String, decode: (bytes) => Number(bytes) * 1000 };
-    for (const codec of [scaled, custom])
-      await assert.rejects(
-        update(codec, 30, (ms) => ms + 1),
-        /the value would be read back as something else/,
-      );
-  });
-});
-
-describe("The argument of an update function", () => {
-  const open = openClients();
-
-  it("is a copy that shares nothing with the initial value or a default, also in a transaction", async () => {
-    const { endpoint } = await startFakeServer({
-      unary: { "KV/Range": () => Buffer.alloc(0), "KV/Txn": () => Buffer.alloc(0) },
-    });
-    const connected = open({ endpoints: endpoint, timeoutMs: 60_000 });
-    const create = () => ({
-      acl: { deny: ["a"] },
-      at: new Date(0),
-      ids: new Set([1]),
-      all: new Map([["a", [1]]]),
-    });
-    const initial = create();
-    const view = connected.view("", json<typeof initial>());
-    const change = (value: typeof initial) => {
-      assert.deepEqual(value, initial);
-      value.acl.deny.push("b");
-      value.at.setTime(1);
-      value.ids.add(2);
-      value.all.get("a")!.push(2);
-      throw new Error("changed");
-    };
-    await assert.rejects(view.update("a", change, { initial }), /changed/);
-    await assert.rejects(
-      connected.atomic((tx) => tx.view(view).update("a", change, { initial })),
-      /changed/,
-    );
-    assert.deepEqual(initial, create());
-  });
-});
-
-describe("A put after a read", () => {
-  let keys = 0;
-  /** Reads a new key that has the value `stored`, and encodes the result of `change` for that key. */
-  async function writeBack<T, Input>(codec: Codec<T, Input>, stored: unknown, change: (value: T) => Input) {
-    const destination = destinationOf(codec, `read-${keys++}`);
-    const kv = pairOf(JSON.stringify(stored), destination.key);
-    const { value } = await decodeEntry(destination.scope, codec, "get", kv);
-    return JSON.parse((await encodeInput(destination, change(value))).toString());
-  }
-
-  it("is rejected if it has a value that the schema would convert again, whatever the store has now", async () => {
-    for (const wait of [milliseconds, limited, milliseconds.prefault(2)]) {
-      const codec = json(z.object({ wait }));
-      await assert.rejects(
-        writeBack(codec, { wait: 2 }, (read) => ({ ...read })),
-        /"wait".*second time/,
-      );
-      await assert.rejects(
-        writeBack(json(z.array(wait)), [1, 2], (all) => all.slice(1)),
-        /second time/,
-      );
-    }
-  });
-
-  it("is accepted if it has new input, or if the schema only normalizes", async () => {
-    assert.equal(await writeBack(json(milliseconds), 1, () => 2), 2);
-    assert.deepEqual(await writeBack(json(sorted), ["C", "b"], (all) => [...all, "a"]), ["b", "c", "a"]);
-    assert.deepEqual(await writeBack(json(derived), { n: 1 }, increment), { n: 2, isBig: false });
-  });
-
-  it("ends when it is aborted while the validator is pending", async () => {
-    const controller = new AbortController();
-    const view = client.view(
-      "",
-      json(() => new Promise<number>(() => controller.abort())),
-    );
-    await assert.rejects(view.put("a", 1, { signal: controller.signal }), { outcome: "not-applied" });
+    assert.equal(await update(id, (old) => old + 1n, codec), nextId);
   });
 });
 
@@ -393,12 +244,12 @@ describe("The types of a view", () => {
     Actual extends View<infer T, infer I> ? IsEqual<[T, I], [Output, Input]> : false;
 
   it("are a schema's output for reads and its input for writes, which the compiler checks", async () => {
-    const tags = z.string().transform((text) => text.split(","));
+    const tags = z.string().transform((all) => all.split(","));
     const codec = json(z.object({ tags, n: z.number().default(1) }));
     const view = client.view("", codec);
     const ofValibot = client.view("", json(v.pipe(v.string(), v.transform(Number))));
     const ofFunction = client.view("", json(Number));
-    const unchecked = client.view("", json<boolean>());
+    const unchecked = client.view("", json());
     true satisfies HasTypes<
       typeof view,
       { tags: string[]; n: number },
@@ -406,7 +257,7 @@ describe("The types of a view", () => {
     >;
     true satisfies HasTypes<typeof ofValibot, number, string>;
     true satisfies HasTypes<typeof ofFunction, number, number>;
-    true satisfies HasTypes<typeof unchecked, boolean, boolean>;
+    true satisfies HasTypes<typeof unchecked, unknown, unknown>;
     const output = await codec.decode(Buffer.from(codec.encode({ tags: "a,b" })));
     assert.deepEqual(output, { tags: ["a", "b"], n: 1 });
     for (const write of [
@@ -420,7 +271,29 @@ describe("The types of a view", () => {
       await assert.rejects(write, { name: "InvalidValueError" });
   });
 
-  it("can be given to json() of a key-value pair", () => {
-    assert.equal(pairOf('{"n":1}').json<{ n: number }>().n, 1);
+  it("cannot be claimed without a codec that decodes them, which the compiler checks", () => {
+    const oneWay: Codec<number, string> = { encode: (value) => value, decode: Number };
+    const withDefault = json(z.object({ n: z.number().default(1) }));
+    void [
+      () => client.mirror("a/") satisfies Promise<Mirror<string>>,
+      () => client.mirror("a/", withDefault) satisfies Promise<Mirror<{ n: number }>>,
+      () => client.view("", { ...oneWay, decodeInput: String }).update("a", (stored) => stored.trim()),
+      // @ts-expect-error Nothing checks the type.
+      () => json<number>(),
+      // @ts-expect-error Nothing checks the type.
+      (): Codec<number> => json(),
+      // @ts-expect-error Nothing checks the type.
+      () => client.view<number>("", json()),
+      // @ts-expect-error The values are strings.
+      () => client.mirror<number>("a/"),
+      // @ts-expect-error The codec cannot encode a number.
+      () => client.view<string | number>("", text),
+      // @ts-expect-error The codec cannot give update() its input.
+      () => client.view("", oneWay),
+      // @ts-expect-error The stored value may lack the field.
+      (): Codec<{ n: number }> => withDefault,
+      // @ts-expect-error The stored value may lack the field.
+      () => client.view("", withDefault).update("a", (stored) => ({ n: stored.n + 1 })),
+    ];
   });
 });

@@ -22,6 +22,16 @@ describe("KeyValue", () => {
     assert.equal(JSON.stringify(pair("a", "1")), json);
   });
 
+  it("has its key, value and metadata, and nothing else, when it is spread", () => {
+    assert.deepEqual({ ...pair("é", "1") }, { key: Buffer.from("é"), value: Buffer.from("1"), ...history });
+  });
+
+  it("throws an InvalidValueError from json() if the value is not valid JSON", () => {
+    assert.throws(() => pair("a", "{").json(), { name: "InvalidValueError", key: "a", revision: 5 });
+    // @ts-expect-error Nothing would check the type.
+    assert.equal(pair("a", "1").json<number>(), 1);
+  });
+
   it("is deeply equal to another KeyValue only if their contents match", () => {
     assert.deepStrictEqual(pair("a", "1"), pair("a", "1"));
     assert.notDeepStrictEqual(pair("a", "1"), pair("a", "2"));

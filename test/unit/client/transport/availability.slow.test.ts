@@ -122,14 +122,14 @@ describe("The client's availability", () => {
   const user = { name: "alice", password: "secret" };
   const tryEverything = async (endpoints: string): Promise<void> => {
     const uses: ((client: MetaStoreClient) => Promise<unknown>)[] = [
-      (client) => client.kv.get("a"),
+      (client) => client.get("a"),
       (client) => client.kv.put("a", "1"),
       (client) => client.watch("a").created,
       (client) => client.leases.keepAliveOnce(7n),
     ];
     // The clients run one after another, so that each of them starts on the first member.
     for (const use of uses) await clock.advanceUntil(use(open({ endpoints })));
-    await clock.advanceUntil(open({ endpoints, user }).kv.get("a"));
+    await clock.advanceUntil(open({ endpoints, user }).get("a"));
   };
 
   for (const state of ["leaderless", "learner"] as const) {
@@ -163,7 +163,7 @@ describe("The client's availability", () => {
     it(`starts a parallel handshake with ${kind} only when the first has stopped making progress`, async () => {
       const endpoints = await Promise.all(Array.from({ length: count }, () => balance(undefined)));
       open({ endpoints, connectTimeoutMs: 600_000 })
-        .kv.get("a")
+        .get("a")
         .catch(() => undefined);
       const socket = await until(() => [...sockets][0]);
       // These bytes are the start of an HTTP/2 SETTINGS frame.
@@ -204,7 +204,7 @@ describe("The client's availability", () => {
     let connections = 0;
     const port = await listenOnLoopback(forwarder(() => void ++connections));
     const { kv } = open({ endpoints: `127.0.0.1:${port}`, connectTimeoutMs: 600_000 });
-    kv.get("a").catch(() => undefined);
+    kv.range("a").catch(() => undefined);
     await until(() => connections === 1);
     await clock.advanceInSteps(15_000, 500);
     assert.ok(connections <= 6, `${connections} connections`);
@@ -223,18 +223,16 @@ describe("The client's availability", () => {
   it("reconnects to a host name's known addresses while lookups hang", async function () {
     const bad = await startMember("healthy");
     const { kv } = open({ endpoints: await name(this, [bad.port, (await startMember("healthy")).port]) });
-    await kv.get("a");
+    await kv.range("a");
     mock.method(dns, "lookup", never);
     clock.advance(1_000);
     bad.state = "leaderless";
-    await clock.advanceUntil(kv.get("a"));
+    await clock.advanceUntil(kv.range("a"));
   });
 
   it("repeats a read on a new connection to its only address if the member has not noticed its partition", async () => {
     const bad = await startMember("unaware");
-    const read = open({ endpoints: await balance(bad.port, (await startMember("healthy")).port) }).kv.get(
-      "a",
-    );
+    const read = open({ endpoints: await balance(bad.port, (await startMember("healthy")).port) }).get("a");
     await until(() => bad.held === 1);
     clock.advance(300_000);
     await clock.advanceUntil(read);
@@ -291,7 +289,7 @@ describe("The client's availability", () => {
     const { kv } = open({ endpoints: await balance(port, (await startMember("healthy")).port) });
     const write = kv.put("a", "1");
     await until(() => isReceived);
-    await clock.advanceUntil(kv.get("a"));
+    await clock.advanceUntil(kv.range("a"));
     response.resolve(putDone);
     await write;
     await until(() => sockets.size === 1, "the old connection is closed");
@@ -338,13 +336,14 @@ describe("The client's availability", () => {
     const { endpoint } = await startFakeServer({
       unary: Object.fromEntries(paths.map((path) => [path, record])),
     });
-    const { kv, maintenance, cluster, leases } = open({ endpoints: endpoint });
+    const client = open({ endpoints: endpoint });
+    const { kv, maintenance, cluster, leases } = client;
     const serializable = { serializable: true };
     for (const [call, expected] of [
-      [() => kv.get("a"), true],
-      [() => kv.get("a", serializable), false],
-      [() => kv.txn().do(op.range("a", serializable)).else(op.put("a", "1")).commit(), true],
-      [() => kv.txn().do(op.range("a", serializable)).commit(), false],
+      [() => kv.range("a"), true],
+      [() => kv.range("a", serializable), false],
+      [() => client.txn({ then: [op.range("a", serializable)], else: [op.put("a", "1")] }), true],
+      [() => client.txn({ then: [op.range("a", serializable)] }), false],
       [() => cluster.memberList(), true],
       [() => cluster.memberList(serializable), false],
       [() => leases.grant(5), true],

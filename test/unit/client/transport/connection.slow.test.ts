@@ -91,37 +91,37 @@ describe("The client's Connection", () => {
   it("completes a read after the network has silently dropped the idle connection", async () => {
     const network = await startFakeNetwork((await startServer()).port);
     const client = open({ endpoints: network.endpoint });
-    await client.kv.get("a");
+    await client.get("a");
     network.dropExisting();
-    await clock.advanceUntil(client.kv.get("a"));
+    await clock.advanceUntil(client.get("a"));
   });
 
   it("detects a silently dropped connection even if each call has a short timeout", async () => {
     const network = await startFakeNetwork((await startServer()).port);
     const events: string[] = [];
     const { kv } = open({ endpoints: network.endpoint, onEvent: ({ type }) => events.push(type) });
-    await kv.get("a");
+    await kv.range("a");
     network.dropExisting();
     for (let reads = 0; !events.includes("disconnected"); reads++) {
       assert.ok(reads < 10, "the connection is still in use");
       // No read lasts long enough for the checks that start a probe.
-      const read = kv.get("a", { timeoutMs: 700 }).catch(() => undefined);
+      const read = kv.range("a", { timeoutMs: 700 }).catch(() => undefined);
       await clock.advanceInSteps(700);
       await read;
     }
-    await clock.advanceUntil(kv.get("a"));
+    await clock.advanceUntil(kv.range("a"));
   });
 
   it("abandons a connection attempt that the network has silently dropped", async () => {
     const network = await startFakeNetwork((await startServer()).port);
     const { kv } = open({ endpoints: network.endpoint });
-    const first = assert.rejects(kv.get("a", { timeoutMs: 300 }), { code: "UNAVAILABLE" });
+    const first = assert.rejects(kv.range("a", { timeoutMs: 300 }), { code: "UNAVAILABLE" });
     while (network.connections === 0) await nextIteration();
     network.dropExisting();
     clock.advance(300);
     await first;
     clock.advance(DIAL_LIMIT_MS);
-    await clock.advanceUntil(kv.get("a"));
+    await clock.advanceUntil(kv.range("a"));
   });
 
   it("recovers if a connection is refused and the network then silently drops the attempt to reconnect", async () => {
@@ -129,14 +129,14 @@ describe("The client's Connection", () => {
     const network = await startFakeNetwork(port);
     const { kv } = open({ endpoints: network.endpoint });
     // The call times out instead of failing with UNAVAILABLE if a retry starts just before its deadline.
-    await assert.rejects(clock.advanceUntil(kv.get("a", { timeoutMs: 300 })), {
+    await assert.rejects(clock.advanceUntil(kv.range("a", { timeoutMs: 300 })), {
       code: /^(UNAVAILABLE|DEADLINE_EXCEEDED)$/,
     });
     while (network.connections === 0) await nextIteration();
     network.dropExisting();
     await startFakeServer({ unary: { "KV/Range": emptyRange } }, port);
     clock.advance(DIAL_LIMIT_MS);
-    await clock.advanceUntil(kv.get("a"));
+    await clock.advanceUntil(kv.range("a"));
   });
 
   it("stays connected to one IP address of a host when a connection attempt to the host's other address hangs", async function () {
@@ -149,7 +149,7 @@ describe("The client's Connection", () => {
     await once(silent, "listening");
     const addresses = ["127.0.0.2", "127.0.0.1"].map((address) => ({ address, family: 4 }));
     mock.method(dns, "lookup", async () => addresses);
-    const read = open({ endpoints: `two.example:${port}` }).kv.get("a");
+    const read = open({ endpoints: `two.example:${port}` }).get("a");
     await once(silent, "connection");
     clock.advance(250);
     await read;
@@ -163,7 +163,7 @@ describe("The client's Connection", () => {
     const { port } = await startServer();
     const busy = createServer({ pauseOnConnect: true });
     const endpoints = `127.0.0.1:${await listenOnLoopback(busy)}`;
-    const read = open({ endpoints, connectTimeoutMs: DIAL_LIMIT_MS + 1_000 }).kv.get("a");
+    const read = open({ endpoints, connectTimeoutMs: DIAL_LIMIT_MS + 1_000 }).get("a");
     // Only the first connection is served.
     const [client] = await once(busy, "connection");
     await clock.advanceInSteps(DIAL_LIMIT_MS + 999, 1_000);
@@ -180,13 +180,13 @@ describe("The client's Connection", () => {
     });
     const network = await startFakeNetwork(server.port);
     const { kv } = open({ endpoints: network.endpoint });
-    await kv.get("a");
+    await kv.range("a");
     const write = assert.rejects(kv.put("a", "1"), { outcome: "unknown" });
     await settleIo();
     network.dropNew();
     server.drain();
     await settleIo();
-    const read = assert.rejects(kv.get("a", { timeoutMs: 300 }), { code: "UNAVAILABLE" });
+    const read = assert.rejects(kv.range("a", { timeoutMs: 300 }), { code: "UNAVAILABLE" });
     await clock.advanceInSteps(300);
     await read;
     await clock.advanceInSteps(DIAL_LIMIT_MS, DIAL_LIMIT_MS);
@@ -207,7 +207,7 @@ describe("The client's Connection", () => {
       const after = (ms, ...rest) => systemClock.after(ms === ${DIAL_LIMIT_MS} ? 500 : ms, ...rest);
       Math.random = () => 0;
       const options = { endpoints: ${JSON.stringify(endpoints)}, connectTimeoutMs: 200 };
-      await new MetaStoreClient(options, { ...systemClock, after }).kv.get("a");`;
+      await new MetaStoreClient(options, { ...systemClock, after }).get("a");`;
     const args = ["--import", "tsx", "--input-type=module", "--eval", program];
     await promisify(execFile)(process.execPath, args, { timeout: 15_000 });
     for (const host of hosts) await host.end();
@@ -223,7 +223,7 @@ describe("The client's Connection", () => {
   it("sends a read to another member before the deadline if the first does not respond", async () => {
     const silent = await startHoldingServer();
     const client = open({ endpoints: [silent.endpoint, (await startServer()).endpoint] });
-    const reads = Promise.all(Array.from({ length: 20 }, () => client.kv.get("a")));
+    const reads = Promise.all(Array.from({ length: 20 }, () => client.get("a")));
     await until(() => silent.reads === 20);
     clock.advance(timeoutMs / 2);
     await reads;
@@ -231,7 +231,7 @@ describe("The client's Connection", () => {
 
   it("uses a slow member's response if it arrives after the read was also sent to another member", async () => {
     const [slow, silent] = [await startHoldingServer(), await startHoldingServer()];
-    const read = open({ endpoints: [slow.endpoint, silent.endpoint] }).kv.get("a");
+    const read = open({ endpoints: [slow.endpoint, silent.endpoint] }).get("a");
     await until(() => slow.reads === 1);
     clock.advance(timeoutMs / 2);
     await until(() => silent.reads === 1);
@@ -251,7 +251,7 @@ describe("The client's Connection", () => {
     }
     for (let i = 0; i < 30; i++) {
       const client = connect({ endpoints });
-      await client.kv.get("a");
+      await client.get("a");
       client.destroy();
     }
     assert.ok(Math.min(...readCounts) > 0, `asked ${readCounts}`);
@@ -264,7 +264,7 @@ describe("The client's Connection", () => {
     const client = open({ endpoints: network.endpoint });
     const watcher = client.watch("a");
     await watcher.created;
-    const read = client.kv.get("a");
+    const read = client.get("a");
     await until(() => before.reads === 1);
     client.setEndpoints([after.endpoint]);
     assert.deepEqual(client.endpoints, [after.endpoint]);
@@ -283,7 +283,7 @@ describe("MetaStoreClient.setEndpoints()", () => {
 
   it("reports an unknown outcome for a lease renewal that was pending on a removed endpoint", async () => {
     const client = open({ endpoints: (await startServer()).endpoint, retryRoundsMax: 1 });
-    await client.kv.get("a");
+    await client.get("a");
     const renewal = assert.rejects(client.leases.keepAliveOnce(7n), { outcome: "unknown" });
     await settleIo();
     client.setEndpoints((await startServer()).endpoint);
@@ -303,7 +303,7 @@ describe("MetaStoreClient.destroy()", () => {
     // No timer of the clients fires.
     const clock = new TestClock();
     const client = connectInOrder({ endpoints: network.endpoint, timeoutMs }, clock);
-    const read = client.kv.get("a");
+    const read = client.kv.range("a");
     await until(() => server.reads === 1);
     network.dropAll();
     const write = client.kv.put("a", "1");
@@ -329,8 +329,8 @@ describe("MetaStoreClient.destroy()", () => {
     for (let i = 0; i < 10; i++) {
       const client = connect(network.endpoint);
       const use = (): Promise<unknown> =>
-        Promise.allSettled([client.kv.get("a"), client.watch("a").created, client.leases.keepAliveOnce(1n)]);
-      if (i % 2 === 0) await client.kv.get("a");
+        Promise.allSettled([client.get("a"), client.watch("a").created, client.leases.keepAliveOnce(1n)]);
+      if (i % 2 === 0) await client.get("a");
       const before = use();
       client.destroy();
       await Promise.all([before, use()]);
@@ -345,11 +345,11 @@ describe("MetaStoreClient.destroy()", () => {
     const host = await startUnreachableHost();
     const before = sockets();
     const client = connect({ endpoints: host.endpoint, timeoutMs: 200 });
-    await assert.rejects(client.kv.get("a"), { code: "UNAVAILABLE" });
+    await assert.rejects(client.get("a"), { code: "UNAVAILABLE" });
     assert.equal(sockets(), before + 1);
     client.destroy();
     const early = connect(host.endpoint);
-    const unsent = assert.rejects(early.kv.get("a"), { code: "CANCELLED" });
+    const unsent = assert.rejects(early.get("a"), { code: "CANCELLED" });
     early.destroy();
     await unsent;
     for (let iterations = 0; iterations < 100 && sockets() > before; iterations++) await nextIteration();
@@ -368,7 +368,7 @@ describe("MetaStoreClient.destroy()", () => {
       await watcher.created;
       console.log("watching");
       process.stdin.once("data", async () => {
-        client.kv.get("a").catch(() => undefined);
+        client.get("a").catch(() => undefined);
         for (let count = 0; count < 50; count++) await new Promise(setImmediate);
         client.destroy();
         process.stdin.destroy();

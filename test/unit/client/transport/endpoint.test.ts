@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { outcomeOfWrite } from "../../../../src/client/errors.ts";
-import { allKeys, between, compare, fromKey, op, prefix, TxnBuilder } from "../../../../src/client/index.ts";
-import { isReadOnlyTxn } from "../../../../src/client/kv/txn.ts";
+import { allKeys, between, compare, fromKey, op, prefix } from "../../../../src/client/index.ts";
+import { isReadOnlyTxn, toTxnRequest } from "../../../../src/client/kv/txn.ts";
 import { parseEndpoint, parseEndpoints } from "../../../../src/client/transport/endpoint.ts";
 import { UsageError } from "../../../../src/lib/errors.ts";
 
@@ -29,9 +29,11 @@ describe("parseEndpoint", () => {
 
 describe("Key range helpers", () => {
   it("produce the start and end keys that etcd's API expects", () => {
-    const interval = ({ start, end }: { start: string; end: string }) => [start, end];
+    const interval = ({ start, end }: { start: Buffer; end: Buffer }) =>
+      [start, end].map((bytes) => bytes.toString("latin1"));
     assert.deepEqual(interval(prefix("a/")), ["a/", "a0"]);
     assert.deepEqual(interval(prefix(Buffer.from([0x61, 0xff]))), ["a\xff", "b"]);
+    assert.equal(prefix("é/").start.toString(), "é/");
     assert.equal(prefix(""), allKeys);
     assert.deepEqual(interval(fromKey("")), ["\0", "\0"]);
     assert.deepEqual(interval(fromKey("k")), ["k", "\0"]);
@@ -40,15 +42,13 @@ describe("Key range helpers", () => {
   });
 });
 
-describe("TxnBuilder", () => {
-  const builder = () => new TxnBuilder(() => Promise.reject(new Error("not sent")));
-
-  it("builds a request from its conditions and operations, including nested transactions", () => {
-    const request = builder()
-      .if(compare.version("k").equals(0), compare.value(prefix("p")).notEquals("x"))
-      .do(op.put("k", "v", { lease: 3n }))
-      .else(op.range("k"), op.txn(builder().do(op.delete(prefix("p")))))
-      .request();
+describe("A transaction of the client", () => {
+  it("becomes a request with its conditions and operations, including nested transactions", () => {
+    const request = toTxnRequest({
+      if: [compare.version("k").equals(0), compare.value(prefix("p")).notEquals("x")],
+      then: [op.put("k", "v", { lease: 3n })],
+      else: [op.range("k"), op.txn({ then: [op.delete(prefix("p"))] })],
+    });
     assert.deepEqual(request.compare[0], {
       result: 0,
       target: 0,
@@ -63,11 +63,7 @@ describe("TxnBuilder", () => {
     );
     assert.equal(isReadOnlyTxn(request), false);
     assert.equal(
-      isReadOnlyTxn(
-        builder()
-          .do(op.range("a"), op.txn(builder().do(op.range("b"))))
-          .request(),
-      ),
+      isReadOnlyTxn(toTxnRequest({ then: [op.range("a"), op.txn({ then: [op.range("b")] })] })),
       true,
     );
   });

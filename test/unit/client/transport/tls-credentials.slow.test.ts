@@ -29,7 +29,7 @@ describe("The client over TLS", () => {
     for (const host of ["localhost", "127.0.0.1"]) {
       const endpoints = `${host}:${port}`;
       const client = connect({ endpoints, tls: { ca }, timeoutMs: 2_000, retryRoundsMax: 1 });
-      await assert.rejects(client.kv.get("a"));
+      await assert.rejects(client.get("a"));
       client.destroy();
     }
     assert.deepEqual([...new Set(serverNames)], ["localhost", false]);
@@ -53,7 +53,7 @@ describe("The client over TLS", () => {
     });
     try {
       const sent = once(other, "secureConnection").then(([socket]) => once(socket, "data"));
-      assert.match(String(await Promise.race([sent, client.kv.get("a")])), /^PRI/);
+      assert.match(String(await Promise.race([sent, client.get("a")])), /^PRI/);
     } finally {
       client.destroy();
       other.close();
@@ -80,7 +80,7 @@ describe("The client over TLS", () => {
     const watches = Array.from({ length: 8 }, async () => {
       const client = connect({ endpoints, tls: {}, timeoutMs: 300 });
       client.watch("a").once("error", assert.fail);
-      for (let call = 0; call < 6; call++) await assert.rejects(client.kv.get("a"));
+      for (let call = 0; call < 6; call++) await assert.rejects(client.get("a"));
       client.destroy();
     });
     await Promise.all(watches);
@@ -90,7 +90,7 @@ describe("The client over TLS", () => {
     const { port } = server.address() as AddressInfo;
     const client = connect({ endpoints: `localhost:${port}`, tls: { ca }, timeoutMs: 200 });
     // The client must have trusted the server once, even if the handshake takes longer than the call.
-    await Promise.all([once(server, "secureConnection"), assert.rejects(client.kv.get("a"))]);
+    await Promise.all([once(server, "secureConnection"), assert.rejects(client.get("a"))]);
     server.setSecureContext({ cert: pem("other-name.cert"), key: pem("localhost.key") });
     const watcher = client.watch("a");
     watcher.once("error", assert.fail);

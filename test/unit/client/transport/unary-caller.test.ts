@@ -53,7 +53,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
     const put = await client.kv.put(key, key);
     assert.equal(put.header.revision, 7);
     assert.deepEqual(Buffer.from(stored, "latin1"), key);
-    const kv = await client.kv.get("k");
+    const kv = await client.get("k");
     assert.deepEqual(kv?.json(), { a: 1 });
     assert.equal(kv?.keyString(), "k");
     assert.equal(kv?.lease, 5n);
@@ -65,7 +65,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
     });
     const client = open({ endpoints: [`127.0.0.1:${await freePort()}`, server.endpoint] });
     await client.kv.put("a", "1");
-    await client.kv.get("a");
+    await client.get("a");
   });
 
   it("retries a read that failed with UNAVAILABLE", async () => {
@@ -79,7 +79,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
         },
       },
     });
-    await open({ endpoints: server.endpoint }).kv.get("a");
+    await open({ endpoints: server.endpoint }).get("a");
     assert.equal(calls, 3);
   });
 
@@ -95,7 +95,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
     for (let i = 0; i < 2; i++)
       endpoints.push((await startFakeServer({ unary: { "KV/Range": reject } })).endpoint);
     const client = open({ endpoints });
-    await client.kv.get("a");
+    await client.get("a");
   });
 
   it("keeps waiting for a slow member to answer a read if a parallel attempt on another member fails", async () => {
@@ -121,7 +121,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
     const readFromBoth = async (options: CallOptions = {}) => {
       const clock = new TestClock();
       respondNow = undefined;
-      const read = open(both, clock).kv.get("a", options);
+      const read = open(both, clock).get("a", options);
       await until(() => respondNow);
       clock.advance(30_000);
       return read;
@@ -142,7 +142,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
     const client = open({ endpoints: server.endpoint });
     for (const write of [
       () => client.kv.put("a", "1"),
-      () => client.kv.rawTxn({ compare: [], success: [{ case: "put", request: putRequest }], failure: [] }),
+      () => client.kv.commit({ compare: [], success: [{ case: "put", request: putRequest }], failure: [] }),
     ]) {
       calls = 0;
       await assert.rejects(write, (error: unknown) => {
@@ -209,7 +209,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
       },
     });
     const client = open({ endpoints: server.endpoint });
-    assert.equal((await client.kv.txn().commit()).succeeded, true);
+    assert.equal((await client.txn({ then: [] })).succeeded, true);
     assert.equal(calls, 2);
   });
 
@@ -218,7 +218,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
     const clock = new TestClock();
     const { kv } = open({ endpoints: server.endpoint }, clock);
     await kv.put("a", "1");
-    const read = assert.rejects(kv.get("a", { timeoutMs: 200 }), {
+    const read = assert.rejects(kv.range("a", { timeoutMs: 200 }), {
       code: "DEADLINE_EXCEEDED",
       message: "the server did not respond before the deadline",
       outcome: "not-applied",
@@ -238,7 +238,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
       },
     });
     try {
-      await assert.rejects(open({ endpoints: server.endpoint, timeoutMs: 200 }).kv.get("a"));
+      await assert.rejects(open({ endpoints: server.endpoint, timeoutMs: 200 }).get("a"));
     } finally {
       Date.now = now;
     }
@@ -248,8 +248,8 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
     const server = await startFakeServer({ unary: { "KV/Range": () => emptyRange } });
     for (const ms of [3e9, Number.MAX_SAFE_INTEGER, Number.POSITIVE_INFINITY]) {
       const client = open({ endpoints: server.endpoint, timeoutMs: ms, connectTimeoutMs: ms });
-      await client.kv.get("a");
-      await client.kv.get("a", { timeoutMs: ms });
+      await client.get("a");
+      await client.get("a", { timeoutMs: ms });
     }
   });
 
@@ -288,7 +288,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
       },
     });
     const voter = await startFakeServer({ unary: { "KV/Range": () => emptyRange } });
-    await open({ endpoints: [learner.endpoint, voter.endpoint] }).kv.get("a");
+    await open({ endpoints: [learner.endpoint, voter.endpoint] }).get("a");
   });
 
   it("cancels a call when its signal is aborted", async () => {
@@ -298,7 +298,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
       return never();
     };
     const { endpoint } = await startFakeServer({ unary: { "KV/Range": range } });
-    await assert.rejects(open({ endpoints: endpoint }).kv.get("a", { signal: abort.signal }), {
+    await assert.rejects(open({ endpoints: endpoint }).get("a", { signal: abort.signal }), {
       code: "CANCELLED",
     });
   });
@@ -332,7 +332,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
 
   it("ends a call immediately if it is aborted while no endpoint is reachable", async () => {
     const abort = new AbortController();
-    const read = open({ endpoints: `127.0.0.1:${await freePort()}` }, new TestClock()).kv.get("a", {
+    const read = open({ endpoints: `127.0.0.1:${await freePort()}` }, new TestClock()).get("a", {
       signal: abort.signal,
     });
     assert.ok(await isBlocked(read));
@@ -349,7 +349,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
     };
     process.on("warning", onWarning);
     const { signal } = new AbortController();
-    await Promise.all(Array.from({ length: 30 }, () => kv.get("a", { signal })));
+    await Promise.all(Array.from({ length: 30 }, () => kv.range("a", { signal })));
     process.off("warning", onWarning);
     assert.deepEqual(warnings, []);
   });
@@ -383,8 +383,8 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
       },
     });
     const client = open({ endpoints: server.endpoint, user: { name: "alice", password: "secret" } });
-    await client.kv.get("a");
-    await client.kv.get("a");
+    await client.get("a");
+    await client.get("a");
     assert.deepEqual(tokens, ["token-1", "token-2", "token-2"]);
   });
 
@@ -405,7 +405,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
       },
     });
     const { kv } = open({ endpoints: server.endpoint, user: { name: "alice", password: "secret" } });
-    await Promise.all(Array.from({ length: 20 }, () => kv.get("a")));
+    await Promise.all(Array.from({ length: 20 }, () => kv.range("a")));
     assert.equal(logins, 2);
   });
 
@@ -432,9 +432,9 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
         },
       });
       const { kv } = open({ endpoints: server.endpoint, user: { name: "alice", password: "secret" } });
-      await kv.get("a");
+      await kv.range("a");
       isOn = true;
-      await kv.get("a");
+      await kv.range("a");
       assert.deepEqual(tokens, [undefined, undefined, "t"]);
     });
   }
@@ -462,7 +462,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
     const user = { name: "alice", password: "secret" };
     // A call leaves half of its timeout for the other member, and a watch waits for 4 s.
     for (const [waitMs, use] of [
-      [30_000, (client) => client.kv.get("a")],
+      [30_000, (client) => client.get("a")],
       [30_000, (client) => client.kv.put("a", "1")],
       [4_000, (client) => client.watch("a").created],
     ] as [number, (client: MetaStoreClient) => Promise<unknown>][]) {

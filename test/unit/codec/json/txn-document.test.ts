@@ -35,7 +35,7 @@ describe("The transaction document", () => {
       ],
       success: [
         op.put("a", "1", { lease: 0x1fn, previous: true }),
-        op.put("b", "", { ignoreValue: true, ignoreLease: true }),
+        op.put("b", "", { ignoreValue: true, keepLease: true }),
         { case: "txn", request: nested },
       ],
       failure: [

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { parseMetrics } from "../../../../src/lib/rest/metrics-parser.ts";
+import { parseMetrics } from "../../../../src/lib/metrics/metrics-parser.ts";
 import { observedSince, quantileOf } from "../../../../src/monitor/model/histogram.ts";
 import { histogram } from "../../tui/samples.ts";
 

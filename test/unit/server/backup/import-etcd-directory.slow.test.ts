@@ -79,7 +79,7 @@ describe("Importing a data directory that etcdutl has restored", function () {
     await server.close();
     assert.ok(readdirSync(walDir).includes("0000000000000000-0000000000000000.wal.etcd"));
     assert.equal(
-      (await fixture.connect(await fixture.start(flags)).kv.get("after"))?.value.toString(),
+      (await fixture.connect(await fixture.start(flags)).get("after"))?.value.toString(),
       "import",
     );
   });
@@ -151,7 +151,7 @@ describe("Importing a data directory that etcdutl has restored", function () {
       await Promise.all(first.map((server) => server.close()));
       for (const server of await Promise.all(members.map((flags) => fixture.start(flags)))) {
         const { kv, maintenance } = fixture.connect(server);
-        assert.equal((await kv.get("later"))?.value.toString(), "1");
+        assert.equal((await kv.range("later")).kvs[0]?.value.toString(), "1");
         assert.equal((await maintenance.hashKv(revision)).hash, (await source.store.hashKv(revision)).hash);
       }
     });

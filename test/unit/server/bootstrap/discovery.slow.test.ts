@@ -43,7 +43,7 @@ describe("Discovery of the initial members through an existing cluster (--discov
     const [a, b] = await Promise.all([start("a", endpoint), start("b", endpoint)]);
     assert.equal(a.clusterId, b.clusterId);
     await fixture.connect(a).kv.put("k", "v");
-    assert.equal((await fixture.connect(b).kv.get("k"))?.value.toString(), "v");
+    assert.equal((await fixture.connect(b).get("k"))?.value.toString(), "v");
     await assert.rejects(start("late", endpoint), (error) => {
       assert.ok(error instanceof UsageError);
       return /is full: 2 other members have already registered/.test(error.message);

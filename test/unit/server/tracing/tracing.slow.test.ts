@@ -88,11 +88,13 @@ describe("openTracing", () => {
     for (const socket of sockets) socket.destroy();
   });
 
-  it("requires the package versions that package.json lists as peer dependencies", async () => {
+  it("names the package versions that the tests use, of peer dependencies", async () => {
     const { default: manifest } = (await import("../../../../package.json", { with: { type: "json" } })) as {
-      readonly default: { readonly peerDependencies: Readonly<Record<string, string>> };
+      readonly default: Record<"devDependencies" | "peerDependencies", Readonly<Record<string, string>>>;
     };
-    for (const [name, version] of Object.entries(tracingPackages))
-      assert.equal(manifest.peerDependencies[name], version);
+    for (const [name, version] of Object.entries(tracingPackages)) {
+      assert.equal(manifest.devDependencies[name], version);
+      assert.ok(name in manifest.peerDependencies, name);
+    }
   });
 });

@@ -5,7 +5,7 @@
 
 import type { IncomingMessage } from "node:http";
 import type { TLSSocket } from "node:tls";
-import { noteHeader } from "../../../../lib/rest/stamp.ts";
+import { noteHeader } from "../../../../lib/api/stamp.ts";
 import { verifiedCommonName } from "../../../../tls/index.ts";
 import { isWebSocketHandshake } from "../io/upgrade.ts";
 

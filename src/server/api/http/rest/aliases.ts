@@ -3,8 +3,9 @@
  * handlers of the REST API, and differ only in the format of listings and errors, which suits a terminal.
  */
 
-import type { IncomingMessage, ServerResponse } from "node:http";
-import type { KeyList } from "../../../../lib/rest/types.ts";
+import type { IncomingMessage } from "node:http";
+import express, { type RequestHandler, type Router } from "express";
+import type { KeyList } from "../../../../lib/api/rest-types.ts";
 import { acceptsJson } from "../errors.ts";
 import { browserPolicy } from "./browser-policy.ts";
 import { tryAddMember, tryRemoveMember } from "./cluster/member-aliases.ts";
@@ -12,40 +13,37 @@ import { deleteKeyRoute, getKeyRoute, keyRoutes, putKeyRoute } from "./keys/key-
 import { ProblemError } from "./problem.ts";
 import { routeExecutor } from "./rest-api.ts";
 import { runCall } from "./rest-call.ts";
-import type { Reply, RestServices } from "./route.ts";
+import type { Reply, RestServices, Route } from "./route.ts";
 
 /** The rules for a method that has no key route. Adding a member checks for the root role itself. */
 const withoutRoute = { policy: { access: "user", servedBy: "voters" } } as const;
 
-/**
- * Creates the handler of the short paths on `--port`, such as `GET /KEY`. If a request fails, the handler rejects
- * and the caller must send the error.
- */
-export function createAliases(
-  options: RestServices,
-): (req: IncomingMessage, res: ServerResponse) => Promise<void> {
-  const applyPolicy = browserPolicy(options.config.keyApiCorsOrigins, keyRoutes);
-  const aliases = new Map(
-    Object.entries({ GET: getKeyRoute, HEAD: getKeyRoute, PUT: putKeyRoute, DELETE: deleteKeyRoute }).map(
-      ([method, route]) => [method, { route, execute: routeExecutor(route, options) }],
-    ),
-  );
-  const serve = (req: IncomingMessage, res: ServerResponse): Promise<void> => {
-    const alias = aliases.get(req.method ?? "");
-    return runCall(options, alias?.route ?? withoutRoute, req, res, async (call, bytesMax) => {
-      const tryMember =
-        req.method === "POST" ? tryAddMember : req.method === "DELETE" ? tryRemoveMember : undefined;
-      const memberReply = await tryMember?.({ ...options, req, res, call });
-      if (memberReply !== undefined) return memberReply;
-      if (alias === undefined) throw methodNotAllowed();
-      const reply = await alias.execute(req, res, call, `/v1/keys${req.url}`, bytesMax);
-      return alias.route === getKeyRoute && reply?.json !== undefined ? formatList(reply, req) : reply;
-    });
+/** Matches every path. It captures nothing, because Express would reject a parameter that is not valid UTF-8. */
+const anyPath = /^\//;
+
+/** Creates the Express router of the short paths on `--port`, such as `GET /KEY`. The caller must send its errors. */
+export function createAliases(options: RestServices): Router {
+  /** Returns a handler that first lets `tryMember` treat the path as a member, and otherwise runs the key route. */
+  const serve = (route: Route | undefined, tryMember?: typeof tryAddMember): RequestHandler => {
+    const execute = route && routeExecutor(route, options);
+    return (req, res) =>
+      runCall(options, route ?? withoutRoute, req, res, async (call, bytesMax) => {
+        const memberReply = await tryMember?.({ ...options, req, res, call });
+        if (memberReply !== undefined) return memberReply;
+        if (execute === undefined) throw methodNotAllowed();
+        const reply = await execute(req, res, call, `/v1/keys${req.url}`, bytesMax);
+        return route === getKeyRoute && reply?.json !== undefined ? formatList(reply, req) : reply;
+      });
   };
-  return (req, res) =>
-    new Promise((resolve, reject) => {
-      applyPolicy(req, res, (error) => (error ? reject(error) : resolve(serve(req, res))));
-    });
+  const router = express.Router().use(browserPolicy(options.config.keyApiCorsOrigins, keyRoutes));
+  router
+    .route(anyPath)
+    .get(serve(getKeyRoute))
+    .put(serve(putKeyRoute))
+    .delete(serve(deleteKeyRoute, tryRemoveMember))
+    .post(serve(undefined, tryAddMember))
+    .all(serve(undefined));
+  return router;
 }
 
 /** Converts a listing to the records that the CLI prints: one per line, or in one object if the client accepts JSON. */

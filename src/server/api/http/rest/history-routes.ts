@@ -1,10 +1,10 @@
 /** The route under `/v1/history`, which lists the changes to a key as `metastore history` does. */
 
 import { z } from "zod";
+import type { History, HistoryChange } from "../../../../lib/api/rest-types.ts";
+import type { JsonStamp } from "../../../../lib/api/stamp.ts";
 import { type ByteString, EMPTY } from "../../../../lib/bytes.ts";
 import { limits } from "../../../../lib/limits.ts";
-import type { JsonStamp } from "../../../../lib/rest/stamp.ts";
-import type { History, HistoryChange } from "../../../../lib/rest/types.ts";
 import { hexId } from "../../../../lib/text/format.ts";
 import { FIRST_REVISION, type KvReader } from "../../../mvcc/index.ts";
 import type { VersionedRecord } from "../../../storage/index.ts";

@@ -2,9 +2,9 @@
 
 import { z } from "zod";
 import type { LeaseTimeToLiveResponse } from "../../../../codec/index.ts";
+import type { Lease, LeaseList } from "../../../../lib/api/rest-types.ts";
 import { RequestError } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
-import type { Lease, LeaseList } from "../../../../lib/rest/types.ts";
 import { hexId } from "../../../../lib/text/format.ts";
 import { pageOfKeys, readLease, readLeases, sampleKeys } from "../../services/lease/lease-pages.ts";
 import { defineRoute, type Route } from "./route.ts";

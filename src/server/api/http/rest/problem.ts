@@ -2,9 +2,9 @@
 
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
 import { z } from "zod";
+import type { Problem } from "../../../../lib/api/rest-types.ts";
 import { type ErrorName, RequestError } from "../../../../lib/errors.ts";
 import type { Logger } from "../../../../lib/logger.ts";
-import type { Problem } from "../../../../lib/rest/types.ts";
 import { HttpError, sendBody, toHttpError } from "../errors.ts";
 
 export const problemSchema = z

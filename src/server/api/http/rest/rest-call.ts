@@ -1,10 +1,10 @@
 /** Wraps the handling of a REST request in authentication, audit logging and metrics. */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { noteHeader } from "../../../../lib/api/stamp.ts";
 import { createDeferred } from "../../../../lib/async/deferred.ts";
 import { type GrpcCode, grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";
 import { silentLogger } from "../../../../lib/logger.ts";
-import { noteHeader } from "../../../../lib/rest/stamp.ts";
 import { finishAudit } from "../../dispatch/audit.ts";
 import { type RpcPath, rpcByPath } from "../../dispatch/rpc-table.ts";
 import { noteOf } from "../../origin.ts";

@@ -3,15 +3,15 @@
 import { isUtf8 } from "node:buffer";
 import { z } from "zod";
 import type { KeyValue as StoredKeyValue } from "../../../../codec/index.ts";
-import { type ByteString, toBytes, toUtf8 } from "../../../../lib/bytes.ts";
+import type { JsonKey, JsonValue, KeyValue } from "../../../../lib/api/rest-types.ts";
 import {
   authorKinds,
   type JsonStamp,
   noteBytesMax,
   noteHeader,
   toJsonStamp,
-} from "../../../../lib/rest/stamp.ts";
-import type { JsonKey, JsonValue, KeyValue } from "../../../../lib/rest/types.ts";
+} from "../../../../lib/api/stamp.ts";
+import { type ByteString, toBytes, toUtf8 } from "../../../../lib/bytes.ts";
 import { hexId } from "../../../../lib/text/format.ts";
 import type { MemberNode } from "../../../node/index.ts";
 import type { VersionedRecord } from "../../../storage/index.ts";

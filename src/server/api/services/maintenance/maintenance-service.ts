@@ -19,8 +19,8 @@ import {
   encodeStatusResponse,
   type StatusResponse,
 } from "../../../../codec/index.ts";
+import { diskStallText } from "../../../../lib/api/member-sample.ts";
 import { errorTable, grpcCode, isDiskFull, RequestError, StatusError } from "../../../../lib/errors.ts";
-import { diskStallText } from "../../../../lib/rest/member-sample.ts";
 import type { MemberNode } from "../../../node/index.ts";
 import { clusterVersionText } from "../../../state/index.ts";
 import type { Handlers } from "../../dispatch/rpc-table.ts";

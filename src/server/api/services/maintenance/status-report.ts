@@ -1,7 +1,7 @@
 /** The report of a member's status and metrics that other members collect for `GET /v1/cluster`. */
 
-import type { MemberMetrics, MemberStatus } from "../../../../lib/rest/member-sample.ts";
-import { parsedFamilies, parseMetrics } from "../../../../lib/rest/metrics-parser.ts";
+import type { MemberMetrics, MemberStatus } from "../../../../lib/api/member-sample.ts";
+import { parsedFamilies, parseMetrics } from "../../../../lib/metrics/metrics-parser.ts";
 import type { MemberNode } from "../../../node/index.ts";
 import { statusOf } from "./maintenance-service.ts";
 

@@ -4,9 +4,9 @@
  */
 
 import type { WatchCreateRequest, WatchRequest } from "../../../../codec/index.ts";
+import { catchUpProgressHeader } from "../../../../lib/api/key-history.ts";
 import { type ByteString, EMPTY } from "../../../../lib/bytes.ts";
 import { codeNameOf, type ErrorName, grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";
-import { catchUpProgressHeader } from "../../../../lib/key-history.ts";
 import type { Caller } from "../../../auth/index.ts";
 import type { WatchDelivery, WatchSink, WatchStream } from "../../../mvcc/index.ts";
 import type { Handlers } from "../../dispatch/rpc-table.ts";

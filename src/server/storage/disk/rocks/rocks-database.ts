@@ -5,6 +5,7 @@ import { dirname, join } from "node:path";
 import { assert } from "../../../../lib/assert.ts";
 import { StorageFailure, UsageError } from "../../../../lib/errors.ts";
 import { DirectoryLocked, type Fs, type FsLock, NodeFs } from "../../../../lib/fs/fs.ts";
+import { importOptional } from "../../../../lib/import-optional.ts";
 import { installCommand } from "../../../../lib/install-command.ts";
 import { limits } from "../../../../lib/limits.ts";
 import { recoveryHint } from "../../recovery-hint.ts";
@@ -26,7 +27,7 @@ import { corruptionHint, hasCorruptLog } from "./rocks-files.ts";
 import { RocksIterator } from "./rocks-iterator.ts";
 
 /**
- * Name and exact version of the optional npm package that provides RocksDB (see
+ * Name and tested version of the optional npm package that provides RocksDB (see
  * docs/internals/adr/0001-rocksdb-binding.md).
  */
 export const rocksPackage = { name: "rocksdb-native", version: "3.18.1" } as const;
@@ -99,9 +100,7 @@ export async function assertRocksModule(): Promise<void> {
 }
 
 async function loadRocks(): Promise<RocksConstructor> {
-  // The cast hides the module name from TypeScript, which would otherwise look for type declarations.
-  const module: { readonly default: RocksConstructor } = await import(rocksPackage.name as string);
-  return module.default;
+  return (await importOptional<{ readonly default: RocksConstructor }>(rocksPackage)).default;
 }
 
 async function loadOrThrow(load: () => Promise<RocksConstructor>): Promise<RocksConstructor> {

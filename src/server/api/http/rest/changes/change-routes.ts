@@ -1,9 +1,9 @@
 /** The routes under `/v1/changes`, which list the revisions that changed a prefix and the changes in one of them. */
 
 import { z } from "zod";
+import type { ChangeList, KeyChange, RevisionChanges } from "../../../../../lib/api/rest-types.ts";
 import { EMPTY } from "../../../../../lib/bytes.ts";
 import { limits } from "../../../../../lib/limits.ts";
-import type { ChangeList, KeyChange, RevisionChanges } from "../../../../../lib/rest/types.ts";
 import { assertReadable, FIRST_REVISION } from "../../../../mvcc/index.ts";
 import type { VersionedRecord } from "../../../../storage/index.ts";
 import { changeSchema, jsonChange } from "../history-routes.ts";

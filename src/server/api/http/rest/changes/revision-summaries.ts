@@ -3,10 +3,10 @@
  * so the search goes back in windows of revisions that double in size.
  */
 
+import type { ChangeFilter, ChangeKind } from "../../../../../lib/api/rest-types.ts";
 import type { ByteString } from "../../../../../lib/bytes.ts";
 import type { Clock } from "../../../../../lib/clock.ts";
 import { limits } from "../../../../../lib/limits.ts";
-import type { ChangeFilter, ChangeKind } from "../../../../../lib/rest/types.ts";
 import { FIRST_REVISION } from "../../../../mvcc/index.ts";
 import type { VersionedRecord } from "../../../../storage/index.ts";
 import type { HistoryScan } from "./history-scan.ts";

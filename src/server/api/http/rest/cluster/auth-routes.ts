@@ -2,9 +2,9 @@
 
 import { z } from "zod";
 import { permissionType, type Permission as StoredPermission } from "../../../../../codec/index.ts";
+import type { Identity, Permission } from "../../../../../lib/api/rest-types.ts";
 import { EMPTY, OPEN_END, prefixEnd } from "../../../../../lib/bytes.ts";
 import { limits } from "../../../../../lib/limits.ts";
-import type { Identity, Permission } from "../../../../../lib/rest/types.ts";
 import { type Caller, ROOT } from "../../../../auth/index.ts";
 import type { Authorizer } from "../../../../state/index.ts";
 import { logIn } from "../rest-call.ts";

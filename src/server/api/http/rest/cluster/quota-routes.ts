@@ -1,7 +1,7 @@
 /** The route `GET /v1/quotas`, which returns the quotas per prefix and their usage. */
 
 import { z } from "zod";
-import type { JsonQuota } from "../../../../../lib/rest/quota.ts";
+import type { JsonQuota } from "../../../../../lib/api/quota.ts";
 import { listQuotas } from "../../../services/quota-service.ts";
 import { defineRoute, type Route } from "../route.ts";
 import { jsonKey } from "../schemas.ts";

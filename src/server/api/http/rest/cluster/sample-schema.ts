@@ -1,5 +1,5 @@
 /**
- * The schemas of one member's status and metrics (`lib/rest/member-sample.ts`). They describe the response to
+ * The schemas of one member's status and metrics (`lib/api/member-sample.ts`). They describe the response to
  * `GET /v1/cluster`, and they validate the reports of other members.
  */
 

@@ -2,11 +2,11 @@
 
 import type { z } from "zod";
 import { alarmType, type Member } from "../../../../../codec/index.ts";
+import type { ClusterStatus } from "../../../../../lib/api/rest-types.ts";
 import { asBuffer } from "../../../../../lib/bytes.ts";
 import type { Clock } from "../../../../../lib/clock.ts";
 import { RequestError } from "../../../../../lib/errors.ts";
 import { limits } from "../../../../../lib/limits.ts";
-import type { ClusterStatus } from "../../../../../lib/rest/types.ts";
 import type { MemberNode } from "../../../../node/index.ts";
 import { type memberSampleSchema, type memberSchema, statusReportSchema } from "./sample-schema.ts";
 

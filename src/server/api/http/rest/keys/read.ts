@@ -1,10 +1,10 @@
 /** Reads a key, or one page of the keys under a prefix, for `GET /v1/keys`. */
 
 import { createRangeRequest, type KeyValue, type RangeRequest } from "../../../../../codec/index.ts";
+import type { KeyList } from "../../../../../lib/api/rest-types.ts";
 import { type ByteString, EMPTY, keyAfter, OPEN_END, prefixEnd } from "../../../../../lib/bytes.ts";
 import { StatusError } from "../../../../../lib/errors.ts";
 import { limits } from "../../../../../lib/limits.ts";
-import type { KeyList } from "../../../../../lib/rest/types.ts";
 import type { MemberNode } from "../../../../node/index.ts";
 import { readChunk } from "../../../services/kv/range-stream.ts";
 import { waitForResponseTurn } from "../../../services/shared/response-turn.ts";

@@ -1,11 +1,11 @@
 /** Executes `PUT` and `DELETE` on `/v1/keys`. */
 
 import type { Compare, PutRequest, RequestOp } from "../../../../../codec/index.ts";
+import type { DeleteResult } from "../../../../../lib/api/rest-types.ts";
 import { type ByteString, EMPTY, fromBytes, toUtf8 } from "../../../../../lib/bytes.ts";
 import { RequestError } from "../../../../../lib/errors.ts";
 import { isException } from "../../../../../lib/exceptions/connection-boundary.ts";
 import { silentLogger } from "../../../../../lib/logger.ts";
-import type { DeleteResult } from "../../../../../lib/rest/types.ts";
 import { parseDuration } from "../../../../../lib/settings.ts";
 import { hexId } from "../../../../../lib/text/format.ts";
 import type { CallContext } from "../../../transport/transport.ts";

@@ -7,11 +7,11 @@ import {
   type KeyValue,
   type RangeResponse,
 } from "../../../../../codec/index.ts";
+import type { WatchEvent } from "../../../../../lib/api/rest-types.ts";
 import { type ByteString, EMPTY, prefixEnd } from "../../../../../lib/bytes.ts";
 import { type GrpcCode, grpcCode, RequestError, StatusError } from "../../../../../lib/errors.ts";
 import { findDiscontinuity } from "../../../../../lib/history.ts";
 import { silentLogger } from "../../../../../lib/logger.ts";
-import type { WatchEvent } from "../../../../../lib/rest/types.ts";
 import type { KeyRange } from "../../../../auth/index.ts";
 import type { WatchDelivery } from "../../../../mvcc/index.ts";
 import { type RpcPath, rpcByPath } from "../../../dispatch/rpc-table.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { PingPolicy } from "../../../../../../src/server/api/grpc/http2/ping-policy.ts";
+import { PingPolicy } from "../../../../../../src/server/api/grpc/http2/control-frames.ts";
 
 const MIN_MS = 5_000;
 const TWO_HOURS_MS = 7_200_000;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
+import type { ChangeList, Problem, RevisionChanges } from "../../../../../../src/lib/api/rest-types.ts";
 import { EMPTY, fromUtf8, prefixEnd } from "../../../../../../src/lib/bytes.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
-import type { ChangeList, Problem, RevisionChanges } from "../../../../../../src/lib/rest/types.ts";
 import { Operations } from "../../../../../../src/server/api/index.ts";
 import { MemoryEngine } from "../../../../../../src/server/storage/index.ts";
 import { LoadingEngine } from "../../../mvcc/loading-engine.ts";

@@ -52,14 +52,14 @@ describe("RocksDatabase", () => {
       assert.deepEqual(await readdir(path), []);
     });
 
-    it("names the module version that package.json pins as an optional peer dependency", async () => {
+    it("names the module version that the tests use, of an optional peer dependency", async () => {
       const manifest = JSON.parse(
         await readFile(new URL("../../../../../../package.json", import.meta.url), "utf8"),
       ) as {
-        peerDependencies: Record<string, string>;
+        devDependencies: Record<string, string>;
         peerDependenciesMeta: Record<string, { optional: boolean }>;
       };
-      assert.equal(manifest.peerDependencies[rocksPackage.name], rocksPackage.version);
+      assert.equal(manifest.devDependencies[rocksPackage.name], rocksPackage.version);
       assert.equal(manifest.peerDependenciesMeta[rocksPackage.name]?.optional, true);
     });
   });

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import type { MemberSample } from "../../../../../../../src/lib/rest/member-sample.ts";
-import { parseMetrics } from "../../../../../../../src/lib/rest/metrics-parser.ts";
-import type { ClusterStatus } from "../../../../../../../src/lib/rest/types.ts";
+import type { MemberSample } from "../../../../../../../src/lib/api/member-sample.ts";
+import type { ClusterStatus } from "../../../../../../../src/lib/api/rest-types.ts";
+import { parseMetrics } from "../../../../../../../src/lib/metrics/metrics-parser.ts";
 import type { RunningServer } from "../../../../../../../src/server/server.ts";
 import { until } from "../../../../../../support/harness/polling.ts";
 import { freePorts } from "../../../../../../support/harness/ports.ts";

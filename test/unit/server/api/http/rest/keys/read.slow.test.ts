@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
 import fc from "fast-check";
+import type { JsonKey, KeyList } from "../../../../../../../src/lib/api/rest-types.ts";
 import { createDeferred } from "../../../../../../../src/lib/async/deferred.ts";
 import { type ByteString, EMPTY } from "../../../../../../../src/lib/bytes.ts";
 import { RequestError } from "../../../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../../../src/lib/limits.ts";
-import type { JsonKey, KeyList } from "../../../../../../../src/lib/rest/types.ts";
 import { HttpFixture } from "../../http-fixture.ts";
 
 const encode = (bytes: string): string => Buffer.from(bytes, "latin1").toString("hex").replace(/../g, "%$&");

@@ -1,0 +1,194 @@
+/** Checks that all methods agree on whether an argument selects one key or a range, and on the error for compacted history. */
+
+import assert from "node:assert/strict";
+import {
+  type Bytes,
+  between,
+  CompactedError,
+  compare,
+  json,
+  type KeyTarget,
+  type KeyValue,
+  type MetaStoreClient,
+  op,
+  prefix,
+  text,
+} from "../../../src/client/index.ts";
+import { compactAll } from "./follow-fixture.ts";
+import { forEachServer } from "./servers.ts";
+
+/** The stored keys, in byte order. The value of each is its key. */
+const keys = ["dir", "dir-x", "dir/", "dir/a"];
+const slashKey = Buffer.from("dir/");
+
+/** Writes the keys in one transaction, and returns its revision. */
+async function fill(client: MetaStoreClient): Promise<number> {
+  return (await client.txn({ then: keys.map((key) => op.put(key, key)) })).header.revision;
+}
+
+const valuesOf = (kvs: readonly KeyValue[]) => kvs.map((kv) => kv.string());
+
+async function collect<T>(
+  items: AsyncIterable<T>,
+  read: (item: T) => KeyValue | undefined,
+): Promise<string[]> {
+  const kvs: KeyValue[] = [];
+  for await (const item of items) {
+    const kv = read(item);
+    if (kv === undefined) break;
+    kvs.push(kv);
+  }
+  return valuesOf(kvs);
+}
+
+type Read = (client: MetaStoreClient, target: KeyTarget, revision: number) => Promise<string[]>;
+
+const reads: Record<string, Read> = {
+  "kv.range": async (client, target) => valuesOf((await client.kv.range(target)).kvs),
+  "op.range": async (client, target) => {
+    const [response] = (await client.txn({ then: [op.range(target)] })).responses;
+    return response?.kind === "range" ? valuesOf(response.kvs) : [];
+  },
+  list: async (client, target) => collect(client.list(target as string), (kv) => kv),
+  "tx.list": async (client, target) => valuesOf(await client.atomic((tx) => tx.list(target as string))),
+  follow: (client, target) => collect(client.follow(target), (each) => ("kv" in each ? each.kv : undefined)),
+  diff: (client, target, revision) =>
+    collect(client.diff(target, { from: revision - 1 }), ({ after }) => after),
+  changes: (client, target, from) => collect(client.changes(target, { from, to: from }), ({ kv }) => kv),
+  watch: async (client, target, startRevision) => {
+    for await (const events of client.watch(target, { startRevision }).revisions())
+      return valuesOf(events.map(({ kv }) => kv));
+    return [];
+  },
+  mirror: async (client, target) => [...(await client.mirror(target)).values()],
+};
+
+const deletes: Record<string, (client: MetaStoreClient, key: Bytes) => Promise<unknown>> = {
+  delete: (client, key) => client.delete(key),
+  "delete with ifRevision": async (client, key) =>
+    client.delete(key, { ifRevision: (await client.get(key))!.modRevision }),
+  "kv.delete": (client, key) => client.kv.delete(key),
+  "op.delete": async (client, key) => client.txn({ then: [op.delete(key)] }),
+  compare: async (client, key) =>
+    client.txn({ if: [compare.value(key).equals("dir/")], then: [op.delete(slashKey)] }),
+  "lock.delete": (client, key) => client.withLock("lock", (lock) => lock.delete(key)),
+  "tx.delete": (client, key) => client.atomic((tx) => tx.delete(key)),
+  "view.delete": (client, key) => client.view("", text).delete(key),
+  "tx.view().delete": (client, key) => client.atomic((tx) => tx.view(client.view("", text)).delete(key)),
+};
+
+forEachServer("Keys and prefixes as arguments", (server) => {
+  for (const [name, read] of Object.entries(reads)) {
+    it(`${name} takes a string that ends in a slash as a prefix, and other strings and bytes as one key`, async () => {
+      const client = server.connect();
+      const revision = await fill(client);
+      for (const range of ["dir/", prefix("dir/")])
+        assert.deepEqual(await read(client, range, revision), ["dir/", "dir/a"]);
+      for (const key of ["dir", slashKey]) {
+        if (name.endsWith("list"))
+          await assert.rejects(read(client, key, revision), /TypeError: .*expected a range/);
+        else assert.deepEqual(await read(client, key, revision), [String(key)]);
+      }
+    });
+  }
+
+  for (const [name, remove] of Object.entries(deletes)) {
+    it(`${name} rejects a string that ends in a slash, and takes the same bytes as one key`, async () => {
+      const client = server.connect();
+      await fill(client);
+      await assert.rejects(
+        remove(client, "dir/"),
+        /TypeError: .*"dir\/" is ambiguous.*prefix\(.*Buffer\.from/,
+      );
+      assert.equal((await client.kv.range(prefix("dir"))).count, keys.length);
+      await remove(client, slashKey);
+      assert.deepEqual(valuesOf((await client.kv.range(prefix("dir"))).kvs), ["dir", "dir-x", "dir/a"]);
+    });
+  }
+
+  it("permissions reject a string that ends in a slash", async () => {
+    const { auth } = server.connectAsRoot();
+    await assert.rejects(auth.roleGrantPermission("app", "read", "dir/"), /TypeError: .*is ambiguous/);
+    await assert.rejects(auth.roleRevokePermission("app", "dir/"), /TypeError: .*is ambiguous/);
+  });
+
+  it("methods that take only one key take a string that ends in a slash as that key", async () => {
+    const client = server.connect();
+    const view = client.view("", text);
+    await client.put("dir/a", "below");
+    assert.equal(await client.get("dir/"), undefined);
+    assert.equal(await view.get("dir/"), undefined);
+    assert.equal(await client.atomic((tx) => tx.get("dir/")), undefined);
+    await assert.rejects(
+      view.update("dir/", (old) => old),
+      { name: "NotFoundError" },
+    );
+    await assert.rejects(client.put("dir/", "", { ifRevision: 1 }), { name: "ConflictError", revision: 0 });
+    await assert.rejects(client.put("dir/", "", { keepLease: true }), { name: "NotFoundError" });
+    const { revision } = await client.create("dir/", "1");
+    await client.put("dir/", "2", { ifRevision: revision });
+    await view.update("dir/", (old) => `${old}3`);
+    await client.atomic(async (tx) => tx.put("dir/", `${(await tx.get("dir/"))?.string()}4`));
+    await client.withLock("dir/", (lock) => lock.put("dir/", "5"));
+    const history = await collect(client.history("dir/"), (each) => ("kv" in each ? each.kv : undefined));
+    assert.deepEqual(history, ["5", "234", "23", "2", "1"]);
+    await client.delete(slashKey);
+    const session = client.session({ ttl: 600 });
+    await session.register("dir/", "up");
+    assert.deepEqual(valuesOf((await client.kv.range("dir/")).kvs), ["up", "below"]);
+    await session.unregister("dir/");
+    assert.deepEqual(valuesOf((await client.kv.range("dir/")).kvs), ["below"]);
+  });
+
+  it("namespace, view and mirror accept prefix(), but no other range", async () => {
+    const client = server.connect();
+    await fill(client);
+    assert.equal((await client.namespace(prefix("dir/")).get("a"))?.string(), "dir/a");
+    assert.equal((await client.view(prefix("dir/"), text).get("a"))?.value, "dir/a");
+    const mirror = await client.mirror(prefix("dir/"));
+    assert.deepEqual([...mirror.keys()], ["", "a"]);
+    assert.deepEqual(Object.fromEntries(mirror.entries()), { "": "dir/", a: "dir/a" });
+    const range = between("a", "z");
+    assert.throws(() => client.namespace(range), /must be a prefix/);
+    assert.throws(() => client.view(range, text), /must be a prefix/);
+    await assert.rejects(client.mirror(range), /must be a prefix/);
+  });
+
+  it("a mirror of one key follows that key for a user who may read nothing else", async () => {
+    const root = server.connectAsRoot();
+    const user = { name: "reader", password: "reader-password" };
+    await root.auth.userAdd(user.name, user.password);
+    await root.auth.roleAdd(user.name);
+    await root.auth.userGrantRole(user.name, user.name);
+    await root.auth.roleGrantPermission(user.name, "read", `${server.namespace}config/app`);
+    const writer = server.connect();
+    await writer.put("config/app", "1");
+    const mirror = await server.connect({ user }).mirror("config/app", json(), { probeIntervalMs: 10 });
+    const changed: string[] = [];
+    mirror.on("change", ({ key }) => changed.push(key));
+    await writer.put("config/app", "2");
+    await mirror.waitFor((await writer.put("config/app-staging", "3")).revision);
+    assert.deepEqual(
+      [[...mirror], changed, mirror.get("config/app")],
+      [[["config/app", 2]], ["config/app"], 2],
+    );
+    assert.throws(() => mirror.get("app"), /TypeError: mirror.get: .* only the key "config\/app", not "app"/);
+    assert.throws(() => mirror.has(""), TypeError);
+    assert.equal(mirror.signal.aborted, false);
+  });
+
+  it("every read of a compacted revision fails with a CompactedError", async () => {
+    const client = server.connect();
+    const revision = await fill(client);
+    await fill(client);
+    await compactAll(server.connectAsRoot());
+    for (const read of [
+      () => client.get("dir", { revision }),
+      () => collect(client.list("dir/", { revision }), (kv) => kv),
+      () => client.kv.range("dir/", { revision }),
+      () => client.txn({ then: [op.range("dir/", { revision })] }),
+      () => reads.watch!(client, "dir/", revision),
+    ])
+      await assert.rejects(read, CompactedError);
+  });
+});
