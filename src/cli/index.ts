@@ -56,7 +56,7 @@ export {
 } from "./input/keys.ts";
 export { parseLeaseId } from "./input/lease-id.ts";
 export { newPasswordFlags, newPasswordOf } from "./input/new-password.ts";
-export { parseTime, pointFlags, resolveRevision, timeFlag, timeHelp } from "./input/points.ts";
+export { localTimeFlag, parseTime, pointFlags, resolveRevision, timeFlag, timeHelp } from "./input/points.ts";
 export { linesOfStdin, readInput, takeStdin } from "./input/stdin.ts";
 export { splitWords, withLineNumber } from "./input/txn-text.ts";
 export { MemberChangeCommand, memberArg } from "./member-command.ts";

@@ -1,7 +1,7 @@
 /** The client for etcd's Auth service. */
 
 import { type HeaderOnlyResponse, permissionType, toGrantedPermission } from "../codec/index.ts";
-import { checkUnambiguous, type KeyTarget, toInterval } from "./kv/key.ts";
+import { checkDeliberate, type KeyTarget, toInterval } from "./kv/key.ts";
 import { type Header, toHeader } from "./kv/key-value.ts";
 import { type CallOptions, callOptionKinds } from "./options.ts";
 import { methods, type UnaryMethod } from "./transport/methods.ts";
@@ -246,7 +246,7 @@ export class AuthClient {
     options: CallOptions = {},
   ): Promise<Header> {
     checkArgument("auth.roleGrantPermission", "the type", type, oneOf(...Object.keys(permissionType)));
-    checkUnambiguous("auth.roleGrantPermission", target);
+    checkDeliberate("auth.roleGrantPermission", target);
     const { key, rangeEnd } = toInterval(target);
     const perm = { permType: permissionType[type], key, rangeEnd };
     return this.#change(methods.roleGrantPermission, { name: role, perm }, options);
@@ -262,7 +262,7 @@ export class AuthClient {
    * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"permissionNotGranted"`.
    */
   async roleRevokePermission(role: string, target: KeyTarget, options: CallOptions = {}): Promise<Header> {
-    checkUnambiguous("auth.roleRevokePermission", target);
+    checkDeliberate("auth.roleRevokePermission", target);
     const { key, rangeEnd } = toInterval(target);
     return this.#change(methods.roleRevokePermission, { role, key, rangeEnd }, options);
   }

@@ -4,6 +4,8 @@
  *
  * Whatever is marked as experimental may change in any minor release.
  *
+ * Some of the documented types are not exported. Derive them from a signature, for example with `Parameters` or `ReturnType`.
+ *
  * @packageDocumentation
  */
 
@@ -86,7 +88,8 @@ export { type Header, KeyValue } from "./kv/key-value.ts";
 export type { KvClient } from "./kv/kv.ts";
 export type { Compare, RequestOp } from "./kv/messages.ts";
 export type {
-  AttachableLease, CompactOptions,
+  AttachableLease,
+  CompactOptions,
   DeleteOptions,
   PutLeaseOptions,
   PutOptions,

@@ -41,7 +41,7 @@ import {
   checkTarget,
   type KeyRange,
   type KeyTarget,
-  toPrefixBytes,
+  toSeparatedPrefix,
 } from "./kv/key.ts";
 import type { KeyValue } from "./kv/key-value.ts";
 import { KvClient } from "./kv/kv.ts";
@@ -84,7 +84,7 @@ export class Namespace {
   /**
    * Returns a namespace inside this one. It shares the client's connections and does not need to be closed.
    *
-   * @param prefix - The prefix to add. Include the separator, as in `"shop/"`.
+   * @param prefix - The prefix to add. A string must end in a separator, as in `"shop/"`.
    * @returns The namespace.
    *
    * @example
@@ -94,7 +94,7 @@ export class Namespace {
    * ```
    */
   namespace(prefix: Bytes | KeyRange): Namespace {
-    return new Namespace(this.#scope.within(toPrefixBytes("namespace", prefix)));
+    return new Namespace(this.#scope.within(toSeparatedPrefix("namespace", prefix)));
   }
 
   /**
@@ -160,7 +160,7 @@ export class Namespace {
   /**
    * Deletes a key or a range of keys atomically. Deleting a key that does not exist is not an error.
    *
-   * @param target - A key, or a range such as `prefix("jobs/")`. A string that ends in `/` is a `TypeError`.
+   * @param target - A key, or a range such as `prefix("jobs/")`. A string that ends in `/`, or `prefix("")`, is a `TypeError`.
    * @param options - The expected revision of a single key, timeout and cancellation.
    * @returns The number of deleted keys.
    * @throws {@link ConflictError} if the key does not have the revision `ifRevision`.
@@ -353,7 +353,7 @@ export class Namespace {
    *
    * @typeParam T - The type of the values that are read.
    * @typeParam Input - The type of the values that are written.
-   * @param prefix - The prefix. Include the separator, as in `"config/"`.
+   * @param prefix - The prefix. A string must end in a separator, as in `"config/"`.
    * @param codec - Converts and validates the values, for example `json(schema)`.
    * @returns The view.
    *
@@ -371,14 +371,14 @@ export class Namespace {
    * Returns a typed view of the keys under a prefix, with a codec that reads and writes the same type.
    *
    * @typeParam T - The type of the values.
-   * @param prefix - The prefix. Include the separator, as in `"config/"`.
+   * @param prefix - The prefix. A string must end in a separator, as in `"config/"`.
    * @param codec - Converts and validates the values, for example {@link text}.
    * @returns The view.
    */
   view<T>(prefix: Bytes | KeyRange, codec: Codec<T>): View<T>;
   view<T, Input>(prefix: Bytes | KeyRange, codec: Codec<T, Input>): View<T, Input> {
     checkCodec("view", codec);
-    return new View(this.#scope.within(toPrefixBytes("view", prefix)), codec);
+    return new View(this.#scope.within(toSeparatedPrefix("view", prefix)), codec);
   }
 
   /**
@@ -458,6 +458,15 @@ export class Namespace {
   }
 
   /**
+   * Mirrors one key, or the keys under a prefix, with the codec {@link text}.
+   *
+   * @param target - A prefix such as `"flags/"`, or one key.
+   * @param codec - Omit it, or pass `undefined`.
+   * @param options - The size limit, the handling of invalid values, timeout and cancellation.
+   * @returns The mirror, once it is loaded. Close it when it is no longer needed.
+   */
+  mirror(target: KeyTarget, codec?: undefined, options?: MirrorOptions): Promise<Mirror<string>>;
+  /**
    * Loads one key, or the keys under a prefix, into a local copy, which then follows their changes.
    *
    * @typeParam T - The type of the values.
@@ -468,6 +477,8 @@ export class Namespace {
    * @param options - The size limit, the handling of invalid values, timeout and cancellation.
    * @returns The mirror, once it is loaded. Close it when it is no longer needed.
    * @throws {@link InvalidValueError} if the codec rejects a value and `onInvalid` is not set.
+   * @throws {@link MetaStoreError} with `code` `"FAILED_PRECONDITION"` if a string such as `"flags"` names a missing key
+   *   that has keys below it, such as `flags/beta`.
    *
    * @example
    * ```ts
@@ -483,20 +494,13 @@ export class Namespace {
     codec: Codec<T, Input>,
     options?: MirrorOptions,
   ): Promise<Mirror<T>>;
-  /**
-   * Mirrors one key, or the keys under a prefix, with the codec {@link text}.
-   *
-   * @param target - A prefix such as `"flags/"`, or one key.
-   * @param codec - Omit it, or pass `undefined`.
-   * @param options - The size limit, the handling of invalid values, timeout and cancellation.
-   * @returns The mirror, once it is loaded. Close it when it is no longer needed.
-   */
-  mirror(target: KeyTarget, codec?: undefined, options?: MirrorOptions): Promise<Mirror<string>>;
   async mirror(
     target: KeyTarget,
     codec: Decoder<unknown> = text,
     options: MirrorOptions = {},
   ): Promise<Mirror<unknown>> {
+    if (target === "")
+      throw new TypeError("mirror: the key must not be empty; use allKeys to mirror all keys");
     checkTarget("mirror", target);
     checkCodec("mirror", codec);
     return Mirror.open(this.#scope, target, codec, options);

@@ -102,21 +102,21 @@ export interface ConnectOptions {
    *
    * @defaultValue `5000`
    */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /**
    * Maximum time that a call waits for a connection to one endpoint before it tries the next, in
    * milliseconds.
    *
    * @defaultValue `2000`
    */
-  readonly connectTimeoutMs?: number;
+  readonly connectTimeoutMs?: number | undefined;
   /**
    * Maximum number of times that a call tries each endpoint. Repeats with new credentials, and repeats while a
    * member has no leader, are limited only by the timeout. Only reads, and writes that were certainly not applied, are retried.
    *
    * @defaultValue No limit other than `timeoutMs`
    */
-  readonly retryRoundsMax?: number;
+  readonly retryRoundsMax?: number | undefined;
   /**
    * A prefix for all keys of this client, such as `"shop/"`. See {@link Namespace}. It does not apply to
    * `leases`, `auth`, `cluster`, `maintenance` and `quotas`.
@@ -139,7 +139,7 @@ export interface ConnectOptions {
    *
    * @defaultValue No limit
    */
-  readonly responseBytesMax?: number;
+  readonly responseBytesMax?: number | undefined;
   /**
    * The note of every write of this client that has no {@link WriteCallOptions.note | note} of its own. That includes
    * the writes of locks, elections and sessions.
@@ -149,7 +149,7 @@ export interface ConnectOptions {
    */
   readonly note?: string | undefined;
   /** Called when a connection is established, is lost or cannot be established. It is meant for logging. */
-  readonly onEvent?: (event: ConnectionEvent) => void;
+  readonly onEvent?: ((event: ConnectionEvent) => void) | undefined;
 }
 
 /** The timeout and cancellation options that most calls accept. */
@@ -159,12 +159,12 @@ export interface CallOptions {
    *
    * @defaultValue The client's {@link ConnectOptions.timeoutMs}
    */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /**
    * Cancels the call when it is aborted. The call then rejects with the code `"CANCELLED"`. A write that was
    * already sent may still be applied.
    */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 export const callOptionKinds: OptionKinds<CallOptions> = { timeoutMs: kinds.above0, signal: kinds.signal };
@@ -280,6 +280,6 @@ export function sharedDeadline(
 }
 
 /** Returns the timeout of one call, in milliseconds. */
-export function timeoutMsOf(call: { readonly timeoutMs?: number }, client: ResolvedOptions): number {
+export function timeoutMsOf(call: Pick<CallOptions, "timeoutMs">, client: ResolvedOptions): number {
   return Math.min(call.timeoutMs ?? client.timeoutMs, TIMER_MS_MAX);
 }

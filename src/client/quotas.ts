@@ -3,7 +3,7 @@
 import type { QuotaRule } from "../codec/index.ts";
 import { toBytes } from "../lib/bytes.ts";
 import { MetaStoreError } from "./errors.ts";
-import { type Bytes, toByteString } from "./kv/key.ts";
+import { type Bytes, type KeyRange, toPrefixBytes } from "./kv/key.ts";
 import { type CallOptions, callOptionKinds } from "./options.ts";
 import { methods, type UnaryMethod } from "./transport/methods.ts";
 import type { UnaryCaller } from "./transport/unary-caller.ts";
@@ -81,13 +81,16 @@ export class QuotaClient {
    * await client.quotas.set("team-a/", { keysMax: 100_000, historyBytesMax: 400_000_000 });
    * ```
    */
-  async set(prefix: Bytes, limits: QuotaLimits, options: CallOptions = {}): Promise<QuotaLimits | undefined> {
-    checkArgument("quotas.set", "the prefix", prefix, kinds.bytes);
+  async set(
+    prefix: Bytes | KeyRange,
+    limits: QuotaLimits,
+    options: CallOptions = {},
+  ): Promise<QuotaLimits | undefined> {
     checkArgument("quotas.set", "the limits", limits, kinds.object);
     checkOptions("quotas.set", limits, limitKinds);
     checkOptions("quotas.set", options, callOptionKinds);
     const { keysMax = 0, liveBytesMax = 0, historyBytesMax = 0 } = limits;
-    const rule = { prefix: toByteString(prefix), keysMax, liveBytesMax, historyBytesMax };
+    const rule = { prefix: toPrefixBytes("quotas.set", prefix), keysMax, liveBytesMax, historyBytesMax };
     const { previous } = await this.#call(methods.quotaSet, rule, options);
     return previous && limitsOf(previous);
   }
@@ -99,10 +102,9 @@ export class QuotaClient {
    * @param options - Timeout and cancellation.
    * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"quotaNotFound"`.
    */
-  async remove(prefix: Bytes, options: CallOptions = {}): Promise<void> {
-    checkArgument("quotas.remove", "the prefix", prefix, kinds.bytes);
+  async remove(prefix: Bytes | KeyRange, options: CallOptions = {}): Promise<void> {
     checkOptions("quotas.remove", options, callOptionKinds);
-    await this.#call(methods.quotaRemove, { prefix: toByteString(prefix) }, options);
+    await this.#call(methods.quotaRemove, { prefix: toPrefixBytes("quotas.remove", prefix) }, options);
   }
 
   /**

@@ -59,6 +59,8 @@ export class Scope {
   readonly clock: ClientClock;
   /** A signal that is aborted when the client begins to close. Its reason is a MetaStoreError. */
   readonly closing: AbortSignal;
+  /** True for the scope of a view from `lock.view()`. */
+  isFenced = false;
 
   /** @internal Creates an object that makes KV and watch calls under `prefix`, using the client's connections. */
   constructor(parts: ClientParts, prefix: ByteString) {

@@ -29,6 +29,10 @@ export const kinds = {
     description: "a positive integer",
     matches: (value) => Number.isSafeInteger(value) && (value as number) > 0,
   },
+  seconds: {
+    description: "a positive integer in seconds",
+    matches: (value) => Number.isSafeInteger(value) && (value as number) > 0,
+  },
   callback: { description: "a function", matches: (value) => typeof value === "function" },
   any: { description: "any value", matches: () => true },
   whole: {

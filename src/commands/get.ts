@@ -9,6 +9,7 @@ import {
   keyArgument,
   keyNotFound,
   keyText,
+  noticePrefix,
   type Output,
   pointFlags,
   quotedKey,
@@ -58,6 +59,11 @@ With --rev or --at, a state that the cluster has compacted is read from the arch
   };
   static override flags = {
     ...targetFlags,
+    // `del A B --range` needs the flag, and users preview such a deletion with the same arguments.
+    range: Flags.boolean({
+      description: "Has no effect, because a second key is always the end of a range.",
+      hidden: true,
+    }),
     ...pointFlags("Read the keys as they were"),
     ...archiveFlags,
     limit: wholeNumberFlag("Maximum number of keys to return. Default: 0 (no limit).", "<keys>"),
@@ -125,6 +131,8 @@ With --rev or --at, a state that the cluster has compacted is read from the arch
       await (out.isJson
         ? out.json({ revision: result.header.revision, count: result.count })
         : out.line(String(result.count)));
+      if (!isRange && result.count === 0)
+        await noticePrefix(this, connected, out, { name: "get", key: args.key, parsed });
       return;
     }
     if (!isRange && result.kvs.length === 0) {

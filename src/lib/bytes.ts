@@ -92,3 +92,8 @@ export function prefixEnd(prefix: ByteString): ByteString {
 export function isEveryKey(start: ByteString, rangeEnd: ByteString): boolean {
   return start <= "\0" && rangeEnd === OPEN_END;
 }
+
+/** Returns the prefix of the keys below a key. `jobs/1/a` is below `jobs/1`, but `jobs/10` is not. */
+export function prefixBelow(key: ByteString): ByteString {
+  return /[/:]$/.test(key) ? key : (`${key}/` as ByteString);
+}

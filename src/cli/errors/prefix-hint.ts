@@ -4,6 +4,7 @@
  */
 
 import type { Interfaces } from "@oclif/core";
+import { fromBytes, prefixBelow, toBytes } from "../../lib/bytes.ts";
 import { countText } from "../../lib/text/format.ts";
 import type { Connected } from "../base-command.ts";
 import { keyText, quotedKey, shellWord } from "../output/escape.ts";
@@ -37,7 +38,7 @@ export interface KeyUse {
 
 /** Returns whether a key ends with a separator, as in `config/` or `user:`. */
 export function looksLikePrefix(key: Buffer): boolean {
-  return /[/:]$/.test(key.toString("latin1"));
+  return prefixOf(key).equals(key);
 }
 
 /** Prints a notice if only keys below the key exist. It is for a command that succeeds with a missing key. */
@@ -62,9 +63,8 @@ export async function keyNotFound(connected: Connected, use: KeyUse, message: st
   return new CommandError("NOT_FOUND", exitCode.notFound, found ?? message, hint);
 }
 
-/** Returns the prefix of the keys below a key. `jobs/10` is not below `jobs/1`. */
-function prefixBelow(key: Buffer): Buffer {
-  return looksLikePrefix(key) ? key : Buffer.concat([key, Buffer.from("/")]);
+function prefixOf(key: Buffer): Buffer {
+  return toBytes(prefixBelow(fromBytes(key)));
 }
 
 /** Returns the message for a key that is only a prefix. Returns undefined otherwise, or if a read fails. */
@@ -73,13 +73,13 @@ async function describePrefix(
   key: Buffer,
   signal?: AbortSignal,
 ): Promise<string | undefined> {
-  const prefix = prefixBelow(key);
+  const prefix = prefixOf(key);
   // A serializable read does not wait for a leader.
   const options = { countOnly: true, serializable: true, ...(signal && { signal }) };
   try {
     const { count } = await client.kv.range(library.prefix(prefix), options);
     if (count === 0 || (await client.kv.range(key, options)).count > 0) return undefined;
-    const subject = prefix === key ? "" : `${quotedKey(prefix)} is `;
+    const subject = prefix.equals(key) ? "" : `${quotedKey(prefix)} is `;
     return `${quotedKey(key)} is not a key, but ${subject}the prefix of ${countText(count, "key")}`;
   } catch {
     // The user may have permission for only the key itself.
@@ -94,6 +94,6 @@ function suggestionFor({ name, key, parsed, leadingArgs = [] }: KeyUse): string 
     return parsed.flags[token.flag] === true ? [`--${token.flag}`] : [`--${token.flag}`, token.input];
   });
   // The commands that are suggested in place of another one always take a prefix.
-  const target = [keyText(prefixBelow(key)), ...(command === name ? ["--prefix"] : [])];
+  const target = [keyText(prefixOf(key)), ...(command === name ? ["--prefix"] : [])];
   return `metastore ${command} ${[...leadingArgs, ...target, ...repeated].map(shellWord).join(" ")}`;
 }

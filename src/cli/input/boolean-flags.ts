@@ -5,6 +5,7 @@
 
 import { UsageError } from "../../lib/errors.ts";
 import { parseBoolean } from "../../lib/settings.ts";
+import { shellWord } from "../output/escape.ts";
 
 /** The parts of a command's flag definitions that identify its boolean flags. */
 type FlagKinds = Readonly<
@@ -111,6 +112,8 @@ export function parseBooleanFlag(flag: string, value: string): boolean {
   if (isOn !== undefined) return isOn;
   throw new UsageError(
     `invalid value for the boolean flag ${flag}: ${JSON.stringify(value)}`,
-    `use ${flag} without a value, or omit it`,
+    flag === "--prefix"
+      ? `pass the prefix as the argument: ${shellWord(value)} --prefix`
+      : `use ${flag} without a value, or omit it`,
   );
 }

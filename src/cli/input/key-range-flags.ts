@@ -33,8 +33,9 @@ export function toTarget(
       "conflicting options were given for the key range",
       "use only one of RANGE_END, --prefix and --from-key",
     );
-  if (flags.prefix) return helpers.prefix(key);
-  if (flags["from-key"]) return helpers.fromKey(key);
+  if (flags.prefix && key.length > 0) return helpers.prefix(key);
+  // Deletes and permissions reject an empty prefix. The range from the empty key selects the same keys.
+  if (flags.prefix || flags["from-key"]) return helpers.fromKey(key);
   if (key.length === 0) throw new UsageError("the key is empty", 'to select all keys, use "" --prefix');
   // An empty RANGE_END selects a single key, as in etcdctl.
   return rangeEnd?.length ? helpers.between(key, rangeEnd) : key;

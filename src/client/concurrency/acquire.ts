@@ -19,7 +19,7 @@ export interface CampaignOptions extends LeaseOptions {
    *
    * @defaultValue A new lease, which is revoked on release
    */
-  readonly lease?: Lease;
+  readonly lease?: Lease | undefined;
   /**
    * Maximum time to wait, in milliseconds. With 0, the call tries once and does not wait for another holder.
    * The requests that join the queue are limited by the client's `timeoutMs` instead, so a free lock is
@@ -27,18 +27,18 @@ export interface CampaignOptions extends LeaseOptions {
    *
    * @defaultValue No limit
    */
-  readonly waitMs?: number;
+  readonly waitMs?: number | undefined;
   /**
    * Aborting this signal ends the wait. With {@link Namespace.withLock}, it also aborts the signal of the lock.
    * Otherwise it has no effect once the lock has been acquired.
    */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** Options of {@link Namespace.withLock} and {@link Namespace.lock}. */
 export interface LockOptions extends CampaignOptions {
   /** Called with each failure after which the client keeps trying, such as a lost connection during the wait. */
-  readonly onRetry?: (error: MetaStoreError) => void;
+  readonly onRetry?: ((error: MetaStoreError) => void) | undefined;
 }
 
 export const campaignOptionKinds: OptionKinds<CampaignOptions> = {

@@ -28,9 +28,9 @@ export interface AtomicOptions extends Pick<WriteCallOptions, "note"> {
    *
    * @defaultValue `60000`
    */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /** Cancels the transaction when it is aborted. A commit that was already sent may still be applied. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** Conditions that fence a transaction, such as that a lock is still held. */

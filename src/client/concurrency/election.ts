@@ -44,9 +44,9 @@ export interface ElectionRunOptions extends LeaseOptions {
    *
    * @defaultValue An empty string
    */
-  readonly value?: Bytes;
+  readonly value?: Bytes | undefined;
   /** Aborting this signal ends the candidacy in the same way as closing the client. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** The events of an {@link Election}, with the arguments of their listeners. */

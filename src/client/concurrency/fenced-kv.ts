@@ -39,6 +39,7 @@ export async function runFenced<T>(
 /** Returns a copy of a view's scope whose writes are fenced. `prefix` is relative to the namespace of the lock. */
 export function fenceScope(entry: QueueEntry, call: string, scope: Scope, prefix: KeyPrefix): Scope {
   const fenced = scope.withKv(new FencedKv(scope, new Fence(entry, call, scope.fullKey(allKeys)), prefix));
+  fenced.isFenced = true;
   // Like the lock's own methods, the view keeps working while the client waits for the lock's release.
   fenced.run = (...parameters) =>
     entry.isHeld ? scope.runEvenIfClosing(...parameters) : scope.run(...parameters);

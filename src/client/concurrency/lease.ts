@@ -22,7 +22,7 @@ export interface LeaseOptions {
    *
    * @defaultValue `10`
    */
-  readonly ttl?: number;
+  readonly ttl?: number | undefined;
   /**
    * The safety margin, in milliseconds. If renewals fail, the signal is aborted this long before the server
    * could expire the lease. The margin must cover late timers, a clock that runs slower than the server's, and
@@ -33,13 +33,13 @@ export interface LeaseOptions {
    *
    * @defaultValue A tenth of the TTL
    */
-  readonly marginMs?: number;
+  readonly marginMs?: number | undefined;
 }
 
 const defaultTtl = 10;
 
 export const leaseOptionKinds: OptionKinds<LeaseOptions> = {
-  ttl: kinds.count,
+  ttl: kinds.seconds,
   marginMs: kinds.atLeast0,
 };
 

@@ -12,7 +12,7 @@ import {
   type Written,
   writeKey,
 } from "../keys/write.ts";
-import { type Bytes, checkBytes, checkKey, checkTarget, type KeyTarget } from "../kv/key.ts";
+import { type Bytes, checkBytes, checkKey, checkTarget, type KeyTarget, toByteString } from "../kv/key.ts";
 import type { TxnResult } from "../kv/results.ts";
 import { type Txn, toTxnRequest } from "../kv/txn.ts";
 import { type WriteCallOptions, writeCallOptionKinds } from "../options.ts";
@@ -108,7 +108,7 @@ export class Lock implements AsyncDisposable {
   /**
    * Writes a key as {@link Namespace.put} does, if the lock is still held. By default, the key outlives the lock.
    *
-   * @param key - The key, within the namespace of the lock.
+   * @param key - The key, within the namespace of the lock. A key in the lock's queue, under `name + "/"`, is a `TypeError`.
    * @param value - The value.
    * @param options - The TTL, the expected revision, the note, timeout and cancellation.
    * @returns The revision of the write.
@@ -121,7 +121,7 @@ export class Lock implements AsyncDisposable {
   /**
    * Creates a key as {@link Namespace.create} does, if the lock is still held.
    *
-   * @param key - The key, within the namespace of the lock.
+   * @param key - The key, within the namespace of the lock. A key in the lock's queue, under `name + "/"`, is a `TypeError`.
    * @param value - The value.
    * @param options - The TTL, the note, timeout and cancellation.
    * @returns The revision of the write.
@@ -168,7 +168,7 @@ export class Lock implements AsyncDisposable {
    * @typeParam Input - The type of the values that are written.
    * @param view - A view of the same client, whose prefix is inside the namespace of the lock.
    * @returns The view with fenced writes.
-   * @throws TypeError if the view belongs to another client or lies outside the namespace.
+   * @throws TypeError if the view belongs to another client, lies outside the namespace, or is already fenced.
    *
    * @example
    * ```ts
@@ -231,6 +231,11 @@ export class Lock implements AsyncDisposable {
     const call = this.#callName(method);
     checkKey(call, key);
     checkBytes(call, "the value", value);
+    const queuePrefix = `${this.#entry.queue.name}/`;
+    if (toByteString(key).startsWith(toByteString(queuePrefix)))
+      throw new TypeError(
+        `${call}: the keys under ${JSON.stringify(queuePrefix)} are the queue of ${this.#entry.queue.title}, which this write would block; use a key outside that prefix, or another name for ${this.#entry.queue.title}`,
+      );
     return runFenced(this.#entry, call, key, (scope) => writeKey(scope, method, key, value, options));
   }
 

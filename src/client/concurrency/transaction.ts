@@ -34,7 +34,7 @@ export interface TransactionListOptions {
    *
    * @defaultValue No limit
    */
-  readonly limit?: number;
+  readonly limit?: number | undefined;
 }
 
 /**
@@ -78,11 +78,16 @@ const viewKind: Kind = {
 /**
  * Returns the prefix of a view, relative to the namespace of a transaction or a lock.
  *
- * @throws TypeError if the view belongs to another client or lies outside the namespace.
+ * @throws TypeError if the view belongs to another client, lies outside the namespace, or comes from `lock.view()`.
  */
 export function prefixOfView<T, Input>(call: string, outer: Scope, view: View<T, Input>): KeyPrefix {
   checkArgument(call, "the argument", view, viewKind);
   const { scope } = view.parts;
+  // The caller writes through its own scope, which would drop the view's fence.
+  if (scope.isFenced)
+    throw new TypeError(
+      `${call}: the view comes from lock.view(), and its fence would not apply here; pass the plain view, and use lock.atomic() to fence a transaction`,
+    );
   const owner = call === "tx.view" ? "transaction" : "lock";
   if (scope.leases !== outer.leases)
     throw new TypeError(
@@ -198,7 +203,7 @@ export class Transaction {
    * @typeParam Input - The type of the values that are written.
    * @param view - A view of the same client, whose prefix is inside the namespace of the transaction.
    * @returns The view's methods for this transaction.
-   * @throws TypeError if the view belongs to another client or lies outside the namespace.
+   * @throws TypeError if the view belongs to another client, lies outside the namespace, or comes from `lock.view()`.
    *
    * @example
    * ```ts

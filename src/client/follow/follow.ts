@@ -14,12 +14,12 @@ import { Feed } from "./feed.ts";
 /** Options of {@link Namespace.follow}. */
 export interface FollowOptions {
   /** Aborting this signal ends the iteration without an error. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
   /**
    * Receives the reason whenever `follow()` has to try again, for example because the cluster cannot be reached or
    * was compacted or restored. The iteration continues.
    */
-  readonly onRetry?: (error: MetaStoreError) => void;
+  readonly onRetry?: ((error: MetaStoreError) => void) | undefined;
 }
 
 const followOptionKinds = { signal: kinds.signal, onRetry: kinds.callback };
@@ -32,7 +32,7 @@ export interface ViewFollowOptions extends FollowOptions {
    *
    * @defaultValue The iterator throws the error
    */
-  readonly onInvalid?: (error: InvalidValueError) => void;
+  readonly onInvalid?: ((error: InvalidValueError) => void) | undefined;
 }
 
 /**

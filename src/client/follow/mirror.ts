@@ -4,14 +4,23 @@
  */
 
 import { createDeferred } from "../../lib/async/deferred.ts";
-import { type ByteString, toBytes, toUtf8 } from "../../lib/bytes.ts";
+import { type ByteString, EMPTY, prefixBelow, toBytes, toUtf8 } from "../../lib/bytes.ts";
 import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { grpcCode } from "../../lib/errors.ts";
 import { Emitter } from "../emitter.ts";
 import { closedText, MetaStoreError } from "../errors.ts";
 import type { Decoder } from "../keys/codec.ts";
 import { InvalidValueError } from "../keys/errors.ts";
-import { type Bytes, type KeyTarget, rangeOf, toByteString, toInterval, toPrefixBytes } from "../kv/key.ts";
+import { freezeDeeply } from "../keys/plain.ts";
+import {
+  type Bytes,
+  type KeyTarget,
+  prefix,
+  rangeOf,
+  toByteString,
+  toInterval,
+  toPrefixBytes,
+} from "../kv/key.ts";
 import { type CallOptions, callOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { abortWith, onAbort } from "../transport/abort.ts";
@@ -29,31 +38,31 @@ export interface MirrorOptions {
    *
    * @defaultValue 64 MiB
    */
-  readonly maxBytes?: number;
+  readonly maxBytes?: number | undefined;
   /**
    * Interval between the small linearizable reads that keep {@link Mirror.staleMs} low, in milliseconds. The
    * mirrors of a client share these reads.
    *
    * @defaultValue `1000`
    */
-  readonly probeIntervalMs?: number;
+  readonly probeIntervalMs?: number | undefined;
   /**
    * Receives the error for each value that cannot be decoded, during the initial load and afterwards. That value
    * is skipped.
    *
    * @defaultValue The initial load rejects with the error, and a running mirror emits `invalid`
    */
-  readonly onInvalid?: (error: InvalidValueError) => void;
+  readonly onInvalid?: ((error: InvalidValueError) => void) | undefined;
   /** A listener for the `retry` event that is added before the initial load, so that it reports why that load waits. */
-  readonly onRetry?: (error: MetaStoreError) => void;
+  readonly onRetry?: ((error: MetaStoreError) => void) | undefined;
   /**
    * Maximum duration of the initial load, in milliseconds. The error has the last failure, if any, as its `cause`.
    *
    * @defaultValue No limit: the load waits until the cluster is available
    */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: number | undefined;
   /** Aborting this signal cancels the initial load, or closes the mirror if it is already loaded. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 const mirrorOptionKinds: OptionKinds<MirrorOptions> = {
@@ -106,9 +115,9 @@ interface Stored<T> {
  *
  * Reads are synchronous and never show a partly applied transaction or reload. The mirror keeps its data during
  * outages and catches up afterwards, even after a compaction or a restore from a backup. All readers share the
- * decoded values, so do not modify them.
+ * decoded values, so their arrays and plain objects are frozen.
  *
- * In a mirror of a prefix, keys do not include the prefix, and the key that equals the prefix is `""`. A mirror of one
+ * In a mirror of a prefix, keys do not include the prefix, and the key that equals the prefix is skipped. A mirror of one
  * key holds that key under the name that was passed to `mirror()`.
  *
  * @typeParam T - The type of the decoded values.
@@ -352,16 +361,34 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
     const feed = new Feed(this.#scope, "mirror", this.#target, this.signal, onRetry, this.#freshness);
     for await (const batch of feed.batches()) {
       if (batch.type !== "synced") for (const change of batch.changes) await this.#stage(change);
+      if (batch.type === "synced" && !this.#isLoaded) await this.#assertNotPrefix();
       if (this.signal.aborted) return;
       if (batch.type !== "listed") this.#commit(batch);
     }
   }
 
+  /** Throws if a string names a key that is missing but has keys below it, because the caller probably meant those. */
+  async #assertNotPrefix(): Promise<void> {
+    if (this.#onlyKey === undefined || typeof this.#target !== "string") return;
+    if (this.#staged.size > 0 || this.#invalidKeys.size > 0) return;
+    const below = prefixBelow(this.#onlyKey);
+    const { count } = await this.#scope.kv
+      .range(prefix(toBytes(below)), { countOnly: true, signal: this.signal })
+      // The user may have permission for only the key itself.
+      .catch(() => ({ count: 0 }));
+    if (count === 0) return;
+    const [key, start] = [this.#target, toUtf8(below)].map((each) => JSON.stringify(each));
+    const text = `the key does not exist, but keys under ${start} do; use mirror(prefix(${start})) for those keys, or mirror(Buffer.from(${key})) for the missing key`;
+    throw this.#error(grpcCode.failedPrecondition, text);
+  }
+
   async #stage(raw: FeedChange): Promise<void> {
+    const key = raw.kv.message.key.slice(this.#prefixLength) as ByteString;
+    // Imports from other stores create such a key for each folder, with an empty value.
+    if (key === EMPTY) return;
     const change = await decodeChange("mirror", this.#scope, this.#codec, raw);
     if (this.signal.aborted) return;
     const { value } = raw.kv.message;
-    const key = raw.kv.message.key.slice(this.#prefixLength) as ByteString;
     if (this.#invalidKeys.delete(key)) this.#invalidBytes -= key.length + entryOverheadBytes;
     if (change instanceof InvalidValueError) {
       this.#invalidKeys.add(key);
@@ -369,6 +396,7 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
       this.#reportInvalid(change);
       return this.#checkSize(this.#stagedBytes);
     }
+    if (change.type === "put") freezeDeeply(change.value);
     const bytes = change.type === "put" ? key.length + value.length + entryOverheadBytes : 0;
     this.#stagedBytes += bytes - (this.#staged.get(key)?.bytes ?? 0);
     this.#staged.set(key, { change: { ...change, key: toUtf8(key) }, bytes });

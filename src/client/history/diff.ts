@@ -24,7 +24,7 @@ export interface DiffOptions extends CallOptions {
    *
    * @defaultValue None
    */
-  readonly onProgress?: (keys: number) => void;
+  readonly onProgress?: ((keys: number) => void) | undefined;
 }
 
 /**

@@ -160,7 +160,7 @@ export function json<T, Input = T>(
  * stored value, or changes the type of one. Use a schema for such defaults and conversions.
  *
  * @typeParam T - The type of the values.
- * @param validator - Returns the valid value, and throws for an invalid one.
+ * @param validator - Returns the valid value, and throws for an invalid one. It must not be a predicate.
  * @param options - The handling of fields that the function drops.
  * @returns The codec.
  *
@@ -242,6 +242,10 @@ function toFunction<T>(
       const valid = await validator(value);
       if (valid === undefined)
         throw new TypeError("the validator returned undefined; it must return the valid value");
+      if (typeof valid === "boolean" && typeof value !== "boolean")
+        throw new TypeError(
+          `the validator returned ${valid}, like a predicate; it must return the valid value, and throw for an invalid one`,
+        );
       return valid;
     };
   }

@@ -40,7 +40,7 @@ export interface ListOptions extends CallOptions {
    *
    * @defaultValue `1000`
    */
-  readonly pageSize?: number;
+  readonly pageSize?: number | undefined;
 }
 
 /** The keys of a range at one revision. Each iteration reads the range again, one page at a time. */

@@ -37,11 +37,11 @@ export interface Page {
 
 export interface PagerOptions extends CallOptions {
   readonly keysOnly?: boolean;
-  readonly pageSize?: number;
+  readonly pageSize?: number | undefined;
   /** The limit to which the timeout doubles while a page of one key times out, in milliseconds. By default it stays. */
   readonly timeoutMsMax?: number;
   /** Receives the error of each page that is requested again after a timeout. */
-  readonly onRetry?: (error: MetaStoreError) => void;
+  readonly onRetry?: ((error: MetaStoreError) => void) | undefined;
 }
 
 /** Reads ranges in pages. A later range starts with the page size and the timeout that the last one needed. */

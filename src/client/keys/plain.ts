@@ -27,6 +27,16 @@ export function copyOf<T>(value: T): T {
   return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, copyOf(field)])) as T;
 }
 
+/** Freezes the arrays and object literals in a value. Instances of classes, and what they refer to, stay as they are. */
+export function freezeDeeply(value: unknown): void {
+  // A stored value may be nested too deeply for recursion.
+  const pending = [value];
+  for (const part of pending) {
+    if (!isPlain(part) || Object.isFrozen(part)) continue;
+    for (const field of Object.values(Object.freeze(part))) pending.push(field);
+  }
+}
+
 /** Returns the first part of `expected` that the same part of `actual` does not match. */
 export function findMismatch(
   actual: unknown,

@@ -1,6 +1,6 @@
 /** Reads a single key for the high-level API. */
 
-import { type Bytes, checkKey, oneKey } from "../kv/key.ts";
+import { type Bytes, checkKey, KeyRange, oneKey } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import type { RangeOptions } from "../kv/requests.ts";
 import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts";
@@ -30,6 +30,8 @@ const getOptionKinds: OptionKinds<GetOptions> = {
 
 /** Returns the key-value pair, or undefined if the key does not exist. */
 export async function readKey(scope: Scope, key: Bytes, options: GetOptions): Promise<KeyValue | undefined> {
+  if (key instanceof KeyRange)
+    throw new TypeError("get: expected one key, not a range; use list() for a range");
   checkKey("get", key);
   checkOptions("get", options, getOptionKinds);
   checkAt("get", options);

@@ -22,7 +22,7 @@ export interface CreateOptions extends WriteCallOptions, Pick<PutLeaseOptions, "
    *
    * @defaultValue The key does not expire
    */
-  readonly ttl?: number;
+  readonly ttl?: number | undefined;
 }
 
 /** Options of {@link Namespace.delete}. */
@@ -56,7 +56,7 @@ export interface Deleted {
 
 const createKinds: OptionKinds<CreateOptions> = {
   ...writeCallOptionKinds,
-  ttl: kinds.count,
+  ttl: kinds.seconds,
   lease: putLeaseKinds.lease,
 };
 const conditionKinds: OptionKinds<ConditionOptions> = { ...writeCallOptionKinds, ifRevision: kinds.whole };

@@ -83,6 +83,15 @@ export class KeyValue {
   }
 
   /**
+   * Converts the pair for template strings and `String()`.
+   *
+   * @returns The value, as {@link KeyValue.string | string} returns it.
+   */
+  toString(): string {
+    return this.string();
+  }
+
+  /**
    * Parses the value as JSON.
    *
    * @returns The parsed value. To validate it and get a type, use a {@link View}.

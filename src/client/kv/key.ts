@@ -2,7 +2,7 @@
  * Keys and key ranges as the public API accepts them, and their conversion to etcd's (key, range_end) form.
  */
 
-import { types } from "node:util";
+import { type InspectOptions, inspect, types } from "node:util";
 import { brand } from "../../lib/brand.ts";
 import {
   type ByteString,
@@ -12,6 +12,7 @@ import {
   OPEN_END,
   prefixEnd,
   toBytes,
+  toUtf8,
 } from "../../lib/bytes.ts";
 import { checkArgument, checkText, describeValue, kinds } from "../validate.ts";
 
@@ -56,13 +57,19 @@ export class KeyRange {
   get end(): Buffer {
     return toBytes(this.rangeEnd);
   }
+
+  /** @internal Formats the range for `console.log()`. */
+  [inspect.custom](_depth: number, options: InspectOptions): string {
+    return `KeyRange ${inspect({ start: toUtf8(this.key), end: toUtf8(this.rangeEnd) }, options)}`;
+  }
 }
 brand(KeyRange, "KeyRange");
 
 /**
  * Selects every key that starts with a prefix.
  *
- * @param bytes - The prefix. An empty prefix selects all keys.
+ * @param bytes - The prefix. An empty prefix selects all keys in reads. Deletes and permissions reject it, and take
+ *   {@link allKeys} instead.
  * @returns The range.
  * @throws TypeError if `bytes` is not valid {@link Bytes}.
  *
@@ -73,7 +80,7 @@ brand(KeyRange, "KeyRange");
  */
 export function prefix(bytes: Bytes): KeyRange {
   const start = toByteString(bytes);
-  return start === EMPTY ? allKeys : new KeyRange(start, prefixEnd(start));
+  return start === EMPTY ? emptyPrefix : new KeyRange(start, prefixEnd(start));
 }
 
 /**
@@ -109,6 +116,9 @@ export function between(start: Bytes, end: Bytes): KeyRange {
 
 /** The range of all keys. */
 export const allKeys = new KeyRange(OPEN_END, OPEN_END);
+
+/** The result of `prefix("")`. It differs from `allKeys` only in its identity. */
+const emptyPrefix = new KeyRange(OPEN_END, OPEN_END);
 
 /**
  * Converts a key or value to a byte string.
@@ -170,6 +180,13 @@ export function checkUnambiguous(call: string, target: KeyTarget, { takesRanges 
   );
 }
 
+/** Checks the target of a delete or a permission. It also rejects `prefix("")`, which an empty variable produces. */
+export function checkDeliberate(call: string, target: KeyTarget): void {
+  checkUnambiguous(call, target);
+  if (target === emptyPrefix)
+    throw new TypeError(`${call}: the prefix is empty; use allKeys if you mean all keys`);
+}
+
 /**
  * Returns the bytes of a prefix that is given as bytes, as text or as the result of {@link prefix}.
  *
@@ -183,6 +200,15 @@ export function toPrefixBytes(call: string, given: Bytes | KeyRange): ByteString
   if (given.key === OPEN_END && given.rangeEnd === OPEN_END) return EMPTY;
   if (given.rangeEnd === prefixEnd(given.key)) return given.key;
   throw new TypeError(`${call}: the range must be a prefix; use prefix() instead of between() or fromKey()`);
+}
+
+/** Works like {@link toPrefixBytes} for a prefix that is joined with keys, and rejects text that lacks a separator. */
+export function toSeparatedPrefix(call: string, given: Bytes | KeyRange): ByteString {
+  if (typeof given !== "string" || !/[\p{L}\p{N}]$/u.test(given)) return toPrefixBytes(call, given);
+  const text = JSON.stringify(given);
+  throw new TypeError(
+    `${call}: the prefix ${text} does not end in a separator; use ${JSON.stringify(`${given}/`)}, or prefix(${text}) to append keys directly`,
+  );
 }
 
 /** Converts a target to the `key` and `rangeEnd` fields of an etcd request. */

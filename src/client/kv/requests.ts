@@ -15,7 +15,7 @@ import {
   writeCallOptionKinds,
 } from "../options.ts";
 import { checkOptions, type Kind, kinds, type OptionKinds, oneOf } from "../validate.ts";
-import { type Bytes, checkUnambiguous, type KeyTarget, toByteString, toInterval } from "./key.ts";
+import { type Bytes, checkDeliberate, type KeyTarget, toByteString, toInterval } from "./key.ts";
 
 /** Options for reading keys. */
 export interface RangeOptions {
@@ -24,7 +24,7 @@ export interface RangeOptions {
    *
    * @defaultValue `0` (no limit)
    */
-  readonly limit?: number;
+  readonly limit?: number | undefined;
   /**
    * Reads the keys as they were at this revision, which must not have been compacted.
    *
@@ -120,7 +120,7 @@ export interface PutLeaseOptions {
    *
    * @defaultValue No lease
    */
-  readonly lease?: AttachableLease | bigint;
+  readonly lease?: AttachableLease | bigint | undefined;
   /**
    * Keeps the key's current lease, if it has one. If the key does not exist, as after the lease has expired, the
    * write fails with a {@link NotFoundError}. It cannot be combined with `lease` or `ttl`.
@@ -174,7 +174,8 @@ const rangeOptionKinds: OptionKinds<RangeOptions & CallOptions> = {
 };
 const leaseKind: Kind = {
   description: "a lease from client.lease(), or a lease id as a signed 64-bit bigint",
-  matches: (value) => kinds.id.matches(value) || typeof (value as Partial<AttachableLease> | null)?.use === "function",
+  matches: (value) =>
+    kinds.id.matches(value) || typeof (value as Partial<AttachableLease> | null)?.use === "function",
 };
 export const putLeaseKinds: OptionKinds<PutLeaseOptions> = { lease: leaseKind, keepLease: kinds.flag };
 const putOptionKinds: OptionKinds<PutOptions & WriteCallOptions> = {
@@ -221,7 +222,10 @@ export function leaseIdOf(lease: AttachableLease | bigint = 0n): bigint {
 }
 
 /** Throws a TypeError if more than one option decides the lease of a key. */
-export function checkOneLease(call: string, options: PutLeaseOptions & { readonly ttl?: number }): void {
+export function checkOneLease(
+  call: string,
+  options: PutLeaseOptions & { readonly ttl?: number | undefined },
+): void {
   const given = (["ttl", "lease", "keepLease"] as const).filter((name) => options[name]);
   if (given.length > 1) throw new TypeError(`${call}: the options ${given.join(" and ")} cannot be combined`);
 }
@@ -239,7 +243,7 @@ export function toPutRequest(key: Bytes, value: Bytes, options: PutOptions = {})
 }
 
 export function toDeleteRangeRequest(target: KeyTarget, options: DeleteOptions = {}): DeleteRangeRequest {
-  checkUnambiguous("delete", target);
+  checkDeliberate("delete", target);
   checkOptions("delete", options, deleteOptionKinds);
   return { ...toInterval(target), prevKv: options.previous ?? false };
 }

@@ -112,7 +112,7 @@ export class LeaseClient {
    * ```
    */
   async grant(ttl: number, options: LeaseGrantOptions = {}): Promise<LeaseGrantResult> {
-    checkArgument("leases.grant", "the TTL", ttl, kinds.whole);
+    checkArgument("leases.grant", "the TTL in seconds", ttl, kinds.whole);
     checkOptions("leases.grant", options, { ...callOptionKinds, id: kinds.id });
     // A write is repeated only if it was not applied, so the lease cannot have begun before the last attempt was sent.
     let sentMs = 0;

@@ -41,7 +41,7 @@ export interface WatchOptions {
    */
   readonly only?: "put" | "delete";
   /** Aborting this signal cancels the watch, just as calling {@link Watcher.cancel} does. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /**

@@ -24,13 +24,13 @@ import {
 import { outputFlags } from "../../cli/flags.ts";
 import {
   BaseCommand,
+  localTimeFlag,
   programName,
   restartWithHeap,
   shellWord,
   snapshotLine,
   snapshotRecord,
   snapshotRows,
-  timeFlag,
   wholeNumberFlag,
 } from "../../cli/index.ts";
 import { type Output, outputFormats } from "../../cli/output/output.ts";
@@ -94,7 +94,7 @@ The file appears only once it is complete, verified and synced to disk; an exist
     "if-empty": ifEmptyFlag,
     ...restoredMemberFlags,
     ...identityFlags,
-    at: timeFlag({
+    at: localTimeFlag({
       description:
         "Restore the state at this time: 20m, '20m ago', RFC 3339, or '2026-12-24 09:30' in this host's time zone.",
       exclusive: ["rev"],

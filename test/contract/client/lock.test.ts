@@ -345,6 +345,25 @@ forEachServer("The client's distributed locks", (server) => {
     assert.deepEqual([(await fenced.get("a"))?.value, await states.get("b")], ["10", undefined]);
   });
 
+  it("rejects a fenced view where its fence would be dropped", async () => {
+    const client = server.connect();
+    const [first, second] = [await client.lock("first", { ttl }), await client.lock("second", { ttl })];
+    const fenced = first.view(client.view("states/", text));
+    const expected = /TypeError: .*pass the plain view, and use lock\.atomic\(\)/;
+    assert.throws(() => second.view(fenced), expected);
+    await assert.rejects(
+      client.atomic((tx) => tx.view(fenced).put("a", "")),
+      expected,
+    );
+  });
+
+  it("rejects a write into the lock's own queue", async () => {
+    const lock = await server.connect().lock("job", { ttl });
+    for (const method of ["put", "create"] as const)
+      await assert.rejects(lock[method]("job/state", ""), /TypeError: .*under "job\/" are the queue/);
+    for (const key of ["job", "job-state"]) await lock.put(key, "");
+  });
+
   it("fenced writes take the options of ordinary writes, and give the same results and errors", async () => {
     const client = server.connect();
     for (const writer of [client, await client.lock("job", { ttl })]) {

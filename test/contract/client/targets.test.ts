@@ -1,7 +1,9 @@
 /** Checks that all methods agree on whether an argument selects one key or a range, and on the error for compacted history. */
 
 import assert from "node:assert/strict";
+import { inspect } from "node:util";
 import {
+  allKeys,
   type Bytes,
   between,
   CompactedError,
@@ -83,7 +85,10 @@ forEachServer("Keys and prefixes as arguments", (server) => {
       const client = server.connect();
       const revision = await fill(client);
       for (const range of ["dir/", prefix("dir/")])
-        assert.deepEqual(await read(client, range, revision), ["dir/", "dir/a"]);
+        assert.deepEqual(
+          await read(client, range, revision),
+          name === "mirror" ? ["dir/a"] : ["dir/", "dir/a"],
+        );
       for (const key of ["dir", slashKey]) {
         if (name.endsWith("list"))
           await assert.rejects(read(client, key, revision), /TypeError: .*expected a range/);
@@ -110,6 +115,84 @@ forEachServer("Keys and prefixes as arguments", (server) => {
     const { auth } = server.connectAsRoot();
     await assert.rejects(auth.roleGrantPermission("app", "read", "dir/"), /TypeError: .*is ambiguous/);
     await assert.rejects(auth.roleRevokePermission("app", "dir/"), /TypeError: .*is ambiguous/);
+  });
+
+  it("deletes and permissions reject an empty prefix, which reads accept", async () => {
+    const client = server.connect();
+    const { auth } = server.connectAsRoot();
+    await fill(client);
+    for (const call of [
+      () => client.delete(prefix("")),
+      () => client.kv.delete(prefix("")),
+      async () => op.delete(prefix("")),
+      () => client.withLock("lock", (lock) => lock.delete(prefix(""))),
+      () => auth.roleGrantPermission("app", "read", prefix("")),
+      () => auth.roleRevokePermission("app", prefix("")),
+    ])
+      await assert.rejects(call, /TypeError: .*the prefix is empty; use allKeys/);
+    assert.equal((await client.kv.range(prefix(""))).count, keys.length);
+    assert.equal((await client.delete(allKeys)).deleted, keys.length);
+  });
+
+  it("namespace and view reject a string without a separator at its end", async () => {
+    const client = server.connect();
+    await fill(client);
+    assert.throws(() => client.namespace("dir"), /TypeError: .*"dir\/", or prefix\("dir"\)/);
+    assert.throws(() => client.view("v1", text), /TypeError: .*"v1\/", or prefix\("v1"\)/);
+    assert.equal(`${await client.namespace("dir-").get("x")}`, "dir-x");
+    assert.equal(`${await client.namespace(prefix("dir")).get("-x")}`, "dir-x");
+  });
+
+  if (server.kind !== "etcd") {
+    it("quotas accept prefix()", async () => {
+      const { quotas } = server.connectAsRoot();
+      await quotas.set(prefix(server.namespace), { keysMax: 1 });
+      assert.equal(String((await quotas.list()).quotas[0]?.prefix), server.namespace);
+      await quotas.remove(prefix(server.namespace));
+    });
+  }
+
+  it("a range prints as text", () => {
+    assert.equal(inspect(prefix("é/")), "KeyRange { start: 'é/', end: 'é0' }");
+  });
+
+  it("a mirror of a missing key is rejected if the key is a string and has keys below it", async () => {
+    const client = server.connect();
+    for (const key of ["services/api/1", "svc:a", "config/app-staging"]) await client.put(key, "");
+    await assert.rejects(client.mirror("services/api"), /use mirror\(prefix\("services\/api\/"\)\)/);
+    await assert.rejects(client.mirror("svc:"), /use mirror\(prefix\("svc:"\)\)/);
+    await assert.rejects(client.mirror(""), /TypeError: .*use allKeys/);
+    for (const key of ["config/app", Buffer.from("services/api")])
+      assert.equal((await client.mirror(key)).size, 0);
+  });
+
+  it("a mirror of a prefix skips a folder key, and freezes its values except for bytes", async () => {
+    const client = server.connect();
+    await client.put("flags/", "");
+    await client.put("flags/a", "{}");
+    const codec = json(() => ({ list: [{ n: 1 }], bytes: Buffer.from("a") }));
+    const mirror = await client.mirror("flags/", codec);
+    assert.deepEqual([...mirror.keys()], ["a"]);
+    const { list, bytes } = mirror.get("a")!;
+    assert.throws(() => list.pop(), TypeError);
+    assert.throws(() => list[0]!.n++, TypeError);
+    assert.equal(Object.isFrozen(bytes), false);
+  });
+
+  it("options that are undefined count as absent", async () => {
+    const client = server.connect({ timeoutMs: undefined, onEvent: undefined });
+    const call = { signal: undefined, timeoutMs: undefined };
+    const lease = { ttl: undefined, marginMs: undefined };
+    const write = { ...call, ttl: undefined, lease: undefined, note: undefined };
+    const wait = { ...lease, lease: undefined, waitMs: undefined, signal: undefined, onRetry: undefined };
+    await client.withLock("lock", (lock) => lock.put("a/1", "", write), wait);
+    await client.atomic((tx) => tx.put("a/2", "", { lease: undefined }), call);
+    await client.view("a/", text).put("3", "", write);
+    await client.session(lease).register("a/4", "");
+    const mirror = await client.mirror("a/", text, { ...call, onInvalid: undefined, maxBytes: undefined });
+    assert.equal(mirror.size, 4);
+    const listed = client.list("a/", { ...call, pageSize: undefined });
+    assert.equal((await collect(listed, (kv) => (kv.lease === 0n ? kv : undefined))).length, 3);
   });
 
   it("methods that take only one key take a string that ends in a slash as that key", async () => {
@@ -146,8 +229,8 @@ forEachServer("Keys and prefixes as arguments", (server) => {
     assert.equal((await client.namespace(prefix("dir/")).get("a"))?.string(), "dir/a");
     assert.equal((await client.view(prefix("dir/"), text).get("a"))?.value, "dir/a");
     const mirror = await client.mirror(prefix("dir/"));
-    assert.deepEqual([...mirror.keys()], ["", "a"]);
-    assert.deepEqual(Object.fromEntries(mirror.entries()), { "": "dir/", a: "dir/a" });
+    assert.deepEqual([...mirror.keys()], ["a"]);
+    assert.deepEqual(Object.fromEntries(mirror.entries()), { a: "dir/a" });
     const range = between("a", "z");
     assert.throws(() => client.namespace(range), /must be a prefix/);
     assert.throws(() => client.view(range, text), /must be a prefix/);
@@ -162,6 +245,8 @@ forEachServer("Keys and prefixes as arguments", (server) => {
     await root.auth.userGrantRole(user.name, user.name);
     await root.auth.roleGrantPermission(user.name, "read", `${server.namespace}config/app`);
     const writer = server.connect();
+    await writer.put("config/app/below", "");
+    assert.equal((await server.connect({ user }).mirror("config/app")).size, 0);
     await writer.put("config/app", "1");
     const mirror = await server.connect({ user }).mirror("config/app", json(), { probeIntervalMs: 10 });
     const changed: string[] = [];

@@ -80,6 +80,13 @@ forEachServer("Typed views", (server) => {
     await assert.rejects(server.connect().view("", codec).put("a", 1), /the validator returned undefined/);
   });
 
+  it("rejects a validator function that is a predicate", async () => {
+    const client = server.connect();
+    const isText = json((value) => typeof value === "string");
+    await assert.rejects(client.view("", isText).put("a", "text" as never), /like a predicate/);
+    await client.view("", json(Boolean)).put("a", false);
+  });
+
   it("update() ends on its timeout or AbortSignal even while its callback is still computing the new value", async () => {
     const clock = new TestClock();
     const counters = server.connect({}, clock).view("", json(z.number()));

@@ -62,7 +62,7 @@ describe("The definitions of all commands", () => {
     for (const { name, flags } of all) {
       for (const [flag, definition] of Object.entries(flags)) {
         if (definition.helpValue !== "<time>" && !/^(at|since|until|.*-time)$/.test(flag)) continue;
-        for (const text of ["20m", "20m ago", "2026-01-31T09:00:00Z", "2026-01-31 09:00"])
+        for (const text of ["20m", "20m ago", "2026-01-31T09:00:00Z"])
           assert.ok(
             (await definition.parse(text, {}, { name: flag })) instanceof Date,
             `${name} --${flag} ${text}`,

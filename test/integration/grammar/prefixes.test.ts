@@ -94,6 +94,23 @@ describe("A prefix in place of a key", function () {
     }
   });
 
+  it("is to be passed as the argument if it is the value of --prefix", async () => {
+    assert.match(
+      (await attempt("export", "--prefix=config/")).hint ?? "",
+      /as the argument: config\/ --prefix/,
+    );
+  });
+
+  it("is reported by get --count", async () => {
+    const { stdout, stderr } = await attempt("get", "config/ --count");
+    assert.equal(stdout, "0\n");
+    assert.match(stderr, /the prefix of 2 keys\n.* config\/ --prefix --count\n/);
+  });
+
+  it("is not involved in get with --range, which del needs", async () => {
+    assert.equal((await attempt("get", "config/ config0 --range --count")).stdout, "2\n");
+  });
+
   it("causes no further error for a user who may access only that key", async () => {
     const { auth } = cluster.connect();
     for (const name of ["root", "narrow"]) {

@@ -5,7 +5,7 @@ import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { ExitWith } from "../../../src/cli/errors/exit-codes.ts";
 import type { HeldSignals } from "../../../src/cli/plan/index.ts";
-import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
+import { allKeys, connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { Continuity } from "../../../src/mirror/continuity.ts";
 import {
   assertDistinct,
@@ -121,7 +121,7 @@ describe("metastore mirror (copies keys to another cluster)", function () {
   it("splits and reports a transaction that exceeds the destination's limit", async () => {
     await Promise.all(Array.from({ length: 40 }, (_, n) => source.put(String(n), "")));
     const { events } = await start();
-    const { revision } = await source.delete(prefix(""));
+    const { revision } = await source.delete(allKeys);
     await reaches([]);
     assert.deepEqual(
       events.filter(({ type }) => type === "split"),
@@ -271,7 +271,7 @@ describe("metastore mirror (copies keys to another cluster)", function () {
         flags: { "force-new-cluster": change.includes("forced") },
       });
       for (let n = 0; n < puts; n++) await other.connect().put(`restored${n}`, "1");
-      if (side === "destination" && puts > 0) await other.connect().delete(prefix(""));
+      if (side === "destination" && puts > 0) await other.connect().delete(allKeys);
       if (change.includes("compacted")) await other.connect().kv.compact(puts + 1);
       await other.close();
       const original = await startServer({ dataDir, port });

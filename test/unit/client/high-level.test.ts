@@ -138,7 +138,7 @@ describe("Argument validation in the client's high-level calls", () => {
   const cases: [call: () => unknown, message: RegExp][] = [
     [() => client.get(""), /^get: the key must not be empty/],
     [() => client.put("a", 1 as never), /^put: the value must be a string or a Uint8Array, not 1/],
-    [() => client.put("a", "1", { ttl: 0.5 }), /^put: ttl must be a positive integer/],
+    [() => client.put("a", "1", { ttl: 0.5 }), /^put: ttl must be a positive integer in seconds/],
     [() => client.put("a", "1", { ttl: 5, lease: 1n }), /^put: the options ttl and lease cannot be combined/],
     [() => client.create("a", "1", { ifRevision: 1 } as never), /^create: unknown option "ifRevision"/],
     [() => client.delete(allKeys, { ifRevision: 1 }), /^delete: ifRevision requires a single key/],

@@ -1,7 +1,7 @@
 /** Checks the parsers for times and revision ranges. */
 
 import assert from "node:assert/strict";
-import { parseRevisionRange, parseTime } from "../../../../src/cli/input/points.ts";
+import { parseLocalTime, parseRevisionRange, parseTime } from "../../../../src/cli/input/points.ts";
 
 describe("times and revisions as arguments", () => {
   it("parseTime accepts a duration followed by ago, and RFC 3339 times in any zone", () => {
@@ -12,7 +12,7 @@ describe("times and revisions as arguments", () => {
   });
 
   it("parseTime rejects times that are ambiguous or do not exist", () => {
-    for (const text of ["", "4711", "soon ago", "2026-01-31", "2026-02-30T12:00:00Z"])
+    for (const text of ["", "4711", "soon ago", "2026-01-31", "2026-01-31T12:00:00", "2026-02-30T12:00:00Z"])
       assert.throws(() => parseTime(text, "--at"), { name: "UsageError" }, text);
   });
 
@@ -21,11 +21,11 @@ describe("times and revisions as arguments", () => {
     assert.ok(earliestMs <= sinceMs && sinceMs <= Date.now() - 3_600_000);
   });
 
-  it("parseTime reads a time without a zone in the host's zone, unless daylight saving time skips or repeats it", () => {
+  it("parseLocalTime reads a time without a zone in the host's zone, unless daylight saving time skips or repeats it", () => {
     const zone = process.env["TZ"];
     process.env["TZ"] = "Europe/Berlin";
     try {
-      const parsed = (text: string) => parseTime(text, "--at").toISOString();
+      const parsed = (text: string) => parseLocalTime(text, "--at").toISOString();
       assert.equal(parsed("2026-12-24 09:30"), "2026-12-24T08:30:00.000Z");
       assert.equal(parsed("2026-03-29T03:00:01.5"), "2026-03-29T01:00:01.500Z");
       assert.equal(parsed("2026-12-24 09:30Z"), "2026-12-24T09:30:00.000Z");

@@ -34,7 +34,7 @@ describe("Key range helpers", () => {
     assert.deepEqual(interval(prefix("a/")), ["a/", "a0"]);
     assert.deepEqual(interval(prefix(Buffer.from([0x61, 0xff]))), ["a\xff", "b"]);
     assert.equal(prefix("é/").start.toString(), "é/");
-    assert.equal(prefix(""), allKeys);
+    assert.deepEqual(prefix(""), allKeys);
     assert.deepEqual(interval(fromKey("")), ["\0", "\0"]);
     assert.deepEqual(interval(fromKey("k")), ["k", "\0"]);
     assert.deepEqual(interval(between("a", "c")), ["a", "c"]);
