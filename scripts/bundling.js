@@ -31,6 +31,7 @@ export const defineRequire =
  * Keeps code out of the bundles that our dependencies load only for features that MetaStore does not use. Loading
  * an excluded module throws, as it would if the package were not installed, so that it cannot misbehave silently.
  *
+ * - Express loads iconv-lite's character tables for its body parsers.
  * - grpc-js loads @grpc/proto-loader for channelz and ORCA load reports.
  * - oclif loads semver to warn about Node versions older than 18, and ignores a failure to load it.
  * - oclif loads typescript to run commands from source, and falls back to the built files without it.
@@ -41,6 +42,9 @@ export const excludeUnusedModules = {
   setup(bundle) {
     const filter = /^(@grpc\/proto-loader|semver|typescript)$/;
     bundle.onResolve({ filter }, ({ path }) => ({ path, namespace: "excluded" }));
+    bundle.onResolve({ filter: /^\.\.\/encodings$/ }, ({ importer }) =>
+      importer.includes("iconv-lite") ? { path: "iconv-lite/encodings", namespace: "excluded" } : undefined,
+    );
     bundle.onLoad({ filter: /.*/, namespace: "excluded" }, ({ path }) => ({
       contents: `throw new Error("${path} is not included in MetaStore's bundle"); module.exports = null;`,
     }));

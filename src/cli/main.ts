@@ -1,5 +1,6 @@
 /** The CLI's entry point: finds and runs a command, reports any error, and flushes the output. */
 
+import { restoreBlockingMode } from "../lib/node-internals.ts";
 import { UsageError } from "../lib/errors.ts";
 import type { BaseCommand } from "./base-command.ts";
 import { type CommandTable, findCommand, hasHelpFlag } from "./dispatch/command-table.ts";
@@ -45,15 +46,6 @@ export function exitWithSignal(signal: NodeJS.Signals): void {
   for (const stream of [openedStdin(), process.stdout, process.stderr]) restoreBlockingMode(stream);
   process.removeAllListeners(signal);
   process.kill(process.pid, signal);
-}
-
-/**
- * Puts a standard stream back into blocking mode. Node does this on a normal exit but not when it is killed,
- * and the next program that uses the pipe would then fail to write.
- */
-function restoreBlockingMode(stream: object | undefined): void {
-  const { _handle: handle } = (stream ?? {}) as { _handle?: { setBlocking?(isBlocking: boolean): void } };
-  handle?.setBlocking?.(true);
 }
 
 async function runLine(

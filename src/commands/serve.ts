@@ -95,7 +95,8 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
           ? config
           : loadConfig({ ...input, memory: { totalBytes, heapBytes: largerBytes } });
       const needsNewHeap = disableHeapShrinking(process.execArgv, quotaBytes);
-      restartWithHeap(this.config, largerBytes ?? (needsNewHeap ? heapBytes : undefined));
+      if (needsNewHeap || quotaBytes > config.quotaBytes)
+        restartWithHeap(this.config, largerBytes ?? heapBytes);
     }
     this.#isGcTuned = true;
     disableMarkingTasks(process.execArgv);

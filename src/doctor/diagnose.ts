@@ -27,6 +27,7 @@ import {
   type LiveMember,
   type Tools,
 } from "./examination.ts";
+import { checkExposure } from "./exposure.ts";
 import { type Finding, listText, type Outcome } from "./finding.ts";
 import { checkIdentity } from "./identity.ts";
 import { checkLag, checkMembers, checkQuorum, noQuorumFix } from "./members.ts";
@@ -47,6 +48,7 @@ const checks: Record<string, (examination: Examination) => Outcome[] | Promise<O
   fsync: checkFsync,
   clocks: checkClocks,
   certificates: (examination) => checkCertificates(examination, examination.members),
+  exposure: checkExposure,
   versions: checkVersions,
   hashes: checkHashes,
   authentication: checkAuthentication,

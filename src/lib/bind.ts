@@ -6,6 +6,9 @@
 
 import { type ListenOptions, Server } from "node:net";
 
+/** Number of connections that may wait to be accepted. With Node's 511, the rest of a burst waits a second to retry. */
+const BACKLOG = 4_096;
+
 /**
  * Makes `server` listen on an address, or take over the socket of another server. Rejects with the system
  * error if that fails. Later errors, such as a failure to accept a connection, go to `onError`, and are ignored
@@ -18,7 +21,7 @@ export function bind(
 ): Promise<void> {
   return new Promise((resolve, reject) => {
     server.once("error", reject);
-    server.listen(at instanceof Server ? at : { ...at, exclusive: true }, () => {
+    server.listen(at instanceof Server ? at : { ...at, exclusive: true }, BACKLOG, () => {
       server.off("error", reject).on("error", onError);
       resolve();
     });

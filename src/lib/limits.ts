@@ -265,6 +265,8 @@ export const limits = {
    * connection is busy if it sends more than a few frames at a time.
    */
   http2TimeSliceTotalMsMax: 4,
+  /** Longest time for which established connections wait while a burst of new ones is accepted, in milliseconds. */
+  acceptBurstMsMax: 100,
   /** Maximum number of concurrent non-gRPC requests on one HTTP/2 connection. */
   http2PlainRequestsMax: 100,
   /**

@@ -10,6 +10,7 @@ import { isError, MemberRemovedError, StorageFailure, UsageError } from "../lib/
 import { errorCode, NodeFs } from "../lib/fs/fs.ts";
 import { limits } from "../lib/limits.ts";
 import type { Logger } from "../lib/logger.ts";
+import { missingInternals } from "../lib/node-internals.ts";
 import { assertRestoredMembers, importEtcdDirectory } from "./backup/index.ts";
 import type { MemberStorage, OpenedMember } from "./bootstrap/index.ts";
 import {
@@ -40,6 +41,7 @@ import {
   openEarlyPorts,
   openListeners,
   openWaitingPorts,
+  reportExposure,
   type ServerAddresses,
   startBackgroundTasks,
 } from "./runtime/index.ts";
@@ -93,6 +95,10 @@ export async function startServer(
   const { clock, fs } = embedding ?? { clock: new SystemClock(), fs: new NodeFs() };
   const log = createServerLog({ ...config.log, clock, destination: embedding?.logDestination });
   for (const warning of config.warnings) log.warn(warning);
+  for (const { name, effect } of missingInternals((config.tls ?? config.peers.tls) !== undefined)) {
+    const fields = { node: process.version, interface: name, effect };
+    log.warn("this release of Node lacks a private interface; use a tested release, or upgrade MetaStore", fields);
+  }
   // The full list of settings is useful to log processors, but too long for the console format.
   if (config.log.format === "json") log.info("starting a MetaStore server", config.settings);
   const hold = new SystemClock().holdProcess();
@@ -233,6 +239,7 @@ async function serve(
     await node.start().finally(() => recheck?.cancel());
     await onCaughtUp();
     logDataDirOpened(log, config.dataDir, storage, clock.nowMs() - startedMs);
+    reportExposure(config, () => node.authorizer.users.isEnabled, metrics, log);
     parts.versions = versions;
     versions.start();
     if (config.corruptionChecks.isAtStart)

@@ -9,10 +9,12 @@ import type { Server } from "node:tls";
 import { afterIdleTimeout, type Clock } from "../lib/clock.ts";
 import { boundaryOf } from "../lib/exceptions/connection-boundary.ts";
 import { limits } from "../lib/limits.ts";
-import { HandshakeInput } from "./handshake-input.ts";
+import { HandshakeInput } from "../lib/node-internals.ts";
 
 /** Time that one step of a handshake may take without a pause after it. An RSA 4096 signature takes half of it. */
 const STEP_MS_FREE = 20;
+/** Time after which a busy server starts no further step in the same event-loop iteration. */
+const STEPS_MS_MAX = 25;
 /** Ratio of the pause after a longer step to the excess time. */
 const PAUSE_FACTOR = 4;
 const PAUSE_MS_MAX = 1_000;
@@ -24,10 +26,11 @@ const CLOSE_LISTENERS_MAX = 20;
 const SIZE_CLASS_BYTES = 2_048;
 
 /**
- * Runs one handshake step per event-loop iteration. A step processes what one client has sent so far.
+ * Runs handshake steps between other work. A step processes what one client has sent so far.
  *
  * A step takes a millisecond or more, so a thousand clients that reconnect together would otherwise delay Raft
- * heartbeats for longer than an election timeout.
+ * heartbeats for longer than an election timeout. Each event-loop iteration runs one step. A busy server runs more, for
+ * as long as the rest of the iteration took, but at most for `STEPS_MS_MAX`.
  */
 class StepQueue {
   readonly clock: Clock;
@@ -43,24 +46,36 @@ class StepQueue {
   add(key: string, step: () => void): () => void {
     const lane = this.#lanes.get(key) ?? new Set();
     this.#lanes.set(key, lane.add(step));
-    if (!this.#isScheduled) this.clock.defer(this.#runNext);
+    if (!this.#isScheduled) this.#deferRun();
     this.#isScheduled = true;
     return () => {
       if (lane.delete(step) && lane.size === 0) this.#lanes.delete(key);
     };
   }
 
-  readonly #runNext = (): void => {
-    const startMs = this.clock.nowMs();
+  #deferRun(): void {
+    const deferredAtMs = this.clock.nowMs();
+    this.clock.defer(() => this.#run(Math.min(this.clock.nowMs() - deferredAtMs, STEPS_MS_MAX)));
+  }
+
+  /** Runs one step, and then more until `budgetMs` has passed or a step was slow. */
+  #run(budgetMs: number): void {
+    let nowMs = this.clock.nowMs();
+    const endMs = nowMs + budgetMs;
+    let startMs = nowMs;
     try {
-      this.#takeNext()?.();
+      do {
+        startMs = nowMs;
+        this.#takeNext()?.();
+        nowMs = this.clock.nowMs();
+      } while (this.#lanes.size > 0 && nowMs < endMs && nowMs - startMs <= STEP_MS_FREE);
     } finally {
       const pauseMs = Math.min(PAUSE_FACTOR * (this.clock.nowMs() - startMs - STEP_MS_FREE), PAUSE_MS_MAX);
-      if (pauseMs > 0) this.clock.after(pauseMs, this.#runNext);
-      else if (this.#lanes.size > 0) this.clock.defer(this.#runNext);
+      if (pauseMs > 0) this.clock.after(pauseMs, () => this.#run(0));
+      else if (this.#lanes.size > 0) this.#deferRun();
       else this.#isScheduled = false;
     }
-  };
+  }
 
   #takeNext(): (() => void) | undefined {
     const [first] = this.#lanes;
@@ -111,6 +126,7 @@ class Handshake {
   readonly #step = (): void => {
     this.#dequeue = undefined;
     if (this.#socket.destroyed) return;
+    if (!HandshakeInput.isSupported) return this.#begin();
     this.#input ??= this.#start();
     const input = this.#input;
     const bytes = Buffer.concat(this.#waiting.splice(0));
@@ -149,13 +165,15 @@ class Handshake {
  * connection whose handshake exceeds `limits.tlsHandshakeBytesMax`. Call this before the server listens.
  *
  * A connection whose first bytes do not arrive within `idleTimeoutMs` is closed. Node's `handshakeTimeout`
- * starts only with the first step.
+ * starts only with the first step. If Node cannot divert a handshake's input, only the first step is queued.
  */
 export function queueHandshakes<S extends Server>(server: S, clock: Clock, idleTimeoutMs: number): S {
   const listeners = server.listeners("connection");
   server.removeAllListeners("connection");
   const queue = queues.get(clock) ?? new StepQueue(clock);
   queues.set(clock, queue);
+  if (!HandshakeInput.isSupported)
+    server.prependListener("secureConnection", (socket) => joinSmallRecords(socket, clock));
   server.on("connection", (socket: Socket) => {
     // Each layer from the listener to OpenSSL waits for "close", which exceeds the count at which Node warns of a leak.
     socket.setMaxListeners(CLOSE_LISTENERS_MAX);

@@ -5,9 +5,10 @@
 
 import { constants } from "node:crypto";
 import type { Server as NetServer, Socket } from "node:net";
-import type { SecureContext, SecureContextOptions, Server, TLSSocket, TlsOptions } from "node:tls";
+import type { SecureContextOptions, Server, TLSSocket, TlsOptions } from "node:tls";
 import type { Clock } from "../lib/clock.ts";
 import type { LogFields, Logger } from "../lib/logger.ts";
+import { acceptedSocketOf, allowPartialChains } from "../lib/node-internals.ts";
 import { queueHandshakes } from "./handshake-queue.ts";
 import { protocolOptions, type TlsSource, type Trust } from "./source.ts";
 import { admitConnection } from "./verify-peer.ts";
@@ -70,7 +71,7 @@ export interface SecureOptions {
 export function secureServer<S extends Server>(server: S, options: SecureOptions): S {
   const { source, endpoint, sendRejection = (socket) => socket.destroy(), clock, log } = options;
   let { material } = source;
-  allowPartialChains(server, material);
+  if (material.ca !== undefined) allowPartialChains(server);
   const handshakes = new Map<Socket, Trust>();
   handshakesByServer.set(server, handshakes);
   server.prependListener("connection", (socket: Socket) => {
@@ -80,14 +81,14 @@ export function secureServer<S extends Server>(server: S, options: SecureOptions
     if (source.material === material) return;
     material = source.material;
     server.setSecureContext(contextOptions(source));
-    allowPartialChains(server, material);
+    if (material.ca !== undefined) allowPartialChains(server);
   });
   const logRejection = (socket: TLSSocket, reason: string): void =>
     log.warn(`rejected connection on ${endpoint} endpoint`, { ...fieldsOf(socket), error: reason });
   const accept = server.listeners("secureConnection");
   server.removeAllListeners("secureConnection");
-  server.on("secureConnection", (socket: AcceptedSocket) => {
-    const tcpSocket = socket._parent ?? socket;
+  server.on("secureConnection", (socket: TLSSocket) => {
+    const tcpSocket = acceptedSocketOf(socket);
     const handshakeTrust = handshakes.get(tcpSocket) ?? {};
     handshakes.delete(tcpSocket);
     const { isClientCertRequired } = source.rules;
@@ -121,17 +122,6 @@ export function abortHandshakes(server: NetServer): void {
 }
 
 /**
- * Makes a TLS server trust every certificate in the CA file, including intermediate CAs. This calls a Node
- * internal, because `tls.Server` ignores the `allowPartialTrustChain` option.
- */
-function allowPartialChains(server: Server, { ca }: Trust): void {
-  if (ca === undefined) return;
-  (
-    server as Server & { readonly _sharedCreds: SecureContext }
-  )._sharedCreds.context.setAllowPartialTrustChain();
-}
-
-/**
  * Returns the log text for a handshake error: OpenSSL's reason without its source location, in etcd's wording
  * for the common cases.
  */
@@ -145,15 +135,10 @@ function reasonOf({ code, reason, message }: NodeJS.ErrnoException & { readonly 
   return alert === undefined ? `tls: ${reason}` : `remote error: tls: ${alert}`;
 }
 
-/**
- * A server-side TLS socket. `_parent` is the underlying TCP socket, which keeps the remote address after the
- * connection has closed.
- */
-type AcceptedSocket = TLSSocket & { readonly servername?: string | false | null; readonly _parent?: Socket };
-
 /** Returns the log fields that describe a connection, with the same names as in etcd's log. */
-function fieldsOf(socket: AcceptedSocket): LogFields {
-  const { remoteAddress = "", remotePort } = socket._parent ?? socket;
+function fieldsOf(socket: TLSSocket & { readonly servername?: string | false | null }): LogFields {
+  // The TCP socket keeps the remote address after the connection has closed.
+  const { remoteAddress = "", remotePort } = acceptedSocketOf(socket);
   const { servername } = socket;
   const host = remoteAddress.includes(":") ? `[${remoteAddress}]` : remoteAddress;
   const fields = { "remote-addr": `${host}:${remotePort ?? ""}`, "server-name": servername || "" };

@@ -61,6 +61,16 @@ const bans: readonly Ban[] = [
     nonMatches: ["createServerLog(options)"],
   },
   {
+    title: "uses private interfaces of Node only in lib/node-internals.ts, which probes them and has fallbacks",
+    // The excluded names belong to grpc-js and oclif, which are pinned and bundled, and to DNS SRV records.
+    pattern:
+      /\._(?!isSecure|createSecureConnector|run\b|tcp\b)[a-z]|\b_[a-z]\w*\?:|node:_|process\.binding|owner_symbol|httpAllowHalfOpen|readableBuffer/,
+    appliesTo: everywhere,
+    except: ["src/lib/node-internals.ts"],
+    matches: ["socket._handle", "as { _parent?: Socket }", 'getBuiltinModule("node:_http_common")'],
+    nonMatches: ["credentials._isSecure()", "(_req: Request)", "override _read(): void"],
+  },
+  {
     title: "reads the time in the server only through lib/clock.ts",
     pattern: /\bDate\.now\b|\bnew Date\(\)|\bset(Timeout|Interval|Immediate)\((?!0\))|\bperformance\.now\b/,
     appliesTo: inServer,

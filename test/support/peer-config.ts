@@ -19,7 +19,10 @@ export function peerConfig({
   const listeners = listen.map((at) => ({ ...at, url: "" }));
   return defaultConfig({
     peers: { ...peers, listeners, self: { ...peers.self, peerUrls: ownUrls } },
-    hostWhitelist,
-    keyApiHosts: hostWhitelist.filter((host) => host !== "*"),
+    originPolicy: {
+      origins: [],
+      hosts: hostWhitelist.filter((host) => host !== "*"),
+      isHostAlwaysChecked: !hostWhitelist.includes("*"),
+    },
   });
 }

@@ -22,6 +22,7 @@ import { guardServer } from "../../lib/exceptions/guard-server.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { admitOrigin, defaultOriginPolicy } from "../../lib/origin-check.ts";
 import { createServerLog, MetricsRegistry } from "../../server/index.ts";
 
 const METRICS_CONNECTIONS_MAX = 64;
@@ -155,6 +156,7 @@ async function serveMetrics(metrics: MetricsRegistry, address: string, log: Logg
   const { host, port } = parseListenAddress(address);
   metrics.collectProcessMetrics();
   const server = createServer((request, response) => {
+    if (!admitOrigin(request, response, defaultOriginPolicy)) return;
     if (request.url?.split("?")[0] !== "/metrics") return void response.writeHead(404).end();
     metrics.render().then(
       (text) => response.writeHead(200, { "content-type": metrics.contentType }).end(text),

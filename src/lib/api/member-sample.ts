@@ -45,6 +45,11 @@ export interface Histogram {
   readonly counts: readonly number[];
 }
 
+/** The ways in which strangers can use a member's ports. Each is a label of `metastore_exposed` and a finding of `doctor`. */
+export const exposures = ["client-port-unencrypted", "client-port-unauthenticated", "peer-port-unauthenticated"] as const;
+
+export type Exposure = (typeof exposures)[number];
+
 /**
  * Values from a member's /metrics, each undefined if it is missing. Counters start at zero when the member's
  * process starts.
@@ -75,6 +80,8 @@ export interface MemberMetrics {
   readonly startedAtSeconds: number | undefined;
   /** The MetaStore release that the member runs. Undefined for etcd. */
   readonly metastoreVersion: string | undefined;
+  /** The exposures that the member reports. A newer release may report others. Undefined for etcd. */
+  readonly exposures: readonly string[] | undefined;
   readonly fsync: Histogram | undefined;
   readonly peerRoundTrip: Histogram | undefined;
 }

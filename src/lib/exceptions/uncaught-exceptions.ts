@@ -6,6 +6,7 @@
 
 import { executionAsyncResource } from "node:async_hooks";
 import { promiseHooks } from "node:v8";
+import { subjectsOf } from "../node-internals.ts";
 import {
   boundaryOf,
   type ConnectionBoundary,
@@ -44,29 +45,7 @@ export function containUncaughtExceptions(): Promise<Error> {
   });
 }
 
-/** The fields of Node's asynchronous resources that lead to a socket or a stream. */
-interface Resource {
-  /** Set on the resource of the HTTP parser. */
-  readonly socket?: unknown;
-  /** Set on a write or shutdown request. */
-  readonly handle?: object | null;
-  /** Set on a `process.nextTick` callback. That of a completed write has the stream in a field. */
-  readonly args?: readonly ({ readonly stream?: unknown } | null | undefined)[];
-}
-
 /** Returns the boundary of the callback that has just thrown. Node has not left its context yet. */
 function boundaryOfCallback(): ConnectionBoundary | undefined {
-  const resource: Resource = executionAsyncResource();
-  const { socket, handle, args = [] } = resource;
-  const streams = args.map((each) => each?.stream);
-  return [socket, ...args, ...streams, ...ownersOf(resource), ...ownersOf(handle ?? {})]
-    .map(boundaryOf)
-    .find(Boolean);
-}
-
-/** Returns the JavaScript object that a native handle belongs to, which Node stores under a private symbol. */
-function ownersOf(handle: object): unknown[] {
-  return Object.getOwnPropertySymbols(handle)
-    .filter(({ description }) => description === "owner_symbol")
-    .map((symbol) => Reflect.get(handle, symbol));
+  return subjectsOf(executionAsyncResource()).map(boundaryOf).find(Boolean);
 }

@@ -40,11 +40,13 @@ export const parsedFamilies: readonly string[] = [
   ...scalarNames,
   ...Object.values(histograms),
   "metastore_build_info",
+  "metastore_exposed",
 ];
 
 const linePattern = /^([a-zA-Z_:][\w:]*)(?:\{(.*)\})? +(\S+)/;
 const boundPattern = /(?:^|,) *le="([^"]*)"/;
 const versionPattern = /^metastore_build_info\{(?:[^}\n]*,)?version="([\w.+-]{1,64})"/m;
+const exposurePattern = /^metastore_exposed\{risk="([\w-]{1,64})"\} (\d)/gm;
 const prefixes = ["etcd_", "metastore_", "process_"];
 
 /** Parses the Prometheus text format (version 0.0.4). Series that differ only in their labels are summed. */
@@ -62,6 +64,7 @@ export function parseMetrics(text: string): MemberMetrics {
   }
   const scalar = (names: readonly string[]): number | undefined =>
     names.map((name) => scalars.get(name)).find((value) => value !== undefined);
+  const risks = [...text.matchAll(exposurePattern)];
   return {
     puts: scalar(families.puts),
     ranges: scalar(families.ranges),
@@ -82,6 +85,7 @@ export function parseMetrics(text: string): MemberMetrics {
     compactedAtSeconds: scalar(families.compactedAtSeconds),
     startedAtSeconds: scalar(families.startedAtSeconds),
     metastoreVersion: versionPattern.exec(text)?.[1],
+    exposures: risks.length === 0 ? undefined : risks.flatMap(([, risk, value]) => (value === "1" ? risk! : [])),
     fsync: toHistogram(buckets.get(`${histograms.fsync}_bucket`)),
     peerRoundTrip: toHistogram(buckets.get(`${histograms.peerRoundTrip}_bucket`)),
   };

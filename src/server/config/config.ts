@@ -3,6 +3,7 @@
  * file.
  */
 
+import type { OriginPolicy } from "../../lib/origin-check.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 import { flags, type Settings } from "./flags/flags.ts";
@@ -41,16 +42,8 @@ export interface Config extends Settings, Topology, StorageLimits {
   readonly keepalive: { readonly minTimeMs: number; readonly intervalMs: number; readonly timeoutMs: number };
   /** TLS settings for client connections. Undefined if no client or metrics listener uses TLS. */
   readonly tls: TlsConfig | undefined;
-  /**
-   * Allowed CORS origins for the REST API. Empty unless --cors is set, so that web pages cannot write
-   * keys by default.
-   */
-  readonly keyApiCorsOrigins: readonly string[];
-  /**
-   * Host names that the REST API accepts: localhost, the names in this member's own URLs, and those in
-   * --host-whitelist. The API also accepts IP addresses and the machine's host name.
-   */
-  readonly keyApiHosts: readonly string[];
+  /** The web pages and host names that the HTTP listeners accept (--cors, --host-whitelist). */
+  readonly originPolicy: OriginPolicy;
   /**
    * Whether to print the headers of HTTP/2 requests on the gRPC port to stderr. Enabled by
    * GODEBUG=http2debug=2, as in Go programs.
@@ -127,11 +120,14 @@ export function loadConfig(input: ConfigInput): Config {
     messageBytesMax: settings.requestSizeBytesMax + limits.grpcOverheadBytes,
     keepalive: keepaliveOf(values),
     tls: tlsOf(values, topology),
-    keyApiCorsOrigins: values.isSet(flags.corsOrigins) ? settings.corsOrigins : [],
-    keyApiHosts: [
-      ...memberHostsOf(topology),
-      ...(values.isSet(flags.hostWhitelist) ? settings.hostWhitelist : []),
-    ],
+    originPolicy: {
+      // A browser omits the default port, which etcd's flag requires.
+      origins: settings.corsOrigins.map((each) =>
+        /^https?:/i.test(each) && URL.canParse(each) ? new URL(each).origin : each,
+      ),
+      hosts: [...memberHostsOf(topology), ...(values.isSet(flags.hostWhitelist) ? settings.hostWhitelist : [])],
+      isHostAlwaysChecked: !settings.hostWhitelist.includes("*"),
+    },
     isHeaderDebugged: (input.env["GODEBUG"] ?? "").split(",").includes("http2debug=2"),
     failpoints: failpointsOf(input.env),
     tracing: tracingOf(values),

@@ -52,6 +52,8 @@ const HEAP_PER_LOADED_BYTE = 1.4;
 const BUDGET_BYTES_MIN = 4 * MIB;
 /** Share of V8's default heap limit that long-lived objects can use. The remainder is the young generation. */
 const OLD_GENERATION_SHARE = 0.9;
+/** Largest default size of V8's young generation in the supported releases of Node, in bytes. */
+const YOUNG_GENERATION_BYTES_MAX = 192 * MIB;
 
 /** The memory that a process may use. */
 export interface AvailableMemory {
@@ -134,7 +136,7 @@ export function oldGenerationBytes(heapLimitBytes: number, nodeOptions: string):
   );
   return mebibytes > 0
     ? Math.min(heapLimitBytes, mebibytes * MIB)
-    : Math.floor(heapLimitBytes * OLD_GENERATION_SHARE);
+    : Math.max(Math.floor(heapLimitBytes * OLD_GENERATION_SHARE), heapLimitBytes - YOUNG_GENERATION_BYTES_MAX);
 }
 
 /**
@@ -214,7 +216,7 @@ function memoryAdvice(engine: EngineKind, memory: AvailableMemory, storeBytes: n
   if (storeBytes === undefined) {
     const fixedMib = Math.ceil((PROCESS_RESERVE_BYTES + limits.clientBytesMin) / MIB);
     const factor = (PER_STORED_BYTE[engine].total / (1 - CLIENT_SHARE)).toFixed(1);
-    return `Give the server ${fixedMib} MiB of memory plus ${factor} times the size of all its data${heapAdvice}.`;
+    return `Give the server ${fixedMib} MiB of memory plus ${factor} times the size of all its data${heapAdvice}. Set --quota-backend-bytes to at least the size of the data.`;
   }
   const storeMib = Math.ceil(storeBytes / MIB);
   const dataBytes = storeMib * MIB * PER_STORED_BYTE[engine].total;

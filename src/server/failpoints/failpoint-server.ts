@@ -5,6 +5,7 @@
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { bind } from "../../lib/bind.ts";
+import { admitOrigin, defaultOriginPolicy } from "../../lib/origin-check.ts";
 import type { Failpoints } from "./failpoints.ts";
 
 const EXPRESSION_BYTES_MAX = 4_096;
@@ -23,6 +24,7 @@ export class FailpointServer {
   /** Starts the HTTP server through which tests set failpoints. Rejects if the address cannot be bound. */
   static async listen(failpoints: Failpoints, host: string, port: number): Promise<FailpointServer> {
     const server = createServer((request, response) => {
+      if (!admitOrigin(request, response, defaultOriginPolicy)) return;
       handle(failpoints, request, response).catch((error: Error) =>
         respond(response, 400, `${error.message}\n`),
       );

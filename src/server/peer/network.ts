@@ -110,28 +110,8 @@ class Network implements SocketPeerNetwork {
   async listen(): Promise<void> {
     const { listeners } = this.#options.config.peers;
     this.ports = await this.#server.listen(listeners);
-    this.#warnIfUnauthenticated();
     this.addresses = listeners.map(
       ({ host, path }, i) => path ?? `${host.includes(":") ? `[${host}]` : host}:${this.ports[i]}`,
-    );
-  }
-
-  /**
-   * Logs a warning if a non-loopback listener does not require client certificates, because any sender can
-   * then claim to be a member.
-   */
-  #warnIfUnauthenticated(): void {
-    const { config, tls, log } = this.#options;
-    const open = config.peers.listeners.filter(
-      ({ host, isTls }) => !isLoopbackHost(host) && !(isTls && tls?.rules.isClientCertRequired === true),
-    );
-    if (open.length === 0) return;
-    log.warn(
-      "the peer port is not authenticated: any client that can reach it can impersonate a member; restrict access to cluster members, or require peer certificates",
-      {
-        listen: open.map(({ host, port }) => `${host}:${port}`).join(","),
-        flags: "--peer-cert-file, --peer-key-file, --peer-trusted-ca-file",
-      },
     );
   }
 
@@ -328,8 +308,4 @@ class Network implements SocketPeerNetwork {
     );
     return this.#handler;
   }
-}
-
-function isLoopbackHost(host: string): boolean {
-  return host === "localhost" || host === "::1" || /^127\.\d+\.\d+\.\d+$/.test(host);
 }

@@ -4,14 +4,14 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createTlsServer } from "node:https";
 import type { AddressInfo, Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { TLSSocket } from "node:tls";
 import { bind } from "../../lib/bind.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { guardServer } from "../../lib/exceptions/guard-server.ts";
 import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
 import { freeSocketPath } from "../../lib/fs/socket-path.ts";
-import { validateHostHeader } from "../../lib/host-whitelist.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { acceptedSocketOf } from "../../lib/node-internals.ts";
+import { originProblemOf } from "../../lib/origin-check.ts";
 import { hexId } from "../../lib/text/format.ts";
 import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../tls/index.ts";
 import type { Config, ListenAddress } from "../config/index.ts";
@@ -228,9 +228,9 @@ export class PeerServer {
     const { clock, rejoin, tls, log } = this.#options;
     request.on("error", () => {});
     response.on("error", () => {});
-    const hostError = this.#validateHost(request);
-    if (hostError !== undefined) {
-      send(request, response, textResponse(421, hostError), clock);
+    const rejection = this.#checkOrigin(request);
+    if (rejection !== undefined) {
+      send(request, response, rejection, clock);
       return;
     }
     const path = request.url ?? "";
@@ -264,16 +264,12 @@ export class PeerServer {
   }
 
   /**
-   * Returns an error message if a request without TLS has a Host header that --host-whitelist does not allow.
-   * The check protects against requests from web browsers. It is skipped only for a request that opens a Raft
-   * stream, because a browser cannot send the headers of such a request.
+   * Returns the rejection of a request from a web page. --cors does not apply to the peer port. The check is skipped
+   * only for a request that opens a Raft stream, because a browser cannot send the headers of such a request.
    */
-  #validateHost({ socket, headers }: IncomingMessage): string | undefined {
-    const { hostWhitelist, keyApiHosts } = this.#options.config;
-    if (socket instanceof TLSSocket) return undefined;
-    // By default, peers may use any name for this member. A browser sends Origin with every POST, and a peer never does.
-    if (hostWhitelist.includes("*") && headers.origin === undefined) return undefined;
-    return validateHostHeader(headers.host, keyApiHosts, true);
+  #checkOrigin(request: IncomingMessage): BufferedResponse | undefined {
+    const problem = originProblemOf(request, { ...this.#options.config.originPolicy, origins: [] });
+    return problem && jsonResponse(problem.status, JSON.stringify(problem));
   }
 
   #onUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
@@ -281,8 +277,8 @@ export class PeerServer {
     const channel = channels.find((each) => each === request.headers[CHANNEL_HEADER]);
     const isRaftUpgrade = request.method === "GET" && request.headers.upgrade === STREAM_PROTOCOL;
     if (path !== paths.stream || !isRaftUpgrade || channel === undefined) {
-      const hostError = this.#validateHost(request);
-      if (hostError !== undefined) sendRaw(socket, textResponse(421, hostError));
+      const rejection = this.#checkOrigin(request);
+      if (rejection !== undefined) sendRaw(socket, rejection);
       else if (path === paths.stream) sendRaw(socket, upgradeRequired);
       // Some clients use the Upgrade header to offer HTTP/2. Ignore the offer and respond over HTTP/1.1.
       else sendRaw(socket, this.#infoResponse(request.method ?? "", path));
@@ -357,9 +353,6 @@ function versionsJson(server: string, cluster: string): string {
   return JSON.stringify({ etcdserver: server, etcdcluster: cluster, storage: cluster });
 }
 
-/** An accepted connection. On a TLS socket, Node's `_parent` property is the underlying TCP socket. */
-type AcceptedSocket = Duplex & { readonly _parent?: Socket };
-
 /**
  * Limits the number of connections to the peer port. At the limit, it closes the oldest connection whose
  * handshake has not been accepted. Rejecting the newest connection instead would let an attacker lock members
@@ -393,7 +386,7 @@ export class PeerConnectionLimiter {
    * Marks a connection as belonging to an accepted peer, so that it is not closed to free a slot when the
    * connection limit is reached.
    */
-  markAdmitted(socket: AcceptedSocket): void {
-    this.#unadmitted.delete(socket._parent ?? socket);
+  markAdmitted(socket: Duplex): void {
+    this.#unadmitted.delete(acceptedSocketOf(socket));
   }
 }

@@ -3,7 +3,7 @@
  * REST API.
  */
 
-import type { Clock, Timer } from "../../lib/clock.ts";
+import type { Clock } from "../../lib/clock.ts";
 import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -54,16 +54,10 @@ export interface HttpHandlersOptions {
   readonly log: Logger;
 }
 
-const LOAD_DELAY_MS = 500;
-
-/**
- * Creates the HTTP endpoints of a member. Express is loaded lazily, because loading it would delay startup.
- */
+/** Creates the HTTP endpoints of a member. Express is loaded by the first request, which saves time and memory until then. */
 export class HttpHandlers {
   readonly #options: HttpHandlersOptions;
   readonly #metricsLimiter: ConnectionLimiter;
-  readonly #loads: (() => Promise<void>)[] = [];
-  #loading: Timer | undefined;
 
   constructor(options: HttpHandlersOptions) {
     this.#options = options;
@@ -77,12 +71,18 @@ export class HttpHandlers {
    */
   open(surface: HttpSurface, at: ListenAddress | undefined): HttpServer {
     const { config, tls, connectionLimiter, clock, log } = this.#options;
-    const lazy = lazyListener(async () => (await loadHttpApp()).createHttpApp(this.#app(surface)));
-    this.#loads.push(lazy.load);
+    const listener = lazyListener(async () => {
+      try {
+        return (await loadHttpApp()).createHttpApp(this.#app(surface));
+      } catch (error) {
+        log.error("failed to load the HTTP handlers; HTTP requests cannot be served", { error });
+        throw error;
+      }
+    });
     return new HttpServer({
       connectionLimiter: surface === "metrics" ? this.#metricsLimiter : connectionLimiter,
       memory: this.#options.memory,
-      listener: lazy.listener,
+      listener,
       hasWebSockets: surface === "client" && config.hasGateway,
       address:
         at === undefined
@@ -101,26 +101,6 @@ export class HttpHandlers {
       clock,
       log,
     });
-  }
-
-  /**
-   * Loads the Express module after a short delay, so that loading does not slow down the first gRPC requests.
-   * If an HTTP request arrives sooner, Express is loaded right then.
-   */
-  loadSoon(): void {
-    const { clock, log } = this.#options;
-    this.#loading = clock.after(LOAD_DELAY_MS, () => {
-      for (const load of this.#loads) {
-        load().catch((error: unknown) =>
-          log.error("failed to load the HTTP handlers; HTTP requests cannot be served", { error }),
-        );
-      }
-    });
-  }
-
-  /** Cancels the scheduled loading of Express. The HTTP servers are not closed; the caller must do that. */
-  close(): void {
-    this.#loading?.cancel();
   }
 
   #app(surface: HttpSurface): HttpAppOptions {

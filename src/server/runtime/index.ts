@@ -1,5 +1,6 @@
 /** Starts the listeners and background tasks of a running member. See DESIGN.md. */
 
+export { reportExposure } from "./exposure.ts";
 export { type BackgroundTasks, startBackgroundTasks } from "./background-tasks.ts";
 export {
   type EarlyPorts,

@@ -168,7 +168,6 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
     endpoint: httpHandlers.open(surface, at),
   }));
   const close = async (graceMs: number, waitForPendingWrites?: WaitForPendingWrites): Promise<void> => {
-    httpHandlers.close();
     await Promise.all([
       transport.close(graceMs, waitForPendingWrites),
       sharedHttp?.close(graceMs, waitForPendingWrites),
@@ -186,7 +185,6 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
     await close(0);
     throw error;
   }
-  httpHandlers.loadSoon();
   for (const [i, at] of config.clientListeners.entries()) {
     const address = formatAddress(at, transport.ports[i] ?? at.port);
     // These are etcd's messages, which wrappers and test containers wait for.

@@ -2,6 +2,7 @@
 
 import type { RequestListener } from "node:http";
 import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
+import { admitOrigin } from "../../lib/origin-check.ts";
 import { HttpServer } from "../api/http/index.ts";
 import { ClientMemory, ConnectionLimiter, metricsConnectionsMax } from "../api/index.ts";
 import type { StartContext } from "../bootstrap/index.ts";
@@ -15,6 +16,7 @@ export async function openWaitingPorts(
   reason: () => string,
 ): Promise<() => Promise<void>> {
   const listener: RequestListener = (request, response) => {
+    if (!admitOrigin(request, response, config.originPolicy)) return;
     const send = (status: number, body: string, type = "text/plain; charset=utf-8"): void =>
       void response.writeHead(status, { "Content-Type": type }).end(body);
     const path = request.url?.split("?", 1)[0];

@@ -10,6 +10,8 @@ import { commandLines } from "../../../src/doctor/index.ts";
 import { type ClusterOptions, startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { generateCertificate } from "../../../src/tls/index.ts";
 import { repositoryRoot } from "../../support/harness/index.ts";
+import { freePorts } from "../../support/harness/ports.ts";
+import { ServerFixture } from "../../unit/server/server-fixture.ts";
 import { run } from "../grammar/in-process.ts";
 import { buildCli } from "../support/cli-build.ts";
 import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";
@@ -77,6 +79,25 @@ describe("The diagnostic command 'metastore doctor'", function () {
     const { cluster, flags } = await start({ flags: { "quota-backend-bytes": 1_000_000 } });
     await cluster.connect().kv.put("key", Buffer.alloc(850_000));
     assert.deepEqual(commandsOf(await reported(flags, "quota-high")), []);
+  });
+
+  it("warns that a member with --rejoin verifies no peers, once authentication is enabled", async () => {
+    const fixture = new ServerFixture();
+    try {
+      const peer = `http://127.0.0.1:${(await freePorts(1))[0]}`;
+      const rejoin = { rejoin: true, "listen-peer-urls": peer, "initial-advertise-peer-urls": peer, "initial-cluster": `default=${peer}` };
+      const server = await fixture.start({ ...rejoin, "bcrypt-cost": 4 });
+      const flags = { endpoints: server.addresses.client, timeout: "30s" };
+      await cleared(flags, "peer-port-unauthenticated");
+      const { auth } = fixture.connect(server);
+      await auth.userAdd("root", "secret");
+      await auth.userGrantRole("root", "root");
+      await auth.enable();
+      const { result } = await reported({ ...flags, user: "root:secret" }, "peer-port-unauthenticated");
+      assert.equal(result.exitCode, 9);
+    } finally {
+      await fixture.end();
+    }
   });
 
   it("exits with 0 if all findings are only notices, and suggests working commands to enable authentication", async () => {

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { chownSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { largerHeapBytes } from "../../../src/server/index.ts";
+import { limits } from "../../../src/lib/limits.ts";
+import { defaultQuotaBytes, largerHeapBytes } from "../../../src/server/index.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { buildCli } from "../support/cli-build.ts";
 import { metastore, startTestServer, temporaryFolder } from "../support/cli-process.ts";
@@ -38,8 +39,9 @@ describe("V8 code cache", () => {
     };
     await run();
     const first = cacheFiles(folder);
-    // On most hosts, the server runs in a worker thread, which has a cache of its own.
-    assert.equal(first.size, largerHeapBytes() === undefined ? 2 : 3);
+    // If its quota needs a larger heap, the server runs in a worker thread, which has a cache of its own.
+    const isInWorker = defaultQuotaBytes("memory") < limits.quotaBytes && largerHeapBytes() !== undefined;
+    assert.equal(first.size, isInWorker ? 3 : 2);
     await run();
     assert.deepEqual(cacheFiles(folder), first, "a cache that V8 rejected would have been rewritten");
   });

@@ -68,7 +68,8 @@ describe("metastore serve", function () {
   it("uses a config file that is a pipe, although it restarts itself with a larger heap", async function () {
     skipIf(this, process.platform === "win32" && "needs a shell");
     const url = "http://127.0.0.1:0";
-    const settings = JSON.stringify({ name: "piped", "listen-client-urls": url, "listen-peer-urls": url });
+    const urls = { "listen-client-urls": url, "listen-peer-urls": url };
+    const settings = JSON.stringify({ name: "piped", "quota-backend-bytes": -1, ...urls });
     const folder = temporaryFolder();
     const script = 'mkfifo config; echo "$1" > config & exec "$2" "$3" serve --config-file config';
     const program = [process.execPath, join(await buildCli(), "bin/run.js")];
@@ -78,10 +79,10 @@ describe("metastore serve", function () {
     assert.ok(existsSync(join(folder, "piped.metastore")));
   });
 
-  it("starts in a terminal and stops at Ctrl-C", async function () {
+  it("starts in a terminal and stops at Ctrl-C, although it restarts itself with a larger heap", async function () {
     skipIf(this, spawnSync("script", ["--version"]).status !== 0 && "needs util-linux's script");
     const listen = ["client", "peer"].map((side) => `--listen-${side}-urls=http://127.0.0.1:0`);
-    const line = `exec "${process.execPath}" "${join(await buildCli(), "bin/run.js")}" serve ${listen.join(" ")}`;
+    const line = `exec "${process.execPath}" "${join(await buildCli(), "bin/run.js")}" serve --quota-backend-bytes=-1 ${listen.join(" ")}`;
     const running = promisify(execFile)("script", ["-qec", line, "/dev/null"], { cwd: temporaryFolder() });
     let output = "";
     running.child.stdout?.on("data", (text: string) => {

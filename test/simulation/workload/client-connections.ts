@@ -64,7 +64,7 @@ export class ClientConnections {
   requestHttp(): Promise<boolean> {
     return new Promise((resolve) => {
       const response = { end: () => resolve(true), destroy: () => resolve(false) };
-      this.#http.listener({} as IncomingMessage, response as unknown as ServerResponse);
+      this.#http({} as IncomingMessage, response as unknown as ServerResponse);
     });
   }
 }

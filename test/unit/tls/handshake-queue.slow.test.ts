@@ -87,6 +87,19 @@ describe("queueHandshakes", () => {
     }
   });
 
+  it("runs several handshake steps after an event-loop iteration that was busy with other work", async () => {
+    await listen(60_000);
+    const queued: Socket[] = [];
+    for (let count = 0; count < 3; count++) {
+      const { accepted } = await openConnection(true);
+      queued.push(accepted);
+      await once(accepted, "readable");
+    }
+    clock.moveBy(10);
+    endIteration();
+    assert.ok(queued.every(({ readableLength }) => readableLength === 0));
+  });
+
   it("does not check the client's certificates before their turn, and pauses after a slow check", async () => {
     await listen(60_000);
     let completed = 0;

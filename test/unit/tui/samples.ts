@@ -64,6 +64,7 @@ export function metrics(change: Partial<MemberMetrics> = {}): MemberMetrics {
     heapLimitBytes: undefined,
     hasLeader: undefined,
     autoCompaction: undefined,
+    exposures: undefined,
     compactedAtSeconds: undefined,
     startedAtSeconds: undefined,
     metastoreVersion: undefined,

@@ -4,7 +4,6 @@
  */
 
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
-import { hostname } from "node:os";
 import { memoryUsage } from "node:process";
 import type { RequestHandler } from "express";
 import express, { type NextFunction, type Request, type Response } from "express";
@@ -13,12 +12,13 @@ import { descriptorsMax } from "../../../lib/fs/fd-limit.ts";
 import { historyHeader } from "../../../lib/history.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { Metrics } from "../../../lib/metrics/metrics.ts";
+import { admitOrigin } from "../../../lib/origin-check.ts";
 import type { MemberNode } from "../../node/index.ts";
 import { clusterVersionText } from "../../state/index.ts";
 import { YieldQueue } from "../memory/yield-queue.ts";
 import { ETCD_API_VERSION } from "../version.ts";
 import { createConsoleRouter, readConsoleFiles } from "./console.ts";
-import { corsHeaders, hostCheck } from "./cors-and-host-check.ts";
+import { corsHeaders } from "./cors-headers.ts";
 import { closeOnException, sendBody, sendError, sendPlainError, toHttpError } from "./errors.ts";
 import { createGateway, type GatewayHandler, type GatewayOptions } from "./gateway/gateway.ts";
 import { type CheckKind, createHealthChecks, isGet } from "./health.ts";
@@ -81,12 +81,11 @@ function gatewayOf(options: HttpAppOptions): GatewayHandler | undefined {
 export function createHttpApp(options: HttpAppOptions): RequestListener {
   const { surface, config } = options;
   const isKeys = surface === "keys";
-  const hosts = [...config.keyApiHosts, hostname()];
-  const checkHost = hostCheck(isKeys ? hosts : config.hostWhitelist, isKeys);
-  const applyCors = corsHeaders(isKeys ? config.keyApiCorsOrigins : config.corsOrigins);
+  // A GET can read keys from the REST API, so its protection does not depend on recognizing a browser.
+  const strictPolicy = { ...config.originPolicy, isHostAlwaysChecked: true };
+  const applyCors = corsHeaders(config.originPolicy.origins);
   const gateway = gatewayOf(options);
-  const rest = surface === "metrics" ? undefined : createRestApi({ ...options, hosts });
-  const checkConsoleHost = surface === "metrics" ? undefined : hostCheck(hosts, true);
+  const rest = surface === "metrics" ? undefined : createRestApi(options);
   const aliases = isKeys ? createAliases(options) : undefined;
   const app = createExpressApp(options);
   return async (req, res) => {
@@ -96,13 +95,11 @@ export function createHttpApp(options: HttpAppOptions): RequestListener {
       if (historyId !== "") res.setHeader(historyHeader, historyId);
       if (!normalizeTarget(req, res)) return;
       const { url = "" } = req;
-      // The REST API and the console have stricter rules for the Host header and for CORS than etcd's endpoints.
-      if (rest !== undefined && restTarget.test(url)) return rest(req, res);
-      if (checkConsoleHost !== undefined && consoleTarget.test(url)) {
-        if (checkConsoleHost(req, res)) app(req, res);
-        return;
-      }
-      if (!checkHost(req, res)) return;
+      const isRest = rest !== undefined && restTarget.test(url);
+      const isConsole = consoleTarget.test(url);
+      if (!admitOrigin(req, res, isKeys || isRest || isConsole ? strictPolicy : config.originPolicy)) return;
+      if (isRest) return rest(req, res);
+      if (isConsole) return app(req, res);
       const isGatewayCall = gateway !== undefined && gatewayTarget.test(url);
       if (aliases !== undefined && !isGatewayCall && !statusTarget.test(url) && !isStartPageRequest(req))
         return aliases(req as Request, res as Response, (error) => handleError(error, req, res, options.log));

@@ -20,6 +20,7 @@ import { guardServer } from "../../../lib/exceptions/guard-server.ts";
 import { freeSocketPath } from "../../../lib/fs/socket-path.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Logger } from "../../../lib/logger.ts";
+import { allowHalfOpen, exposeWriteProgress, hasResponse } from "../../../lib/node-internals.ts";
 import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../../tls/index.ts";
 import { FairScheduler } from "../grpc/index.ts";
 import { costBytes } from "../memory/client-account.ts";
@@ -27,7 +28,7 @@ import type { ClientMemory } from "../memory/client-memory.ts";
 import type { ConnectionLimiter } from "../transport/connection-limiter.ts";
 import type { WaitForPendingWrites } from "../transport/transport.ts";
 import { declaredLength } from "./io/body.ts";
-import { hasResponse, hasSentBytes, InFlightResponses } from "./io/in-flight-responses.ts";
+import { hasSentBytes, InFlightResponses } from "./io/in-flight-responses.ts";
 import { scheduleInput, sliceBufferedInput } from "./io/input-slicing.ts";
 import { lingerBeforeClose } from "./io/lingering-close.ts";
 import { handshakeResponse, SelectiveUpgradeRequest } from "./io/upgrade.ts";
@@ -108,7 +109,7 @@ export class HttpServer {
     guardServer(this.#server, log);
     // Some clients (`nc -N`, some proxies) half-close the connection after the request and still expect the
     // response.
-    Object.assign(this.#server, { httpAllowHalfOpen: true });
+    allowHalfOpen(this.#server);
     const scheduler = new FairScheduler(clock, memory, () => {});
     this.#server.on(tls === undefined ? "connection" : "secureConnection", (socket: Duplex) => {
       exposeWriteProgress(socket);
@@ -251,25 +252,4 @@ function inRequestOrder(listener: RequestListener): RequestListener {
       if (socket.writable) listener(req, res);
     });
   };
-}
-
-/** Node's undocumented socket handle. A TLS handle refers to the underlying TCP handle as `_parent`. */
-interface Handle {
-  readonly _parent?: Handle;
-  /** Number of bytes that have been written to the socket but that the kernel has not accepted yet. */
-  readonly writeQueueSize?: number;
-}
-
-/**
- * Keeps Node from timing out a TLS connection as idle while the client is slowly reading a large write.
- *
- * Node detects write progress by watching the socket handle's `writeQueueSize`. On a TLS handle, that value
- * stays constant until the whole write is sent. This function makes it report the value of the underlying TCP
- * handle instead.
- */
-export function exposeWriteProgress(socket: Duplex): void {
-  const handle = (socket as { readonly _handle?: Handle | null })._handle;
-  const parent = handle?._parent;
-  if (parent !== undefined)
-    Object.defineProperty(handle, "writeQueueSize", { get: () => parent.writeQueueSize });
 }

@@ -5,10 +5,10 @@
 export type { HttpAppOptions, MetricsPage } from "./app.ts";
 export { type HttpAddress, HttpServer, type HttpServerOptions } from "./http-server.ts";
 export { jsonBytesMax } from "./io/value-limit.ts";
-export { type LazyListener, lazyListener } from "./lazy-listener.ts";
+export { lazyListener } from "./lazy-listener.ts";
 
 /**
- * Imports the modules that depend on Express. Express is slow to load, so a member calls this only when it is
- * already running or has received an HTTP request.
+ * Imports the modules that depend on Express. Express is slow to load, so a member calls this only when it
+ * has received an HTTP request.
  */
 export const loadHttpApp = () => import("./app.ts");

@@ -1,26 +1,13 @@
 /** Defers loading the server's HTTP application until it is needed, to shorten the startup of a member. */
 
-import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
-
-/**
- * An HTTP request handler that is created on first use, so that loading the Express framework does not delay
- * the server's startup.
- */
-export interface LazyListener {
-  readonly listener: RequestListener;
-  /**
-   * Creates the HTTP request handler now instead of on the first request. Does nothing if it already exists,
-   * and rejects if creating it fails.
-   */
-  load(): Promise<void>;
-}
+import type { RequestListener } from "node:http";
 
 /**
  * Returns an HTTP request handler that calls `create` on first use to build the real handler. Requests wait
  * in order until the real handler is ready. If `create` fails, the connections of the waiting requests are
  * closed.
  */
-export function lazyListener(create: () => Promise<RequestListener>): LazyListener {
+export function lazyListener(create: () => Promise<RequestListener>): RequestListener {
   let created: RequestListener | undefined;
   let creating: Promise<RequestListener> | undefined;
   const load = async (): Promise<RequestListener> => {
@@ -35,21 +22,16 @@ export function lazyListener(create: () => Promise<RequestListener>): LazyListen
     }
     return created;
   };
-  return {
-    listener: (req: IncomingMessage, res: ServerResponse) => {
-      if (created !== undefined) created(req, res);
-      else
-        load().then(
-          (listener) => {
-            // Skip the request if the client has already disconnected. A watch or lock call that started now
-            // would miss the close event and never end.
-            if (!res.destroyed) listener(req, res);
-          },
-          () => res.destroy(),
-        );
-    },
-    load: async () => {
-      await load();
-    },
+  return (req, res) => {
+    if (created !== undefined) created(req, res);
+    else
+      load().then(
+        (listener) => {
+          // Skip the request if the client has already disconnected. A watch or lock call that started now
+          // would miss the close event and never end.
+          if (!res.destroyed) listener(req, res);
+        },
+        () => res.destroy(),
+      );
   };
 }

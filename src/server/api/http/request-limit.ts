@@ -3,6 +3,7 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import type { Duplex } from "node:stream";
+import { bufferedChunksOf, isUpgraded } from "../../../lib/node-internals.ts";
 import {
   type ClientAccount,
   type ConnectionProtocol,
@@ -85,16 +86,15 @@ class HttpConnection implements ConnectionProtocol {
     let bytes = this.#headerBytes;
     for (const req of this.open.keys()) {
       if (req.readableLength === 0) continue;
-      const chunks = (req as { readonly readableBuffer?: { readonly length: number } }).readableBuffer;
-      bytes += req.readableLength + (chunks?.length ?? 0) * costBytes.chunk;
+      bytes += req.readableLength + bufferedChunksOf(req) * costBytes.chunk;
     }
     return bytes;
   }
 
-  onRequest(req: IncomingMessage & { readonly upgrade?: boolean }): void {
+  onRequest(req: IncomingMessage): void {
     this.#latest = req;
     this.#hasAdvanced = true;
-    this.#isUpgraded = req.upgrade === true;
+    this.#isUpgraded = isUpgraded(req);
   }
 
   /** Called after Node has parsed a chunk. Any part of the chunk may belong to the headers of the next request. */

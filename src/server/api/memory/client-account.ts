@@ -2,6 +2,7 @@
 
 import type { Duplex } from "node:stream";
 import { limits } from "../../../lib/limits.ts";
+import { sentBytesOf, setKernelReading } from "../../../lib/node-internals.ts";
 import type { Hold, MemoryPool } from "./memory-pool.ts";
 import type { Reader, ResponsePool } from "./response-pool.ts";
 
@@ -44,16 +45,6 @@ export interface ConnectionProtocol {
   readonly hasQueuedOutput?: boolean;
   /** Tells the client why its connection is about to be destroyed. */
   closeForMemory?(): void;
-}
-
-/** Node's undocumented handle of a TCP socket or pipe. Unlike the socket, it reflects partial writes. */
-interface Handle {
-  readonly bytesWritten: number;
-  readonly writeQueueSize: number;
-  /** True if the socket's stream wants input. `readStop` and `readStart` do not change it. */
-  readonly reading?: boolean;
-  readStop(): void;
-  readStart(): void;
 }
 
 export class ClientAccount implements Reader {
@@ -162,21 +153,16 @@ export class ClientAccount implements Reader {
   }
 
   get sentBytes(): number {
-    const handle = this.#handle;
-    return handle ? handle.bytesWritten - handle.writeQueueSize : 0;
+    return sentBytesOf(this.#accepted);
   }
 
-  /** Leaves input in the kernel until `resumeReading`. A paused stream would still read 64 KiB. */
+  /** Leaves input in the kernel until `resumeReading`. */
   suspendReading(): void {
-    if (!this.isClosed && this.#handle?.reading) this.#handle.readStop();
+    if (!this.isClosed) setKernelReading(this.#accepted, false);
   }
 
   resumeReading(): void {
-    if (!this.isClosed && this.#handle?.reading) this.#handle.readStart();
-  }
-
-  get #handle(): Handle | null | undefined {
-    return (this.#accepted as { readonly _handle?: Handle | null })._handle;
+    if (!this.isClosed) setKernelReading(this.#accepted, true);
   }
 
   get isBlocking(): boolean {

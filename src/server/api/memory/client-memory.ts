@@ -2,6 +2,7 @@
 
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
+import { acceptedSocketOf } from "../../../lib/node-internals.ts";
 import { ByteSemaphore } from "../../../lib/async/byte-semaphore.ts";
 import type { Clock, Timer } from "../../../lib/clock.ts";
 import { BoundedCache } from "../../../lib/collections/bounded-cache.ts";
@@ -143,7 +144,7 @@ export class ClientMemory implements Pools {
    * socket that it is layered on.
    */
   accountOf(socket: Duplex, host?: string): ClientAccount {
-    const accepted = (socket as { readonly _parent?: Duplex | null })._parent ?? socket;
+    const accepted = acceptedSocketOf(socket);
     return this.#accountsBySocket.get(accepted) ?? this.#open(accepted, host);
   }
 

@@ -104,7 +104,7 @@ export function environmentNames(flag: Pick<FlagSpec, "name" | "family">): reado
 }
 
 /**
- * Returns whether the flag is a security allow list, such as --cors or --host-whitelist. An explicitly empty
+ * Returns whether the flag is a security allow list, such as --host-whitelist. An explicitly empty
  * value for such a flag must not be treated as unset, because the default is permissive.
  */
 export function isAllowList(flag: FlagSpec): boolean {

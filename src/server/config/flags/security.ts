@@ -67,15 +67,13 @@ export const securityFlags = {
   }),
   corsOrigins: setting("cors", "etcd", "SECURITY", {
     parser: asList,
-    default: "*",
-    help:
-      "Comma-separated origins that may call the HTTP endpoints from a browser (CORS). The REST API " +
-      "(/v1) and --port allow no other origin unless this flag is set.",
+    default: "",
+    help: "Comma-separated origins whose web pages may call the HTTP endpoints (CORS); * allows all. Unlike in etcd, the default allows no other origin.",
   }),
   hostWhitelist: setting("host-whitelist", "etcd", "SECURITY", {
     parser: asList,
     default: "*",
-    help: "Host names to accept in the Host header of HTTP requests without TLS; * accepts any. The REST API (/v1), the console, --port and the peer URLs always accept IP addresses and this member's own host names. The first three accept other names only if this flag is set explicitly.",
+    help: "Host names to accept in HTTP requests without TLS, besides IP addresses and this member's own names; * accepts any. Unless this flag is set, other names are rejected for browsers, the REST API (/v1), the console and --port.",
   }),
 };
 

@@ -11,8 +11,8 @@ import type { ClientCall } from "../types.ts";
 export class LeaderForwarding {
   readonly #node: MemberNode;
   /**
-   * The idempotent requests that this member has forwarded to a leader and that still await a response. Maps
-   * the function that aborts a request to the id of that leader.
+   * The idempotent operations that await a result from a leader, which may be this member. Maps the function that
+   * aborts an operation to the id of that leader.
    */
   readonly #inFlight = new Map<() => void, bigint>();
 
@@ -49,23 +49,25 @@ export class LeaderForwarding {
 
   /**
    * Runs an idempotent operation on the leader, forwarding it if this member is not the leader. If the leader
-   * changes, a forwarded operation is retried without waiting for the old leader's response.
+   * changes, the operation is retried without waiting for the old leader. That includes this member, whose local
+   * operation may be waiting for the stalled disk that caused the change.
    */
   runIdempotent<T>(runLocally: () => Promise<T>, remote: (leader: bigint) => Promise<T>): Promise<T> {
-    return this.run(runLocally, (leader) => {
-      return new Promise<T>((resolve, reject) => {
+    const untilLeaderChanges = (attempt: (leader: bigint) => Promise<T>) => () =>
+      new Promise<T>((resolve, reject) => {
+        const { leader } = this.#node.raft;
         const abort = (): void => reject(new RequestError("leaderChanged"));
         this.#inFlight.set(abort, leader);
-        remote(leader)
+        attempt(leader)
           .finally(() => this.#inFlight.delete(abort))
           .then(resolve, reject);
       });
-    });
+    return this.run(untilLeaderChanges(runLocally), untilLeaderChanges(remote));
   }
 
   /**
-   * Stops waiting for the idempotent requests that were forwarded to a former leader, so that they can be
-   * retried. Call this whenever the leader changes or is lost.
+   * Stops waiting for the idempotent operations that run on a former leader, so that they can be retried. Call this
+   * whenever the leader changes or is lost.
    */
   leaderChanged(): void {
     const { leader } = this.#node.raft;

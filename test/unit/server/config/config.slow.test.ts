@@ -207,22 +207,22 @@ describe("loadConfig", () => {
     load({ flags: secure, env: { ETCD_PEER_CERT_ALLOWED_CN: "" } });
   });
 
-  it("allows CORS origins for the REST API only if --cors is set", () => {
-    assert.deepEqual([load().corsOrigins, load().keyApiCorsOrigins], [["*"], []]);
-    const config = load({ flags: { cors: "http://a,http://b" } });
-    assert.deepEqual(config.keyApiCorsOrigins, ["http://a", "http://b"]);
+  it("allows other origins only if --cors lists them, in the form that a browser sends", () => {
+    assert.deepEqual(load().originPolicy.origins, []);
+    const config = load({ flags: { cors: "http://a:8080,https://B:443/,*" } });
+    assert.deepEqual(config.originPolicy.origins, ["http://a:8080", "https://b", "*"]);
     assert.deepEqual(load({ flags: { "host-whitelist": "a, b" } }).hostWhitelist, ["a", "b"]);
   });
 
   it("allows localhost, the member's own host names and --host-whitelist as Host headers for the REST API", () => {
-    assert.deepEqual(load().keyApiHosts, ["localhost"]);
+    assert.deepEqual(load().originPolicy.hosts, ["localhost"]);
     const flags = {
       "listen-client-urls": "http://0.0.0.0:2379",
       "advertise-client-urls": "http://store.example:2379,http://10.0.0.7:2379",
       "host-whitelist": "proxy.example",
     };
-    assert.deepEqual(load({ flags }).keyApiHosts, ["localhost", "store.example", "proxy.example"]);
-    assert.deepEqual(load({ flags: { "host-whitelist": "*" } }).keyApiHosts, ["localhost", "*"]);
+    assert.deepEqual(load({ flags }).originPolicy.hosts, ["localhost", "store.example", "proxy.example"]);
+    assert.deepEqual(load({ flags: { "host-whitelist": "*" } }).originPolicy.hosts, ["localhost", "*"]);
   });
 
   it("maps etcd's log levels, formats and outputs", () => {

@@ -42,6 +42,12 @@ describe("Memory budget", () => {
     assert.deepEqual(configWith(chosenMemory(20_480), { "quota-backend-bytes": "8589934592" }).warnings, []);
   });
 
+  it("fits etcd's storage quota in Node's default heap on a large host", () => {
+    const heapBytes = oldGenerationBytes(4_144 * MIB, "");
+    assert.ok(heapBytes <= 4_096 * MIB);
+    assert.equal(defaultQuotaBytes("memory", { totalBytes: 16_000 * MIB, heapBytes }), limits.quotaBytes);
+  });
+
   it("keeps a heap limit that was set explicitly, or that is large enough for the memory", () => {
     assert.equal(largerHeapBytes({ ...memoryOf(8_192, 256), isHeapLimitSet: true }), undefined);
     assert.equal(largerHeapBytes(memoryOf(256, 128)), undefined);

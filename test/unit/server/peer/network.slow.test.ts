@@ -1,4 +1,3 @@
-import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import type { PeerNetwork } from "../../../../src/server/node/index.ts";
 import { describePeerNetwork } from "../../../contract/peer-network-suite.ts";
@@ -31,18 +30,4 @@ describePeerNetwork("The socket-based peer network", async () => {
     snapshotBytesAheadMax: 16_777_216,
     close: () => fixture.close(),
   };
-});
-
-describe("createPeerNetwork", () => {
-  const fixture = new PeerFixture();
-  after(() => fixture.close());
-
-  it("warns once if it listens on a non-loopback address without authentication", async () => {
-    const warned = async (host: string): Promise<number> => {
-      const { log } = await fixture.member(1n, { listen: [{ host, port: 0, isTls: false }] });
-      return log.lines.filter(({ message }) => message.startsWith("the peer port is not authenticated"))
-        .length;
-    };
-    assert.deepEqual([await warned("127.0.0.1"), await warned("0.0.0.0")], [0, 1]);
-  });
 });

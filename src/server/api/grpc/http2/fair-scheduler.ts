@@ -13,21 +13,28 @@ import { limits } from "../../../../lib/limits.ts";
  */
 const FRAMES_BETWEEN_CHECKS = 16;
 
+/** Ratio of the time for accepting connections to the duration of the preceding event-loop iteration. */
+const ACCEPT_TIME_FACTOR = 16;
+
 /**
  * Limits the time that all connections of a server spend on incoming frames in one event-loop iteration.
  *
  * One iteration can deliver megabytes from each of hundreds of sockets, in frames of ten bytes. Without a
  * limit, other clients and Raft heartbeats would wait for all of them.
  *
- * Node accepts only one connection per port in each iteration. While connections arrive, the limit therefore shrinks to
- * the time slice of one connection. Otherwise a new client would wait for seconds behind a full accept queue.
+ * Node accepts only one connection per port in each iteration, so a burst would wait for seconds behind the long iterations
+ * of a busy server. While connections keep arriving, each ordinary iteration is therefore followed by short ones in which
+ * all input waits. These end when the accept queue is empty, or after `limits.acceptBurstMsMax` at the latest.
  */
 export class FairScheduler {
   readonly #clock: Clock;
   readonly #connections: { readonly openedTotal: number };
   readonly #onEnd: () => void;
   #openedTotal: number;
-  #spentMsMax: number = limits.http2TimeSliceTotalMsMax;
+  /** The time at which the previous iteration ended, if a connection was accepted in it. */
+  #acceptedAtMs: number | undefined;
+  /** The time until which input waits for new connections. Undefined in an ordinary iteration. */
+  #acceptingUntilMs: number | undefined;
   #paused: (() => void)[] = [];
   #spentMs = 0;
   #isEndScheduled = false;
@@ -50,7 +57,17 @@ export class FairScheduler {
    * event-loop iteration.
    */
   get isSpent(): boolean {
-    return this.#spentMs >= this.#spentMsMax;
+    return this.isAccepting || this.#spentMs >= limits.http2TimeSliceTotalMsMax;
+  }
+
+  /** Whether all input waits in this iteration, so that new connections are accepted sooner. */
+  get isAccepting(): boolean {
+    return this.#acceptingUntilMs !== undefined;
+  }
+
+  /** Starts to watch for a burst if a connection has been accepted. Called whenever a connection receives data. */
+  onInput(): void {
+    if (this.#openedTotal !== this.#connections.openedTotal) this.#scheduleEnd();
   }
 
   nowMs(): number {
@@ -80,9 +97,7 @@ export class FairScheduler {
   readonly #end = (): void => {
     this.#isEndScheduled = false;
     this.#spentMs = 0;
-    const isAccepting = this.#openedTotal !== this.#connections.openedTotal;
-    this.#openedTotal = this.#connections.openedTotal;
-    this.#spentMsMax = isAccepting ? limits.http2TimeSliceMsMax : limits.http2TimeSliceTotalMsMax;
+    this.#updateAccepting();
     this.iteration++;
     this.#onEnd();
     const waiting = this.#paused;
@@ -94,6 +109,20 @@ export class FairScheduler {
     this.#paused = waiting.slice(resumed).concat(this.#paused);
     this.#scheduleEnd();
   };
+
+  #updateAccepting(): void {
+    const [previousMs, untilMs] = [this.#acceptedAtMs, this.#acceptingUntilMs];
+    this.#acceptedAtMs = undefined;
+    this.#acceptingUntilMs = undefined;
+    if (this.#openedTotal === this.#connections.openedTotal) return;
+    this.#openedTotal = this.#connections.openedTotal;
+    const nowMs = this.nowMs();
+    this.#acceptedAtMs = nowMs;
+    // A single connection is not a burst.
+    if (previousMs === undefined) return;
+    const endMs = untilMs ?? nowMs + Math.min(ACCEPT_TIME_FACTOR * (nowMs - previousMs), limits.acceptBurstMsMax);
+    if (nowMs < endMs) this.#acceptingUntilMs = endMs;
+  }
 }
 
 /**
@@ -117,6 +146,7 @@ export class ConnectionShare {
    */
   begin(): void {
     this.#frames = 0;
+    this.scheduler.onInput();
   }
 
   /**
@@ -133,6 +163,7 @@ export class ConnectionShare {
    * every 16 frames or 16 KiB.
    */
   isSpent(frameBytes: number): boolean {
+    if (this.scheduler.isAccepting) return true;
     this.#frames += 1 + (frameBytes >>> 10);
     if (this.#frames < FRAMES_BETWEEN_CHECKS) return false;
     this.#frames = 0;

@@ -4,22 +4,10 @@
  */
 
 import type { IncomingMessage } from "node:http";
-import type { TLSSocket } from "node:tls";
 import { noteHeader } from "../../../../lib/api/stamp.ts";
+import { isCrossOrigin } from "../../../../lib/origin-check.ts";
 import { verifiedCommonName } from "../../../../tls/index.ts";
 import { isWebSocketHandshake } from "../io/upgrade.ts";
-
-/**
- * Returns whether a browser sent the request for a page of another origin. Browsers add an Origin header to
- * every POST and every WebSocket handshake, and a page cannot change it or Sec-Fetch-Site.
- */
-export function isCrossOrigin({ headers, socket }: IncomingMessage): boolean {
-  const { origin, host = "", "sec-fetch-site": site } = headers;
-  if (site !== undefined && site !== "same-origin" && site !== "none") return true;
-  if (origin === undefined) return false;
-  const own = `${(socket as Partial<TLSSocket>).encrypted === true ? "https" : "http"}://${host}`;
-  return !URL.canParse(origin) || !URL.canParse(own) || new URL(origin).origin !== new URL(own).origin;
-}
 
 /**
  * Returns the common name of the client certificate of an HTTP request, whether the request arrived over

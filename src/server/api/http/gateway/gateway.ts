@@ -8,6 +8,7 @@ import { fromJson, httpRoutes, jsonChunks, toJson } from "../../../../codec/inde
 import { grpcCode, StatusError } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { Logger } from "../../../../lib/logger.ts";
+import { isCrossOrigin } from "../../../../lib/origin-check.ts";
 import type { Config } from "../../../config/index.ts";
 import { timeoutMsOf } from "../../grpc/index.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
@@ -20,7 +21,7 @@ import { LARGE_BYTES } from "../io/chunked-json.ts";
 import { isWebSocketHandshake } from "../io/upgrade.ts";
 import { jsonBytesMax } from "../io/value-limit.ts";
 import { requestMemoryOf } from "../request-limit.ts";
-import { commonNameOf, isCrossOrigin } from "./caller.ts";
+import { commonNameOf } from "./caller.ts";
 import { GatewayCall, type GatewayCallOptions, sendStatus, statusOf } from "./gateway-call.ts";
 import { GatewayStream, type GatewayStreamOptions } from "./gateway-stream.ts";
 import { parseBody } from "./json-splitter.ts";
@@ -66,7 +67,7 @@ type StreamingMethod = Exclude<MethodHandler, { readonly kind: "unary" }>;
 
 /**
  * Creates etcd's JSON gateway, which serves RPCs as POST /v3/... by calling the gRPC handlers in this
- * process. Streaming RPCs are also served over WebSocket, to pages from the origins in --cors.
+ * process. Streaming RPCs are also served over WebSocket.
  */
 export function createGateway(options: GatewayOptions): GatewayHandler {
   const { methods, operations, config, observer, memory, log } = options;
@@ -107,7 +108,7 @@ export function createGateway(options: GatewayOptions): GatewayHandler {
       method.kind === "unary"
         ? serveUnary(routed, method)
         : isWebSocket
-          ? serveWebSocket(routed, method, config.corsOrigins)
+          ? serveWebSocket(routed, method)
           : serveStream(routed, method);
     requestMemoryOf(res)?.holdUntil(served);
     return served;
@@ -178,18 +179,8 @@ async function admitStream(
 }
 
 /** Accepts a WebSocket handshake and runs a streaming call over the connection. */
-async function serveWebSocket(
-  routed: RoutedRequest,
-  method: StreamingMethod,
-  corsOrigins: readonly string[],
-): Promise<void> {
+async function serveWebSocket(routed: RoutedRequest, method: StreamingMethod): Promise<void> {
   const { req, res } = routed;
-  const { origin = "" } = req.headers;
-  // Browsers do not apply CORS to WebSockets, so the server has to reject the origin.
-  if (isCrossOrigin(req) && !corsOrigins.includes("*") && !corsOrigins.includes(origin)) {
-    const text = `origin ${JSON.stringify(origin)} may not open a WebSocket; to allow it, add it to --cors`;
-    return sendStatus(res, { code: grpcCode.permissionDenied, text });
-  }
   const context = new GatewayCall(req, res, routed);
   const { messageBytesMax, rejection } = await admitStream(routed, method, context);
   if (res.headersSent || res.destroyed) return;

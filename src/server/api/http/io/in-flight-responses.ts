@@ -147,11 +147,3 @@ export function hasSentBytes(socket: Duplex): boolean {
   const { bytesWritten } = socket as Partial<Socket>;
   return bytesWritten !== undefined && bytesWritten > 0;
 }
-
-/**
- * Returns whether a response owns the connection. That includes the responses that Node sends by itself, such
- * as 417, for which it emits no event. Node has no public property for this.
- */
-export function hasResponse(socket: Duplex): boolean {
-  return Boolean((socket as { _httpMessage?: unknown })._httpMessage);
-}

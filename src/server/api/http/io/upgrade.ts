@@ -3,8 +3,9 @@
  * requests.
  */
 
-import { IncomingMessage, ServerResponse } from "node:http";
+import { type IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
+import { upgradingOnly } from "../../../../lib/node-internals.ts";
 
 /**
  * The WebSocket handshake requests whose sockets Node's HTTP server has handed over with its "upgrade" event.
@@ -16,23 +17,12 @@ const handshakes = new WeakSet<IncomingMessage>();
  * gateway paths. CONNECT requests keep Node's default handling.
  *
  * Otherwise Node would stop parsing every request that has an Upgrade header, and lose the body of a POST
- * from a client that merely offers HTTP/2. Node 20 has no option for this, so the class overrides the
- * `upgrade` property that Node's parser reads.
+ * from a client that merely offers HTTP/2.
  */
-export class SelectiveUpgradeRequest extends IncomingMessage {
-  declare isUpgradeOffered: boolean | null;
-
-  get upgrade(): boolean {
-    if (this.isUpgradeOffered !== true) return false;
-    if (this.method === "CONNECT") return true;
-    const isGateway = /^\/v3(?:beta)?\//.test(this.url ?? "");
-    return isGateway && this.method === "GET" && this.headers.upgrade?.toLowerCase() === "websocket";
-  }
-
-  set upgrade(isOffered: boolean | null) {
-    this.isUpgradeOffered = isOffered;
-  }
-}
+export const SelectiveUpgradeRequest = upgradingOnly(({ method, url = "", headers }) => {
+  if (method === "CONNECT") return true;
+  return /^\/v3(?:beta)?\//.test(url) && method === "GET" && headers.upgrade?.toLowerCase() === "websocket";
+});
 
 /**
  * Creates an HTTP response object for a WebSocket handshake, so that the handshake can be routed like any

@@ -35,7 +35,7 @@ export function createAliases(options: RestServices): Router {
         return route === getKeyRoute && reply?.json !== undefined ? formatList(reply, req) : reply;
       });
   };
-  const router = express.Router().use(browserPolicy(options.config.keyApiCorsOrigins, keyRoutes));
+  const router = express.Router().use(browserPolicy(options.config.originPolicy.origins, keyRoutes));
   router
     .route(anyPath)
     .get(serve(getKeyRoute))

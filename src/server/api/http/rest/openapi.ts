@@ -11,7 +11,7 @@ type JsonSchema = z.core.JSONSchema.JSONSchema;
 export const commonErrors: Readonly<Record<number, string>> = {
   400: "The request is invalid.",
   401: "Authentication is enabled, and the credentials are missing or invalid.",
-  403: "The user lacks a permission, or a web page from another origin sent a write.",
+  403: "The user lacks a permission, or a web page of an unlisted origin sent the request.",
   413: "The request is too large.",
   421: "The Host header does not name this member.",
   429: "The storage quota or another limit is exhausted.",

@@ -3,7 +3,6 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import express, { type Request, type Response } from "express";
 import type { CallContext } from "../../transport/transport.ts";
-import { hostErrorOf } from "../cors-and-host-check.ts";
 import { closeOnException } from "../errors.ts";
 import { parseRequestTarget } from "../io/request-target.ts";
 import { browserPolicy } from "./browser-policy.ts";
@@ -12,11 +11,6 @@ import { ProblemError, sendProblem } from "./problem.ts";
 import { runCall } from "./rest-call.ts";
 import type { Reply, RestServices, Route } from "./route.ts";
 import { routes } from "./routes.ts";
-
-export interface RestOptions extends RestServices {
-  /** The names that are accepted in the Host header besides IP addresses, or "*" for any. */
-  readonly hosts: readonly string[];
-}
 
 /** Validates and executes an admitted request, whose path and query are `url`. */
 type RouteExecutor = (
@@ -48,15 +42,10 @@ function fieldsOf({ key, params, query }: ReturnType<TargetParser>, body?: objec
 type RouteHandler = (req: IncomingMessage, res: ServerResponse) => Promise<void>;
 
 /** Creates the request listener for all paths under `/v1`. */
-export function createRestApi(options: RestOptions): RequestListener {
+export function createRestApi(options: RestServices): RequestListener {
   // A router without an Express application leaves the prototypes of `req` and `res` alone, which saves CPU time.
   const router = express.Router();
-  router.use((req, _res, next) => {
-    const message = hostErrorOf(req, options.hosts, true);
-    const hint = "use the member's IP address, or add the name to --host-whitelist";
-    next(message === undefined ? undefined : new ProblemError(421, "host-not-allowed", message, hint));
-  });
-  router.use(browserPolicy(options.config.keyApiCorsOrigins, routes));
+  router.use(browserPolicy(options.config.originPolicy.origins, routes));
   for (const path of new Set(routes.map((route) => route.path))) {
     const handlers = new Map<string, RouteHandler>();
     for (const route of routes.filter((each) => each.path === path)) {

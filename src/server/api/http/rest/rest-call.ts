@@ -2,6 +2,7 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { noteHeader } from "../../../../lib/api/stamp.ts";
+import { isCrossOrigin } from "../../../../lib/origin-check.ts";
 import { createDeferred } from "../../../../lib/async/deferred.ts";
 import { type GrpcCode, grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";
 import { silentLogger } from "../../../../lib/logger.ts";
@@ -11,7 +12,7 @@ import { noteOf } from "../../origin.ts";
 import type { CallPolicy } from "../../request-guard.ts";
 import type { CallContext, TransportObserver } from "../../transport/transport.ts";
 import { HttpError, sendBody, toHttpError } from "../errors.ts";
-import { commonNameOf, isCrossOrigin } from "../gateway/caller.ts";
+import { commonNameOf } from "../gateway/caller.ts";
 import { GatewayCall } from "../gateway/gateway-call.ts";
 import { ProblemError } from "./problem.ts";
 import type { Reply, RestRequest, RestServices, Route } from "./route.ts";

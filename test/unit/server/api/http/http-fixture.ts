@@ -87,10 +87,7 @@ export class HttpFixture {
       requestSizeBytesMax: requestBytesMax,
       messageBytesMax: requestBytesMax,
       hasConsole,
-      corsOrigins,
-      keyApiCorsOrigins: corsOrigins,
-      hostWhitelist,
-      keyApiHosts: hostWhitelist,
+      originPolicy: { origins: corsOrigins, hosts: hostWhitelist, isHostAlwaysChecked: !hostWhitelist.includes("*") },
     };
     const shared = { config, memory, clock, log };
     const operations = new Operations(this.node, { ...shared, jwt: undefined });

@@ -21,7 +21,7 @@ describe("An HTTP request listener that is created on demand", () => {
     const created = createDeferred<(req: IncomingMessage, res: ServerResponse) => void>();
     const served: object[] = [];
     let attempts = 0;
-    const { listener } = lazyListener(() => {
+    const listener = lazyListener(() => {
       attempts++;
       return created.promise;
     });
@@ -40,7 +40,7 @@ describe("An HTTP request listener that is created on demand", () => {
 
   it("skips requests whose client disconnected while the listener was being created", async () => {
     const served: object[] = [];
-    const { listener } = lazyListener(async () => (_req, res) => served.push(res));
+    const listener = lazyListener(async () => (_req, res) => served.push(res));
     const gone = Object.assign(response(), { destroyed: true });
     const connected = response();
     listener(request, gone);
@@ -50,10 +50,9 @@ describe("An HTTP request listener that is created on demand", () => {
   });
 
   it("closes waiting connections if the listener cannot be created", async () => {
-    const { listener, load } = lazyListener(() => Promise.reject(new Error("no module")));
+    const listener = lazyListener(() => Promise.reject(new Error("no module")));
     const cut = response();
     listener(request, cut);
-    await assert.rejects(load(), /no module/);
     await settled();
     assert.ok(cut.wasDestroyed);
   });
@@ -61,7 +60,7 @@ describe("An HTTP request listener that is created on demand", () => {
   it("retries on a later request after creating the listener has failed", async () => {
     const served: object[] = [];
     let attempts = 0;
-    const { listener } = lazyListener(async () => {
+    const listener = lazyListener(async () => {
       if (++attempts === 1) throw new Error("too many open files");
       return (_req, res) => served.push(res);
     });

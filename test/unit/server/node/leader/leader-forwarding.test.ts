@@ -87,6 +87,16 @@ describe("Forwarding of operations to the leader", () => {
     assert.deepEqual(requested, ["member 8"]);
   });
 
+  it("forwards an idempotent operation that is still waiting locally when this member stops being the leader", async () => {
+    const { raw, forwarding, requested, there, pass } = setUp();
+    Object.assign(raw, { isLeader: true, leader: 1n });
+    void forwarding.runIdempotent(() => new Promise<string>(() => {}), there);
+    Object.assign(raw, { isLeader: false, leader: 8n });
+    forwarding.leaderChanged();
+    await pass(30);
+    assert.deepEqual(requested, ["member 8"]);
+  });
+
   it('retries a non-idempotent operation after a "not leader" error, but not if the leader stopped while running it', async () => {
     const { raw, forwarding, requested, here, there, pass } = setUp();
     raw.leader = 7n;

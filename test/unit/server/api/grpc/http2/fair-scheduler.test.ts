@@ -77,21 +77,30 @@ describe("The time budget of one HTTP/2 connection in each event-loop iteration"
 });
 
 describe("FairScheduler", () => {
-  it("resumes one connection per iteration while new connections arrive, so that the accept queue drains", () => {
+  /** Runs iterations of 20 ms, and returns in which of them a connection could process a small request. */
+  function servedWhile(arrivals: string): string {
     const clock = new SimClock();
+    const deferred: (() => void)[] = [];
+    clock.defer = (fn) => void deferred.push(fn);
     const connections = { openedTotal: 0 };
-    const scheduler = new FairScheduler(clock, connections, () => {});
-    const resumedByIteration: number[] = [];
-    for (let i = 0; i < 20; i++)
-      scheduler.pause(() => {
-        const { iteration } = scheduler;
-        resumedByIteration[iteration - 1] = (resumedByIteration[iteration - 1] ?? 0) + 1;
-        scheduler.spend(limits.http2TimeSliceMsMax);
-        if (iteration < 3) connections.openedTotal++;
-      });
-    connections.openedTotal++;
-    for (let i = 0; i < 5; i++) clock.runDeferred();
-    assert.deepEqual(resumedByIteration, [1, 1, 1, 16, 1]);
+    const share = new ConnectionShare(new FairScheduler(clock, connections, () => {}));
+    const served = [...arrivals].map((arrival) => {
+      if (arrival === "+") connections.openedTotal++;
+      share.begin();
+      const isServed = !share.isSpent(10);
+      clock.moveBy(20);
+      for (const fn of deferred.splice(0)) fn();
+      return isServed ? "S" : ".";
+    });
+    return served.join("");
+  }
+
+  it("holds input back while a burst of connections is accepted, but for at most acceptBurstMsMax at a time", () => {
+    assert.equal(servedWhile("++++++++++---"), "SS.....S...SS");
+  });
+
+  it("does not hold input back for connections that arrive singly", () => {
+    assert.equal(servedWhile("+-+--+-"), "SSSSSSS");
   });
 
   it("resumes paused HTTP/2 connections in order until the event-loop iteration's time budget (http2TimeSliceTotalMsMax) is spent", () => {

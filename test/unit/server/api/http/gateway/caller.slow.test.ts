@@ -66,6 +66,7 @@ for (const isEnabled of [false, true]) {
         "trusted-ca-file": file("ca.pem", ca.cert),
         "client-cert-auth": true,
         "gateway-cert-auth": isEnabled,
+        cors: "*",
         "bcrypt-cost": "4",
       });
       origin = `https://${server.addresses.client[0]}`;

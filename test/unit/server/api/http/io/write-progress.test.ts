@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Duplex } from "node:stream";
-import { exposeWriteProgress } from "../../../../../../src/server/api/http/http-server.ts";
+import { exposeWriteProgress } from "../../../../../../src/lib/node-internals.ts";
 
 describe("Measuring a socket's unsent bytes", () => {
   const queueSizeOf = (socket: object): unknown => {

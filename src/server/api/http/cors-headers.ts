@@ -1,12 +1,6 @@
-/**
- * Controls which web pages may call a member: CORS headers, and a Host header check against DNS rebinding.
- * Both apply to every request before it is routed.
- */
+/** Sets the CORS headers of etcd's endpoints. `lib/origin-check.ts` has already rejected the unlisted origins. */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { TLSSocket } from "node:tls";
-import { validateHostHeader } from "../../../lib/host-whitelist.ts";
-import { sendPlainError } from "./errors.ts";
 
 /** A step that precedes routing. Returns true if the request may proceed, or false if it has sent the response. */
 type RequestFilter = (req: IncomingMessage, res: ServerResponse) => boolean;
@@ -34,27 +28,5 @@ export function corsHeaders(origins: readonly string[]): RequestFilter {
     res.statusCode = 200;
     res.end();
     return false;
-  };
-}
-
-/**
- * Returns the error message for a request that fails {@link validateHostHeader}, or undefined if it passes. Requests
- * over TLS are exempt, because the certificate names the host.
- */
-export function hostErrorOf(
-  req: IncomingMessage,
-  hosts: readonly string[],
-  isAddressAllowed: boolean,
-): string | undefined {
-  const isTls = (req.socket as Partial<TLSSocket>).encrypted === true;
-  return isTls ? undefined : validateHostHeader(req.headers.host, hosts, isAddressAllowed);
-}
-
-/** Returns a filter that responds with 421 if {@link hostErrorOf} rejects the request. */
-export function hostCheck(hosts: readonly string[], isAddressAllowed: boolean): RequestFilter {
-  return (req, res) => {
-    const message = hostErrorOf(req, hosts, isAddressAllowed);
-    if (message !== undefined) sendPlainError(res, 421, message);
-    return message === undefined;
   };
 }
