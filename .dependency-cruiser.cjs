@@ -205,6 +205,13 @@ module.exports = {
       to: { path: "^src/tls/x509\\.ts$|@peculiar/", dynamic: false },
     },
     {
+      name: "pkcs12-on-demand",
+      comment: "The library that writes PKCS#12 files is imported when it is needed, not at startup.",
+      severity: "error",
+      from: { path: "^src/", pathNot: "^src/cli/certs/pkcs12\\.ts$" },
+      to: { path: "^src/cli/certs/pkcs12\\.ts$|node-forge", dynamic: false },
+    },
+    {
       name: "archive-libraries-on-demand",
       comment: "The libraries for age and S3 are imported when they are needed, not at startup.",
       severity: "error",

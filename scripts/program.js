@@ -25,6 +25,13 @@ const externalX509 = {
     bundle.onResolve({ filter: /^\.\/x509\.ts$/ }, () => ({ path: "./x509.js", external: true })),
 };
 
+/** Does the same for the library that writes PKCS#12 files. */
+const externalPkcs12 = {
+  name: "external-pkcs12",
+  setup: (bundle) =>
+    bundle.onResolve({ filter: /^\.\/pkcs12\.ts$/ }, () => ({ path: "./pkcs12.js", external: true })),
+};
+
 /** Does the same for the libraries that encrypt objects and connect to S3. */
 const externalArchiveLibraries = {
   name: "external-archive-libraries",
@@ -60,13 +67,20 @@ export async function buildProgram(root) {
 const moduleUrl = require("node:url").pathToFileURL(__filename).href;`,
     },
     footer: { js: "})" },
-    plugins: [externalDashboard, externalX509, externalArchiveLibraries, excludeUnusedModules],
+    plugins: [
+      externalDashboard,
+      externalX509,
+      externalPkcs12,
+      externalArchiveLibraries,
+      excludeUnusedModules,
+    ],
   });
   prepareForCodeCache(program);
   await build({
     ...commonOptions,
     entryPoints: {
       "render-app": join(source, "tui/screen/render-app.tsx"),
+      pkcs12: join(source, "cli/certs/pkcs12.ts"),
       x509: join(source, "tls/x509.ts"),
       "archive-libraries": join(source, "archive/store/libraries.ts"),
       "playground/lifeline": join(source, "playground/lifeline.ts"),

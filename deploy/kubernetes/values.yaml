@@ -53,26 +53,26 @@ peerTls:
     # clients' CA, because a certificate from this one can act as a member.
     issuerRef: {}
 
-# Mutual TLS for clients.
+# Mutual TLS for clients. A cluster that is installed with it, and without allowPlaintext, has authentication enabled
+# from the start. The common name of a client's certificate is its user name.
 tls:
-  enabled: false
+  enabled: true
   # Also accepts clients without TLS, on the same port. An upgrade that turns TLS on or off must pass through this state.
   allowPlaintext: false
   # Names of two secrets, each with the keys tls.crt, tls.key and ca.crt. They default to NAME-server-tls and
   # NAME-client-tls. The chart's own pods use the client certificate.
   serverSecret: ""
   clientSecret: ""
+  # The common name of that client certificate. A new cluster gives this user the root role.
+  admin: admin
+  # Whether the server secret also has a revocation list, under the key ca.crl. Ignored with cert-manager.
+  revocationList: true
   certManager:
     # Makes cert-manager create and renew the two secrets.
     enabled: false
-    # An issuer, such as {name: my-ca, kind: ClusterIssuer}. If it is empty, the chart creates a CA.
+    # An issuer, such as {name: my-ca, kind: Issuer}. If it is empty, the chart creates a CA. Do not use an issuer that
+    # others can use, because a certificate with the common name root or admin has full access.
     issuerRef: {}
-
-auth:
-  # Creates the user root and enables authentication.
-  enabled: false
-  # Name of a secret whose key "password" holds the password of root.
-  rootPasswordSecret: ""
 
 backup:
   enabled: false
@@ -188,7 +188,7 @@ startupTimeoutSeconds: 600
 
 # Further server flags as environment variables, such as {name: ETCD_LOG_LEVEL, value: debug}.
 extraEnv: []
-# Further volumes of the members, for example for JWT keys, a revocation list or an audit log.
+# Further volumes of the members, for example for JWT keys or an audit log.
 extraVolumes: []
 extraVolumeMounts: []
 

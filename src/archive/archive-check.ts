@@ -1,6 +1,6 @@
 /** The check of `metastore doctor` that an archive is readable, intact and fresh, and belongs to the cluster. */
 
-import type { ArchiveLocation } from "../cli/contexts/archive.ts";
+import type { ArchiveLocation } from "../cli/contexts/selection.ts";
 import type { CommandLines, Finding } from "../doctor/index.ts";
 import { StorageFailure, UsageError } from "../lib/errors.ts";
 import { describeHistory, type HistoryRecord } from "../lib/history.ts";

@@ -8,16 +8,19 @@ import { Command, type Interfaces } from "@oclif/core";
 import type { MetaStoreClient, MetaStoreError } from "../client/index.ts";
 import { type ClientLibrary, securedLibrary } from "./cluster/further-clients.ts";
 import { withConnectionFlags } from "./contexts/forwarding.ts";
-import { type ExitCode, ExitWith, exitSignals, outputError } from "./errors/exit-codes.ts";
+import { resolveCluster } from "./contexts/selection.ts";
+import { toErrorReport } from "./errors/error-report.ts";
+import { type ExitCode, ExitWith, exitCode, exitSignals, outputError } from "./errors/exit-codes.ts";
 import { ExplainedError } from "./errors/explained-error.ts";
 import {
   type CliConnectOptions,
   type ConnectionFlagValues,
   connectionFlags,
+  connectOptionsOf,
   defaultFormat,
+  ignoredText,
   type OutputFlagValues,
   outputFlags,
-  toConnectOptions,
 } from "./flags.ts";
 import { normalizeBooleanFlags, normalizePrefixFlag } from "./input/boolean-flags.ts";
 import { escapeNotice, parseKeyInput } from "./input/keys.ts";
@@ -202,10 +205,11 @@ export abstract class ConnectedCommand extends BaseCommand {
   };
 
   /** The flags of the running `batch`. They apply to each of its commands that does not choose its own cluster. */
-  static batchFlags: Pick<ConnectionFlagValues, "user" | "force-write"> = {};
+  static batchFlags: ConnectionFlagValues = {};
 
   #connected: Connected | undefined;
   #flags: ConnectionFlagValues | undefined;
+  #ignoredVariables: readonly string[] = [];
   /**
    * Set by commands that read past revisions. If such a read fails because of a compaction, the error then
    * names the oldest revision that is still available.
@@ -214,6 +218,15 @@ export abstract class ConnectedCommand extends BaseCommand {
 
   protected override flagsForHint(): ConnectionFlagValues | undefined {
     return this.#flags;
+  }
+
+  /** Also names the variables whose credentials were not sent, if that can be the cause of the error. */
+  override hintFor(text: string, error?: unknown): string {
+    const hint = super.hintFor(text, error);
+    if (error === undefined || this.#ignoredVariables.length === 0) return hint;
+    const code = toErrorReport(error).exitCode;
+    if (code !== exitCode.forbidden && code !== exitCode.unavailable) return hint;
+    return `${hint.replace(/\.$/, "")}; ${ignoredText(this.#ignoredVariables)}`;
   }
 
   protected override async explain(error: unknown): Promise<never> {
@@ -231,7 +244,9 @@ export abstract class ConnectedCommand extends BaseCommand {
   protected async connect(flags: ConnectionFlagValues, extra: CliConnectOptions = {}): Promise<Connected> {
     flags = withBatchFlags(flags);
     this.#flags = flags;
-    const options = { ...extra, ...(await toConnectOptions(flags, process.env, readInput)) };
+    const cluster = await resolveCluster(flags, process.env);
+    this.#ignoredVariables = cluster.ignored;
+    const options = { ...extra, ...(await connectOptionsOf(cluster, flags, readInput)) };
     const library = securedLibrary(await import("../client/index.ts"), options);
     const client = library.connect(options);
     this.#connected = { client, library, timeoutMs: options.timeoutMs, options };
@@ -256,9 +271,11 @@ export abstract class ConnectedCommand extends BaseCommand {
 }
 
 function withBatchFlags<F extends ConnectionFlagValues>(flags: F): F {
-  if (flags.context !== undefined || flags.endpoints !== undefined) return flags;
-  const { user, "force-write": isForced } = ConnectedCommand.batchFlags;
-  return { ...flags, user: flags.user ?? user, "force-write": flags["force-write"] ?? isForced };
+  if ((flags.context ?? flags.endpoints ?? flags.config) !== undefined) return flags;
+  const inherited = Object.entries(ConnectedCommand.batchFlags).filter(
+    ([name]) => flags[name as keyof F] === undefined,
+  );
+  return { ...flags, ...Object.fromEntries(inherited) };
 }
 
 /**

@@ -8,15 +8,15 @@ import { Flags } from "@oclif/core";
 import type { ConnectOptions, TlsOptions } from "../client/index.ts";
 import { noteBytesMax, noteProblemOf } from "../lib/api/stamp.ts";
 import { TIMER_MS_MAX } from "../lib/clock.ts";
+import { withoutClusterVariables } from "../lib/cluster-variables.ts";
 import { UsageError } from "../lib/errors.ts";
-import { type Environment, environmentSetting, parseBoolean, parseDuration } from "../lib/settings.ts";
+import { type Environment, parseDuration } from "../lib/settings.ts";
 import { isContextName } from "./contexts/context.ts";
 import {
+  type ClusterFlags,
+  type ClusterSettings,
   loadContexts,
-  type Selection,
-  type SelectionFlags,
-  selectContext,
-  withoutClusterVariables,
+  resolveCluster,
 } from "./contexts/selection.ts";
 import { defaultEndpoint } from "./errors/error-report.ts";
 import { clientPemFlags, readCaFile, readPair } from "./input/pem-files.ts";
@@ -131,14 +131,8 @@ export interface OutputFlagValues {
   readonly quiet: boolean;
 }
 
-export interface ConnectionFlagValues extends SelectionFlags {
+export interface ConnectionFlagValues extends ClusterFlags {
   readonly "force-write"?: boolean | undefined;
-  readonly timeout?: string | undefined;
-  readonly cacert?: string | undefined;
-  readonly cert?: string | undefined;
-  readonly key?: string | undefined;
-  readonly "insecure-skip-tls-verify"?: boolean | undefined;
-  readonly user?: string | undefined;
   readonly "password-file"?: string | undefined;
   /** The value of {@link noteFlag}, if the command has it. */
   readonly message?: string | undefined;
@@ -150,8 +144,8 @@ export type CliConnectOptions = Omit<ConnectOptions, "tls"> & { readonly tls?: T
 type TimedConnectOptions = CliConnectOptions & { readonly timeoutMs: number };
 
 /**
- * Builds the options for `connect()`. Each setting comes from a flag, or else from a variable, or else from the
- * context. A missing password is requested from the user if there is a terminal. Later prompts name this cluster.
+ * Builds the options for `connect()` from the result of `resolveCluster`, whose files it reads.
+ * A missing password is requested from the user if there is a terminal. Later prompts name this cluster.
  *
  * @param unattended - If given, the user is never prompted, and the signal stops the password command.
  * @throws UsageError if a value is invalid or a file cannot be read.
@@ -162,22 +156,24 @@ export async function toConnectOptions(
   readInput: ReadInput,
   unattended?: AbortSignal,
 ): Promise<TimedConnectOptions> {
-  const selection = await selectContext(flags, variables);
-  const { environment, context } = selection;
-  const timeout =
-    flags.timeout ?? environmentSetting(environment, "TIMEOUT", "COMMAND_TIMEOUT") ?? context.timeout ?? "5s";
+  return connectOptionsOf(await resolveCluster(flags, variables), flags, readInput, unattended);
+}
+
+/** Like {@link toConnectOptions}, for a caller that has resolved the flags. */
+export async function connectOptionsOf(
+  cluster: ClusterSettings,
+  flags: ConnectionFlagValues,
+  readInput: ReadInput,
+  unattended?: AbortSignal,
+): Promise<TimedConnectOptions> {
+  const { endpoints = defaultEndpoint, timeout = "5s", namespace, readOnly } = cluster;
   // Clamp the timeout to the longest delay that Node's timers support, so that callers can use it directly.
   const timeoutMs = Math.min(parseDuration(timeout), TIMER_MS_MAX);
   if (timeoutMs === 0)
     throw new UsageError("--timeout must be greater than zero", "use a duration such as 5s");
-  const tls = await toTlsOptions(flags, selection);
-  const endpoints =
-    flags.endpoints?.join(",") ??
-    environmentSetting(environment, "ENDPOINTS") ??
-    context.endpoints?.join(",") ??
-    defaultEndpoint;
-  setCurrentCluster({ name: selection.name ?? endpoints, color: context.color });
-  const user = await toUser(flags, selection, readInput, unattended);
+  const tls = await toTlsOptions(cluster);
+  setCurrentCluster({ name: cluster.name ?? endpoints, color: cluster.color });
+  const user = await toUser(flags, cluster, readInput, unattended);
   return {
     endpoints,
     timeoutMs,
@@ -187,8 +183,8 @@ export async function toConnectOptions(
     ...(tls === undefined ? {} : { tls }),
     ...(user === undefined ? {} : { user }),
     ...(flags.message === undefined ? {} : { note: flags.message }),
-    ...(context.namespace === undefined ? {} : { namespace: context.namespace }),
-    ...(context.readOnly && !flags["force-write"] ? { readOnly: true } : {}),
+    ...(namespace === undefined ? {} : { namespace }),
+    ...(readOnly && !flags["force-write"] ? { readOnly: true } : {}),
   };
 }
 
@@ -231,39 +227,19 @@ export async function flagsForCluster(
 }
 
 /**
- * Reads the TLS files that the flags, the variables or the context name.
- * @throws UsageError if a file is unusable, or if a certificate is given without its key.
+ * Reads the TLS files of a cluster.
+ * @throws UsageError if a file is unusable.
  */
-export async function toTlsOptions(
-  flags: ConnectionFlagValues,
-  { environment, context }: Selection,
-): Promise<TlsOptions | undefined> {
-  const givenCa = flags.cacert ?? environmentSetting(environment, "CACERT");
-  const givenCert = flags.cert ?? environmentSetting(environment, "CERT");
-  const givenKey = flags.key ?? environmentSetting(environment, "KEY");
-  if ((givenCert === undefined) !== (givenKey === undefined)) {
-    throw new UsageError(
-      "--cert and --key must be used together",
-      "specify both --cert and --key, or neither",
-    );
-  }
-  const insecureSkipVerify =
-    flags["insecure-skip-tls-verify"] ??
-    skipVerifyVariable(environment) ??
-    context.tls?.insecureSkipVerify ??
-    false;
-  const {
-    ca = context.tls?.ca,
-    cert = context.tls?.cert,
-    key = context.tls?.key,
-  } = { ca: givenCa, cert: givenCert, key: givenKey };
-  if (ca === undefined && cert === undefined && !insecureSkipVerify && context.tls === undefined)
-    return undefined;
-  const namesOf = (given: string | undefined) => (given === undefined ? contextPemFields : clientPemFlags);
+export async function toTlsOptions({ tls: files }: ClusterSettings): Promise<TlsOptions | undefined> {
+  if (files === undefined) return undefined;
+  const { ca, cert, key, insecureSkipVerify = false } = files;
+  const namesOf = (isOfContext: boolean) => (isOfContext ? contextPemFields : clientPemFlags);
   const read = async (): Promise<TlsOptions> => ({
     insecureSkipVerify,
-    ...(ca === undefined ? {} : { ca: await readCaFile(ca, namesOf(givenCa)) }),
-    ...(cert === undefined || key === undefined ? {} : await readPair(cert, key, namesOf(givenCert))),
+    ...(ca === undefined ? {} : { ca: await readCaFile(ca, namesOf(files.isCaOfContext)) }),
+    ...(cert === undefined || key === undefined
+      ? {}
+      : await readPair(cert, key, namesOf(files.isCertOfContext))),
   });
   const tls = await read();
   // A pipe can be read only once.
@@ -299,35 +275,20 @@ export function withTlsRenewal(options: ConnectOptions): ConnectOptions {
 
 const contextPemFields = { ca: "tls.ca", cert: "tls.cert", key: "tls.key" };
 
-/**
- * Returns the value of the INSECURE_SKIP_TLS_VERIFY variable, or undefined if it is not set.
- * @throws UsageError if the value is not a boolean.
- */
-export function skipVerifyVariable(environment: Environment): boolean | undefined {
-  const value = environmentSetting(environment, "INSECURE_SKIP_TLS_VERIFY");
-  const isOn = value === undefined ? undefined : parseBoolean(value);
-  if (value === undefined || isOn !== undefined) return isOn;
-  throw new UsageError(
-    `invalid INSECURE_SKIP_TLS_VERIFY environment variable: ${JSON.stringify(value)}`,
-    "set METASTORE_INSECURE_SKIP_TLS_VERIFY or ETCDCTL_INSECURE_SKIP_TLS_VERIFY to true or false",
-  );
-}
-
 async function toUser(
   flags: ConnectionFlagValues,
-  { environment, context }: Selection,
+  { user, passwordCommand, ignored }: ClusterSettings,
   readInput: ReadInput,
   unattended: AbortSignal | undefined,
 ): Promise<{ name: string; password: string } | undefined> {
-  const user = flags.user ?? environmentSetting(environment, "USER") ?? context.user;
   const file = flags["password-file"];
   if (user === undefined) {
     if (file === undefined) return undefined;
     throw new UsageError("--password-file requires --user", "add --user NAME");
   }
-  const [, name = "", inName] = /^([^:]*)(?::(.*))?$/s.exec(user)!;
+  const { name, password } = user;
   if (file !== undefined) {
-    if (flags.user !== undefined && inName !== undefined) {
+    if (flags.user?.includes(":")) {
       throw new UsageError(
         `more than one password was given for user ${JSON.stringify(name)}`,
         "use either --password-file or --user name:password",
@@ -335,17 +296,23 @@ async function toUser(
     }
     return { name, password: (await readInput(file)).toString("utf8").replace(/\r?\n$/, "") };
   }
-  const given = inName ?? environmentSetting(environment, "PASSWORD");
-  if (given !== undefined) return { name, password: given };
+  if (password !== undefined) return { name, password };
   const { promptForPassword, runPasswordCommand } = await import("./contexts/password.ts");
-  if (name === context.user && context.passwordCommand !== undefined)
-    return { name, password: await runPasswordCommand(context.passwordCommand, unattended) };
+  if (passwordCommand !== undefined)
+    return { name, password: await runPasswordCommand(passwordCommand, unattended) };
   const typed = unattended === undefined ? await promptForPassword(name) : undefined;
   if (typed !== undefined) return { name, password: typed };
   throw new UsageError(
-    `no password for user ${JSON.stringify(user)}`,
-    "use --password-file or set METASTORE_PASSWORD",
+    `no password for user ${JSON.stringify(name)}`,
+    ignored.length === 0
+      ? "use --password-file or set METASTORE_PASSWORD"
+      : `use --password-file; ${ignoredText(ignored)}`,
   );
+}
+
+/** Explains, as part of a hint, why the credentials in these variables were not sent. */
+export function ignoredText(variables: readonly string[]): string {
+  return `the credentials in ${variables.join(" and ")} were not used, because they were set for other servers; if they are valid here, pass them as flags`;
 }
 
 /**

@@ -14,6 +14,8 @@ export {
   certificateRow,
   certificatesAt,
 } from "./certs/certificate-info.ts";
+export { exportCertificate } from "./certs/export-certificate.ts";
+export { revokeCertificates } from "./certs/revocation.ts";
 export { joinInstructions } from "./cluster/join-instructions.ts";
 export { type FoundLeader, findLeader } from "./cluster/leader.ts";
 export { checkMembers, type MemberHealth } from "./cluster/member-health.ts";
@@ -35,7 +37,7 @@ export { CommandError, ExitWith, exitCode, exitCodeMeanings } from "./errors/exi
 export { ExplainedError } from "./errors/explained-error.ts";
 export { type KeyUse, keyNotFound, looksLikePrefix, noticePrefix } from "./errors/prefix-hint.ts";
 export { tooLargeHint } from "./errors/request-errors.ts";
-export { noteFlag, toConnectOptions, toConnectOptionsFor, withTlsRenewal } from "./flags.ts";
+export { noteFlag, toConnectOptionsFor } from "./flags.ts";
 export { readFileOnce, restartWithHeap } from "./heap-limit.ts";
 export {
   parseSize,

@@ -1,7 +1,7 @@
 /** The CLI's entry point: finds and runs a command, reports any error, and flushes the output. */
 
-import { restoreBlockingMode } from "../lib/node-internals.ts";
 import { UsageError } from "../lib/errors.ts";
+import { restoreBlockingMode } from "../lib/node-internals.ts";
 import type { BaseCommand } from "./base-command.ts";
 import { type CommandTable, findCommand, hasHelpFlag } from "./dispatch/command-table.ts";
 import { PackageConfig, type PackageOptions } from "./dispatch/package-config.ts";

@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import type { Socket } from "node:net";
 import { createDeferred } from "../lib/async/deferred.ts";
 import { brand } from "../lib/brand.ts";
+import { variablesFor } from "../lib/cluster-variables.ts";
 import { UsageError } from "../lib/errors.ts";
 import { type Environment, environmentSetting, parseBoolean, parseDuration } from "../lib/settings.ts";
 import { AuthClient } from "./auth.ts";
@@ -11,6 +12,7 @@ import { type ClientClock, systemClock, type Timer } from "./clock.ts";
 import { ClusterClient } from "./cluster.ts";
 import type { MetaStoreError } from "./errors.ts";
 import { RevisionReader } from "./follow/revision-reader.ts";
+import { GetCombiner } from "./kv/get-combiner.ts";
 import { allKeys, toByteString } from "./kv/key.ts";
 import { KeepAliveStream } from "./lease/keep-alive-stream.ts";
 import { LeaseClient } from "./lease/lease.ts";
@@ -102,6 +104,7 @@ export class MetaStoreClient extends Namespace {
       caller,
       innerCaller,
       innerLeases,
+      getCombiner: new GetCombiner(innerCaller, resolved),
       watchStream,
       createWatchStream,
       revisionReader: new RevisionReader(),
@@ -217,7 +220,7 @@ export class MetaStoreClient extends Namespace {
    * expire.
    */
   destroy(): void {
-    const { inFlight, watchStream } = this.#scope.parts;
+    const { inFlight, watchStream, getCombiner } = this.#scope.parts;
     for (const timer of this.#closeTimers ?? []) timer.cancel();
     this.#closeTimers = undefined;
     inFlight.drain();
@@ -225,6 +228,7 @@ export class MetaStoreClient extends Namespace {
     watchStream.close();
     this.#keepAliveStream.close();
     this.#pool.close();
+    getCombiner.flush();
     this.#destroyed.abort();
     this.#closed.resolve();
   }
@@ -268,14 +272,16 @@ export function connect(options: ConnectOptions | string | readonly string[] = {
  *
  * @throws UsageError if a variable is invalid or names a file that cannot be read.
  */
-export function withEnvironment(options: ConnectOptions, environment: Environment): ConnectOptions {
+export function withEnvironment(options: ConnectOptions, given: Environment): ConnectOptions {
   if (options.endpoints !== undefined) return options;
+  const endpoints = environmentSetting(given, "ENDPOINTS");
+  const environment = endpoints === undefined ? given : variablesFor(endpoints, given);
   const tls = options.tls ?? tlsFrom(environment);
   const user = options.user ?? userFrom(environment);
   const timeoutMs = options.timeoutMs ?? timeoutFrom(environment);
   return {
     ...options,
-    endpoints: environmentSetting(environment, "ENDPOINTS") ?? "127.0.0.1:2379",
+    endpoints: endpoints ?? "127.0.0.1:2379",
     ...(tls && { tls }),
     ...(user && { user }),
     ...(timeoutMs && { timeoutMs }),

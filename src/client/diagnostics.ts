@@ -19,6 +19,11 @@ export interface CallMessage {
   readonly endpoint: string;
   /** The number of attempts so far. */
   readonly attempts: number;
+  /**
+   * The number of gets in the transaction, if this call is a get that the client has
+   * {@link ConnectOptions.combineGets | combined} with others. It is set when the call ends.
+   */
+  readonly combinedCount?: number;
   /** The error with which the call has failed. It is set from the `error` event onwards. */
   readonly error?: MetaStoreError;
 }
@@ -43,6 +48,7 @@ export interface RetryMessage {
 export interface CallProgress {
   endpoint: string;
   attempts: number;
+  combinedCount?: number;
 }
 
 const calls = tracingChannel("metastore:call");

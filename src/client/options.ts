@@ -141,6 +141,14 @@ export interface ConnectOptions {
    */
   readonly responseBytesMax?: number | undefined;
   /**
+   * Sends concurrent calls of `get()` together in read-only transactions, which takes far less CPU time. A lone
+   * call is not delayed, and each call keeps its own result, error, timeout, signal and consistency. If false,
+   * every get is a Range request of its own.
+   *
+   * @defaultValue `true`
+   */
+  readonly combineGets?: boolean;
+  /**
    * The note of every write of this client that has no {@link WriteCallOptions.note | note} of its own. That includes
    * the writes of locks, elections and sessions.
    *
@@ -194,6 +202,7 @@ const connectOptionKinds: OptionKinds<ConnectOptions> = {
   namespace: kinds.bytes,
   readOnly: kinds.flag,
   responseBytesMax: kinds.count,
+  combineGets: kinds.flag,
   note: kinds.note,
   onEvent: kinds.callback,
 };
@@ -214,6 +223,7 @@ export interface ResolvedOptions {
   readonly user: User | undefined;
   readonly readOnly?: boolean;
   readonly responseBytesMax?: number | undefined;
+  readonly combineGets?: boolean | undefined;
   readonly note?: string | undefined;
   readonly onEvent: ((event: ConnectionEvent) => void) | undefined;
 }
@@ -242,6 +252,7 @@ export function resolveOptions(options: ConnectOptions, clock: ClientClock): Res
     user: options.user,
     readOnly: options.readOnly === true,
     responseBytesMax: options.responseBytesMax,
+    combineGets: options.combineGets,
     note: options.note,
     onEvent: options.onEvent,
   };

@@ -7,6 +7,7 @@ import { type ByteString, toUtf8 } from "../lib/bytes.ts";
 import type { ClientClock } from "./clock.ts";
 import { inContext } from "./errors.ts";
 import type { RevisionReader } from "./follow/revision-reader.ts";
+import type { GetCombiner } from "./kv/get-combiner.ts";
 import { KeyRange, type KeyTarget, toByteString } from "./kv/key.ts";
 import { KeyPrefix } from "./kv/key-prefix.ts";
 import { KvClient } from "./kv/kv.ts";
@@ -35,6 +36,8 @@ export interface ClientParts {
    */
   readonly innerCaller: Caller;
   readonly innerLeases: LeaseClient;
+  /** Sends the gets of the high-level API. It bypasses the pin of `inOneHistory()`, so pinned reads use `kv`. */
+  readonly getCombiner: GetCombiner;
   readonly watchStream: WatchStream;
   readonly createWatchStream: (header?: string) => WatchStream;
   readonly revisionReader: RevisionReader;

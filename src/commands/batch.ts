@@ -21,7 +21,7 @@ export default class Batch extends BaseCommand {
   static override description =
     `Each line is a command without the leading \`metastore\`, and prints its usual output. Words are separated by spaces and can be quoted. Single quotes keep a key as ls prints it, and 'it'\\''s' has an apostrophe. Double quotes support the escapes \\n, \\t, \\" and \\\\. Empty lines and lines that start with # are ignored.
 
-The batch stops at the first command that fails and exits with that command's exit code. A line with a usage error, or one that tries to read stdin, stops the batch even with --keep-going. The global flags, such as --endpoints, --user and --output, apply to every line that does not set them itself. A line with its own --context or --endpoints does not get --user and --force-write.`;
+The batch stops at the first command that fails and exits with that command's exit code. A line with a usage error, or one that tries to read stdin, stops the batch even with --keep-going. The global flags, such as --endpoints, --user and --output, apply to every line that does not set them itself. A line with its own --context or --endpoints does not get --user and --force-write, nor the certificate of a batch that names other servers.`;
   static override examples = [
     "printf 'put a 1\\nput b 2\\n' | <%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> --keep-going < commands.txt",
@@ -39,8 +39,8 @@ The batch stops at the first command that fails and exits with that command's ex
     const { flags } = await this.parse(Batch);
     const out = this.outputFor(flags);
     const { runLine } = this.config as PackageConfig;
+    const environment = await childEnvironment(flags, process.env);
     const lines = linesOfStdin();
-    const environment = childEnvironment(flags, process.env);
     for (const name of Object.keys(process.env)) if (!(name in environment)) delete process.env[name];
     Object.assign(process.env, environment);
     if (flags.message !== undefined) process.env[noteFlag.env!] = flags.message;
@@ -53,6 +53,11 @@ The batch stops at the first command that fails and exits with that command's ex
     ConnectedCommand.batchFlags = {
       user: user && `${user.name}:${user.password}`,
       "force-write": flags["force-write"],
+      // The environment has these too, but the commands that hints suggest run outside the batch.
+      endpoints: flags.endpoints,
+      cacert: flags.cacert,
+      cert: flags.cert,
+      key: flags.key,
     };
     let firstFailure = 0;
     let number = 0;

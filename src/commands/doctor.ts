@@ -3,7 +3,7 @@
 import { Flags } from "@oclif/core";
 import type { ArchiveCheck } from "../archive/index.ts";
 import { identityFlags, openBackup } from "../archive/store/index.ts";
-import { selectArchive } from "../cli/contexts/archive.ts";
+import { resolveCluster } from "../cli/contexts/selection.ts";
 import {
   CommandError,
   ConnectedCommand,
@@ -63,7 +63,7 @@ Exits with code 4 if the cluster is unreachable or has no quorum, with code 9 if
   protected override async execute(): Promise<void> {
     const { flags } = await this.parse(Doctor);
     const out = this.outputFor(flags);
-    const location = await selectArchive(flags, process.env);
+    const { archive: location } = await resolveCluster(flags, process.env);
     const archive = location && new (await import("../archive/index.ts")).ArchiveCheck(location);
     const sources = await this.#readSources(flags, out, archive);
     const connected = await this.connect(flags);

@@ -4,7 +4,7 @@ import { rmSync } from "node:fs";
 import { open, realpath, rename, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { Flags } from "@oclif/core";
-import { selectContext } from "../cli/contexts/selection.ts";
+import { resolveCluster } from "../cli/contexts/selection.ts";
 import type { ConnectionFlagValues, OutputFlagValues } from "../cli/flags.ts";
 import {
   CommandError,
@@ -175,7 +175,7 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
         "use --rev, or read that time from the archive with --archive instead of --snapshot",
       );
     }
-    const { namespace = "" } = (await selectContext(flags, process.env)).context;
+    const { namespace = "" } = await resolveCluster(flags, process.env);
     const { openBackup } = await import("../archive/store/index.ts");
     const server = await import("../server/index.ts");
     this.#spool = new Spool({ isEncrypted: true });

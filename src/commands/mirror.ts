@@ -1,6 +1,7 @@
 /** Implements `metastore mirror`, which copies a prefix to another cluster and keeps the copy current. */
 
 import { Flags } from "@oclif/core";
+import { securedLibrary } from "../cli/cluster/further-clients.ts";
 import { diagnoseConnection } from "../cli/errors/connection-diagnosis.ts";
 import { type ConnectionFlagValues, connectionFlags, flagsForCluster, noteFlag } from "../cli/flags.ts";
 import {
@@ -17,7 +18,6 @@ import {
   readInput,
   toConnectOptionsFor,
   toJsonField,
-  withTlsRenewal,
 } from "../cli/index.ts";
 import { ListPrinter } from "../cli/output/list-printer.ts";
 import { HeldSignals, type Plan, questionFor } from "../cli/plan/index.ts";
@@ -48,7 +48,7 @@ export default class Mirror extends BaseCommand {
 
 The prefix at the destination becomes equal to the source. If that overwrites or deletes keys, the command asks first; --yes covers only this initial plan. Keys that have a lease in either cluster are skipped. If another client writes to the prefix at the destination, or if either cluster is restored, recovered or created again, the command stops with exit code 6. Revisions, history, leases, users and roles are not copied.
 
-The TLS and user flags apply to clusters that are given as endpoints. A context uses its own settings.`;
+The TLS and user flags apply to every cluster that is given as endpoints. So do their variables, unless METASTORE_ENDPOINTS or ETCDCTL_ENDPOINTS names other servers. A context uses its own settings.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> --from old --to new --prefix app/",
     "<%= config.bin %> <%= command.id %> --from old --to new --prefix app/ --verify",
@@ -143,7 +143,8 @@ The TLS and user flags apply to clusters that are given as endpoints. A context 
   async #connect(cluster: string, flags: ConnectionFlagValues, range: library.KeyRange) {
     const options = await toConnectOptionsFor(cluster, flags, process.env, readInput);
     const { retryRoundsMax: _, ...withRetries } = options;
-    const [probe, client] = [library.connect(options), library.connect(withTlsRenewal(withRetries))];
+    const { connect } = securedLibrary(library, options);
+    const [probe, client] = [connect(options), connect(withRetries)];
     this.#clients.push(probe, client);
     const own = await flagsForCluster(cluster, flags, process.env);
     for (const endpoint of client.endpoints) this.#flagsByEndpoint.set(endpoint, own);

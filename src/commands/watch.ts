@@ -99,7 +99,7 @@ A failed run is reported, and the watch continues. With --once or --until-rev, t
     const out = this.outputFor(flags);
     const debounceMs = parseDebounce(flags.debounce);
     if (command !== undefined) {
-      this.#runner = new ChangeRunner(command, childEnvironment(flags, process.env), debounceMs, out);
+      this.#runner = new ChangeRunner(command, await childEnvironment(flags, process.env), debounceMs, out);
       await this.#runner.finishAfter(this.#watch(args, flags, out, use));
     } else if (debounceMs === undefined) await this.#watch(args, flags, out, use);
     else

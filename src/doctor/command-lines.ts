@@ -2,11 +2,11 @@
 
 import { dirname } from "node:path";
 import { flagWords } from "../cli/contexts/forwarding.ts";
-import { selectContext } from "../cli/contexts/selection.ts";
+import { hasUserVariableFor, resolveCluster } from "../cli/contexts/selection.ts";
 import type { ConnectionFlagValues } from "../cli/flags.ts";
 import { shellWord } from "../cli/output/escape.ts";
 import { programName } from "../cli/program-name.ts";
-import { type Environment, environmentSetting } from "../lib/settings.ts";
+import type { Environment } from "../lib/settings.ts";
 
 export interface CommandLines {
   /** Formats a command that `doctor` suggests and that does not connect to the cluster. */
@@ -28,25 +28,27 @@ export async function commandLines(
   flags: ConnectionFlagValues,
   variables: Environment,
 ): Promise<CommandLines> {
-  const { context, environment } = await selectContext(flags, variables);
-  const setting = (name: string): string | undefined => environmentSetting(environment, name);
-  const caPath = flags.cacert ?? setting("CACERT") ?? context.tls?.ca;
-  const given = { ...flags, "force-write": context.readOnly };
-  // A context's credentials do not apply together with --endpoints, so such a command has to name them.
-  const credentials = {
+  const { tls, user, readOnly } = await resolveCluster(flags, variables);
+  const caPath = tls?.ca;
+  const given = { ...flags, "force-write": readOnly };
+  /** Returns the flags for other endpoints, to which the credentials of a context or of variables may not apply. */
+  const credentialsFor = (endpoints: readonly string[]): ConnectionFlagValues => ({
     cacert: caPath,
-    cert: flags.cert ?? setting("CERT") ?? context.tls?.cert,
-    key: flags.key ?? setting("KEY") ?? context.tls?.key,
-    user: flags.user ?? (setting("USER") === undefined ? context.user : undefined),
-    "insecure-skip-tls-verify":
-      flags["insecure-skip-tls-verify"] ?? (context.tls?.insecureSkipVerify || undefined),
-  };
+    cert: tls?.cert,
+    key: tls?.key,
+    // --user would hide a password in a USER variable.
+    user: flags.user ?? (hasUserVariableFor(endpoints, variables) ? undefined : user?.name),
+    "insecure-skip-tls-verify": flags["insecure-skip-tls-verify"] ?? (tls?.insecureSkipVerify || undefined),
+  });
   const local = (words: readonly string[]): string =>
     [programName(variables), ...words.map(shellWord)].join(" ");
   return {
     local,
     connected: (words, changes) =>
-      local([...words, ...flagWords({ ...given, ...(changes?.endpoints && credentials), ...changes })]),
+      local([
+        ...words,
+        ...flagWords({ ...given, ...(changes?.endpoints && credentialsFor(changes.endpoints)), ...changes }),
+      ]),
     caDirectory: caPath === undefined ? undefined : dirname(caPath),
   };
 }

@@ -1,13 +1,14 @@
 /** The check of `metastore doctor` for ports that strangers can use. Each member reports its own exposure. */
 
-import { docsPointer } from "../lib/docs-pointer.ts";
 import { type Exposure, exposures } from "../lib/api/member-sample.ts";
+import { docsPointer } from "../lib/docs-pointer.ts";
 import { checkMetrics, type Examination } from "./examination.ts";
 import type { Outcome } from "./finding.ts";
 
 const texts: Record<Exposure, { readonly problem: string; readonly fix: string; readonly page: string }> = {
   "client-port-unencrypted": {
-    problem: "accepts clients from other hosts without TLS, so keys and passwords are readable on the network",
+    problem:
+      "accepts clients from other hosts without TLS, so keys and passwords are readable on the network",
     fix: "Restart it with --cert-file, --key-file and only https client URLs, or listen on a loopback address.",
     page: docsPointer("operations/tls.md"),
   },

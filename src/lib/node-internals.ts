@@ -8,7 +8,7 @@
 import type { Server as HttpServer, IncomingMessage } from "node:http";
 import { Socket } from "node:net";
 import type { Duplex, Readable } from "node:stream";
-import type { Server as TlsServer, TLSSocket } from "node:tls";
+import type { TLSSocket, Server as TlsServer } from "node:tls";
 
 /** The native object behind a socket. */
 interface Handle {
@@ -60,7 +60,8 @@ export function setKernelReading(socket: Duplex, isReading: boolean): void {
 export function exposeWriteProgress(socket: Duplex): void {
   const handle = handleOf(socket);
   const parent = handle?._parent;
-  if (handle && parent) Reflect.defineProperty(handle, "writeQueueSize", { get: () => parent.writeQueueSize });
+  if (handle && parent)
+    Reflect.defineProperty(handle, "writeQueueSize", { get: () => parent.writeQueueSize });
 }
 
 /**
@@ -184,7 +185,12 @@ export class HandshakeInput {
         () => {},
       );
       const { readStart, readStop } = handleOf(socket) ?? {};
-      const methods = [readStart, readStop, handleOf(input.tlsSocket)?.receive, input.#parser?.getCurrentBuffer];
+      const methods = [
+        readStart,
+        readStop,
+        handleOf(input.tlsSocket)?.receive,
+        input.#parser?.getCurrentBuffer,
+      ];
       input.tlsSocket.destroy();
       input.release();
       return !methods.includes(undefined) && parserModule().HTTPParser.kOnExecute !== undefined;
@@ -308,13 +314,15 @@ const internals: readonly (Internal & { readonly isForTls?: true; test(socket: S
   },
   {
     name: "input of TLS handshakes",
-    effect: "only the start of a handshake is queued and its size is not limited, so strangers can delay this member",
+    effect:
+      "only the start of a handshake is queued and its size is not limited, so strangers can delay this member",
     isForTls: true,
     test: () => HandshakeInput.isSupported,
   },
   {
     name: "parents of TLS sockets",
-    effect: "TLS connections count twice toward memory limits, and shutdown closes them without a grace period",
+    effect:
+      "TLS connections count twice toward memory limits, and shutdown closes them without a grace period",
     isForTls: true,
     test(socket) {
       const tlsSocket = createTlsSocket(socket);

@@ -9,7 +9,7 @@ import { type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:ht
 import { isIP } from "node:net";
 import { hostname } from "node:os";
 import type { TLSSocket } from "node:tls";
-import type { Problem } from "./api/types.ts";
+import type { Problem } from "./api/rest-types.ts";
 
 export interface OriginPolicy {
   /** The other origins whose pages may send requests (--cors). "*" allows all. */
@@ -21,7 +21,11 @@ export interface OriginPolicy {
 }
 
 /** The policy of a listener that has no flags for origins and host names. */
-export const defaultOriginPolicy: OriginPolicy = { origins: [], hosts: ["localhost"], isHostAlwaysChecked: false };
+export const defaultOriginPolicy: OriginPolicy = {
+  origins: [],
+  hosts: ["localhost"],
+  isHostAlwaysChecked: false,
+};
 
 /** Matches the pages that a link on another site may open. Their responses contain no keys. */
 const linkTarget = /^\/(?:ui(?:[/?].*)?|(?:health|version|metrics|livez|readyz)(?:\?.*)?)?$/;
@@ -60,7 +64,8 @@ export function originProblemOf(req: IncomingMessage, policy: OriginPolicy): Pro
     return problemOf(403, "origin-not-allowed", `a web page of ${page} may not send this request`, hint);
   }
   // A browser adds the password that it has prompted for to the forms of any page. A form cannot send JSON.
-  if (method !== "POST" || !/^Basic/i.test(authorization) || /^application\/json\b/i.test(type)) return undefined;
+  if (method !== "POST" || !/^Basic/i.test(authorization) || /^application\/json\b/i.test(type))
+    return undefined;
   const detail = "a cross-origin POST with Basic credentials must have the Content-Type application/json";
   return problemOf(403, "origin-not-allowed", detail, "set the Content-Type header, or use a token");
 }
@@ -100,7 +105,9 @@ function hostOf(header: string): string {
 function isAllowedHost(host: string, names: readonly string[]): boolean {
   // DNS rebinding always needs a name.
   if (host === "" || isIP(host) !== 0) return true;
-  return names.some((name) => name === "*" || name.toLowerCase() === host) || host === hostname().toLowerCase();
+  return (
+    names.some((name) => name === "*" || name.toLowerCase() === host) || host === hostname().toLowerCase()
+  );
 }
 
 function problemOf(status: number, code: string, detail: string, hint: string): Problem {

@@ -97,7 +97,10 @@ export async function startServer(
   for (const warning of config.warnings) log.warn(warning);
   for (const { name, effect } of missingInternals((config.tls ?? config.peers.tls) !== undefined)) {
     const fields = { node: process.version, interface: name, effect };
-    log.warn("this release of Node lacks a private interface; use a tested release, or upgrade MetaStore", fields);
+    log.warn(
+      "this release of Node lacks a private interface; use a tested release, or upgrade MetaStore",
+      fields,
+    );
   }
   // The full list of settings is useful to log processors, but too long for the console format.
   if (config.log.format === "json") log.info("starting a MetaStore server", config.settings);

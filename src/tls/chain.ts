@@ -13,18 +13,38 @@ import type { Trust } from "./source.ts";
  * number of signature checks per connection.
  */
 const CHAIN_LENGTH_MAX = 10;
+/** Maximum number of accepted chains that are remembered for one CA file and CRL. */
+const ACCEPTED_CHAINS_MAX = 1_024;
+
+/**
+ * The fingerprints of accepted chains, each with the time at which the first of its certificates expires. Parsing and
+ * verifying a chain is slow, and a client usually opens many connections. A reload creates a new `Trust`.
+ */
+const acceptedChains = new WeakMap<Trust, Map<string, number>>();
 
 /**
  * Checks a certificate that OpenSSL has already accepted against the current CA file and revocation list.
  * Returns the reason for rejecting it, or undefined if it is acceptable. This adds to OpenSSL's verification
  * and does not replace it.
  */
-export function validateChain(
-  certificate: DetailedPeerCertificate,
-  { ca, revoked }: Trust,
-): string | undefined {
+export function validateChain(certificate: DetailedPeerCertificate, trust: Trust): string | undefined {
+  const accepted = acceptedChains.get(trust) ?? new Map<string, number>();
+  acceptedChains.set(trust, accepted);
+  const fingerprints = reportedChain(certificate)
+    .map(({ fingerprint256 }) => fingerprint256)
+    .join();
+  if (Date.now() <= (accepted.get(fingerprints) ?? 0)) return undefined;
+  const chain = verifiedChain(certificate, anchorsIn(trust.ca));
+  const reason = rejectionOf(chain, trust);
+  if (reason !== undefined) return reason;
+  if (accepted.size >= ACCEPTED_CHAINS_MAX) accepted.clear();
+  accepted.set(fingerprints, Math.min(...chain.map(({ validTo }) => Date.parse(validTo))));
+  return undefined;
+}
+
+/** Returns the reason for rejecting a chain whose signatures are verified, or undefined if it is acceptable. */
+function rejectionOf(chain: readonly X509Certificate[], { ca, revoked }: Trust): string | undefined {
   const anchors = anchorsIn(ca);
-  const chain = verifiedChain(certificate, anchors);
   // A self-signed root cannot be revoked, and its serial number may equal that of a certificate that it has issued.
   const canBeRevoked = (each: X509Certificate, depth: number) => depth === 0 || !each.verify(each.publicKey);
   const listed = chain.find((each, depth) => revoked?.has(each.serialNumber) && canBeRevoked(each, depth));
@@ -65,14 +85,21 @@ function verifiedChain(
 
 /** Returns the CA certificates that Node reports as the issuers of `certificate`. They are not verified. */
 export function reportedIssuers(certificate: DetailedPeerCertificate): X509Certificate[] {
-  const issuers: X509Certificate[] = [];
-  for (let each = certificate, length = 1; length < CHAIN_LENGTH_MAX; length++) {
+  return reportedChain(certificate)
+    .slice(1)
+    .map(({ raw }) => new X509Certificate(raw))
+    .filter(({ ca }) => ca);
+}
+
+function reportedChain(certificate: DetailedPeerCertificate): DetailedPeerCertificate[] {
+  const chain = [certificate];
+  for (let each = certificate; chain.length < CHAIN_LENGTH_MAX; ) {
     const issuer: DetailedPeerCertificate | undefined = each.issuerCertificate;
     if (issuer === undefined || issuer === each) break;
-    issuers.push(new X509Certificate(issuer.raw));
+    chain.push(issuer);
     each = issuer;
   }
-  return issuers.filter(({ ca }) => ca);
+  return chain;
 }
 
 function isIssuer(issuer: X509Certificate, subject: X509Certificate): boolean {

@@ -79,7 +79,8 @@ function alternativeName(host: string): { type: "dns" | "ip"; value: string } {
   return { type: "ip", value: isIP(host) === 4 ? host : new URL(`http://[${host}]`).hostname.slice(1, -1) };
 }
 
-function importSigningKey(pem: string): Promise<webcrypto.CryptoKey> {
+/** @throws Error if the key is neither RSA nor ECDSA. */
+export function importSigningKey(pem: string): Promise<webcrypto.CryptoKey> {
   const key = createPrivateKey(pem);
   const type = key.asymmetricKeyType;
   if (type !== "rsa" && type !== "ec") throw new Error(`the CA's key is neither RSA nor ECDSA (${type})`);

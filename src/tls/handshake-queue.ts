@@ -126,7 +126,10 @@ class Handshake {
   readonly #step = (): void => {
     this.#dequeue = undefined;
     if (this.#socket.destroyed) return;
-    if (!HandshakeInput.isSupported) return this.#begin();
+    if (!HandshakeInput.isSupported) {
+      this.#begin();
+      return;
+    }
     this.#input ??= this.#start();
     const input = this.#input;
     const bytes = Buffer.concat(this.#waiting.splice(0));

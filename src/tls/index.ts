@@ -8,7 +8,7 @@ export { type CertificateRequest, type CertifiedKey, generateCertificate } from 
 export { explainRejection, incompatibilitiesOf } from "./incompatibilities.ts";
 export { closeRejectedConnections } from "./open-connections.ts";
 export { certificatesIn } from "./pem.ts";
-export { readRevocationList } from "./revocation-list.ts";
+export { generateRevocationList, readRevocationList } from "./revocation-list.ts";
 export { abortHandshakes, listeningOptions, secureServer } from "./server-options.ts";
 export type { KeyPair, TlsMaterial, TlsRules, TlsSource } from "./source.ts";
 export { certificateOf, verifiedCommonName } from "./verify-peer.ts";

@@ -17,4 +17,6 @@ export {
   X509Certificate,
   X509CertificateGenerator,
   X509Crl,
+  X509CrlGenerator,
+  X509CrlReason,
 } from "@peculiar/x509";

@@ -18,7 +18,7 @@ import {
   readCatalog,
 } from "../archive/index.ts";
 import { identitiesOf, type ObjectStore, openStore } from "../archive/store/index.ts";
-import type { ArchiveLocation } from "../cli/contexts/archive.ts";
+import type { ArchiveLocation } from "../cli/contexts/selection.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { shellWord } from "../cli/output/escape.ts";
 import type { Output } from "../cli/output/output.ts";

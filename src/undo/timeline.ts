@@ -1,7 +1,7 @@
 /** Joins the two sources of the past: it reads from the cluster, and from the archive what the cluster has compacted. */
 
 import { resolve } from "node:path";
-import { type ArchiveFlagValues, type ArchiveLocation, selectArchive } from "../cli/contexts/archive.ts";
+import { type ArchiveFlagValues, type ArchiveLocation, resolveCluster } from "../cli/contexts/selection.ts";
 import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
 import { ExplainedError } from "../cli/errors/explained-error.ts";
 import type { Connected } from "../cli/index.ts";
@@ -58,7 +58,7 @@ export class Timeline implements ChangeSource {
     flags: ArchiveFlagValues,
     options: Pick<TimelineOptions, "out" | "needsCluster" | "isSilent">,
   ): Promise<Timeline> {
-    const archive = await selectArchive(flags, process.env);
+    const { archive } = await resolveCluster(flags, process.env);
     return new Timeline({ ...options, client: connected.client, archive, namespace: namespaceOf(connected) });
   }
 

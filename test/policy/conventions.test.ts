@@ -61,7 +61,8 @@ const bans: readonly Ban[] = [
     nonMatches: ["createServerLog(options)"],
   },
   {
-    title: "uses private interfaces of Node only in lib/node-internals.ts, which probes them and has fallbacks",
+    title:
+      "uses private interfaces of Node only in lib/node-internals.ts, which probes them and has fallbacks",
     // The excluded names belong to grpc-js and oclif, which are pinned and bundled, and to DNS SRV records.
     pattern:
       /\._(?!isSecure|createSecureConnector|run\b|tcp\b)[a-z]|\b_[a-z]\w*\?:|node:_|process\.binding|owner_symbol|httpAllowHalfOpen|readableBuffer/,
@@ -87,6 +88,35 @@ const bans: readonly Ban[] = [
     except: ["src/lib/secure-random.ts", "src/client/transport/backoff.ts"],
     matches: ["Math.random()", "crypto.randomBytes(4)", "randomUUID()"],
     nonMatches: ["prng.below(6)"],
+  },
+  {
+    title:
+      "reads a cluster's credentials from the environment only in the resolver and in the client library",
+    pattern:
+      /\benvironmentSetting\((?!\w+, "ENDPOINTS"\))|[.["](METASTORE|ETCDCTL)_(CACERT|CERT|KEY|USER|PASSWORD|ARCHIVE|IDENTITY)("\]|\b(?![ "]))/,
+    appliesTo: (file) => file !== "src/lib/settings.ts",
+    except: ["src/cli/contexts/selection.ts", "src/client/client.ts"],
+    matches: ['environmentSetting(variables, "USER")', 'env["METASTORE_PASSWORD"]', "env.ETCDCTL_CERT;"],
+    nonMatches: ['environmentSetting(variables, "ENDPOINTS")', '"set METASTORE_PASSWORD"'],
+  },
+  {
+    title:
+      "gives commands the client's connect() only through ConnectedCommand, which applies the resolved settings",
+    pattern:
+      /(?<!typeof )import\("[./]+\/client\/index\.ts"\)(?!\.)|import (\* as \w+|\{[^}]*\bconnect\b[^}]*\}) from "[./]+\/client\/index\.ts"/,
+    appliesTo: (file) => file !== "src/index.ts",
+    // Otherwise the paths of imports are removed.
+    inComments: true,
+    // Completion and mirror call the resolver themselves. Discovery has its own flags, and the playground no credentials.
+    except: [
+      "src/cli/base-command.ts",
+      "src/cli/cluster/discovery.ts",
+      "src/cli/completion/complete.ts",
+      "src/commands/mirror.ts",
+      "src/commands/playground.ts",
+    ],
+    matches: ['await import("../client/index.ts");', 'import { connect, prefix } from "../client/index.ts"'],
+    nonMatches: ['typeof import("../client/index.ts")', 'import { prefix } from "../client/index.ts"'],
   },
   {
     title: "exits the process only in bin/",

@@ -142,12 +142,6 @@ securityContext: {{ toJson .Values.securityContext }}
 - { name: METASTORE_CERT, value: /etc/metastore/client/tls.crt }
 - { name: METASTORE_KEY, value: /etc/metastore/client/tls.key }
 {{- end }}
-{{- if .Values.auth.enabled }}
-- { name: METASTORE_USER, value: root }
-- name: METASTORE_PASSWORD
-  valueFrom:
-    secretKeyRef: { name: {{ quote .Values.auth.rootPasswordSecret }}, key: password }
-{{- end }}
 {{- end }}
 
 {{- define "metastore.cliMounts" -}}

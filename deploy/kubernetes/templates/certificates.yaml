@@ -61,7 +61,7 @@ metadata:
   namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "metastore.labels" $ | nindent 4 }}
 spec:
-  commonName: {{ $name }}-{{ $role }}
+  commonName: {{ eq $role "client" | ternary $.Values.tls.admin (print $name "-" $role) | quote }}
   secretName: {{ quote $secret }}
   privateKey: { algorithm: ECDSA, size: 256, rotationPolicy: Always }
   issuerRef: {{ eq $role "peer" | ternary $issuers.peer $issuers.client | toJson }}

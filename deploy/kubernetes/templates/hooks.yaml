@@ -44,10 +44,6 @@ member is down, because an upgrade with bad values stops there.
   (dict "root" . "name" "wait" "events" "post-install,post-upgrade,post-rollback" "weight" 0 "retries" 1
     "command" (list "metastore" "cluster" "health" "--members" $replicas "--wait" (printf "%ds" (int .Values.startupTimeoutSeconds))))
 }}
-{{- if .Values.auth.enabled }}
-{{- $jobs = append $jobs (dict "root" . "name" "enable-auth" "events" "post-install,post-upgrade,post-rollback" "weight" 2 "retries" 1
-    "command" (list "metastore" "auth" "enable" "--create-root" "--wait" "1m")) }}
-{{- end }}
 
 {{- range $jobs }}
 {{- $secrets := dict }}

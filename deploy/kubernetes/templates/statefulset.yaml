@@ -100,6 +100,14 @@ spec:
             - { name: ETCD_CERT_FILE, value: /etc/metastore/server/tls.crt }
             - { name: ETCD_KEY_FILE, value: /etc/metastore/server/tls.key }
             - { name: ETCD_TRUSTED_CA_FILE, value: /etc/metastore/server/ca.crt }
+            {{- if and .Values.tls.revocationList (not .Values.tls.certManager.enabled) }}
+            - { name: ETCD_CLIENT_CRL_FILE, value: /etc/metastore/server/ca.crl }
+            {{- end }}
+            - { name: ETCD_CLIENT_CERT_AUTH, value: "true" }
+            - { name: METASTORE_GATEWAY_CERT_AUTH, value: "true" }
+            {{- if not .Values.tls.allowPlaintext }}
+            - { name: METASTORE_INITIAL_ADMIN, value: {{ quote .Values.tls.admin }} }
+            {{- end }}
             {{- end }}
             {{- if .Values.backup.enabled }}
             - { name: METASTORE_BACKUP_MAX_AGE, value: {{ quote .Values.backup.maxAge }} }

@@ -4,14 +4,22 @@
  */
 
 import { createPrivateKey, X509Certificate } from "node:crypto";
-import { link, lstat, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { appendFile, link, lstat, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { isIP } from "node:net";
 import { join } from "node:path";
 import { UsageError } from "../../lib/errors.ts";
 import { createDirectoryDurably } from "../../lib/fs/file-operations.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
-import { type CertifiedKey, certificatesIn, generateCertificate } from "../../tls/index.ts";
+import {
+  type CertifiedKey,
+  certificatesIn,
+  generateCertificate,
+  generateRevocationList,
+} from "../../tls/index.ts";
+import { CRL_FILE } from "./certificate-info.ts";
 
+/** The record of all certificates that were issued in a directory. Each line has a serial number and a name. */
+const ISSUED_FILE = "ca.issued";
 const DAY_MS = 86_400_000;
 const CA_VALIDITY_DAYS = 3_650;
 /** How far a new certificate's start time is backdated, in case the clocks of other hosts are behind. */
@@ -76,7 +84,7 @@ type Issued<Made> = { readonly files: Made; readonly pair: CertifiedKey };
  * Creates a certificate and a key for each member or client in `owners`, and writes them to `folder`. Every
  * owner gets NAME.pem, signed by the client CA in ca.pem. A member also gets NAME-peer.pem, signed by the
  * peer CA in peer-ca.pem, so that a peer port that trusts only this CA rejects client certificates. A CA is
- * created if it is needed and does not exist.
+ * created if it is needed and does not exist, and so is an empty revocation list.
  *
  * @throws UsageError if, for example, a name is repeated, a CA cannot sign, or a file exists and
  *   `isOverwriting` is false.
@@ -120,9 +128,51 @@ export async function makeCertificates(
   }
   await createDirectory(folder);
   for (const ca of [clientCa, peerCa]) if (ca?.files.isNew) await writePair(ca.files, ca.pair, false);
+  if (!(await exists(join(folder, CRL_FILE))))
+    await replaceRevocationList(folder, () => generateRevocationList(clientCa.pair));
+  // Record the certificates first, so that none exists that cannot be revoked.
+  const lines = issued.map(
+    ({ files, pair }) => `${new X509Certificate(pair.cert).serialNumber} ${files.name}\n`,
+  );
+  await appendFile(join(folder, ISSUED_FILE), lines.join(""), { flush: true });
   for (const { files, pair } of issued) await writePair(files, pair, isOverwriting);
   await new NodeFs().syncDirectory(folder);
   return { ca: clientCa.files, peerCa: peerCa?.files, certificates: issued.map(({ files }) => files) };
+}
+
+/** Returns the serial numbers of the certificates that `makeCertificates` has issued for `name` in `folder`. */
+export async function issuedSerials(name: string, folder: string): Promise<string[]> {
+  const path = join(folder, ISSUED_FILE);
+  const lines = (await exists(path)) ? (await readFile(path, "utf8")).split(/\r?\n/) : [];
+  return lines
+    .map((line) => line.split(" "))
+    .flatMap(([serial = "", owner]) => (owner === name ? [serial] : []));
+}
+
+/**
+ * Atomically replaces the revocation list in `folder` with the result of `generate`. The temporary file exists while
+ * `generate` runs and serves as a lock, so that concurrent commands cannot drop each other's entries.
+ *
+ * @throws UsageError if the temporary file exists.
+ */
+export async function replaceRevocationList(folder: string, generate: () => Promise<Buffer>): Promise<void> {
+  const path = join(folder, CRL_FILE);
+  const tempPath = `${path}.new`;
+  await writeFile(tempPath, "", { mode: 0o644, flag: "wx" }).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== "EEXIST") throw error;
+    throw new UsageError(
+      `another process is changing ${path}`,
+      `run this command again; if no other cert command is running, first delete ${tempPath}`,
+    );
+  });
+  try {
+    await writeFile(tempPath, await generate(), { flush: true });
+    await rename(tempPath, path);
+  } catch (error) {
+    await rm(tempPath, { force: true });
+    throw error;
+  }
+  await new NodeFs().syncDirectory(folder);
 }
 
 function pathsOf(folder: string, file: string): { certPath: string; keyPath: string } {
@@ -178,7 +228,7 @@ async function assertNotExisting(paths: readonly string[]): Promise<void> {
  * @throws UsageError if only one file exists, a file is unreadable, the key does not match or the CA has
  *   expired.
  */
-async function readCa(certPath: string, keyPath: string): Promise<CertifiedKey | undefined> {
+export async function readCa(certPath: string, keyPath: string): Promise<CertifiedKey | undefined> {
   const [hasCert, hasKey] = [await exists(certPath), await exists(keyPath)];
   if (!hasCert && !hasKey) return undefined;
   if (!hasCert || !hasKey) {

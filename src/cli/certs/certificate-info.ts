@@ -2,13 +2,15 @@
 
 import { X509Certificate } from "node:crypto";
 import { readdir, readFile, stat } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { UsageError } from "../../lib/errors.ts";
 import { countText } from "../../lib/text/format.ts";
-import { certificatesIn, incompatibilitiesOf } from "../../tls/index.ts";
+import { certificatesIn, incompatibilitiesOf, readRevocationList } from "../../tls/index.ts";
 import type { JsonRecord } from "../output/json-records.ts";
 
 const DAY_MS = 86_400_000;
+/** The revocation list of a directory. It covers the certificates of both CAs, because members compare only serial numbers. */
+export const CRL_FILE = "ca.crl";
 /** Paths of a member's self-signed certificates, relative to its data directory. */
 const SELF_SIGNED_PATHS = ["fixtures/client/cert.pem", "fixtures/peer/cert.pem"];
 
@@ -20,20 +22,44 @@ export interface CertificateInfo {
   readonly hosts: readonly string[];
   readonly expiresWallMs: number;
   readonly certificate: X509Certificate;
+  /** Whether the revocation list in the directory of the file lists the certificate. */
+  readonly isRevoked: boolean;
 }
 
 /**
  * Returns the certificates in a PEM file, a directory of PEM files, or a member's data directory.
- * @throws UsageError if the path or one of its certificate files cannot be read, if a certificate cannot be
- *   parsed, or if no certificate is found.
+ * @throws UsageError if the path or one of its certificate files cannot be read, if a certificate or the
+ *   revocation list cannot be parsed, or if no certificate is found.
  */
 export async function certificatesAt(path: string): Promise<CertificateInfo[]> {
-  const found = (await Promise.all((await filesAt(path)).map(readCertificates))).flat();
+  const files = await filesAt(path);
+  const list = await revocationListIn(files.includes(path) ? dirname(path) : path);
+  const found = (await Promise.all(files.map((file) => readCertificates(file, list?.serials)))).flat();
   if (found.length > 0) return found;
   throw new UsageError(
     `no certificate found in ${path}`,
     "specify a PEM file, or a directory that contains PEM files",
   );
+}
+
+/**
+ * Reads the revocation list in `folder`. Returns undefined if there is none.
+ * @throws UsageError if the list is unreadable or corrupt.
+ */
+export async function revocationListIn(
+  folder: string,
+): Promise<{ readonly contents: Buffer; readonly serials: ReadonlySet<string> } | undefined> {
+  const path = join(folder, CRL_FILE);
+  try {
+    const contents = await readFile(path);
+    return { contents, serials: await readRevocationList(contents) };
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
+    throw new UsageError(
+      `cannot read the revocation list ${path}: ${(error as Error).message}`,
+      "replace the file with an intact copy, such as that of a member",
+    );
+  }
 }
 
 async function filesAt(path: string): Promise<string[]> {
@@ -54,7 +80,7 @@ async function filesAt(path: string): Promise<string[]> {
   }
 }
 
-async function readCertificates(path: string): Promise<CertificateInfo[]> {
+async function readCertificates(path: string, revoked?: ReadonlySet<string>): Promise<CertificateInfo[]> {
   const contents = await readFile(path).catch(({ message }: Error) => {
     throw new UsageError(
       `cannot read ${path}: ${message}`,
@@ -63,7 +89,8 @@ async function readCertificates(path: string): Promise<CertificateInfo[]> {
   });
   return certificatesIn(contents).map((pem) => {
     const certificate = parse(pem, path);
-    return { path, certificate, ...summarize(certificate) };
+    const isRevoked = revoked?.has(certificate.serialNumber) ?? false;
+    return { path, certificate, isRevoked, ...summarize(certificate) };
   });
 }
 
@@ -72,7 +99,7 @@ export function summarize({
   subject,
   subjectAltName,
   validTo,
-}: X509Certificate): Omit<CertificateInfo, "path" | "certificate"> {
+}: X509Certificate): Omit<CertificateInfo, "path" | "certificate" | "isRevoked"> {
   return {
     name: /^CN=(.*)$/m.exec(subject)?.[1] ?? subject.replaceAll("\n", ", "),
     hosts: (subjectAltName ?? "")
@@ -107,14 +134,21 @@ export function certificateProblems(
 export const certificateHeaders = ["FILE", "NAME", "HOSTS", "EXPIRES", "REMAINING"] as const;
 
 export function certificateRow(
-  { path, name, hosts, expiresWallMs }: CertificateInfo,
+  { path, name, hosts, expiresWallMs, isRevoked }: CertificateInfo,
   wallMs: number,
 ): string[] {
   const days = Math.floor((expiresWallMs - wallMs) / DAY_MS);
   const left = expiresWallMs <= wallMs ? "expired" : countText(days, "day");
-  return [path, name, hosts.join(",") || "-", new Date(expiresWallMs).toISOString().slice(0, 10), left];
+  const date = new Date(expiresWallMs).toISOString().slice(0, 10);
+  return [path, name, hosts.join(",") || "-", date, isRevoked ? "revoked" : left];
 }
 
-export function certificateRecord({ path, name, hosts, expiresWallMs }: CertificateInfo): JsonRecord {
-  return { file: path, name, hosts: [...hosts], ends: new Date(expiresWallMs).toISOString() };
+export function certificateRecord({
+  path,
+  name,
+  hosts,
+  expiresWallMs,
+  isRevoked,
+}: CertificateInfo): JsonRecord {
+  return { file: path, name, hosts: [...hosts], ends: new Date(expiresWallMs).toISOString(), isRevoked };
 }

@@ -8,7 +8,7 @@ import { resolve } from "node:path";
 import { type Environment, environmentSetting } from "../../lib/settings.ts";
 import type { ConnectionFlagValues } from "../flags.ts";
 import { shellWord } from "../output/escape.ts";
-import { withoutClusterVariables } from "./selection.ts";
+import { resolveCluster } from "./selection.ts";
 
 /**
  * Finds the commands in a hint that connect to a cluster, such as `metastore member list`, and captures them.
@@ -62,11 +62,20 @@ export function withConnectionFlags(
 
 /**
  * Returns the environment variables for a child process, so that `metastore` commands in it connect to the
- * cluster that `flags` select. The user, password and timeout flags are not passed on.
+ * cluster that `flags` select. The user, password and timeout flags are not passed on, nor are the
+ * credentials of other clusters.
  */
-export function childEnvironment(flags: ConnectionFlagValues, variables: Environment): Environment {
+export async function childEnvironment(
+  flags: ConnectionFlagValues,
+  variables: Environment,
+): Promise<Environment> {
   const { context, config, endpoints, cacert, cert, key } = flags;
-  const isOverridden = context && !endpoints && environmentSetting(variables, "ENDPOINTS");
+  const { environment, name } = await resolveCluster(flags, variables);
+  // etcdctl in the child needs its variables. Only a context requires their removal, because ETCDCTL_ENDPOINTS overrides it.
+  const isEtcdctlKept = name === undefined || !variables["ETCDCTL_ENDPOINTS"];
+  const ofEtcdctl = Object.entries(variables).filter(
+    ([each]) => isEtcdctlKept && each.startsWith("ETCDCTL_"),
+  );
   const given = Object.entries({
     METASTORE_CONTEXT: context,
     METASTORE_CONFIG: config && resolve(config),
@@ -76,5 +85,5 @@ export function childEnvironment(flags: ConnectionFlagValues, variables: Environ
     METASTORE_KEY: key && resolve(key),
     METASTORE_INSECURE_SKIP_TLS_VERIFY: flags["insecure-skip-tls-verify"]?.toString(),
   }).filter((entry): entry is [string, string] => Boolean(entry[1]));
-  return { ...(isOverridden ? withoutClusterVariables(variables) : variables), ...Object.fromEntries(given) };
+  return { ...environment, ...Object.fromEntries([...ofEtcdctl, ...given]) };
 }

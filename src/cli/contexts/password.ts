@@ -19,10 +19,10 @@ const passwords = new Map<string, string>();
  * reads its input from stdin.
  * @throws ExitWith (exit code 130) on Ctrl-C or Escape.
  */
-export async function promptForPassword(user: string): Promise<string | undefined> {
+export async function promptForPassword(user: string, label = "Password"): Promise<string | undefined> {
   if (!canPrompt() || openedStdin() !== undefined) return undefined;
   const prompts = await import("@clack/prompts");
-  const message = withClusterName(`Password for ${user}`);
+  const message = withClusterName(`${label} for ${user}`);
   const password = await prompts.password({ message, output: process.stderr, withGuide: false });
   if (prompts.isCancel(password)) throw new ExitWith(exitCode.interrupted);
   return password ?? "";

@@ -137,7 +137,7 @@ export function diagnoseHandshake(
     if (problem !== undefined) return { why: "the server rejected the client certificate", hint: problem };
     return {
       why: `the server requires a client certificate, ${tls?.cert === undefined ? "but none was given" : "and rejected the one given"}`,
-      hint: "pass --cert FILE --key FILE with a certificate signed by the CA in the server's --trusted-ca-file",
+      hint: "pass --cert FILE --key FILE with a certificate signed by the CA in the server's --trusted-ca-file that is neither expired nor revoked",
     };
   }
   switch (verifyError) {

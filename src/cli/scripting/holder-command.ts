@@ -66,6 +66,7 @@ export abstract class HolderCommand extends ConnectedCommand {
     const ttlMs = parseTtlMs(flags.ttl ?? "10s");
     const limit = flags.wait === undefined ? {} : { waitMs: parseDuration(flags.wait) };
     const { client } = await this.connect(flags);
+    const environment = await childEnvironment(flags, process.env);
     // A contender waits through outages, so this call reports a cluster that is unreachable from the start.
     await client.ready();
     const signal = this.#takeOverSignals();
@@ -81,7 +82,7 @@ export abstract class HolderCommand extends ConnectedCommand {
         lock,
         ttlMs,
         out,
-        environment: childEnvironment(flags, process.env),
+        environment,
         ...guarded,
       });
       // A shell stops a script or a loop on Ctrl-C only if the running program dies of SIGINT.

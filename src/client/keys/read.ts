@@ -1,8 +1,8 @@
 /** Reads a single key for the high-level API. */
 
 import { type Bytes, checkKey, KeyRange, oneKey } from "../kv/key.ts";
-import type { KeyValue } from "../kv/key-value.ts";
-import type { RangeOptions } from "../kv/requests.ts";
+import { type KeyValue, toKeyValue } from "../kv/key-value.ts";
+import { type RangeOptions, toRangeRequest } from "../kv/requests.ts";
 import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { checkOptions, kinds, type OptionKinds } from "../validate.ts";
@@ -35,6 +35,14 @@ export async function readKey(scope: Scope, key: Bytes, options: GetOptions): Pr
   checkKey("get", key);
   checkOptions("get", options, getOptionKinds);
   checkAt("get", options);
+  if (options.at === undefined && !options.revision) {
+    const request = scope.prefix.addTo(
+      toRangeRequest(oneKey(key), { serializable: options.serializable ?? false }),
+    );
+    const response = await scope.run("get", key, () => scope.parts.getCombiner.get(request, options));
+    return toKeyValue(scope.prefix.removeFrom(response).kvs[0]);
+  }
+  // A read of the past is not combined with others, because a compacted revision would fail them all.
   const { at, ...rangeOptions } = options;
   const read = async () => {
     if (at === undefined) return scope.kv.range(oneKey(key), rangeOptions);

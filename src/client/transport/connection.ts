@@ -95,6 +95,21 @@ function repeatCancellation<Properties extends { readonly call: { cancel(): void
   return properties;
 }
 
+/**
+ * Runs `start` without capturing stack traces. grpc-js captures one for every call in case the call fails, which is
+ * expensive. The client never reports that trace.
+ */
+function withoutStackTraces<T>(start: () => T): T {
+  const { stackTraceLimit } = Error;
+  // Unlike an assignment, this does not throw with --frozen-intrinsics.
+  Reflect.set(Error, "stackTraceLimit", 0);
+  try {
+    return start();
+  } finally {
+    Reflect.set(Error, "stackTraceLimit", stackTraceLimit);
+  }
+}
+
 const identity = (bytes: Buffer): Buffer => bytes;
 const noBytes = Buffer.alloc(0);
 
@@ -266,7 +281,9 @@ export class Connection {
         }
         resolve({ bytes: response!, historyId });
       };
-      const call = client.makeUnaryRequest(path, identity, identity, request, metadata, options, onResponse);
+      const call = withoutStackTraces(() =>
+        client.makeUnaryRequest(path, identity, identity, request, metadata, options, onResponse),
+      );
       call.on("metadata", (headers: Metadata) => {
         historyId = historyIn(headers);
       });

@@ -32,6 +32,8 @@ export interface CallTarget {
    * authenticated.
    */
   readonly onSend?: () => void;
+  /** If set, the call updates this object instead of publishing a message of its own on the tracing channel. */
+  readonly progress?: CallProgress;
 }
 
 /** Sends unary calls. */
@@ -110,6 +112,7 @@ export class UnaryCaller {
     if (!this.#isAllowedWhileClosing) this.#inFlight.assertOpen();
     this.#inFlight.begin();
     try {
+      if (options.progress) return await this.#retry(method, request, options, isRead, options.progress);
       return await traceCall(method.path, (progress) =>
         this.#retry(method, request, options, isRead, progress),
       );

@@ -1,22 +1,14 @@
 /** Implements `metastore auth enable`, which turns authentication on for the cluster. */
 
 import { Flags } from "@oclif/core";
-import {
-  type Connected,
-  ConnectedCommand,
-  ExplainedError,
-  type Output,
-  retryFor,
-  waitFlag,
-  withNewClient,
-} from "../../cli/index.ts";
-import type { MetaStoreClient, MetaStoreError } from "../../client/index.ts";
+import { type Connected, ConnectedCommand, ExplainedError, type Output } from "../../cli/index.ts";
+import type { MetaStoreError } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 
 export default class AuthEnable extends ConnectedCommand {
   static override summary = "Enable authentication.";
   static override description =
-    `A user named root with the root role must exist first: use --create-root, or run "metastore user add root:PASSWORD" and "metastore user grant root root". The permissions of other users come from their roles.
+    `A user named root with the root role must exist first: use --create-root, or run "metastore user add root:PASSWORD" and "metastore user grant root root". The permissions of other users come from their roles. Users and roles that anyone added while authentication was disabled stay valid, so review them afterwards. To create a cluster with authentication enabled, use "metastore serve --initial-admin".
 
 With --create-root, the command can be run any number of times. If authentication is already enabled, it changes nothing, and exits with code 5 unless root has the given password.`;
   static override examples = [
@@ -28,24 +20,20 @@ With --create-root, the command can be run any number of times. If authenticatio
       description:
         "First create the user root, with the root role and the password given for --user root. While authentication is disabled, this replaces an existing root user.",
     }),
-    wait: waitFlag({
-      description: "With --create-root, how long to retry while the cluster is unavailable. Default: 0.",
-      dependsOn: ["create-root"],
-    }),
   };
 
   protected override async execute(): Promise<void> {
     const { flags } = await this.parse(AuthEnable);
     const out = this.outputFor(flags);
     const connected = await this.connect(flags);
-    if (flags["create-root"]) await enableWithRoot(connected, flags.wait ?? 0, out);
+    if (flags["create-root"]) await enableWithRoot(connected, out);
     else await connected.client.auth.enable();
     if (out.isJson) await out.json({ enabled: true });
     else await out.line("authentication is enabled");
   }
 }
 
-async function enableWithRoot(connected: Connected, waitMs: number, out: Output): Promise<void> {
+async function enableWithRoot(connected: Connected, out: Output): Promise<void> {
   const { name, password } = connected.options.user ?? {};
   if (name !== "root" || typeof password !== "string" || password === "") {
     throw new UsageError(
@@ -53,8 +41,9 @@ async function enableWithRoot(connected: Connected, waitMs: number, out: Output)
       "add --user root and --password-file, or set METASTORE_USER=root and METASTORE_PASSWORD",
     );
   }
-  // A client authenticates before its first call, so reading the status also verifies the password.
-  const attempt = async ({ auth }: MetaStoreClient): Promise<void> => {
+  const { auth } = connected.client;
+  try {
+    // A client authenticates before its first call, so reading the status also verifies the password.
     if ((await auth.status()).isEnabled) return;
     // A password change would have no effect on a user that was created without a password. Unlike a password change,
     // the deletion is also rejected if another client has just enabled authentication.
@@ -65,9 +54,6 @@ async function enableWithRoot(connected: Connected, waitMs: number, out: Output)
     await auth.userAdd(name, password);
     await auth.userGrantRole(name, "root");
     await auth.enable();
-  };
-  try {
-    await retryFor(waitMs, connected, () => withNewClient(connected, attempt));
   } catch (error) {
     if ((error as MetaStoreError).etcdCode !== "authFailed") throw error;
     throw new ExplainedError(error as MetaStoreError, {

@@ -14,6 +14,8 @@ export default class CertInit extends BaseCommand {
 
 The client CA (ca.pem) signs NAME.pem, and the peer CA (peer-ca.pem) signs NAME-peer.pem, so that a client cannot act as a member. An existing CA is reused and never replaced. Keep ca.key and peer-ca.key away from the members, because they can sign further certificates.
 
+The command also creates ca.crl, an empty revocation list for --client-crl-file and --peer-crl-file, and records each certificate in ca.issued, so that cert revoke finds it later.
+
 Running members reload their certificates automatically. To renew certificates, run this command again with --overwrite.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3 admin",

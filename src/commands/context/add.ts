@@ -4,11 +4,12 @@ import { resolve } from "node:path";
 import { Args, Flags, type Interfaces } from "@oclif/core";
 import { type Context, contextColors, contextProblem } from "../../cli/contexts/context.ts";
 import { configFlags, configPath, contextRecord, updateConfig } from "../../cli/contexts/index.ts";
-import { skipVerifyVariable, toTlsOptions } from "../../cli/flags.ts";
+import { resolveCluster } from "../../cli/contexts/selection.ts";
+import { toTlsOptions } from "../../cli/flags.ts";
 import { BaseCommand, withProgramName } from "../../cli/index.ts";
 import { parseEndpoints } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { type Environment, environmentSetting } from "../../lib/settings.ts";
+import type { Environment } from "../../lib/settings.ts";
 
 const file = (description: string) => Flags.string({ description, helpValue: "<file>" });
 
@@ -68,20 +69,16 @@ async function toContext(
   flags: Interfaces.InferredFlags<typeof contextFlags>,
   variables: Environment,
 ): Promise<Context> {
-  const environment = flags["from-etcdctl-env"] ? variables : {};
-  const path = (flag: "cacert" | "cert" | "key"): string | undefined => {
-    const given = flags[flag] ?? environmentSetting(environment, flag.toUpperCase());
-    return given && resolve(given);
-  };
-  const endpoints = flags.endpoints?.join(",") ?? environmentSetting(environment, "ENDPOINTS");
+  const cluster = await resolveCluster(
+    { ...flags, context: null, identity: flags.identity === undefined ? undefined : [flags.identity] },
+    flags["from-etcdctl-env"] ? variables : {},
+  );
+  const { endpoints, tls } = cluster;
   if (endpoints === undefined) throw new UsageError("a context needs endpoints", "add --endpoints HOST:PORT");
   parseEndpoints(endpoints);
-  const insecureSkipVerify =
-    flags["insecure-skip-tls-verify"] || skipVerifyVariable(environment) || undefined;
-  const tls = { ca: path("cacert"), cert: path("cert"), key: path("key"), insecureSkipVerify };
-  const hasTls = (await toTlsOptions(flags, { environment, context: {} })) !== undefined;
-  const archive = flags.archive ?? (environment["METASTORE_ARCHIVE"] || undefined);
-  const identity = flags.identity ?? (environment["METASTORE_IDENTITY"] || undefined);
+  await toTlsOptions(cluster);
+  const absolute = (path: string | undefined) => path && resolve(path);
+  const [archive, identity] = [cluster.archive?.url, cluster.archive?.identity[0]];
   if (archive !== undefined) {
     const { identitiesOf, parseLocation } = await import("../../archive/store/index.ts");
     parseLocation(archive);
@@ -89,19 +86,24 @@ async function toContext(
   }
   const context = {
     endpoints: endpoints.split(",").flatMap((each) => each.trim() || []),
-    tls: hasTls ? tls : undefined,
-    user: flags.user ?? environmentSetting(environment, "USER")?.split(":")[0],
+    tls: tls && {
+      ca: absolute(tls.ca),
+      cert: absolute(tls.cert),
+      key: absolute(tls.key),
+      insecureSkipVerify: tls.insecureSkipVerify || undefined,
+    },
+    user: flags.user ?? cluster.user?.name,
     passwordCommand: flags["password-command"],
     archive:
       archive === undefined
         ? undefined
         : {
             url: archive.includes("://") ? archive : resolve(archive),
-            identity: identity && resolve(identity),
+            identity: absolute(identity),
           },
     namespace: flags.namespace,
     readOnly: flags["read-only"] || undefined,
-    timeout: flags.timeout ?? environmentSetting(environment, "TIMEOUT", "COMMAND_TIMEOUT"),
+    timeout: cluster.timeout,
     color: flags.color,
   };
   const problem = contextProblem(name, context);
@@ -113,7 +115,7 @@ async function toContext(
 export default class ContextAdd extends BaseCommand {
   static override summary = "Save a cluster's connection settings under a name.";
   static override description =
-    `Use the context for one command with --context NAME, or for all commands with \`context use NAME\`. Flags and variables override the settings of a context. A context's user, password and client certificate are never sent to servers from --endpoints or METASTORE_ENDPOINTS.
+    `Use the context for one command with --context NAME, or for all commands with \`context use NAME\`. Flags override the settings of a context. METASTORE_* variables do so only for the context that commands use by default. A context's user, password and client certificate are never sent to servers from --endpoints or METASTORE_ENDPOINTS.
 
 If the context has a user but no password command, commands ask for the password on a terminal.`;
   static override examples = [

@@ -1,16 +1,17 @@
 /** Implements `metastore user add`, which creates a user. */
 
 import { Args, Flags } from "@oclif/core";
-import { ConnectedCommand, newPasswordFlags, newPasswordOf } from "../../cli/index.ts";
+import { ConnectedCommand, keyFlag, keyText, newPasswordFlags, newPasswordOf } from "../../cli/index.ts";
+import { UsageError } from "../../lib/errors.ts";
 
 export default class UserAdd extends ConnectedCommand {
   static override summary = "Add a user.";
   static override description =
-    "A user without a password authenticates with a client certificate whose common name is the user name. This requires servers that run with --client-cert-auth.";
+    "On a terminal, the command asks for the password. A user without a password authenticates with a client certificate whose common name is the user name. This requires servers that run with --client-cert-auth.";
   static override examples = [
+    "<%= config.bin %> <%= command.id %> alice",
     "<%= config.bin %> <%= command.id %> alice --new-password-file alice.txt",
-    "<%= config.bin %> <%= command.id %> alice:secret",
-    "<%= config.bin %> <%= command.id %> server-7 --no-password",
+    "<%= config.bin %> <%= command.id %> webapp --no-password --prefix webapp/",
   ];
   static override args = {
     name: Args.string({ required: true, ignoreStdin: true, description: "User name, or name:password." }),
@@ -21,19 +22,43 @@ export default class UserAdd extends ConnectedCommand {
       description: "Create the user without a password, for certificate authentication only.",
       exclusive: ["new-password-file"],
     }),
+    prefix: keyFlag({
+      description:
+        "Let the user read and write the keys with this prefix, through a new role that has the user's name.",
+      helpValue: "<prefix>",
+    }),
   };
 
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(UserAdd);
     const out = this.outputFor(flags);
+    const { prefix } = flags;
+    if (prefix?.length === 0)
+      throw new UsageError(
+        "--prefix is empty, which would give the user access to every key",
+        'name a prefix, or grant such access with "metastore role grant"',
+      );
+    const { client, library } = await this.connect(flags);
     const { name, password } = await newPasswordOf(
       args.name,
       flags["new-password-file"],
       flags["no-password"],
     );
-    const { client } = await this.connect(flags);
+    // An existing role may allow more than the prefix, and the role root allows everything even if it does not exist.
+    if (prefix !== undefined && ["root", ...(await client.auth.roleList())].includes(name))
+      throw new UsageError(
+        `cannot use --prefix: the role ${name} already exists`,
+        'leave out --prefix and run "metastore user grant", or first run "metastore role remove"',
+      );
     await client.auth.userAdd(name, password);
-    if (out.isJson) await out.json({ user: name, added: true });
-    else await out.line(`user ${name} added`);
+    if (prefix !== undefined) {
+      await client.auth.roleAdd(name);
+      await client.auth.roleGrantPermission(name, "readWrite", library.prefix(prefix));
+      await client.auth.userGrantRole(name, name);
+    }
+    if (out.isJson) return await out.json({ user: name, added: true, ...(prefix && { role: name }) });
+    await out.line(`user ${name} added`);
+    if (prefix !== undefined)
+      await out.line(`role ${name} may read and write every key that starts with ${keyText(prefix)}`);
   }
 }

@@ -5,11 +5,12 @@ import { ConnectedCommand, newPasswordFlags, newPasswordOf } from "../../cli/ind
 
 export default class UserPassword extends ConnectedCommand {
   static override summary = "Change a user's password.";
-  static override description = "Clients that authenticated with the old password must authenticate again.";
+  static override description =
+    "On a terminal, the command asks for the new password. Clients that authenticated with the old password must authenticate again.";
   static override hiddenAliases = ["user:passwd"];
   static override examples = [
+    "<%= config.bin %> <%= command.id %> alice",
     "<%= config.bin %> <%= command.id %> alice --new-password-file alice.txt",
-    "<%= config.bin %> <%= command.id %> alice:secret",
   ];
   static override args = {
     name: Args.string({ required: true, ignoreStdin: true, description: "User name, or name:password." }),
@@ -19,8 +20,8 @@ export default class UserPassword extends ConnectedCommand {
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(UserPassword);
     const out = this.outputFor(flags);
-    const { name, password } = await newPasswordOf(args.name, flags["new-password-file"]);
     const { client } = await this.connect(flags);
+    const { name, password } = await newPasswordOf(args.name, flags["new-password-file"]);
     await client.auth.userChangePassword(name, password ?? "");
     if (out.isJson) await out.json({ user: name, changed: true });
     else await out.line(`password of ${name} changed`);

@@ -46,7 +46,11 @@ export interface Histogram {
 }
 
 /** The ways in which strangers can use a member's ports. Each is a label of `metastore_exposed` and a finding of `doctor`. */
-export const exposures = ["client-port-unencrypted", "client-port-unauthenticated", "peer-port-unauthenticated"] as const;
+export const exposures = [
+  "client-port-unencrypted",
+  "client-port-unauthenticated",
+  "peer-port-unauthenticated",
+] as const;
 
 export type Exposure = (typeof exposures)[number];
 

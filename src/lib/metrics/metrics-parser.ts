@@ -85,7 +85,8 @@ export function parseMetrics(text: string): MemberMetrics {
     compactedAtSeconds: scalar(families.compactedAtSeconds),
     startedAtSeconds: scalar(families.startedAtSeconds),
     metastoreVersion: versionPattern.exec(text)?.[1],
-    exposures: risks.length === 0 ? undefined : risks.flatMap(([, risk, value]) => (value === "1" ? risk! : [])),
+    exposures:
+      risks.length === 0 ? undefined : risks.flatMap(([, risk, value]) => (value === "1" ? risk! : [])),
     fsync: toHistogram(buckets.get(`${histograms.fsync}_bucket`)),
     peerRoundTrip: toHistogram(buckets.get(`${histograms.peerRoundTrip}_bucket`)),
   };

@@ -3,9 +3,9 @@
  * file.
  */
 
-import type { OriginPolicy } from "../../lib/origin-check.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
+import type { OriginPolicy } from "../../lib/origin-check.ts";
 import { flags, type Settings } from "./flags/flags.ts";
 import type { LogLevel } from "./flags/logging.ts";
 import { atLeastMs } from "./flags/parsers.ts";
@@ -125,7 +125,10 @@ export function loadConfig(input: ConfigInput): Config {
       origins: settings.corsOrigins.map((each) =>
         /^https?:/i.test(each) && URL.canParse(each) ? new URL(each).origin : each,
       ),
-      hosts: [...memberHostsOf(topology), ...(values.isSet(flags.hostWhitelist) ? settings.hostWhitelist : [])],
+      hosts: [
+        ...memberHostsOf(topology),
+        ...(values.isSet(flags.hostWhitelist) ? settings.hostWhitelist : []),
+      ],
       isHostAlwaysChecked: !settings.hostWhitelist.includes("*"),
     },
     isHeaderDebugged: (input.env["GODEBUG"] ?? "").split(",").includes("http2debug=2"),
@@ -158,6 +161,12 @@ function assertConsistent(settings: Settings): void {
       `--election-timeout[${electionTimeoutMs}ms] should be at least as 5 times as ` +
         `--heartbeat-interval[${heartbeatIntervalMs}ms]`,
       `Set --election-timeout=${5 * heartbeatIntervalMs} or more, or lower --heartbeat-interval.`,
+    );
+  }
+  if (settings.initialAdmin !== undefined && !settings.isCertificateUser) {
+    throw new UsageError(
+      "--initial-admin needs --client-cert-auth, because the administrator has no password",
+      "Add --client-cert-auth, or remove --initial-admin.",
     );
   }
   if (settings.isGatewayCertificateUser && !settings.isCertificateUser) {

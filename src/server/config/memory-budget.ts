@@ -136,7 +136,10 @@ export function oldGenerationBytes(heapLimitBytes: number, nodeOptions: string):
   );
   return mebibytes > 0
     ? Math.min(heapLimitBytes, mebibytes * MIB)
-    : Math.max(Math.floor(heapLimitBytes * OLD_GENERATION_SHARE), heapLimitBytes - YOUNG_GENERATION_BYTES_MAX);
+    : Math.max(
+        Math.floor(heapLimitBytes * OLD_GENERATION_SHARE),
+        heapLimitBytes - YOUNG_GENERATION_BYTES_MAX,
+      );
 }
 
 /**

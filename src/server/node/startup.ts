@@ -1,12 +1,13 @@
 /**
- * The steps that bring a member from a recovered log to serving clients: replay the log, find or become the leader, begin
- * the history of a new cluster, and publish the member's name and client URLs.
+ * The steps that bring a member from a recovered log to serving clients: replay the log, find or become the leader, enable
+ * authentication and begin the history of a new cluster, and publish the member's name and client URLs.
  */
 
 import { RequestError } from "../../lib/errors.ts";
-import { type HistoryRecord, newHistoryId, revisionFloorAt } from "../../lib/history.ts";
+import { type HistoryRecord, historyReason, newHistoryId, revisionFloorAt } from "../../lib/history.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Logger } from "../../lib/logger.ts";
+import { authChange, memberItself, ROOT } from "../auth/index.ts";
 import { type HardState, RawNode, role } from "../raft/index.ts";
 import { encodeCommand, noCommandId } from "../state/index.ts";
 import type { MemberNode } from "./node.ts";
@@ -73,13 +74,20 @@ export async function catchUp(node: MemberNode): Promise<void> {
   node.snapshotter.started();
 }
 
-/** Waits until the history is no longer pending. Every member of a new cluster waits here, so the one that leads proposes the record. */
+/**
+ * Waits until the history is no longer pending. Every member of a new cluster waits here, so the one that leads proposes the
+ * record. With --initial-admin, the leader enables authentication first, so that no member ever serves a client without it.
+ */
 async function awaitHistory(node: MemberNode): Promise<void> {
   const { raft, raftLoop, state, prng, log } = node;
+  const { initialAdmin } = node.settings;
   let proposedTerm = 0;
   while (state.histories.isPending) {
     if (node.isEnded) throw new RequestError("stopped");
-    if (raft.isLeader && raft.term !== proposedTerm) {
+    const isNew = state.histories.stored.pending?.reason === historyReason.bootstrap;
+    if (raft.isLeader && isNew && initialAdmin !== undefined && !node.authorizer.users.isEnabled) {
+      await tryEnablingAuthentication(node, initialAdmin);
+    } else if (raft.isLeader && raft.term !== proposedTerm) {
       const timeMs = node.commitTimeProposer.clusterTimeMs();
       const record = state.histories.pendingRecord(newHistoryId(prng), timeMs, state.store.currentRevision);
       if (raft.propose(encodeCommand(noCommandId, { kind: "beginHistory", record })))
@@ -89,6 +97,26 @@ async function awaitHistory(node: MemberNode): Promise<void> {
     }
     await delay(node, HISTORY_POLL_MS);
   }
+}
+
+/**
+ * Adds the users root and `admin` with the root role and without passwords, and enables authentication. If a change is
+ * rejected or lost, this or the next leader repeats the call. The first login with a password adds the key that signs tokens.
+ */
+async function tryEnablingAuthentication({ proposer, log }: MemberNode, admin: string): Promise<void> {
+  const changes = [ROOT, admin].flatMap((name) => [
+    authChange("userAdd", { name, hasNoPassword: true }),
+    authChange("userGrantRole", { name, role: ROOT }),
+  ]);
+  for (const change of [...changes, authChange("enable")]) {
+    try {
+      await proposer.propose<"auth">({ kind: "auth", change }, memberItself);
+    } catch (error) {
+      if (!(error instanceof RequestError)) throw error;
+      if (error.code !== "userExists") return;
+    }
+  }
+  log.info("enabled authentication in the new cluster", { admin });
 }
 
 /** Warns if the first revision of a recovered cluster could not be derived from the clock. */

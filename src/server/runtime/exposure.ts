@@ -1,9 +1,9 @@
 /** Records whether strangers can use a member's ports, in the startup log and in a metric that `doctor` reads. */
 
 import { BlockList, isIPv6 } from "node:net";
+import { type Exposure, exposures } from "../../lib/api/member-sample.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Metrics } from "../../lib/metrics/metrics.ts";
-import { type Exposure, exposures } from "../../lib/api/member-sample.ts";
 import type { Config, ListenAddress, TlsConfig } from "../config/index.ts";
 
 const warnings: Record<Exposure, string> = {
@@ -22,22 +22,30 @@ loopback.addAddress("::1", "ipv6");
 /** Returns the listeners that have each kind of exposure. */
 export function exposedListeners(config: Config, isAuthEnabled: boolean): Record<Exposure, ListenAddress[]> {
   const { clientListeners, clientHttpListeners, keyApiListener, tls, peers } = config;
-  const clients = [...clientListeners, ...clientHttpListeners, ...(keyApiListener ? [keyApiListener] : [])].filter(
-    isPublic,
-  );
+  const clients = [
+    ...clientListeners,
+    ...clientHttpListeners,
+    ...(keyApiListener ? [keyApiListener] : []),
+  ].filter(isPublic);
   // With --rejoin, any user of this host could bypass authentication by joining with an empty directory.
   const includesLoopback = peers.isRejoining && isAuthEnabled;
   return {
     "client-port-unencrypted": clients.filter((at) => !isEncrypted(at)),
     "client-port-unauthenticated": clients.filter((at) => !isAuthEnabled && !requiresCertificate(at, tls)),
     "peer-port-unauthenticated": peers.listeners.filter(
-      (at) => (isPublic(at) || (includesLoopback && at.path === undefined)) && !requiresCertificate(at, peers.tls),
+      (at) =>
+        (isPublic(at) || (includesLoopback && at.path === undefined)) && !requiresCertificate(at, peers.tls),
     ),
   };
 }
 
 /** Logs a warning for each current exposure, and declares the metric, which follows changes of authentication. */
-export function reportExposure(config: Config, isAuthEnabled: () => boolean, metrics: Metrics, log: Logger): void {
+export function reportExposure(
+  config: Config,
+  isAuthEnabled: () => boolean,
+  metrics: Metrics,
+  log: Logger,
+): void {
   const current = () => exposedListeners(config, isAuthEnabled());
   for (const risk of exposures) {
     const listen = current()[risk].map(({ url }) => url);

@@ -1,7 +1,7 @@
 /** Starts the listeners and background tasks of a running member. See DESIGN.md. */
 
-export { reportExposure } from "./exposure.ts";
 export { type BackgroundTasks, startBackgroundTasks } from "./background-tasks.ts";
+export { reportExposure } from "./exposure.ts";
 export {
   type EarlyPorts,
   type Listeners,

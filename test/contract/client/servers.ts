@@ -24,11 +24,15 @@ export interface ContractServer {
   connectAsRoot(): MetaStoreClient;
 }
 
-const root = { name: "root", password: "root-password" };
+export const root = { name: "root", password: "root-password" };
 export const user = { name: "app", password: "app-password" };
 
-/** Defines the same tests twice: once for MetaStore and once for etcd. Each set of tests shares one server. */
-export function forEachServer(title: string, define: (server: ContractServer) => void): void {
+/** Defines the same tests twice: once for MetaStore and once for etcd. Each set of tests shares one server, which gets `flags`. */
+export function forEachServer(
+  title: string,
+  define: (server: ContractServer) => void,
+  flags: readonly string[] = [],
+): void {
   for (const kind of ["metastore", "etcd"] as const) {
     describe(`${title}, against ${kind === "etcd" ? "etcd" : "MetaStore"} with authentication`, function () {
       this.timeout(120_000);
@@ -46,7 +50,7 @@ export function forEachServer(title: string, define: (server: ContractServer) =>
         if (kind === "etcd") skipIf(this, findProgram("etcd") === undefined && "etcd is not on the PATH");
         else checkBuild();
         const folder = mkdtempSync(join(tmpdir(), "metastore-client-contract-"));
-        process = await ServerProcess.start({ kind, folder, flags: ["--bcrypt-cost", "4"] });
+        process = await ServerProcess.start({ kind, folder, flags: ["--bcrypt-cost", "4", ...flags] });
         await enableAuthentication(open({}));
       });
       afterEach(() => {

@@ -5,9 +5,11 @@ import { type MetaStoreClient, MetaStoreError, op, type RequestOp } from "../../
 import { OUTAGE_MS_MAX } from "./availability.ts";
 import { accounts } from "./checks.ts";
 import type { Fault } from "./faults.ts";
+import { registerPrefix } from "./gets.ts";
 
 export const expectedViolations: readonly RegExp[] = [
   /a read returned revision/,
+  /a get of .* returned revision/,
   /reported as not-applied, and applied 1 times/,
   /reported as applied, and applied 2 times/,
   /a transaction read a total balance/,
@@ -64,6 +66,11 @@ function breakCalls(client: MetaStoreClient): void {
   replace(client.kv, "range", async (range, key) => {
     const result = await range(key);
     return key === accounts[0] && isStale() ? { ...result, header: { revision: 2 } } : result;
+  });
+  const isLost = every(5);
+  replace(client, "get", async (get, key, options) => {
+    const kv = await get(key, options);
+    return String(key).startsWith(registerPrefix) && isLost() ? undefined : kv;
   });
   replace(client, "put", async (put, key, value) => {
     const result = await put(key, value);

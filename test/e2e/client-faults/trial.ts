@@ -22,6 +22,7 @@ import { startCalls } from "./calls.ts";
 import { accounts, applyChange, findViolations, TOTAL_BALANCE } from "./checks.ts";
 import { type AddressKind, ClientHost, clusterName } from "./client-host.ts";
 import type { Fault } from "./faults.ts";
+import { combinedGets, countCombinedGets, startGets } from "./gets.ts";
 import { startRecipes } from "./recipes.ts";
 import { clockKey, startStreams, toChange } from "./streams.ts";
 import { type Journal, Workload } from "./workload.ts";
@@ -77,12 +78,14 @@ export class Trial {
   /** Returns the violations. */
   async run(): Promise<string[]> {
     const journal = this.#journal;
+    countCombinedGets(journal);
     await this.#runCluster().catch((error) => {
       this.#log(`the run failed: ${error.message}`);
       journal.violations.push(`the run failed: ${error.stack}`);
     });
     return [
       ...journal.violations,
+      ...(this.counts.has(combinedGets) ? [] : ["the clients have combined no gets"]),
       ...findViolations(journal),
       ...findOverlaps(journal.holds),
       ...this.#lockHistory.violations,
@@ -114,7 +117,7 @@ export class Trial {
       await prepareStore(cluster.members[0]!);
       this.#recordHistory(direct);
       this.#log("the members are ready");
-      await this.#startClients(cluster, tls);
+      await this.#startClients(cluster, tls, direct);
       await this.#untilAllAcquire();
       sampler = setInterval(() => this.#sampleOutages(cluster), 100);
       await this.#injectFaults(cluster, direct);
@@ -143,7 +146,7 @@ export class Trial {
       .on("error", (error) => violations.push(`the history is incomplete: ${error.message}`));
   }
 
-  async #startClients(cluster: Cluster, tls: TlsOptions): Promise<void> {
+  async #startClients(cluster: Cluster, tls: TlsOptions, direct: MetaStoreClient): Promise<void> {
     for (const member of cluster.members) {
       this.witness.probe("write", 1_500, async () => {
         const { pid } = member.process;
@@ -164,6 +167,7 @@ export class Trial {
       this.workloads.set(host, workload);
       const client = workload.connect();
       startCalls(workload, client);
+      startGets(workload, client, direct);
       startRecipes(workload, client);
       await startStreams(workload, client);
     }

@@ -14,10 +14,9 @@ import { blockOf } from "./kubernetes/guide.ts";
 import { missingPrograms, run } from "./tools.ts";
 
 const allFeatures = [
-  ...["tls", "tls.certManager", "auth", "backup", "archive", "serviceMonitor", "prometheusRule"].map(
+  ...["tls.certManager", "backup", "archive", "serviceMonitor", "prometheusRule"].map(
     (key) => `${key}.enabled=true`,
   ),
-  "auth.rootPasswordSecret=root",
   "backup.existingClaim=backups",
   "archive.url=s3://bucket/path",
   "archive.envSecret=s3",
@@ -25,6 +24,7 @@ const allFeatures = [
 ];
 const variants: Record<string, readonly string[]> = {
   "the default values": [],
+  "no client TLS": ["tls.enabled=false"],
   "all features": allFeatures,
   "one member and custom settings": [
     ...allFeatures,
@@ -95,9 +95,9 @@ describe("The Helm chart", function () {
     "replica=5": "replica",
     "storage.engine=bolt": "engine",
     "resources.limits.memory=null": "memory",
-    "auth.enabled=true": "rootPasswordSecret",
+    "tls.admin=": "admin",
     "backup.enabled=true": "existingClaim",
-    "tls.certManager.enabled=true": "enabled",
+    "tls.certManager.enabled=true,tls.enabled=false": "enabled",
     "extraEnv[0].name=ETCD_INITIAL_CLUSTER_STATE": "extraEnv",
   })) {
     it(`rejects ${setting}`, () =>
@@ -159,6 +159,19 @@ describe("The Helm chart", function () {
     const state = async (...flags: string[]) =>
       objectOf(await render([], ...flags), "ConfigMap").data["ETCD_INITIAL_CLUSTER_STATE"];
     assert.deepEqual([await state(), await state("--is-upgrade")], ["new", "existing"]);
+  });
+
+  it("creates the cluster with authentication by default, for the certificate of its own pods", async () => {
+    const variable = (manifests: string, name: string) =>
+      objectOf(manifests, "StatefulSet").spec.template.spec.containers[0].env.find(
+        (each) => each.name === name,
+      )?.value;
+    const [usual, issued] = await Promise.all([render([]), render([...allFeatures, "tls.admin=operator"])]);
+    assert.equal(variable(usual, "METASTORE_INITIAL_ADMIN"), "admin");
+    assert.equal(variable(issued, "METASTORE_INITIAL_ADMIN"), "operator");
+    assert.equal(objectOf(issued, "Certificate", "-client").spec.commonName, "operator");
+    // cert-manager writes no revocation list, and a member does not start without a file that it is given.
+    assert.equal(variable(issued, "ETCD_CLIENT_CRL_FILE"), undefined);
   });
 
   it("admits its own pods to the client port, and only members to the peer port, if no clients are listed", async () => {
@@ -334,7 +347,7 @@ describe("The Helm chart", function () {
           "peerTls.secret=own": /peerTls cannot change from chart to secret/,
           "storage.size=16Gi": /Grow the volumes/,
           "storage.className=fast": /className cannot change/,
-          "tls.enabled=true": /client TLS cannot change from off to required/,
+          "tls.enabled=false": /client TLS cannot change from required to off/,
           "peerTls.generation=3": /generation cannot change from 1 to 3/,
           "recoverFrom=metastore-0": /kubectl delete statefulset metastore/,
         })) {
@@ -344,7 +357,8 @@ describe("The Helm chart", function () {
       });
 
       it("turns client TLS on and off only through allowPlaintext", async () => {
-        await install();
+        await install("tls.enabled=false");
+        await assert.rejects(upgrade("tls.enabled=true"), /from off to required/);
         await upgrade("tls.enabled=true", "tls.allowPlaintext=true");
         await setStatus({ currentRevision: "a", updateRevision: "b" });
         await assert.rejects(upgrade("tls.allowPlaintext=false", "force=3"), /TLS cannot take its next step/);

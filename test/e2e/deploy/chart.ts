@@ -10,7 +10,11 @@ export const NAMESPACE = "test";
 interface Container {
   readonly command: readonly [string, ...string[]];
   readonly args?: readonly string[];
-  readonly env: readonly { name: string; valueFrom?: { configMapKeyRef?: { name: string; key: string } } }[];
+  readonly env: readonly {
+    name: string;
+    value?: string;
+    valueFrom?: { configMapKeyRef?: { name: string; key: string } };
+  }[];
 }
 
 interface PodTemplate {
@@ -21,6 +25,7 @@ interface PodTemplate {
 }
 
 interface Kinds {
+  Certificate: { spec: { commonName: string } };
   ConfigMap: { data: Record<string, string> };
   CronJob: { spec: { concurrencyPolicy: string; jobTemplate: { spec: { template: PodTemplate } } } };
   Deployment: { spec: { strategy: { type: string }; template: PodTemplate } };

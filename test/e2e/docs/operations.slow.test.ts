@@ -19,6 +19,7 @@ const blocksOf = (heading: string): readonly string[] =>
 const usesSystemd = (block: string): boolean => block.includes("systemctl");
 
 const expectedOutput: Record<string, RegExp> = {
+  "Add an application": /^OK/m,
   "Replace a member": /promoted in cluster/,
   "Test a backup": /^hello/m,
   "Restore a cluster": /^hello/m,
@@ -79,6 +80,7 @@ describe("The shell commands in the operations guides", () => {
       for (const block of blocks) if (!usesSystemd(block)) output += await terminal.type(block);
       assert.match(output, expectedOutput[heading] ?? /^/);
       if (heading === "Connect to the cluster") await assertCertificatesRequired(terminal);
+      if (/^(Add an application|Restore a cluster)$/.test(heading)) await assertUsersAreChecked(terminal);
     }
   });
 
@@ -261,4 +263,19 @@ async function assertCertificatesRequired(terminal: Terminal): Promise<void> {
         .on("error", () => console.log("closed"))'`);
   assert.match(await statusAtPeerPort("n2-peer"), /^status 200/m);
   assert.match(await statusAtPeerPort("admin"), /^(status 403|closed)/m);
+}
+
+/** Asserts that over gRPC, the JSON gateway and the REST API, only the certificate of `admin` may write outside `webapp/`. */
+async function assertUsersAreChecked(terminal: Terminal): Promise<void> {
+  const output = await terminal.type(`
+    metastore cert init stranger --overwrite
+    send() { curl -so /dev/null -w "$1 %{http_code}\\n" --cacert ca.pem --cert $1.pem --key $1.key "https://127.0.0.1:2379/$2" "\${@:3}"; }
+    metastore put other 1 --cert stranger.pem --key stranger.key || echo "stranger $?"
+    send stranger v3/kv/put -d '{"key":"b3RoZXI="}'
+    send admin v1/keys/other -X PUT -d 1
+    metastore user list -o json
+    metastore history other -o json`);
+  assert.match(output, /^stranger 5$.*^stranger 403$.*^admin 204$/ms);
+  assert.match(output, /"admin",\s*"root",\s*"webapp"/);
+  assert.match(output, /"author":\s*"admin"/);
 }

@@ -1,5 +1,9 @@
 import assert from "node:assert/strict";
+import { join } from "node:path";
 import { connect } from "../../../src/client/index.ts";
+import { skipIf } from "../../support/harness/skip.ts";
+import { PseudoTerminal } from "../../unit/tui/pty.ts";
+import { buildCli } from "../support/cli-build.ts";
 import {
   cleanUp,
   type Finished,
@@ -77,6 +81,45 @@ describe("user, role and auth commands", function () {
       assert.deepEqual([exitCode, /password for "\w+" is empty/.test(stderr)], [2, true], line);
     }
     assert.deepEqual(JSON.parse(await out("user list -o json")), { users: ["alice", "root"] });
+  });
+
+  it("give a new user a prefix through a role of its own, but never through an existing role", async () => {
+    await out("user add app:pw --prefix app/");
+    assert.equal(await out("role show app"), "readWrite app/ to app0\n");
+    assert.equal(await out("put app/a 1", "", "app:pw"), "OK\n");
+    await out("user remove app");
+    for (const [line, message] of [
+      ["user add app:pw --prefix other/", /the role app already exists/],
+      ["user add all:pw --prefix=", /--prefix/],
+    ] as const) {
+      const { exitCode, stderr } = await run(line);
+      assert.equal(exitCode, 2);
+      assert.match(stderr, message);
+    }
+    await out("role remove app");
+    assert.deepEqual(JSON.parse(await out("user list -o json")), { users: ["alice", "root"] });
+  });
+
+  it("ask twice for a new password on a terminal, without showing it", async function () {
+    skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
+    const program = [process.execPath, join(await buildCli(), "bin/run.js")];
+    const env = { METASTORE_ENDPOINTS: server.endpoint, METASTORE_USER: "root:of-all" };
+    for (const [command, first, second, code] of [
+      ["add", "typed-1", "typed-2", 2],
+      ["add", "typed-1", "typed-1", 0],
+      ["password", "typed-3", "typed-3", 0],
+    ] as const) {
+      const terminal = PseudoTerminal.run([...program, "user", command, "bob"], { env, columns: 200 });
+      await terminal.shows("New password for bob");
+      terminal.type(`${first}\r`);
+      await terminal.shows("Repeat the password for bob");
+      terminal.type(`${second}\r`);
+      const end = await terminal.end();
+      assert.deepEqual([end.code, end.output.includes("typed-")], [code, false], end.output);
+    }
+    await out("user show bob", "", "bob:typed-3");
+    await out("user remove bob");
+    assert.match((await run("user add bob")).stderr, /no password for "bob"/);
   });
 
   it('report how many keys "del" has already deleted if permission is denied for a later key', async () => {

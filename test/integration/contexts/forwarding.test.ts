@@ -29,6 +29,16 @@ describe("CLI commands in scripts and pipelines", function () {
     assert.match(stderr, /Try: +metastore get --context b k\n/);
   });
 
+  it("'batch' adds its --endpoints to the commands that its error hints suggest", async () => {
+    const script = `printf 'put e 1\\nput e 2 --if-absent\\n' | metastore batch --endpoints ${server.endpoints[0]}`;
+    assert.match((await shell(script, env)).stderr, /Try: +metastore get --endpoints \S+ e\n/);
+  });
+
+  it("an error names the variables whose credentials were set for other servers", async () => {
+    const { stderr } = await shell("METASTORE_USER=u:p metastore get k --endpoints 127.0.0.1:2", env);
+    assert.match(stderr, /the credentials in METASTORE_USER were not used/);
+  });
+
   it("'lock' passes its --context to the child process, and removes the METASTORE_ENDPOINTS variable that the context overrides", async () => {
     const script = `metastore -C b lock l -- sh -c 'echo "$METASTORE_CONTEXT,$METASTORE_ENDPOINTS"'`;
     assert.equal(String((await shell(script, env)).stdout), "b,\n");

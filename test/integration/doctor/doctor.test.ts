@@ -85,7 +85,12 @@ describe("The diagnostic command 'metastore doctor'", function () {
     const fixture = new ServerFixture();
     try {
       const peer = `http://127.0.0.1:${(await freePorts(1))[0]}`;
-      const rejoin = { rejoin: true, "listen-peer-urls": peer, "initial-advertise-peer-urls": peer, "initial-cluster": `default=${peer}` };
+      const rejoin = {
+        rejoin: true,
+        "listen-peer-urls": peer,
+        "initial-advertise-peer-urls": peer,
+        "initial-cluster": `default=${peer}`,
+      };
       const server = await fixture.start({ ...rejoin, "bcrypt-cost": 4 });
       const flags = { endpoints: server.addresses.client, timeout: "30s" };
       await cleared(flags, "peer-port-unauthenticated");

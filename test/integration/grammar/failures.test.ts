@@ -30,7 +30,8 @@ const succeeds: Expected = [exitCode.ok];
 
 /** The commands that use no client, or that run other commands, or that need a terminal or outlast every failure. */
 const exempt = [
-  ...["batch", "browse", "cert init", "cert status", "completion", "help", "playground"],
+  ...["batch", "browse", "completion", "help", "playground"],
+  ...["cert export", "cert init", "cert revoke", "cert status"],
   ...["context add", "context list", "context remove", "context show", "context use"],
   ...["archive keygen", "serve", "snapshot ls", "snapshot restore", "snapshot status", "wal dump"],
   ...["archive restore", "archive run", "archive status"],

@@ -171,7 +171,7 @@ describe("The client's settings from environment variables", () => {
   it("prefers an option to a METASTORE_ variable, and that variable to etcdctl's", () => {
     const environment = {
       METASTORE_ENDPOINTS: "a:1",
-      ETCDCTL_ENDPOINTS: "b:1",
+      ETCDCTL_ENDPOINTS: "b:1,a:1",
       ETCDCTL_USER: "app:pass:word",
       METASTORE_TIMEOUT: "3s",
     };

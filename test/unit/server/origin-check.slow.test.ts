@@ -36,7 +36,11 @@ describe("The origin check of a member with default flags", () => {
   });
   after(() => fixture.end());
 
-  async function statusOf(port: keyof typeof ports, line: string, headers: Headers): Promise<number | undefined> {
+  async function statusOf(
+    port: keyof typeof ports,
+    line: string,
+    headers: Headers,
+  ): Promise<number | undefined> {
     const [method, path] = line.split(" ");
     const call = request({ host: "127.0.0.1", port: ports[port], method, path, headers, agent: false }).end();
     const [response] = (await once(call, "response")) as [IncomingMessage];
@@ -46,14 +50,19 @@ describe("The origin check of a member with default flags", () => {
   const pages: readonly [string, number, Headers][] = [
     ["a page of another origin", 403, { origin: "https://other.example" }],
     ["a sandboxed page", 403, { origin: "null" }],
-    ["a WebSocket of another origin", 403, { origin: "http://a", connection: "upgrade", upgrade: "websocket" }],
+    [
+      "a WebSocket of another origin",
+      403,
+      { origin: "http://a", connection: "upgrade", upgrade: "websocket" },
+    ],
     ["an image on another port's page", 403, { "sec-fetch-site": "same-site", "sec-fetch-dest": "image" }],
     ["a frame on another site", 403, { "sec-fetch-site": "cross-site", "sec-fetch-dest": "iframe" }],
     ["a page after DNS rebinding", 421, { host: "rebound.example", "accept-language": "en" }],
   ];
   for (const [sender, status, headers] of pages)
     it(`rejects ${sender} on every route of every port`, async () => {
-      for (const [port, line] of routes) assert.equal(await statusOf(port, line, headers), status, `${port} ${line}`);
+      for (const [port, line] of routes)
+        assert.equal(await statusOf(port, line, headers), status, `${port} ${line}`);
     });
 
   it("lets a link on another site open the console and the metrics, but no key", async () => {

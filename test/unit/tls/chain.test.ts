@@ -29,6 +29,15 @@ describe("validateChain", () => {
     assert.match(validateChain(reported(leaf), { ca: caFile(root) }) ?? "", /no valid chain/);
   });
 
+  it("applies an earlier acceptance neither to another chain of the certificate nor to another CRL", () => {
+    const trust = { ca: caFile(root) };
+    assert.equal(validateChain(reported(leaf, intermediate), trust), undefined);
+    assert.match(validateChain(reported(leaf), trust) ?? "", /no valid chain/);
+    const reloaded = { ...trust, revoked: serialsOf(leaf) };
+    for (let attempt = 0; attempt < 2; attempt++)
+      assert.match(validateChain(reported(leaf, intermediate), reloaded) ?? "", /revoked/);
+  });
+
   it("rejects a chain whose issuer has the right name but did not sign the certificate", async () => {
     const namesake = await certificate("intermediate", { issuer: root, isCa: true });
     assert.match(validateChain(reported(leaf, namesake, root), { ca: caFile(root) }) ?? "", /no valid chain/);

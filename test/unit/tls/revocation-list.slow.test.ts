@@ -4,7 +4,7 @@ import { X509Certificate } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { readRevocationList } from "../../../src/tls/index.ts";
+import { generateRevocationList, readRevocationList } from "../../../src/tls/index.ts";
 import { certificate, createCa, requireOpenssl, revocationList, serialsOf } from "./tls-fixture.ts";
 
 const ca = await createCa("CA");
@@ -32,6 +32,15 @@ describe("Reading a certificate revocation list", () => {
     const cert = execFileSync("openssl", args, { cwd: folder, encoding: "utf8", stdio: "pipe" });
     const serials = await readRevocationList(revocationList(folder, ca, [cert]));
     assert.ok(serials.has(new X509Certificate(cert).serialNumber));
+  });
+
+  it("reads a CRL whose next update is overdue", async () => {
+    const expired = await certificate("expired", { isCa: true, startWallMs: 0, endWallMs: 1_000 });
+    const serials = ["80AB", "01"];
+    assert.deepEqual(
+      await readRevocationList(await generateRevocationList(expired, serials)),
+      new Set(serials),
+    );
   });
 
   it("reads an empty CRL", async () => {

@@ -3,7 +3,15 @@
 import { UsageError } from "../../../lib/errors.ts";
 import { parseDurationMs } from "../parse/values.ts";
 import { type GivenValue, setting } from "./flag-spec.ts";
-import { asBoolean, asClampedInteger, asInteger, asList, converted, warnReplaced } from "./parsers.ts";
+import {
+  asBoolean,
+  asClampedInteger,
+  asInteger,
+  asList,
+  asOptionalText,
+  converted,
+  warnReplaced,
+} from "./parsers.ts";
 
 export interface JwtConfig {
   readonly signMethod: string;
@@ -25,6 +33,10 @@ const jwtHint =
   "Use --auth-token=simple, or for example --auth-token=jwt,pub-key=FILE,priv-key=FILE,sign-method=RS256,ttl=10m.";
 
 export const securityFlags = {
+  initialAdmin: setting("initial-admin", "metastore", "SECURITY", {
+    parser: asOptionalText,
+    help: "Create a new cluster with authentication enabled, and give the root role to the client certificate with this common name. Has no effect on an existing or restored cluster. Needs --client-cert-auth. Use the same value on all members.",
+  }),
   jwt: setting("auth-token", "etcd", "SECURITY", {
     parser: { type: "string", parse: parseJwtOptions },
     default: "simple",

@@ -225,7 +225,7 @@ for (const engine of ["memory", "rocksdb"]) {
       assert.equal(await expectExit(0, "auth enable --create-root", root), "authentication is enabled\n");
       // The certificate's common name is root, which would be enough to change the password.
       const other = { ...tls, ...root, METASTORE_PASSWORD: "another password" };
-      assert.match(await expectExit(5, "auth enable --create-root --wait 1h", other), /different password/);
+      assert.match(await expectExit(5, "auth enable --create-root", other), /different password/);
       await expectExit(0, "cluster resize 1", root);
       await expectExit(0, "cluster health --members 1", tls);
       assert.match(await expectExit(5, "cluster resize 1 --wait 1h"), /metastore auth disable/);

@@ -9,9 +9,7 @@ import { kubectl, list } from "./kubectl.ts";
 
 export const NAMESPACE = "scenario";
 export const SERVICE_HOST = `metastore.${NAMESPACE}.svc.cluster.local`;
-/** The user of the scenario's clients. As the guide advises, it exists before authentication is enabled. */
-export const APPLICATION_USER = { name: "application", password: "the application's password" };
-/** Timeout of the calls that set up or check a step. Hashing a password takes seconds on a busy host. */
+/** Timeout of the calls that set up or check a step. */
 const CALL_TIMEOUT_MS = 60_000;
 
 export interface Pod {
@@ -60,18 +58,17 @@ export async function latestRevision(): Promise<number> {
   return JSON.parse(await run("helm", "get", "metadata", "metastore", "--output=json")).revision;
 }
 
-/** Returns a function that connects to a host of the release, with TLS if the members have a certificate for clients. */
-export async function connector(): Promise<
-  (host: string, user?: typeof APPLICATION_USER | null) => MetaStoreClient
-> {
+/** Connects to a host of the release with the certificate of this name. */
+export function connectAs(name: string, host = SERVICE_HOST): MetaStoreClient {
+  const [ca, cert, key] = [readWorkFile("ca.pem"), readWorkFile(`${name}.pem`), readWorkFile(`${name}.key`)];
+  return connect({ endpoints: host, timeoutMs: CALL_TIMEOUT_MS, tls: { ca, cert, key } });
+}
+
+/** Returns a function that connects to a host of the release, as the guide's application if the members use TLS. */
+export async function connector(): Promise<(host: string) => MetaStoreClient> {
   const hasTls = (await podTemplate()).includes("metastore-server-tls");
-  const tls = () => ({
-    ca: readWorkFile("ca.pem"),
-    cert: readWorkFile("admin.pem"),
-    key: readWorkFile("admin.key"),
-  });
-  return (host, user = APPLICATION_USER) =>
-    connect({ endpoints: host, timeoutMs: CALL_TIMEOUT_MS, ...(user && { user }), ...(hasTls && { tls }) });
+  return (host) =>
+    hasTls ? connectAs("webapp", host) : connect({ endpoints: host, timeoutMs: CALL_TIMEOUT_MS });
 }
 
 /** Returns the pods, the latest warnings and the end of each pod's log, for the report of a failure. */

@@ -7,8 +7,9 @@ import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { readdirSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { connect as connectTls } from "node:tls";
-import { connect, prefix } from "../../../../src/client/index.ts";
+import { connect } from "../../../../src/client/index.ts";
 import { generateCertificate } from "../../../../src/tls/index.ts";
 import { CHART } from "../chart.ts";
 import { run } from "../tools.ts";
@@ -20,7 +21,7 @@ import { localCluster } from "./local-cluster.ts";
 import { type ObjectStorage, startObjectStorage } from "./object-storage.ts";
 import { Prometheus } from "./prometheus.ts";
 import {
-  APPLICATION_USER,
+  connectAs,
   connector,
   describeRelease,
   hostOf,
@@ -193,6 +194,30 @@ async function repairNodes(): Promise<void> {
   await kubectl("uncordon", ...workers);
 }
 
+const runCert = (...args: string[]): Promise<string> =>
+  run(process.execPath, "bin/run.js", "cert", ...args, "--dir", workFolder);
+
+/** Replaces the namespace with one that has only the guide's secrets, and stops the workload. */
+async function resetNamespace(): Promise<void> {
+  await workload.stop();
+  await kubectl("delete", "namespace", NAMESPACE, "--ignore-not-found");
+  resetWorkFolder();
+  const labels = { "pod-security.kubernetes.io/enforce": "restricted" };
+  await apply([{ apiVersion: "v1", kind: "Namespace", metadata: { name: NAMESPACE, labels } }]);
+  await follow("client-certificates", { NAMESPACE });
+}
+
+/** Installs the release, adds the guide's application, and starts a new workload as that application. */
+async function install(...settings: string[]): Promise<void> {
+  // The scenario's clients run on a node, so the network policy must admit their addresses.
+  const policy = "networkPolicy.clients[0].ipBlock.cidr=0.0.0.0/0";
+  await follow("install", { IMAGE: "metastore" }, [`storage.engine=${engine}`, policy, ...settings]);
+  await follow("application");
+  workload = new Workload();
+  await workload.start();
+  await untilWritesSucceed();
+}
+
 describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () {
   this.timeout(900_000);
 
@@ -219,24 +244,35 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
     await storage?.stop();
   });
 
-  step("installs three members", async () => {
-    await workload.stop();
-    await kubectl("delete", "namespace", NAMESPACE, "--ignore-not-found");
-    resetWorkFolder();
-    const labels = { "pod-security.kubernetes.io/enforce": "restricted" };
-    await apply([{ apiVersion: "v1", kind: "Namespace", metadata: { name: NAMESPACE, labels } }]);
-    workload = new Workload();
-    await workload.start();
-    // The scenario's clients run on a node, so the network policy must admit their addresses.
-    const policy = ["networkPolicy.clients[0].ipBlock.cidr=0.0.0.0/0"];
-    await follow("install", { IMAGE: "metastore" }, [`storage.engine=${engine}`, ...policy]);
-    await untilWritesSucceed();
-    const { auth } = workload.client;
-    const { name, password } = APPLICATION_USER;
-    await auth.roleAdd(name);
-    await auth.roleGrantPermission(name, "readWrite", prefix(KEY_PREFIX));
-    await auth.userAdd(name, password);
-    await auth.userGrantRole(name, name);
+  step("adds client TLS in two upgrades and then authentication, if the release had neither", async () => {
+    await resetNamespace();
+    await install("tls.enabled=false");
+    await assertRejected(() => follow("allow-tls", {}, ["tls.allowPlaintext=false"]), /tls\.allowPlaintext/);
+    await follow("allow-tls");
+    await workload.reconnect();
+    await follow("require-tls");
+    const plain = connect({ endpoints: `http://${SERVICE_HOST}:2379`, retryRoundsMax: 1 });
+    await assert.rejects(storedKeys(plain), { code: "UNAVAILABLE" }).finally(() => plain.destroy());
+    await assert.rejects(workload.client.auth.userList(), { etcdCode: "permissionDenied" });
+  });
+
+  step("installs three members, and never lets another certificate of the CA add a user", async () => {
+    await resetNamespace();
+    await runCert("init", "stranger");
+    const stranger = connectAs("stranger");
+    const addUser = () => stranger.auth.userAdd("stranger", undefined, { timeoutMs: 5_000 });
+    let isInstalling = true;
+    const installed = install().finally(() => {
+      isInstalling = false;
+    });
+    const attack = async () => {
+      for (; isInstalling; await sleep(100)) await addUser().catch(() => undefined);
+    };
+    await Promise.all([installed, attack()])
+      .then(() => eventually(() => assert.rejects(addUser(), { etcdCode: "userNotFound" })))
+      .finally(() => stranger.destroy());
+    const users = await kubectl("exec", "metastore-0", "--", "metastore", "user", "list");
+    assert.equal(users, "admin\nroot\nwebapp\n");
   });
 
   step("upgrades every member to another image", async () => {
@@ -341,24 +377,7 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
     await cluster.powerOn(node!);
   });
 
-  step("adds client TLS in two upgrades, and rejects doing so in one", async () => {
-    await follow("client-certificates", { NAMESPACE });
-    await assertRejected(() => follow("allow-tls", {}, ["tls.allowPlaintext=false"]), /tls\.allowPlaintext/);
-    await follow("allow-tls");
-    await workload.reconnect();
-    await follow("require-tls");
-    const plain = connect({ endpoints: `http://${SERVICE_HOST}:2379`, retryRoundsMax: 1 });
-    await assert.rejects(storedKeys(plain), { code: "UNAVAILABLE" }).finally(() => plain.destroy());
-  });
-
-  step("has enabled authentication when Helm returns", async () => {
-    await kubectl("delete", "secret/metastore-root", "--ignore-not-found");
-    const anonymous = (await connector())(SERVICE_HOST, null);
-    await follow("authentication");
-    await assert.rejects(storedKeys(anonymous), { etcdCode: "userEmpty" }).finally(() => anonymous.destroy());
-  });
-
-  step("reports an expiring certificate, and serves its renewal without a restart", () =>
+  step("reports an expiring certificate, and applies its renewal and a revocation without a restart", () =>
     withoutRestarts(async () => {
       const { cert, key } = await generateCertificate({
         name: "member",
@@ -367,15 +386,24 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
         endWallMs: Date.now() + DAY_MS,
         issuer: { cert: readWorkFile("ca.pem"), key: readWorkFile("ca.key") },
       });
-      const data = { "tls.crt": btoa(cert), "tls.key": btoa(key), "ca.crt": btoa(readWorkFile("ca.pem")) };
+      const data = {
+        "tls.crt": btoa(cert),
+        "tls.key": btoa(key),
+        "ca.crt": btoa(readWorkFile("ca.pem")),
+        "ca.crl": btoa(readWorkFile("ca.crl")),
+      };
       await apply([{ apiVersion: "v1", kind: "Secret", metadata: { name: "metastore-server-tls" }, data }]);
       await prometheus.untilFiring("MetaStoreCertificateExpiring");
+      await runCert("init", "leaked", "--overwrite");
+      await runCert("revoke", "leaked");
       await follow("client-certificates", { NAMESPACE });
       const { serialNumber } = new X509Certificate(readWorkFile("member.pem"));
       for (const name of memberNames(3))
         await eventually(async () =>
           assert.equal((await servedCertificate(name, 2379)).serialNumber, serialNumber),
         );
+      const revoked = connectAs("leaked");
+      await assert.rejects(storedKeys(revoked), { code: "UNAVAILABLE" }).finally(() => revoked.destroy());
     }),
   );
 
@@ -426,13 +454,11 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
     async () => {
       const [survivor, others] = ["metastore-1", ["metastore-0", "metastore-2"]];
       await untilWritesSucceed();
-      // This read logs the client in, which needs a quorum.
-      const client = (await connector())(hostOf(survivor));
-      await storedKeys(client);
       const nodes = await destroyDisks(others);
       await prometheus.untilFiring("MetaStoreNoLeader", "MetaStoreMemberMissing");
       for (const node of nodes) await cluster.powerOn(node);
       await prometheus.untilFiring("MetaStoreNoLeader", "MetaStoreRejoinWaiting");
+      const client = (await connector())(hostOf(survivor));
       const kept = await storedKeys(client, true).finally(() => client.destroy());
       note(`the survivor lacked ${acceptLoss(kept, performance.now()).length} acknowledged writes`);
       const copy = join(workFolder, survivor);

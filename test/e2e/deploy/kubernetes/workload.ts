@@ -4,7 +4,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type MetaStoreClient, prefix } from "../../../../src/client/index.ts";
 import { connector, SERVICE_HOST } from "./release.ts";
 
-export const KEY_PREFIX = "writes/";
+/** The prefix that the guide gives its application. */
+export const KEY_PREFIX = "webapp/";
 const WRITE_INTERVAL_MS = 100;
 const CALL_TIMEOUT_MS = 5_000;
 const PROBE_INTERVAL_MS = 500;

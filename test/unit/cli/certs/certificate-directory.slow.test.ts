@@ -48,7 +48,10 @@ describe("Certificate creation", () => {
     const { certificates, ca } = await make(["n1=10.0.0.1,::1,n1.example", "admin"]);
     assert.deepEqual(
       readdirSync(folder),
-      ["admin", "ca", "n1-peer", "n1", "peer-ca"].flatMap((name) => [`${name}.key`, `${name}.pem`]),
+      ["admin", "ca", "n1-peer", "n1", "peer-ca"]
+        .flatMap((name) => [`${name}.key`, `${name}.pem`])
+        .concat("ca.crl", "ca.issued")
+        .sort(),
     );
     for (const name of ["admin", "ca", "n1"]) {
       assert.equal(statSync(join(folder, `${name}.key`)).mode & 0o777, 0o600);
@@ -107,7 +110,15 @@ describe("Certificate creation", () => {
     mkdirSync(join(folder, "n2.pem"));
     for (const name of ["n1", "n2"]) await assert.rejects(make([name], true), /EISDIR/);
     assert.equal(read("n1.key"), key);
-    assert.deepEqual(readdirSync(folder), ["ca.key", "ca.pem", "n1.key", "n1.pem", "n2.pem"]);
+    assert.deepEqual(readdirSync(folder), [
+      "ca.crl",
+      "ca.issued",
+      "ca.key",
+      "ca.pem",
+      "n1.key",
+      "n1.pem",
+      "n2.pem",
+    ]);
   });
 
   it("reuses an existing CA to sign later certificates", async () => {
@@ -122,10 +133,10 @@ describe("Certificate creation", () => {
     await make(["n1=a"]);
     const before = read("n1.pem");
     await assert.rejects(make(["n2=b", "n1=a"]), usageError(/n1\.pem already exists/));
-    assert.equal(readdirSync(folder).length, 8);
+    assert.equal(readdirSync(folder).length, 10);
     await make(["n1=a"], true);
     assert.notEqual(read("n1.pem"), before);
-    assert.equal(readdirSync(folder).length, 8);
+    assert.equal(readdirSync(folder).length, 10);
   });
 
   it("lets only one of several concurrent runs create the CA", async () => {
@@ -137,7 +148,7 @@ describe("Certificate creation", () => {
     const certs = readdirSync(folder).filter((name) => name.endsWith(".pem"));
     for (const name of certs)
       assert.ok(isSignedBy(name, read(name.includes("peer") ? "peer-ca.pem" : "ca.pem")), name);
-    assert.equal(readdirSync(folder).length, 8);
+    assert.equal(readdirSync(folder).length, 10);
   });
 
   it("fails instead of creating a new CA if the existing CA files cannot be read", async () => {

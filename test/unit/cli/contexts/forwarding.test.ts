@@ -13,15 +13,24 @@ describe("Passing on the CLI's connection flags", () => {
     );
   });
 
-  it("gives a child process the endpoints and absolute certificate paths in environment variables, but no password", () => {
-    assert.deepEqual(childEnvironment({ endpoints: ["a:1", "b:1"], cacert: "ca", user: "u:secret" }, {}), {
-      METASTORE_ENDPOINTS: "a:1,b:1",
-      METASTORE_CACERT: resolve("ca"),
-    });
+  it("gives a child process the endpoints and absolute certificate paths in environment variables, but no password", async () => {
+    assert.deepEqual(
+      await childEnvironment({ endpoints: ["a:1", "b:1"], cacert: "ca", user: "u:secret" }, {}),
+      {
+        METASTORE_ENDPOINTS: "a:1,b:1",
+        METASTORE_CACERT: resolve("ca"),
+      },
+    );
   });
 
-  it("removes another cluster's endpoints and password from a child process's environment if --context is given", () => {
-    const variables = { ETCDCTL_ENDPOINTS: "a:1", METASTORE_PASSWORD: "secret", HOME: "/h" };
-    assert.deepEqual(childEnvironment({ context: "b" }, variables), { HOME: "/h", METASTORE_CONTEXT: "b" });
+  it("removes another cluster's password from a child process's environment, but leaves etcdctl its own", async () => {
+    const kept = { ETCDCTL_ENDPOINTS: "a:1", ETCDCTL_USER: "u:secret", HOME: "/h" };
+    assert.deepEqual(
+      await childEnvironment({ endpoints: ["b:1"] }, { ...kept, METASTORE_PASSWORD: "secret" }),
+      {
+        ...kept,
+        METASTORE_ENDPOINTS: "b:1",
+      },
+    );
   });
 });

@@ -18,13 +18,22 @@ const mutualTls = {
   "peer-trusted-ca-file": "ca",
 };
 const rejoining = { rejoin: true, "initial-cluster": "default=http://localhost:2380" };
-const [unencrypted, open, peer] = ["client-port-unencrypted", "client-port-unauthenticated", "peer-port-unauthenticated"];
+const [unencrypted, open, peer] = [
+  "client-port-unencrypted",
+  "client-port-unauthenticated",
+  "peer-port-unauthenticated",
+];
 
 const cases: readonly [title: string, flags: Flags, isAuthEnabled: boolean, expected: string[]][] = [
   ["default flags", {}, false, []],
   ["loopback addresses", { "listen-client-urls": "http://[::1]:1,http://127.0.0.2:1,unix://a:1" }, false, []],
   ["mutual TLS", { ...mutualTls, "listen-metrics-urls": "http://0.0.0.0:1" }, true, []],
-  ["mutual TLS and --rejoin", { ...mutualTls, rejoin: true, "initial-cluster": `default=${peerUrl}` }, false, []],
+  [
+    "mutual TLS and --rejoin",
+    { ...mutualTls, rejoin: true, "initial-cluster": `default=${peerUrl}` },
+    false,
+    [],
+  ],
   ["--rejoin on loopback without authentication", rejoining, false, []],
   ["--rejoin on loopback with authentication", rejoining, true, [peer]],
   ["a public plain port", { "grpc-addr": ":2379" }, false, [unencrypted, open]],

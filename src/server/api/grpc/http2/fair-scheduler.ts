@@ -120,7 +120,8 @@ export class FairScheduler {
     this.#acceptedAtMs = nowMs;
     // A single connection is not a burst.
     if (previousMs === undefined) return;
-    const endMs = untilMs ?? nowMs + Math.min(ACCEPT_TIME_FACTOR * (nowMs - previousMs), limits.acceptBurstMsMax);
+    const endMs =
+      untilMs ?? nowMs + Math.min(ACCEPT_TIME_FACTOR * (nowMs - previousMs), limits.acceptBurstMsMax);
     if (nowMs < endMs) this.#acceptingUntilMs = endMs;
   }
 }

@@ -2,10 +2,10 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { noteHeader } from "../../../../lib/api/stamp.ts";
-import { isCrossOrigin } from "../../../../lib/origin-check.ts";
 import { createDeferred } from "../../../../lib/async/deferred.ts";
 import { type GrpcCode, grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";
 import { silentLogger } from "../../../../lib/logger.ts";
+import { isCrossOrigin } from "../../../../lib/origin-check.ts";
 import { finishAudit } from "../../dispatch/audit.ts";
 import { type RpcPath, rpcByPath } from "../../dispatch/rpc-table.ts";
 import { noteOf } from "../../origin.ts";

@@ -87,7 +87,11 @@ export class HttpFixture {
       requestSizeBytesMax: requestBytesMax,
       messageBytesMax: requestBytesMax,
       hasConsole,
-      originPolicy: { origins: corsOrigins, hosts: hostWhitelist, isHostAlwaysChecked: !hostWhitelist.includes("*") },
+      originPolicy: {
+        origins: corsOrigins,
+        hosts: hostWhitelist,
+        isHostAlwaysChecked: !hostWhitelist.includes("*"),
+      },
     };
     const shared = { config, memory, clock, log };
     const operations = new Operations(this.node, { ...shared, jwt: undefined });

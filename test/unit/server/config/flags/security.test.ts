@@ -11,6 +11,10 @@ describe("The authentication flags", () => {
     assert.throws(() => read({ "gateway-cert-auth": "true" }), /needs --client-cert-auth/);
   });
 
+  it("rejects --initial-admin without --client-cert-auth", () => {
+    assert.throws(() => read({ "initial-admin": "admin" }), /needs --client-cert-auth/);
+  });
+
   it("defaults to simple tokens with a five-minute TTL and bcrypt cost 10", () => {
     const usual = {
       jwt: undefined,

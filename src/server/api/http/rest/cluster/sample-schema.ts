@@ -32,7 +32,10 @@ const metrics = z.object({
   compactedAtSeconds: reading("Unix time of the last compaction, or 0 if the process has run none."),
   startedAtSeconds: reading("Unix time at which the process started."),
   metastoreVersion: z.string().optional().describe("The MetaStore release that the member runs."),
-  exposures: z.array(z.string()).optional().describe("The ways in which strangers can use the member's ports."),
+  exposures: z
+    .array(z.string())
+    .optional()
+    .describe("The ways in which strangers can use the member's ports."),
   fsync: histogram.optional().describe("The durations of the write-ahead log's fsync calls."),
   peerRoundTrip: histogram.optional().describe("The round-trip times to the other members."),
 });
