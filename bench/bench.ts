@@ -13,6 +13,7 @@ import { build, checkBuild } from "../test/support/harness/build.ts";
 import { repositoryRoot } from "../test/support/harness/index.ts";
 import { buildRevision } from "../test/support/harness/revision.ts";
 import { type ComparisonSettings, measureGroup, type Result } from "./harness/comparison.ts";
+import { EtcdBenchmark } from "./harness/etcd-benchmark.ts";
 import { readFlags } from "./harness/flags.ts";
 import { LoadGenerator } from "./harness/generator.ts";
 import { defaultEnginesOf, groupsOf, type Point, planOf, titleOf } from "./harness/plan.ts";
@@ -168,9 +169,9 @@ function measureGrowth(engine: Engine, settings: ComparisonSettings): Promise<vo
 async function main(folder: string): Promise<void> {
   if (flags.isRendered) return render();
   const { seconds, repeat, keys, to, isTls, rate } = flags;
-  const generator = LoadGenerator.prepare(folder);
+  const generator = flags.generator === "etcd" ? new EtcdBenchmark(folder) : new LoadGenerator(folder);
   const settings: ComparisonSettings = { seconds, repeat, keys, to, isTls, rate, generator, folder };
-  console.log(`${seconds} s per run, ${repeat} interleaved repetitions`);
+  console.log(`${generator.title}, ${seconds} s per run, ${repeat} interleaved repetitions`);
   if (flags.revision !== undefined) return compareWithRevision(flags.revision, settings);
   checkBuild();
   await compareWithEtcd(settings);

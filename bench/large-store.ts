@@ -49,7 +49,7 @@ async function main(): Promise<void> {
     folder,
     flags: [...storage, ...QUOTA_FLAGS],
   });
-  const generator = LoadGenerator.prepare(folder);
+  const generator = new LoadGenerator(folder);
   const title = kind === "etcd" ? "etcd" : `metastore, ${flags.storage}`;
   console.log(
     `${title}: ${keys} 24-byte keys with 256-byte values, ${isLoaded ? "existing store" : "new store"}; load generator: ${generator.title}`,

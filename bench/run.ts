@@ -8,6 +8,7 @@ const benchmarks = new Map([
   ["soak", "./soak.ts"],
   ["space", "./space.ts"],
   ["watchers", "./watcher-memory.ts"],
+  ["client", "./client-gets.ts"],
   ["authors", "./authors.ts"],
   ["archive-log", "./archive-log.ts"],
   ["profile", "./profiling/profile.ts"],

@@ -58,7 +58,7 @@ async function main(): Promise<void> {
     number,
   ];
   const folder = mkdtempSync(join(tmpdir(), "metastore-steady-"));
-  const generator = LoadGenerator.prepare(folder);
+  const generator = new LoadGenerator(folder);
   const kind = flags.server === "etcd" ? "etcd" : "metastore";
   const storage = kind === "etcd" ? [] : ["--storage", flags.storage];
   const server = await ServerProcess.start({

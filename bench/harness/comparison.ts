@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { type Deployment, startDeployment } from "./deployment.ts";
 import type { Load, LoadGenerator, Measurement } from "./generator.ts";
-import { type Point, titleOf, workloads } from "./plan.ts";
+import { hasOwnConnections, type Point, titleOf, workloads } from "./plan.ts";
 import type { ServerUnderTest } from "./server-under-test.ts";
 
 export interface ComparisonSettings {
@@ -41,6 +41,8 @@ interface Server {
 
 const WARM_UP_CLIENTS_MAX = 100;
 const WARM_UP_SECONDS_MAX = 2;
+/** The members of the production cluster and its archiver compile on the same cores, which takes this many times longer. */
+const PRODUCTION_WARM_UP_FACTOR = 3;
 
 /** Starts new servers, and yields the result of each point of a group as soon as it is complete. */
 export async function* measureGroup(
@@ -94,6 +96,7 @@ export function loadOf(serverUnderTest: ServerUnderTest, point: Point, settings:
   return {
     workload: generatorName ?? point.workload,
     clients: point.clients,
+    ...(hasOwnConnections(point) ? { connections: point.clients } : {}),
     seconds: settings.seconds,
     keys: keys ?? serverUnderTest.keys ?? settings.keys,
     ...(valueBytes === undefined ? {} : { valueBytes }),
@@ -102,10 +105,11 @@ export function loadOf(serverUnderTest: ServerUnderTest, point: Point, settings:
 
 /** Performs one unmeasured run on each server, so that the JIT compiles the hot code. */
 async function warmUp(servers: readonly Server[], point: Point, settings: ComparisonSettings): Promise<void> {
-  const seconds = Math.min(WARM_UP_SECONDS_MAX, settings.seconds);
+  const factor = workloads[point.workload].section === "production" ? PRODUCTION_WARM_UP_FACTOR : 1;
+  const seconds = factor * Math.min(WARM_UP_SECONDS_MAX, settings.seconds);
   const clients = Math.min(WARM_UP_CLIENTS_MAX, Math.max(...workloads[point.workload].clients));
   for (const { serverUnderTest, deployment } of servers) {
-    const load = { ...loadOf(serverUnderTest, point, settings), seconds, clients };
+    const load = { ...loadOf(serverUnderTest, { ...point, clients }, settings), seconds };
     await settings.generator.measure(deployment, load);
   }
 }

@@ -1,18 +1,30 @@
 /** Starts a server under test as a single process or as a cluster, and gives both the same interface. */
 
 import { mkdirSync } from "node:fs";
-import { Cluster } from "../../test/e2e/cluster/harness/index.ts";
+import { Cluster, type Member } from "../../test/e2e/cluster/harness/index.ts";
 import { type ProcessUsage, ServerProcess } from "../../test/support/harness/index.ts";
+import { until } from "../../test/support/harness/polling.ts";
+import type { Program } from "../../test/support/harness/program.ts";
+import { usageOf } from "../../test/support/harness/server-process.ts";
 import { mergeStats, Probe, probeFlags, type RuntimeStats } from "./probe-client.ts";
+import { Certificates, startArchiver } from "./production.ts";
 import {
   certificateFile,
   commandLine,
   etcdHttpFlags,
   keyFile,
   launchPorts,
+  QUOTA_FLAGS,
   type Security,
   type ServerUnderTest,
 } from "./server-under-test.ts";
+
+/** The total CPU time and resident memory of all server processes. */
+export interface Usage extends ProcessUsage {
+  /** In a cluster, the peak resident memory of the largest member. */
+  readonly residentBytesMax?: number;
+  readonly archiverCpuMs?: number | undefined;
+}
 
 /** A running server or cluster that the load generator sends requests to. */
 export interface Deployment {
@@ -20,8 +32,7 @@ export interface Deployment {
   readonly endpoint: string;
   /** The load generator's flags for TLS and for the address of the JSON gateway. */
   readonly clientFlags: readonly string[];
-  /** Returns the total CPU time and resident memory of all server processes. */
-  usage(): ProcessUsage;
+  usage(): Usage;
   /** Prepares for a measurement. A cluster waits until it has a leader. */
   settle(): Promise<void>;
   /** Starts the measured period. `end()` stops it and returns the probes' statistics (undefined for etcd). */
@@ -129,8 +140,8 @@ class SingleDeployment extends ProbedDeployment implements Deployment {
     const endpoint = security === "plaintext" ? server.endpoint : `127.0.0.1:${ports.tlsPort}`;
     const clientFlags = {
       plaintext: ["--gateway", `http://127.0.0.1:${httpPort}`],
-      TLS: ["--ca", certificateFile],
-      "mutual TLS": ["--ca", certificateFile, "--client-key", keyFile],
+      TLS: ["--cacert", certificateFile],
+      "mutual TLS": ["--cacert", certificateFile, "--cert", certificateFile, "--key", keyFile],
     }[security];
     return new SingleDeployment(
       server,
@@ -154,17 +165,29 @@ class SingleDeployment extends ProbedDeployment implements Deployment {
   }
 }
 
-/** A cluster whose members connect directly, without the fault-injection proxies that tests use. */
+/**
+ * A cluster whose members connect directly, without the fault-injection proxies that tests use. With mutual TLS it is the
+ * production cluster, in which the peers use certificates too, the quota is the default, and MetaStore has an archiver.
+ */
 class ClusterDeployment extends ProbedDeployment implements Deployment {
-  readonly clientFlags = [];
+  readonly clientFlags: readonly string[];
   readonly #cluster: Cluster;
+  readonly #certificates: Certificates | undefined;
+  #archiver: Program | undefined;
   readonly #to: "all" | "leader";
-  #leader: Cluster["members"][number] | undefined;
+  #leader: Member | undefined;
   #endpoints: readonly string[] = [];
 
-  private constructor(cluster: Cluster, probes: readonly Probe[], options: DeploymentOptions) {
+  private constructor(
+    cluster: Cluster,
+    certificates: Certificates | undefined,
+    probes: readonly Probe[],
+    options: DeploymentOptions,
+  ) {
     super(probes, options.isProfiled ?? false);
     this.#cluster = cluster;
+    this.#certificates = certificates;
+    this.clientFlags = certificates?.clientFlags("localhost") ?? [];
     this.#to = options.to;
   }
 
@@ -172,10 +195,17 @@ class ClusterDeployment extends ProbedDeployment implements Deployment {
     serverUnderTest: ServerUnderTest,
     options: DeploymentOptions,
   ): Promise<ClusterDeployment> {
-    const { kind, program, flags } = serverUnderTest;
+    const { kind, program } = serverUnderTest;
     if (kind === "transport") throw new Error("a bare transport cannot run as a cluster");
-    if (options.security !== "plaintext") throw new Error("TLS is supported only with a single member");
-    const { folder } = options;
+    const { folder, security } = options;
+    if (security === "TLS") throw new Error("--tls supports only a single member");
+    const certificates = security === "mutual TLS" ? await Certificates.issue(folder) : undefined;
+    const flags =
+      certificates === undefined
+        ? serverUnderTest.flags
+        : [...serverUnderTest.flags.filter((flag) => !QUOTA_FLAGS.includes(flag)), ...certificates.memberFlags];
+    // The probe wakes each member 500 times per second, which is more often than a single client does.
+    const isProbed = certificates === undefined || options.isProfiled === true;
     const cluster = await Cluster.start({
       kind,
       folder,
@@ -184,15 +214,20 @@ class ClusterDeployment extends ProbedDeployment implements Deployment {
       ...(program === undefined ? {} : { program }),
       size: options.members,
       isProxied: false,
-      nodeFlags: nodeFlagsOf(serverUnderTest, folder),
+      hasTlsPort: certificates !== undefined,
+      hasPeerTls: certificates !== undefined,
+      nodeFlags: isProbed ? nodeFlagsOf(serverUnderTest, folder) : [],
     });
-    const servers = cluster.members.map(({ process }) => process);
+    const servers = isProbed ? cluster.members.map(({ process }) => process) : [];
     const deployment = new ClusterDeployment(
       cluster,
+      certificates,
       await probesOf(serverUnderTest, folder, servers),
       options,
     );
     await deployment.settle();
+    if (certificates !== undefined && kind === "metastore")
+      deployment.#archiver = await startArchiver(folder, deployment.#endpoints, certificates);
     return deployment;
   }
 
@@ -200,27 +235,44 @@ class ClusterDeployment extends ProbedDeployment implements Deployment {
     return this.#endpoints.join(",");
   }
 
-  usage(): ProcessUsage {
-    const parts = this.#cluster.members.map(({ process }) => process.usage());
+  usage(): Usage {
+    const parts = this.#cluster.members.map(({ process }) => usageOf(process.pid));
+    if (this.#archiver?.isRunning === false) throw new Error(`the archiver has exited: ${this.#archiver.describe()}`);
     const total = (key: keyof ProcessUsage): number => parts.reduce((sum, part) => sum + part[key], 0);
-    return { cpuMs: total("cpuMs"), residentBytes: total("residentBytes") };
+    return {
+      cpuMs: total("cpuMs"),
+      residentBytes: total("residentBytes"),
+      residentBytesMax: Math.max(...parts.map((part) => part.residentBytesMax)),
+      archiverCpuMs: this.#archiver && usageOf(this.#archiver.process.pid!).cpuMs,
+    };
   }
 
   /** Finds the current leader, which may have changed since the last measurement. */
   async settle(): Promise<void> {
-    const leader = await this.#cluster.waitForLeader();
+    const leader = await until(() => this.#findLeader(), "the cluster has a leader");
     const others = this.#cluster.members.filter((member) => member !== leader);
     const chosen = this.#to === "leader" ? [leader] : [leader, ...others];
     this.#leader = leader;
-    this.#endpoints = chosen.map(({ endpoint }) => endpoint);
+    this.#endpoints = chosen.map((member) => this.#endpointOf(member));
+  }
+
+  async #findLeader(): Promise<Member | undefined> {
+    if (this.#certificates === undefined) return this.#cluster.leader();
+    for (const member of this.#cluster.members)
+      if (await this.#certificates.isLeader(this.#endpointOf(member))) return member;
+    return undefined;
+  }
+
+  #endpointOf(member: Member): string {
+    return this.#certificates === undefined ? member.endpoint : `127.0.0.1:${member.tlsPort}`;
   }
 
   protected override get leaderIndex(): number {
     return this.#leader === undefined ? 0 : this.#cluster.members.indexOf(this.#leader);
   }
 
-  kill(): Promise<void> {
+  async kill(): Promise<void> {
     this.closeProbes();
-    return this.#cluster.close();
+    await Promise.all([this.#archiver?.kill(), this.#cluster.close()]);
   }
 }

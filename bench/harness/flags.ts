@@ -17,6 +17,7 @@ export interface BenchFlags {
   /** Numbers of keys in the `store` section. Empty if the section does not run. */
   readonly storeKeys: readonly number[];
   readonly against: string;
+  readonly generator: "loadgen" | "etcd";
   /** Git revision to compare the working tree with, instead of etcd. */
   readonly revision: string | undefined;
   readonly members: number | undefined;
@@ -45,6 +46,7 @@ const RESTRICTING_OPTIONS = [
   "tls",
   "storage",
   "rate",
+  "generator",
 ] as const;
 
 export function readFlags(args: readonly string[]): BenchFlags {
@@ -58,6 +60,7 @@ export function readFlags(args: readonly string[]): BenchFlags {
       repeat: { type: "string" },
       keys: { type: "string" },
       against: { type: "string", default: "etcd" },
+      generator: { type: "string" },
       compare: { type: "string" },
       members: { type: "string" },
       to: { type: "string", default: "all" },
@@ -87,6 +90,7 @@ export function readFlags(args: readonly string[]): BenchFlags {
     keys: number(values.keys) ?? 10_000,
     storeKeys: hasStore ? [0, number(values.keys) ?? (values.quick ? 20_000 : 1_000_000)] : [],
     against: values.against,
+    generator: generatorOf(values.generator ?? "loadgen"),
     revision: values.compare,
     members: number(values.members) ?? (values.tls ? 1 : undefined),
     to: values.to === "leader" ? "leader" : "all",
@@ -112,6 +116,11 @@ function check(flags: BenchFlags): void {
   }
   if (flags.isResumed && !flags.isWritten) throw new Error("--resume needs --write");
   if (flags.isTls && members > 1) throw new Error("--tls supports only a single member");
+}
+
+function generatorOf(text: string): BenchFlags["generator"] {
+  if (text === "loadgen" || text === "etcd") return text;
+  throw new Error(`--generator must be loadgen or etcd, got ${text}`);
 }
 
 function enginesOf(text: string): readonly Engine[] {

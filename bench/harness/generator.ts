@@ -7,7 +7,7 @@ import { spawn, spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { findProgram, repositoryRoot, versionOf } from "../../test/support/harness/index.ts";
-import type { Deployment } from "./deployment.ts";
+import type { Deployment, Usage } from "./deployment.ts";
 import type { RuntimeStats } from "./probe-client.ts";
 
 /** The result of one run of the load generator. */
@@ -27,6 +27,10 @@ export interface Measurement {
   readonly generatorCpuUs: number;
   /** Resident memory of the server processes after the run. */
   readonly residentBytes: number;
+  /** In a cluster, the peak resident memory of the largest member since it started. */
+  readonly residentBytesMax?: number | undefined;
+  /** CPU time of the archiver per request, if one runs. It is not part of `cpuUs`. */
+  readonly archiverCpuUs?: number | undefined;
   readonly count: number;
   readonly seconds: number;
   readonly errors: number;
@@ -75,6 +79,8 @@ export interface Load extends Data {
   /** A workload of the load generator, as named in loadgen/main.go and loadgen/workloads.go. */
   readonly workload: string;
   readonly clients: number;
+  /** Number of connections. By default, 20 clients share one. */
+  readonly connections?: number;
   readonly seconds: number;
   /**
    * Requests to start per second (open loop). If absent, each client waits for a response before its next
@@ -89,25 +95,40 @@ const PRELOAD_CLIENTS = 8;
 /** Maximum duration of the load that precedes the measured period of a run. */
 const RAMP_UP_SECONDS_MAX = 0.5;
 
+/** Builds a package of the Go module in bench/NAME, and returns the path of the program, which is in `folder`. */
+export function buildGoProgram(name: string, goPackage: string, folder: string): string {
+  if (findProgram("go") === undefined) throw new Error("the load generator needs Go: add go to the PATH");
+  const program = join(folder, name);
+  const cwd = join(repositoryRoot, "bench", name);
+  const built = spawnSync("go", ["build", "-o", program, goPackage], { cwd, encoding: "utf8" });
+  if (built.status !== 0) throw new Error(`failed to build bench/${name}:\n${built.stderr}`);
+  return program;
+}
+
+/** Returns what `count` requests have cost the server, from its usage before and after them. */
+export function costsOf(
+  before: Usage,
+  after: Usage,
+  count: number,
+): Pick<Measurement, "cpuUs" | "archiverCpuUs" | "residentBytes" | "residentBytesMax"> {
+  const perRequestUs = (startMs = 0, endMs = 0): number => ((endMs - startMs) * 1_000) / count;
+  return {
+    cpuUs: perRequestUs(before.cpuMs, after.cpuMs),
+    archiverCpuUs: after.archiverCpuMs && perRequestUs(before.archiverCpuMs, after.archiverCpuMs),
+    residentBytes: after.residentBytes,
+    residentBytesMax: after.residentBytesMax,
+  };
+}
+
 /** The load generator, which is the Go program in loadgen/. */
 export class LoadGenerator {
   readonly title: string;
   readonly #program: string;
 
-  private constructor(title: string, program: string) {
-    this.title = title;
-    this.#program = program;
-  }
-
   /** Builds the load generator into `folder`. */
-  static prepare(folder: string): LoadGenerator {
-    const go = findProgram("go");
-    if (go === undefined) throw new Error("the load generator needs Go: add go to the PATH");
-    const binary = join(folder, "loadgen");
-    const source = join(repositoryRoot, "bench/loadgen");
-    const built = spawnSync(go, ["build", "-o", binary, "."], { cwd: source, encoding: "utf8" });
-    if (built.status !== 0) throw new Error(`failed to build the load generator:\n${built.stderr}`);
-    return new LoadGenerator(`grpc-go on ${versionOf(go, "version").split(" ")[2]}`, binary);
+  constructor(folder: string) {
+    this.#program = buildGoProgram("loadgen", ".", folder);
+    this.title = `grpc-go on ${versionOf("go", "version").split(" ")[2]}`;
   }
 
   async preload(server: MeasuredServer, data: Data): Promise<void> {
@@ -120,14 +141,14 @@ export class LoadGenerator {
     ]);
   }
 
-  /** Enables authentication, with a user for the client certificate that may access only the preloaded keys. */
-  async enableAuthentication(server: MeasuredServer): Promise<void> {
-    await this.#run(server, ["--workload", "enable-auth", "--clients", "1"]);
+  /** Enables authentication, with a user for the client certificate that may access the preloaded keys, or all. */
+  async enableAuthentication(server: MeasuredServer, hasAllKeys = false): Promise<void> {
+    await this.#run(server, ["--workload", "enable-auth", "--clients", "1", `--all-keys=${hasAllKeys}`]);
   }
 
   async measure(server: MeasuredServer, load: Load): Promise<Measurement> {
     const isWatch = load.workload === "watch";
-    const { result, cpuMs, runtimeStats } = await this.#run(server, [
+    const { result, usages, runtimeStats } = await this.#run(server, [
       "--workload",
       load.workload,
       "--clients",
@@ -139,6 +160,7 @@ export class LoadGenerator {
       "--warmup",
       String(Math.min(RAMP_UP_SECONDS_MAX, load.seconds / 2)),
       ...dataFlags(load),
+      ...flag("--connections", load.connections),
       ...flag("--rate", load.rate),
       ...flag("--pause", load.pauseMs === undefined ? undefined : load.pauseMs / 1_000),
     ]);
@@ -151,9 +173,8 @@ export class LoadGenerator {
       p99Us: result.p99Us,
       maxUs: result.maxUs,
       callMaxUs: result.callMaxUs ?? result.maxUs,
-      cpuUs: (cpuMs * 1_000) / result.count,
       generatorCpuUs: (result.ownCpuMs * 1_000) / result.count,
-      residentBytes: server.usage().residentBytes,
+      ...costsOf(usages[0]!, usages[1]!, result.count),
       count: result.count,
       seconds: result.seconds,
       errors: result.errors,
@@ -164,7 +185,7 @@ export class LoadGenerator {
   async #run(
     server: MeasuredServer,
     args: readonly string[],
-  ): Promise<{ result: LoadResult | undefined; cpuMs: number; runtimeStats: RuntimeStats | undefined }> {
+  ): Promise<{ result: LoadResult | undefined; usages: Usage[]; runtimeStats: RuntimeStats | undefined }> {
     const child = spawn(this.#program, ["--endpoint", server.endpoint, ...server.clientFlags, ...args], {
       stdio: ["ignore", "pipe", "inherit"],
       cwd: repositoryRoot,
@@ -173,21 +194,21 @@ export class LoadGenerator {
       child.once("error", reject);
       child.once("close", resolve);
     });
-    let [beginMs, endMs] = [0, 0];
+    const usages: Usage[] = [];
     let runtimeStats: RuntimeStats | undefined;
     let result: LoadResult | undefined;
     for await (const line of createInterface({ input: child.stdout })) {
       if (line === "begin") {
-        beginMs = server.usage().cpuMs;
+        usages.push(server.usage());
         await server.begin();
       } else if (line === "end") {
-        endMs = server.usage().cpuMs;
+        usages.push(server.usage());
         runtimeStats = await server.end();
       } else if (line.startsWith("{")) result = JSON.parse(line) as LoadResult;
     }
     const code = await exit;
     if (code !== 0) throw new Error(`the load generator exited with code ${code} (${args.join(" ")})`);
-    return { result, cpuMs: endMs - beginMs, runtimeStats };
+    return { result, usages, runtimeStats };
   }
 }
 

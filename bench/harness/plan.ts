@@ -3,7 +3,7 @@
 import type { Engine, Security } from "./server-under-test.ts";
 
 /** The report's tables of workloads. */
-export type Section = "kubernetes" | "small" | "large" | "security" | "gateway" | "during" | "bulk";
+export type Section = "production" | "kubernetes" | "small" | "large" | "security" | "gateway" | "during" | "bulk";
 
 /** Returns whether a section reports the time and CPU of one long operation instead of a throughput. */
 export const isLongOperation = (section: Section): boolean => section === "during" || section === "bulk";
@@ -24,10 +24,23 @@ export interface Workload {
   /** Size of a value. Defaults to 256. */
   readonly valueBytes?: number;
   readonly security?: Security;
+  /** Default size of the cluster, if it is not 1. */
+  readonly members?: number;
   /** Workloads of the same group run on the same servers, in order. Other workloads get new servers. */
   readonly group?: string;
 }
 
+const CLUSTER_MEMBERS = 3;
+/** From this number of clients, each client of the production cluster has its own connection. */
+const OWN_CONNECTION_CLIENTS_MIN = 1_000;
+
+const production = {
+  section: "production",
+  clients: [1, 10, 100, 1_000],
+  security: "mutual TLS",
+  members: CLUSTER_MEMBERS,
+  group: "production",
+} as const;
 const small = { section: "small", clients: [100] } as const;
 const large = { section: "large", clients: [10], hasRocksDb: true } as const;
 const values50Kb = { ...large, keys: 1_000, valueBytes: 50_000, group: "50 KB" };
@@ -39,6 +52,8 @@ const bulk = { section: "bulk", clients: [1], hasRocksDb: true } as const;
 
 // Within a group, reads come first, because puts add history to the store.
 const definitions = {
+  "production-range": { ...production, title: "get, production", generatorName: "range" },
+  "production-put": { ...production, title: "put, production", generatorName: "put" },
   // The load generator creates this workload's objects itself.
   kubernetes: { title: "Kubernetes mix", section: "kubernetes", clients: [50], hasRocksDb: true, keys: 0 },
   put: { ...small, title: "put", clients: [1, 100, 1_000], hasRocksDb: true },
@@ -78,12 +93,18 @@ export interface Point {
   readonly members: number;
 }
 
+/** Returns whether each client has its own connection. Otherwise 20 or more clients share one. */
+export const hasOwnConnections = ({ workload, clients }: Point): boolean =>
+  workloads[workload].section === "production" && clients >= OWN_CONNECTION_CLIENTS_MIN;
+
 /** Returns a label that identifies a point, such as "put, 3 members, 100 clients". */
-export function titleOf({ workload, clients, members }: Point): string {
-  const { title, section } = workloads[workload];
-  const parts = members === 1 ? [title] : [title, `${members} members`];
+export function titleOf(point: Point): string {
+  const { workload, clients, members } = point;
+  const { title, section, members: defaultMembers = 1 } = workloads[workload];
+  const parts = members === defaultMembers ? [title] : [title, `${members} members`];
   if (isLongOperation(section)) return parts.join(", ");
-  const unit = `${workload === "watch" ? "watcher" : "client"}${clients === 1 ? "" : "s"}`;
+  const noun = workload === "watch" ? "watcher" : hasOwnConnections(point) ? "connection" : "client";
+  const unit = `${noun}${clients === 1 ? "" : "s"}`;
   return [...parts, `${clients.toLocaleString("en-US")} ${unit}`].join(", ");
 }
 
@@ -99,12 +120,11 @@ export interface PlanOptions {
   readonly isTls: boolean;
 }
 
-const CLUSTER_MEMBERS = 3;
 const CLUSTER_CLIENTS = [1, 100];
 
 /**
- * Returns the points to measure. If `members` is not set, all workloads run on one member, and puts also run
- * on three members. The mutual TLS and gateway workloads are omitted by default on a cluster or with `isTls`.
+ * Returns the points to measure. If `members` is not set, the production workloads run on three members, the others on
+ * one, and plain puts on both. `members` and `isTls` omit by default the workloads that they do not apply to.
  *
  * @throws Error if `only` names an unknown workload.
  */
@@ -116,13 +136,15 @@ export function planOf({ only, clients, members, isTls }: PlanOptions): Point[] 
     );
   }
   const isDefault = ({ isOptional, section }: Workload): boolean =>
-    !isOptional && (((members ?? 1) === 1 && !isTls) || (section !== "security" && section !== "gateway"));
+    section === "production"
+      ? (members ?? CLUSTER_MEMBERS) === CLUSTER_MEMBERS && !isTls
+      : !isOptional && (((members ?? 1) === 1 && !isTls) || (section !== "security" && section !== "gateway"));
   const pointsOf = (workload: WorkloadName, counts: readonly number[], size: number): Point[] =>
     (clients ?? counts).map((count) => ({ workload, clients: count, members: size }));
   return workloadNames
     .filter((name) => only?.includes(name) ?? isDefault(workloads[name]))
     .flatMap((name) => [
-      ...pointsOf(name, workloads[name].clients, members ?? 1),
+      ...pointsOf(name, workloads[name].clients, members ?? workloads[name].members ?? 1),
       ...(name === "put" && members === undefined ? pointsOf(name, CLUSTER_CLIENTS, CLUSTER_MEMBERS) : []),
     ]);
 }

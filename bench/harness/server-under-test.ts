@@ -25,7 +25,7 @@ export interface ServerUnderTest {
 }
 
 /** Raises the storage quota, which long put runs would otherwise reach. */
-export const QUOTA_FLAGS = ["--quota-backend-bytes", String(64 * 1024 ** 3)] as const;
+export const QUOTA_FLAGS: readonly string[] = ["--quota-backend-bytes", String(64 * 1024 ** 3)];
 /** Spares etcd the cost of logging a warning for each slow request. */
 export const ETCD_FLAGS = ["--log-level", "error"] as const;
 

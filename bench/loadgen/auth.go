@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"os"
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -19,29 +20,36 @@ import (
 // certificateUser is the common name of the benchmark's certificate, and therefore the user of its requests.
 const certificateUser = "localhost"
 
-// transportOf selects plaintext, TLS or mutual TLS. One self-signed certificate serves as CA and as client certificate.
+// transportOf selects plaintext, TLS or mutual TLS.
 func transportOf(s settings) (credentials.TransportCredentials, error) {
 	if s.ca == "" {
 		return insecure.NewCredentials(), nil
 	}
-	if s.clientKey == "" {
+	if s.cert == "" {
 		return credentials.NewClientTLSFromFile(s.ca, "")
 	}
-	certificate, err := tls.LoadX509KeyPair(s.ca, s.clientKey)
+	certificate, err := tls.LoadX509KeyPair(s.cert, s.key)
+	if err != nil {
+		return nil, err
+	}
+	ca, err := os.ReadFile(s.ca)
 	if err != nil {
 		return nil, err
 	}
 	roots := x509.NewCertPool()
-	roots.AddCert(certificate.Leaf)
+	roots.AppendCertsFromPEM(ca)
 	return credentials.NewTLS(&tls.Config{RootCAs: roots, Certificates: []tls.Certificate{certificate}}), nil
 }
 
-// enableAuth enables authentication and grants certificateUser access to the benchmark's keys only. The user is not root,
-// so the server checks the permissions of every request.
-func enableAuth(connection *grpc.ClientConn) error {
+// enableAuth enables authentication and grants certificateUser access to the benchmark's keys, or to all keys. The user is
+// not root, so the server checks the permissions of every request.
+func enableAuth(connection *grpc.ClientConn, allKeys bool) error {
 	ctx := context.Background()
 	noPassword := &authpb.UserAddOptions{NoPassword: true}
 	permission := &authpb.Permission{PermType: authpb.Permission_READWRITE, Key: []byte(keyPrefix), RangeEnd: []byte(prefixEnd)}
+	if allKeys {
+		permission.Key, permission.RangeEnd = []byte{0}, []byte{0}
+	}
 	for _, step := range []struct {
 		method  string
 		request proto.Message
@@ -59,9 +67,9 @@ func enableAuth(connection *grpc.ClientConn) error {
 			return fmt.Errorf("%s: %w", step.method, err)
 		}
 	}
-	err := invoke(ctx, connection, rangeMethod, &pb.RangeRequest{Key: []byte("forbidden")}, discard{})
+	err := invoke(ctx, connection, "/etcdserverpb.Auth/UserList", &pb.AuthUserListRequest{}, discard{})
 	if status.Code(err) != codes.PermissionDenied {
-		return fmt.Errorf("expected PermissionDenied for a key outside the user's range, got %v", err)
+		return fmt.Errorf("expected PermissionDenied for a request that needs the root role, got %v", err)
 	}
 	return nil
 }

@@ -10,15 +10,21 @@ import (
 	"google.golang.org/grpc/connectivity"
 )
 
-const connectionsMax = 50
+// By default, this many callers share a connection, so that a single socket is not the bottleneck.
+const callersPerConnection = 20
+
+const defaultConnectionsMax = 50
 
 const connectTime = 30 * time.Second
 
-// dial opens one connection per s.perConnection callers, up to connectionsMax, so that a single socket is not the bottleneck.
+// dial opens the connections and waits until they are ready.
 func dial(s settings) ([]*grpc.ClientConn, error) {
 	callers := max(s.clients, s.watchers)
 	endpoints := strings.Split(s.endpoint, ",")
-	count := min(connectionsMax, (callers+s.perConnection-1)/s.perConnection)
+	count := s.connections
+	if count == 0 {
+		count = min(defaultConnectionsMax, (callers+callersPerConnection-1)/callersPerConnection)
+	}
 	// Endpoints are used round-robin. Each one gets a connection if there are enough callers.
 	count = max(count, min(callers, len(endpoints)))
 	transport, err := transportOf(s)

@@ -18,32 +18,36 @@ import (
 const gcPercent = 1600
 
 type settings struct {
-	endpoint      string
-	ca            string
-	clientKey     string
-	gateway       string
-	workload      string
-	clients       int
-	watchers      int
-	perConnection int
-	rate          float64
-	pause         float64
-	seconds       float64
-	warmup        float64
-	keys          int
-	valueSize     int
+	endpoint    string
+	ca          string
+	cert        string
+	key         string
+	allKeys     bool
+	gateway     string
+	workload    string
+	clients     int
+	watchers    int
+	connections int
+	rate        float64
+	pause       float64
+	seconds     float64
+	warmup      float64
+	keys        int
+	valueSize   int
 }
 
 func main() {
 	var s settings
 	flag.StringVar(&s.endpoint, "endpoint", "127.0.0.1:2379", "comma-separated host:port of the servers")
-	flag.StringVar(&s.ca, "ca", "", "PEM file of the certificate to trust; enables TLS")
-	flag.StringVar(&s.clientKey, "client-key", "", "PEM file of the key of the --ca certificate; enables mutual TLS")
+	flag.StringVar(&s.ca, "cacert", "", "PEM file of the certificate to trust; enables TLS")
+	flag.StringVar(&s.cert, "cert", "", "PEM file of the client certificate; enables mutual TLS")
+	flag.StringVar(&s.key, "key", "", "PEM file of the key of --cert")
+	flag.BoolVar(&s.allKeys, "all-keys", false, "makes enable-auth permit all keys instead of one prefix")
 	flag.StringVar(&s.gateway, "gateway", "", "URL of the JSON gateway")
 	flag.StringVar(&s.workload, "workload", "put", "a name from run in main.go or from workload in workloads.go")
 	flag.IntVar(&s.clients, "clients", 100, "concurrent clients, each with at most one request in flight")
 	flag.IntVar(&s.watchers, "watchers", 100, "watch streams of the watch workload")
-	flag.IntVar(&s.perConnection, "per-connection", 20, "clients per connection; more if 50 connections would be exceeded")
+	flag.IntVar(&s.connections, "connections", 0, "number of connections; 0 selects one per 20 clients, up to 50")
 	flag.Float64Var(&s.rate, "rate", 0, "requests to start per second (open loop); 0 selects a closed loop")
 	flag.Float64Var(&s.pause, "pause", 0, "seconds between a response and the client's next request (closed loop only)")
 	flag.Float64Var(&s.seconds, "seconds", 5, "length of the measured period in seconds")
@@ -76,7 +80,7 @@ func run(s settings) error {
 	case "preload":
 		return preload(s, connections)
 	case "enable-auth":
-		return enableAuth(connections[0])
+		return enableAuth(connections[0], s.allKeys)
 	case "watch":
 		return report(watchFanOut(s, connections))
 	case "kubernetes":

@@ -35,7 +35,7 @@ const { values: flags, positionals } = parseArgs({
     seconds: { type: "string", default: "5" },
     keys: { type: "string", default: "10000" },
     storage: { type: "string", default: "memory" },
-    members: { type: "string", default: "1" },
+    members: { type: "string" },
     rate: { type: "string" },
     tls: { type: "boolean", default: false },
     out: { type: "string" },
@@ -54,8 +54,8 @@ async function run(workload: WorkloadName, folder: string): Promise<Measurement>
   const server = metaStore({
     engine: flags.storage === "rocksdb" ? "rocksdb" : "memory",
   });
-  const generator = LoadGenerator.prepare(folder);
-  const point = { workload, clients, members: Number(flags.members) };
+  const generator = new LoadGenerator(folder);
+  const point = { workload, clients, members: Number(flags.members ?? workloads[workload].members ?? 1) };
   const settings: ComparisonSettings = {
     generator,
     folder: join(folder, "server"),

@@ -21,6 +21,15 @@ are specific to the machine. Sharing its cores with the load generator favours t
 `;
 
 const sections: Readonly<Record<Row["section"], readonly [title: string, description: string]>> = {
+  production: [
+    "The production cluster",
+    `Three members with the default quota, mutual TLS for clients and peers, and authentication by certificate as a user without the root role.
+MetaStore also runs its archiver on the same cores, which encrypts to a directory every second. The archiver's CPU time per request is not
+part of the CPU column. etcd has no archiver. There are 10,000 keys with 256-byte values, and the connections are spread over all members.
+
+Peak memory is that of the largest member since its start. The rows run in order on one cluster without compaction, so the server that
+completes more puts also stores more history.`,
+  ],
   kubernetes: [
     "Kubernetes mix",
     `An imitation of Kubernetes API servers: two resources of 2,500 objects each, with values of 2 to 50 KB. Each round runs 500

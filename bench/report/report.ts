@@ -41,19 +41,28 @@ export function valueColumn(rows: readonly Row[], name: MeasureName): Column {
 const ratioColumn = (name: MeasureName): Column =>
   measureColumn("ratio", name, ({ ratio }) => (Number.isNaN(ratio.median) ? "-" : spreadText(ratio)));
 
+const archiverColumn: Column = [
+  "archiver CPU µs",
+  ({ workload }) => {
+    const values = workload?.runs.flatMap((run) => run.archiverCpuUs ?? []);
+    return values?.length ? formatNumber(medianOf(values)) : undefined;
+  },
+];
+
 /** Returns the results of the rows. Rows of different kinds get separate tables, because their measures differ. */
 export function workloadTable(rows: readonly Row[]): string[] {
   const table = (part: readonly Row[], withRatio: MeasureName[], others: MeasureName[]): string[] =>
     tableOf(part, [
       ...withRatio.flatMap((name) => [valueColumn(part, name), ratioColumn(name)]),
       ...others.map((name) => valueColumn(part, name)),
+      archiverColumn,
     ]);
   const during = rows.filter(({ section }) => section === "during");
   const bulk = rows.filter(({ section }) => section === "bulk");
   const store = rows.filter(({ section }) => section === "store");
   const requests = rows.filter((row) => ![...during, ...bulk, ...store].includes(row));
   return [
-    ...table(requests, ["throughput", "CPU"], ["p50", "p99", "memory"]),
+    ...table(requests, ["throughput", "CPU"], ["p50", "p99", "memory", "peak memory"]),
     ...table(during, ["p99", "CPU"], ["p50", "time"]),
     ...table(bulk, ["time", "CPU"], []),
     ...table(store, ["time", "memory"], []),

@@ -51,7 +51,7 @@ export const enginePairing: Pairing = {
   targetOf: engineTargetOf,
 };
 
-export type MeasureName = "throughput" | "CPU" | "p50" | "p99" | "time" | "memory";
+export type MeasureName = "throughput" | "CPU" | "p50" | "p99" | "time" | "memory" | "peak memory";
 
 /** One quantity, measured on both servers of a pairing. Only for throughput is a higher value better. */
 export interface Measure {
@@ -132,6 +132,7 @@ function workloadRows({ point, runs: all }: Result, pairing: Pairing): Row[] {
     section !== "bulk" && measure("p99", "ms", (run) => run.p99Us / 1_000),
     // In other workloads the faster server stores more, so memory use is not comparable.
     section === "kubernetes" && measure("memory", "MiB", (run) => run.residentBytes / 2 ** 20),
+    section === "production" && measure("peak memory", "MiB", (run) => (run.residentBytesMax ?? 0) / 2 ** 20),
   ].filter((each) => each !== false);
   return [{ title: titleOf(point), section, pairing, measures, workload: { point, runs, baseRuns } }];
 }

@@ -7,7 +7,7 @@ import { advantageOf, etcdRowsOf, type Measure, measureOf, pairText, type Row } 
 
 /** A single client cannot keep a server busy, so the estimate of cores needs at least this many. */
 const SATURATING_CLIENTS_MIN = 10;
-const HEADLINE_WORKLOADS = ["kubernetes", "put", "range", "put-1mb", "mtls-put", "gateway-put"];
+const HEADLINE_WORKLOADS = ["production-range", "production-put", "kubernetes", "put", "range", "put-1mb", "mtls-put", "gateway-put"];
 const HEADLINE_CLIENTS_MAX = 100;
 
 /** Returns the measures on which the row's median ratio is worse than 1, by any margin. */
@@ -33,7 +33,7 @@ export function summaryLines(run: Run): string[] {
     (row) =>
       HEADLINE_WORKLOADS.includes(row.workload?.point.workload ?? "") &&
       (row.workload?.point.clients ?? 0) <= HEADLINE_CLIENTS_MAX &&
-      levelCoresOf(row) !== undefined,
+      (row.section === "production" || levelCoresOf(row) !== undefined),
   );
   return [
     "## Summary",

@@ -13,6 +13,7 @@ export interface PerformanceTarget {
   readonly cpuMax?: number;
   readonly p50Max?: number;
   readonly p99Max?: number;
+  readonly peakMemoryMax?: number;
 }
 
 const measures = [
@@ -20,11 +21,16 @@ const measures = [
   ["cpuMax", "≤", "CPU", (run: Measurement) => run.cpuUs],
   ["p50Max", "≤", "p50", (run: Measurement) => run.p50Us],
   ["p99Max", "≤", "p99", (run: Measurement) => run.p99Us],
+  ["peakMemoryMax", "≤", "peak memory", (run: Measurement) => run.residentBytesMax ?? Number.NaN],
 ] as const;
 
 /** Returns the memory engine's target relative to etcd, or undefined if the point has none. */
 export function etcdTargetOf({ workload, clients, members }: Point): PerformanceTarget | undefined {
   switch (workload) {
+    case "production-range":
+    case "production-put":
+      if (clients >= 1_000) return { p99Max: 2, peakMemoryMax: 2 };
+      return clients >= 100 ? { perSecondMin: 2, peakMemoryMax: 2 } : { perSecondMin: 1 };
     case "put":
       if (clients >= 100) return { perSecondMin: 2, cpuMax: 0.45 };
       return members === 1 ? { perSecondMin: 1.2, cpuMax: 0.7, p50Max: 1 } : undefined;
@@ -129,7 +135,7 @@ export function missesOf(target: PerformanceTarget, runs: Runs, baseRuns: Runs):
 
 /**
  * Returns "yes" if the median ratios meet the target, or "no" and the missed measures. Appends the ratios of
- * any latency targets, because the table has no column for them.
+ * any latency and memory targets, because the table has no column for them.
  */
 export function verdict(target: PerformanceTarget, runs: Runs, baseRuns: Runs): string {
   const { perSecondMin: _perSecondMin, cpuMax: _cpuMax, ...latencyTarget } = target;

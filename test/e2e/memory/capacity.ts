@@ -126,7 +126,7 @@ async function main(): Promise<void> {
   const server = await ServerProcess.prepare({ kind: "metastore", folder, flags: serverFlags });
   console.log(`${data.keys} values of ${valueBytes} bytes, quota ${mebibytes(quotaBytes)}, ${flags.storage}`);
   try {
-    const generator = LoadGenerator.prepare(folder);
+    const generator = new LoadGenerator(folder);
     await start(server, "first start");
     const pausesMs = [
       await longestPauseMs(server, () => timed("load", () => generator.preload(withoutProbe(server), data))),

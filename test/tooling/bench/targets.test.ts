@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { Measurement } from "../../../bench/harness/generator.ts";
-import { planOf, workloads } from "../../../bench/harness/plan.ts";
+import { planOf, titleOf, workloads } from "../../../bench/harness/plan.ts";
 import { etcdTargetOf, targetText, verdict } from "../../../bench/report/targets.ts";
 
 const run = (perSecond: number, cpuUs: number, p50Us = 1): Measurement => ({
@@ -56,10 +56,20 @@ describe("The benchmark's selection of workloads", () => {
   it("includes put workloads on a three-member cluster by default, but not if the flags select other workloads or another cluster size", () => {
     const onThree = (plan: readonly { readonly members: number }[]): number =>
       plan.filter(({ members }) => members === 3).length;
-    assert.equal(onThree(planOf(all)), 2);
+    assert.equal(onThree(planOf(all).filter(({ workload }) => workload === "put")), 2);
     assert.equal(onThree(planOf({ ...all, only: ["range"] })), 0);
     assert.equal(onThree(planOf({ ...all, only: ["put"], members: 1 })), 0);
     assert.equal(onThree(planOf({ ...all, only: ["range", "txn"], members: 3 })), 2);
+  });
+
+  it("begins with the production cluster, whose rows all have targets", () => {
+    const first = planOf(all).slice(0, 8);
+    const loads = ["1 client", "10 clients", "100 clients", "1,000 connections"];
+    assert.deepEqual(
+      first.map(titleOf),
+      ["get", "put"].flatMap((request) => loads.map((load) => `${request}, production, ${load}`)),
+    );
+    assert.ok(first.every((point) => point.members === 3 && etcdTargetOf(point) !== undefined));
   });
 
   it("uses the client count from --clients for the put and watch workloads", () => {
@@ -74,6 +84,6 @@ describe("The benchmark's selection of workloads", () => {
   });
 
   it("rejects an unknown workload name", () => {
-    assert.throws(() => planOf({ ...all, only: ["put", "puts"] }), /accepts kubernetes, put, .*; got puts/);
+    assert.throws(() => planOf({ ...all, only: ["put", "puts"] }), /accepts .*kubernetes, put, .*; got puts/);
   });
 });

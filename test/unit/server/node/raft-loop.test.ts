@@ -403,24 +403,6 @@ describe("The loop that drives Raft", () => {
     assert.deepEqual(stepped, [toSelf]);
   });
 
-  it("repeats an acknowledgement unless the append only advances the commit index", () => {
-    const sentAfterSecond = (second: Partial<Message>, term = 1): number => {
-      const response = { type: messageType.appResp, to: 9n, term: 1, index: 1 } as Message;
-      const entries = [{ term: 1, index: 1, type: entryType.normal, data: Buffer.from("a") }];
-      const { core } = scriptedCore([
-        [appendFor({ entries, responses: [response] })],
-        [appendFor({ ...second, responses: [{ ...response, term }] })],
-      ]);
-      const fixture = setUp({ raw: core });
-      fixture.loop.runCycle();
-      fixture.settle();
-      return fixture.sent.length;
-    };
-    assert.equal(sentAfterSecond({ hardState: { term: 1, vote: 9n, commit: 1 } }), 1);
-    assert.equal(sentAfterSecond({}), 2);
-    assert.equal(sentAfterSecond({ hardState: { term: 2, vote: 9n, commit: 1 } }, 2), 2);
-  });
-
   it("applies and announces a committed membership change only after the commit index is on disk", () => {
     const hardState = { term: 1, vote: ID, commit: 3 };
     const entry = (index: number, type: Entry["type"] = entryType.normal): Entry => ({

@@ -48,26 +48,25 @@ describe("HTTP/2 ControlFrames", () => {
   });
 
   describe("PING acknowledgement", () => {
-    it("is sent within 10 ms, whether or not a gRPC call is in progress", () => {
+    it("is sent within a millisecond, whether or not a gRPC call is in progress", () => {
       const peer = opened();
       assert.deepEqual(peer.send(pingFrame()), []);
-      peer.clock.advance(10);
+      peer.clock.advance(1);
       assert.deepEqual(peer.read(), ["PING ACK"]);
       assert.deepEqual(peer.send(callOf(1, "Never", nothing), pingFrame()), []);
-      peer.clock.advance(10);
+      peer.clock.advance(1);
       assert.deepEqual(peer.read(), ["PING ACK"]);
     });
 
-    it("shares a socket write with a gRPC response that is ready less than 10 ms after the PING", () => {
+    it("shares a socket write with a gRPC response that is ready less than 1 ms after the PING", () => {
       const peer = opened();
       assert.deepEqual(peer.send(pingFrame()), []);
-      peer.clock.advance(9);
       assert.deepEqual(peer.send(callOf(1, "Echo", nothing)), ["PING ACK", ...echoed(1)]);
-      peer.clock.advance(20);
+      peer.clock.advance(5);
       assert.deepEqual(peer.read(), []);
     });
 
-    it("is sent without the usual 10 ms delay if a hundred PINGs arrive at once", () => {
+    it("is sent without the usual 1 ms delay if a hundred PINGs arrive at once", () => {
       const peer = opened();
       const [first, ...rest] = peer.send(callOf(1, "Never", nothing), timesOf(100, pingFrame()));
       assert.equal(first, "PING ACK");

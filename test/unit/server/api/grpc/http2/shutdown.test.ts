@@ -147,7 +147,7 @@ describe("An HTTP/2 connection", () => {
   it("sends GOAWAY too_many_pings to a client that pings too often", () => {
     const peer = opened();
     assert.deepEqual(peer.send(pingFrame(), pingFrame(), pingFrame()), []);
-    peer.clock.advance(10);
+    peer.clock.advance(1);
     assert.deepEqual(peer.read(), ["PING ACK", "PING ACK", "PING ACK"]);
     assert.deepEqual(peer.send(pingFrame()), ["PING ACK", "GOAWAY 0 ENHANCE_YOUR_CALM too_many_pings"]);
   });
