@@ -48,7 +48,8 @@ const emptyRun = (): Run => ({ count: 0, cpuMs: 0, elapsedMs: 0 });
 async function takeTurn(get: Get, loops: number, run: Run): Promise<void> {
   const startMs = performance.now();
   const loop = async (): Promise<void> => {
-    while (performance.now() < startMs + TURN_MS) assert.equal(await get(keys[run.count++ % keys.length]!), value);
+    while (performance.now() < startMs + TURN_MS)
+      assert.equal(await get(keys[run.count++ % keys.length]!), value);
   };
   const cpuMs = await cpuMsOf(() => Promise.all(Array.from({ length: loops }, loop)));
   run.cpuMs += cpuMs;

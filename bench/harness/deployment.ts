@@ -203,7 +203,10 @@ class ClusterDeployment extends ProbedDeployment implements Deployment {
     const flags =
       certificates === undefined
         ? serverUnderTest.flags
-        : [...serverUnderTest.flags.filter((flag) => !QUOTA_FLAGS.includes(flag)), ...certificates.memberFlags];
+        : [
+            ...serverUnderTest.flags.filter((flag) => !QUOTA_FLAGS.includes(flag)),
+            ...certificates.memberFlags,
+          ];
     // The probe wakes each member 500 times per second, which is more often than a single client does.
     const isProbed = certificates === undefined || options.isProfiled === true;
     const cluster = await Cluster.start({
@@ -237,7 +240,8 @@ class ClusterDeployment extends ProbedDeployment implements Deployment {
 
   usage(): Usage {
     const parts = this.#cluster.members.map(({ process }) => usageOf(process.pid));
-    if (this.#archiver?.isRunning === false) throw new Error(`the archiver has exited: ${this.#archiver.describe()}`);
+    if (this.#archiver?.isRunning === false)
+      throw new Error(`the archiver has exited: ${this.#archiver.describe()}`);
     const total = (key: keyof ProcessUsage): number => parts.reduce((sum, part) => sum + part[key], 0);
     return {
       cpuMs: total("cpuMs"),

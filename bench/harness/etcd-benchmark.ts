@@ -5,7 +5,14 @@
 
 import { readFileSync } from "node:fs";
 import { Program } from "../../test/support/harness/program.ts";
-import { buildGoProgram, costsOf, type Load, LoadGenerator, type MeasuredServer, type Measurement } from "./generator.ts";
+import {
+  buildGoProgram,
+  costsOf,
+  type Load,
+  LoadGenerator,
+  type MeasuredServer,
+  type Measurement,
+} from "./generator.ts";
 
 /** Requests per second of `--seconds`, for up to 1, up to 10 and more clients. etcd serves about these on two cores. */
 const NOMINAL_RATES: Readonly<Record<string, readonly [number, number, number]>> = {
@@ -54,7 +61,8 @@ export class EtcdBenchmark extends LoadGenerator {
     const [report = "", errorLines = ""] = program.stdout.split("Error distribution:");
     if (errorLines !== "") console.log(`  requests failed:${errorLines}`);
     const errors = [...errorLines.matchAll(/^\s*\[(\d+)\]/gm)].reduce((sum, [, n]) => sum + Number(n), 0);
-    const secondsOf = (label: string): number => Number(new RegExp(`${label}\\s+(\\S+) secs`).exec(report)?.[1]);
+    const secondsOf = (label: string): number =>
+      Number(new RegExp(`${label}\\s+(\\S+) secs`).exec(report)?.[1]);
     const [count, seconds, maxUs] = [total - errors, secondsOf("Total:"), secondsOf("Slowest:") * 1e6];
     return {
       perSecond: count / seconds,

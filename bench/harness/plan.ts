@@ -3,7 +3,15 @@
 import type { Engine, Security } from "./server-under-test.ts";
 
 /** The report's tables of workloads. */
-export type Section = "production" | "kubernetes" | "small" | "large" | "security" | "gateway" | "during" | "bulk";
+export type Section =
+  | "production"
+  | "kubernetes"
+  | "small"
+  | "large"
+  | "security"
+  | "gateway"
+  | "during"
+  | "bulk";
 
 /** Returns whether a section reports the time and CPU of one long operation instead of a throughput. */
 export const isLongOperation = (section: Section): boolean => section === "during" || section === "bulk";
@@ -138,7 +146,8 @@ export function planOf({ only, clients, members, isTls }: PlanOptions): Point[] 
   const isDefault = ({ isOptional, section }: Workload): boolean =>
     section === "production"
       ? (members ?? CLUSTER_MEMBERS) === CLUSTER_MEMBERS && !isTls
-      : !isOptional && (((members ?? 1) === 1 && !isTls) || (section !== "security" && section !== "gateway"));
+      : !isOptional &&
+        (((members ?? 1) === 1 && !isTls) || (section !== "security" && section !== "gateway"));
   const pointsOf = (workload: WorkloadName, counts: readonly number[], size: number): Point[] =>
     (clients ?? counts).map((count) => ({ workload, clients: count, members: size }));
   return workloadNames

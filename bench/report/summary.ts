@@ -7,7 +7,16 @@ import { advantageOf, etcdRowsOf, type Measure, measureOf, pairText, type Row } 
 
 /** A single client cannot keep a server busy, so the estimate of cores needs at least this many. */
 const SATURATING_CLIENTS_MIN = 10;
-const HEADLINE_WORKLOADS = ["production-range", "production-put", "kubernetes", "put", "range", "put-1mb", "mtls-put", "gateway-put"];
+const HEADLINE_WORKLOADS = [
+  "production-range",
+  "production-put",
+  "kubernetes",
+  "put",
+  "range",
+  "put-1mb",
+  "mtls-put",
+  "gateway-put",
+];
 const HEADLINE_CLIENTS_MAX = 100;
 
 /** Returns the measures on which the row's median ratio is worse than 1, by any margin. */

@@ -13,8 +13,8 @@ const texts: Record<Exposure, { readonly problem: string; readonly fix: string; 
     page: docsPointer("operations/tls.md"),
   },
   "client-port-unauthenticated": {
-    problem: "accepts clients from other hosts without credentials, so they can read and change all keys",
-    fix: "Enable authentication, or require client certificates with --trusted-ca-file.",
+    problem: "has authentication off, so every client that it accepts can read and change all keys",
+    fix: "Enable authentication. For a member without --initial-admin, it is enough to require client certificates with --trusted-ca-file.",
     page: docsPointer("guides/authentication.md"),
   },
   "peer-port-unauthenticated": {

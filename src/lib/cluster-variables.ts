@@ -18,15 +18,15 @@ export function withoutClusterVariables(
 /**
  * Removes the variables that were set for other servers than `endpoints`, which is a comma-separated list.
  *
- * The ETCDCTL_ variables belong to ETCDCTL_ENDPOINTS. The METASTORE_ variables belong to either ENDPOINTS variable, or else
- * to METASTORE_CONTEXT. Variables that belong to nothing are kept. So are the CA certificates, without which the
- * connection could fall back to plain text.
+ * The ETCDCTL_ variables belong to ETCDCTL_ENDPOINTS. The METASTORE_ variables belong to METASTORE_ENDPOINTS, or else
+ * to METASTORE_CONTEXT, or else to ETCDCTL_ENDPOINTS. Variables that belong to nothing are kept. So are the CA
+ * certificates, without which the connection could fall back to plain text.
  */
 export function variablesFor(endpoints: string, environment: Environment): Environment {
   const { METASTORE_ENDPOINTS, ETCDCTL_ENDPOINTS, METASTORE_CONTEXT } = environment;
   const isTls = (prefix: string): boolean =>
     Boolean(environment[`${prefix}_CACERT`] || environment[`${prefix}_CERT`]);
-  const listed = METASTORE_ENDPOINTS || ETCDCTL_ENDPOINTS;
+  const listed = METASTORE_ENDPOINTS || (METASTORE_CONTEXT ? undefined : ETCDCTL_ENDPOINTS);
   const isMetaStoreKept = listed
     ? listsAll(listed, endpoints, isTls("METASTORE") || (!METASTORE_ENDPOINTS && isTls("ETCDCTL")))
     : !METASTORE_CONTEXT;

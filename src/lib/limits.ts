@@ -266,7 +266,7 @@ export const limits = {
    */
   http2TimeSliceTotalMsMax: 4,
   /** Longest time for which established connections wait while a burst of new ones is accepted, in milliseconds. */
-  acceptBurstMsMax: 100,
+  acceptBurstMsMax: 250,
   /** Maximum number of concurrent non-gRPC requests on one HTTP/2 connection. */
   http2PlainRequestsMax: 100,
   /**

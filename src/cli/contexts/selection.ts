@@ -142,8 +142,11 @@ async function selectSources(flags: ClusterFlags, variables: Environment): Promi
   const name = named ?? file.current;
   if (name === undefined) return none;
   const isDefault = listed === undefined && name === (inherited ?? file.current);
-  // A password for which the environment names neither a cluster nor a user can only be meant for this command's user.
-  const isPasswordAlone = (listed ?? inherited ?? environmentSetting(variables, "USER")) === undefined;
+  // A password can only be meant for this command's user if no variable names a cluster or a user, and the current
+  // context has no user.
+  const currentUser = file.current === undefined ? undefined : file.contexts.get(file.current)?.user;
+  const isPasswordAlone =
+    (listed ?? inherited ?? environmentSetting(variables, "USER") ?? currentUser) === undefined;
   const environment = withoutClusterVariables(
     variables,
     (each) =>

@@ -5,6 +5,7 @@
 
 import type { RangeRequest, RangeResponse, TxnRequest } from "../../codec/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
+import type { Timer } from "../clock.ts";
 import { type CallProgress, traceCall } from "../diagnostics.ts";
 import type { MetaStoreError } from "../errors.ts";
 import { type CallOptions, type ResolvedOptions, sharedDeadline, timeoutMsOf } from "../options.ts";
@@ -20,6 +21,8 @@ const valueBytesMax = 32 * 1024;
 const soloKeysMax = 1_000;
 /** Time for which no gets are combined after a failed transaction or a new key to read alone, in milliseconds. */
 const pauseMs = 1_000;
+/** Part of the remaining timeout that a sent transaction may take. Its gets are then sent alone. */
+const timeoutShare = 1 / 3;
 
 /** A get that waits to be sent, or waits for the response to its transaction. */
 interface Get {
@@ -118,7 +121,18 @@ export class GetCombiner {
     const { request, timeoutMs } = gets[0]!;
     const timeLeft = sharedDeadline({ timeoutMs }, this.#options);
     const progress: CallProgress = { endpoint: "", attempts: 0, combinedCount: gets.length };
-    const { signal, stopListening } = rejectOnAbort(gets, progress);
+    const controller = new AbortController();
+    const stopListening = rejectOnAbort(gets, progress, controller);
+    let timer: Timer | undefined;
+    let isSlow = false;
+    const giveUp = (): void => {
+      isSlow = true;
+      controller.abort();
+    };
+    // Large values may delay the response. Time spent on connecting would delay single calls just as much.
+    const onSend = (): void => {
+      timer ??= this.#options.clock.after(timeLeft().timeoutMs * timeoutShare, giveUp, { isUnref: true });
+    };
     const txn: TxnRequest = {
       compare: [],
       success: gets.map((get) => ({ case: "range", request: get.request })),
@@ -127,7 +141,7 @@ export class GetCombiner {
     // A learner serves serializable ranges but no transactions, so a retry might never succeed.
     const isTriedOnce = request.serializable;
     try {
-      const options = { timeoutMs, progress, isTriedOnce, ...(signal && { signal }) };
+      const options = { timeoutMs, progress, isTriedOnce, onSend, signal: controller.signal };
       const { responses } = await this.#caller.callWithRetries(methods.txn, txn, options, true);
       for (const [index, get] of gets.entries()) {
         const result = responses[index];
@@ -140,19 +154,21 @@ export class GetCombiner {
       }
     } catch (error) {
       const { code, etcdCode } = error as MetaStoreError;
+      const isCancelled = code === "CANCELLED" && !isSlow;
       if (etcdCode === "tooManyOps") this.#getsMax = Math.min(this.#getsMax, Math.ceil(gets.length / 2));
-      else if (code !== "CANCELLED") this.#pause();
+      else if (!isCancelled) this.#pause();
       // Single calls would have been retried in the same way, and would have failed with the same error.
       const isOutage = !isTriedOnce && (code === "UNAVAILABLE" || code === "DEADLINE_EXCEEDED");
       const leftMs = timeLeft().timeoutMs;
       for (const get of gets) {
         if (get.signal?.aborted) continue;
-        if (isOutage || code === "CANCELLED" || leftMs < 1) {
+        if (isOutage || isCancelled || (leftMs < 1 && !isSlow)) {
           if (get.progress) Object.assign(get.progress, progress);
           get.reject(error);
         } else this.#sendAlone(get, leftMs);
       }
     } finally {
+      timer?.cancel();
       stopListening();
     }
   }
@@ -171,26 +187,25 @@ export class GetCombiner {
 }
 
 /**
- * Rejects each get of a transaction as soon as its own signal is aborted. The returned signal is aborted when all gets
- * have been. It is undefined if a get has no signal.
+ * Rejects each get of a transaction as soon as its own signal is aborted. Aborts `transaction` when all gets
+ * have been aborted. Returns a function that removes the listeners.
  */
 function rejectOnAbort(
   gets: readonly Get[],
   progress: CallProgress,
-): { signal: AbortSignal | undefined; stopListening: () => void } {
+  transaction: AbortController,
+): () => void {
   const abortable = gets.filter(({ signal }) => signal !== undefined);
-  const abandoned = abortable.length === gets.length ? new AbortController() : undefined;
   let waitingCount = gets.length;
   const stops = abortable.map((get) =>
     onAbort(get.signal, () => {
       if (get.progress) Object.assign(get.progress, progress);
       get.reject(abortedFailure(true).toError(progress.endpoint, false, get.signal!.reason));
       waitingCount -= 1;
-      if (waitingCount === 0) abandoned?.abort();
+      if (waitingCount === 0) transaction.abort();
     }),
   );
-  const stopListening = (): void => {
+  return () => {
     for (const stop of stops) stop();
   };
-  return { signal: abandoned?.signal, stopListening };
 }

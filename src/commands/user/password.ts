@@ -1,12 +1,20 @@
 /** Implements `metastore user password`, which changes a user's password. */
 
 import { Args } from "@oclif/core";
-import { ConnectedCommand, newPasswordFlags, newPasswordOf } from "../../cli/index.ts";
+import {
+  type Connected,
+  ConnectedCommand,
+  newPasswordFlags,
+  newPasswordOf,
+  type Output,
+} from "../../cli/index.ts";
+import type { MetaStoreError } from "../../client/index.ts";
+import { UsageError } from "../../lib/errors.ts";
 
 export default class UserPassword extends ConnectedCommand {
   static override summary = "Change a user's password.";
   static override description =
-    "On a terminal, the command asks for the new password. Clients that authenticated with the old password must authenticate again.";
+    "On a terminal, the command asks for the new password. Clients that authenticated with the old password must authenticate again. A user that was created without a password cannot get one.";
   static override hiddenAliases = ["user:passwd"];
   static override examples = [
     "<%= config.bin %> <%= command.id %> alice",
@@ -20,10 +28,43 @@ export default class UserPassword extends ConnectedCommand {
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(UserPassword);
     const out = this.outputFor(flags);
-    const { client } = await this.connect(flags);
-    const { name, password } = await newPasswordOf(args.name, flags["new-password-file"]);
-    await client.auth.userChangePassword(name, password ?? "");
+    const connected = await this.connect(flags);
+    const { name, password = "" } = await newPasswordOf(args.name, flags["new-password-file"]);
+    await connected.client.auth.userChangePassword(name, password);
+    await assertHasPassword(connected, { name, password }, out);
     if (out.isJson) await out.json({ user: name, changed: true });
     else await out.line(`password of ${name} changed`);
   }
+}
+
+/**
+ * Logs in with the new password. Like etcd, the server accepts a change for a user without a password and ignores it, and
+ * only a login reveals that.
+ */
+async function assertHasPassword(
+  { library, options }: Connected,
+  user: { name: string; password: string },
+  out: Output,
+): Promise<void> {
+  const client = library.connect({ ...options, user });
+  let obstacle = "authentication is disabled";
+  try {
+    if ((await client.auth.status()).isEnabled) return;
+  } catch (error) {
+    const { etcdCode, message } = error as MetaStoreError;
+    // The login has succeeded, but the user may not read the status.
+    if (etcdCode === "permissionDenied") return;
+    if (message.includes("password was given for no password user")) {
+      throw new UsageError(
+        `the user ${JSON.stringify(user.name)} was created without a password and cannot get one`,
+        'to log in with a password, add another user with "metastore user add"; to lock this user out, use "metastore cert revoke"',
+      );
+    }
+    obstacle = message;
+  } finally {
+    client.destroy();
+  }
+  out.notice(
+    `cannot test the new password (${obstacle}); a user that was created without one still has none`,
+  );
 }

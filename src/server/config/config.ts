@@ -106,7 +106,7 @@ export function loadConfig(input: ConfigInput): Config {
   // deploy/docker/entrypoint.sh sets this variable.
   const topology = topologyOf(values, input.env["METASTORE_IN_CONTAINER"] === "1");
   const settings = values.settings();
-  assertConsistent(settings);
+  assertConsistent(settings, topology);
   const dataDir = dataDirOf(values, topology.name);
   return {
     ...settings,
@@ -154,7 +154,7 @@ export function defaultConfig(overrides: Partial<Config> = {}): Config {
 }
 
 /** Throws UsageError if two settings contradict each other. */
-function assertConsistent(settings: Settings): void {
+function assertConsistent(settings: Settings, { clientListeners }: Topology): void {
   const { electionTimeoutMs, heartbeatIntervalMs } = settings;
   if (electionTimeoutMs < 5 * heartbeatIntervalMs) {
     throw new UsageError(
@@ -167,6 +167,12 @@ function assertConsistent(settings: Settings): void {
     throw new UsageError(
       "--initial-admin needs --client-cert-auth, because the administrator has no password",
       "Add --client-cert-auth, or remove --initial-admin.",
+    );
+  }
+  if (settings.initialAdmin !== undefined && !clientListeners.some((at) => at.isTls)) {
+    throw new UsageError(
+      "--initial-admin needs an https client URL, because the administrator authenticates with a certificate",
+      "Use https in --listen-client-urls, or remove --initial-admin.",
     );
   }
   if (settings.isGatewayCertificateUser && !settings.isCertificateUser) {

@@ -15,6 +15,9 @@ const warnings: Record<Exposure, string> = {
     "the peer port is not authenticated, so any client that reaches it can act as a member, and with --rejoin can copy all data; use https peer URLs with --peer-cert-file, --peer-key-file and --peer-trusted-ca-file",
 };
 
+const initialAdminWarning =
+  'authentication is off although --initial-admin is set, so every accepted client can read and change all keys; give the users root and the administrator the role root, run "metastore auth enable" and review "metastore user list", or remove --initial-admin';
+
 const loopback = new BlockList();
 loopback.addSubnet("127.0.0.0", 8);
 loopback.addAddress("::1", "ipv6");
@@ -22,16 +25,18 @@ loopback.addAddress("::1", "ipv6");
 /** Returns the listeners that have each kind of exposure. */
 export function exposedListeners(config: Config, isAuthEnabled: boolean): Record<Exposure, ListenAddress[]> {
   const { clientListeners, clientHttpListeners, keyApiListener, tls, peers } = config;
-  const clients = [
-    ...clientListeners,
-    ...clientHttpListeners,
-    ...(keyApiListener ? [keyApiListener] : []),
-  ].filter(isPublic);
+  const all = [...clientListeners, ...clientHttpListeners, ...(keyApiListener ? [keyApiListener] : [])];
+  const clients = all.filter(isPublic);
   // With --rejoin, any user of this host could bypass authentication by joining with an empty directory.
   const includesLoopback = peers.isRejoining && isAuthEnabled;
   return {
     "client-port-unencrypted": clients.filter((at) => !isEncrypted(at)),
-    "client-port-unauthenticated": clients.filter((at) => !isAuthEnabled && !requiresCertificate(at, tls)),
+    // With --initial-admin, the operator relies on authentication even where strangers cannot connect.
+    "client-port-unauthenticated": isAuthEnabled
+      ? []
+      : config.initialAdmin === undefined
+        ? clients.filter((at) => !requiresCertificate(at, tls))
+        : all,
     "peer-port-unauthenticated": peers.listeners.filter(
       (at) =>
         (isPublic(at) || (includesLoopback && at.path === undefined)) && !requiresCertificate(at, peers.tls),
@@ -49,7 +54,8 @@ export function reportExposure(
   const current = () => exposedListeners(config, isAuthEnabled());
   for (const risk of exposures) {
     const listen = current()[risk].map(({ url }) => url);
-    if (listen.length > 0) log.warn(warnings[risk], { listen });
+    const isUnexpected = risk === "client-port-unauthenticated" && config.initialAdmin !== undefined;
+    if (listen.length > 0) log.warn(isUnexpected ? initialAdminWarning : warnings[risk], { listen });
   }
   metrics.gaugeFrom(
     "metastore_exposed",

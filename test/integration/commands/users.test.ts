@@ -83,6 +83,18 @@ describe("user, role and auth commands", function () {
     assert.deepEqual(JSON.parse(await out("user list -o json")), { users: ["alice", "root"] });
   });
 
+  it("change a password, but fail for a user that was created without one", async () => {
+    await out("user add bob:old");
+    const changed = await run("user password bob:new");
+    assert.deepEqual([changed.stdout.toString(), changed.stderr], ["password of bob changed\n", ""]);
+    await out("user remove bob");
+    await out("user add bob --no-password");
+    const { exitCode, stdout, stderr } = await run("user password bob:new");
+    assert.deepEqual([exitCode, stdout.length], [2, 0]);
+    assert.match(stderr, /"bob" was created without a password/);
+    await out("user remove bob");
+  });
+
   it("give a new user a prefix through a role of its own, but never through an existing role", async () => {
     await out("user add app:pw --prefix app/");
     assert.equal(await out("role show app"), "readWrite app/ to app0\n");

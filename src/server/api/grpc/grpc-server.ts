@@ -61,13 +61,13 @@ export class GrpcServer implements Transport, ConnectionHooks {
   constructor(methods: MethodTable, options: TransportOptions) {
     this.#methods = methods;
     this.#options = options;
-    this.scheduler = new FairScheduler(options.clock, options.memory, () => this.#flush());
     this.#services = new Set([...methods.keys()].map((path) => path.slice(1, path.lastIndexOf("/"))));
     this.#listeners = new Listeners(
       options,
       (socket) => this.connect(socket, `${socket.remoteAddress ?? "unknown"}:${socket.remotePort ?? 0}`),
       () => this.#notifyIfAllClosed(),
     );
+    this.scheduler = new FairScheduler(options.clock, this.#listeners, () => this.#flush());
     options.connectionLimiter?.onFull(() => this.#closeIdle());
   }
 

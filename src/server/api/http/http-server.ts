@@ -110,7 +110,9 @@ export class HttpServer {
     // Some clients (`nc -N`, some proxies) half-close the connection after the request and still expect the
     // response.
     allowHalfOpen(this.#server);
-    const scheduler = new FairScheduler(clock, memory, () => {});
+    const connections = { openedTotal: 0 };
+    if (address !== undefined) this.#server.on("connection", () => connections.openedTotal++);
+    const scheduler = new FairScheduler(clock, connections, () => {});
     this.#server.on(tls === undefined ? "connection" : "secureConnection", (socket: Duplex) => {
       exposeWriteProgress(socket);
       this.#responses.addConnection(socket);

@@ -76,8 +76,7 @@ export class ClientMemory implements Pools {
   readonly #caches: BoundedCache<unknown>[] = [];
   readonly #accountsBySocket = new WeakMap<Duplex, ClientAccount>();
   readonly #accounts = new IntMap<ClientAccount>();
-  /** Number of connections that have been opened so far. */
-  openedTotal = 0;
+  #lastNumber = 0;
   #checkTimer: Timer | undefined;
   #isReadingSuspended = false;
   #resumesNewestFirst = false;
@@ -205,7 +204,7 @@ export class ClientMemory implements Pools {
       return account;
     }
     this.#accountsBySocket.set(socket, account);
-    const number = ++this.openedTotal;
+    const number = ++this.#lastNumber;
     this.#accounts.set(number, account);
     this.#checkTimer ??= this.clock.every(CHECK_INTERVAL_MS, () => this.#check());
     socket.once("close", () => {

@@ -30,6 +30,8 @@ const TLS_HANDSHAKE = 0x16;
 const HTTP1_REQUEST_LINE = /HTTP\/1\.[01]\r?$/;
 
 interface ListenerSinks {
+  /** Called when a connection has been accepted. */
+  readonly onOpened: () => void;
   /** Called when a connection has closed. */
   readonly onClosed: () => void;
   onHttp2(socket: Socket): void;
@@ -134,6 +136,7 @@ class Listener {
   #track(socket: Socket): void {
     const number = ++this.#lastNumber;
     this.#sockets.set(number, socket);
+    this.#sinks.onOpened();
     socket.once("close", () => {
       this.#sockets.delete(number);
       this.#sinks.onClosed();
@@ -200,6 +203,8 @@ class Listener {
 export class Listeners {
   readonly #listeners: readonly Listener[];
   #ports: readonly number[] = [];
+  /** Number of connections that have been accepted so far. */
+  openedTotal = 0;
 
   /**
    * Creates the listeners without binding them. HTTP/1.1 connections go to `options.onHttp1`, or are closed
@@ -208,8 +213,9 @@ export class Listeners {
   constructor(options: TransportOptions, onHttp2: (socket: Socket) => void, onClosed = (): void => {}) {
     const addresses: ListenAddress[] = [options, ...options.alsoListen];
     const onHttp1 = options.onHttp1 ?? ((socket: Socket) => socket.destroy());
+    const onOpened = (): void => void this.openedTotal++;
     this.#listeners = addresses.map(
-      (address) => new Listener(address, options, { onHttp2, onHttp1, onClosed }),
+      (address) => new Listener(address, options, { onHttp2, onHttp1, onOpened, onClosed }),
     );
   }
 

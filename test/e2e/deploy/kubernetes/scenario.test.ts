@@ -464,8 +464,9 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
       const copy = join(workFolder, survivor);
       rmSync(copy, { recursive: true, force: true });
       await follow("save-survivor", { POD: survivor });
-      // doctor exits with code 4, because it reaches no member.
-      const report = await follow("find-newest", { ARCHIVE_URL: storage.url }).catch(String);
+      // In this network, the default endpoint is the API server's store. doctor reaches no member, and exits with code 4.
+      const variables = { ARCHIVE_URL: storage.url, METASTORE_ENDPOINTS: "127.0.0.1:1" };
+      const report = await follow("find-newest", variables).catch(String);
       assert.match(report, /The newest data is in .*member metastore-1 at .* log term \d+, index \d+/);
       const file = `${copy}.snap`;
       await run(process.execPath, "bin/run.js", "snapshot", "save", file, "--data-dir", join(copy, "data"));

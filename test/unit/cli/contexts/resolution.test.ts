@@ -48,7 +48,8 @@ function expectedSource(flags: ClusterFlags, variables: Variables, current: stri
   const name = flags.context ?? METASTORE_CONTEXT ?? current;
   if (address === undefined && name !== undefined)
     return METASTORE_USER && !listed && name === (METASTORE_CONTEXT ?? current) ? "METASTORE" : name;
-  if (METASTORE_USER && (listed ? listed === address : !METASTORE_CONTEXT)) return "METASTORE";
+  const owner = METASTORE_ENDPOINTS ?? METASTORE_CONTEXT ?? ETCDCTL_ENDPOINTS;
+  if (METASTORE_USER && (owner ?? address) === address) return "METASTORE";
   return ETCDCTL_USER && (ETCDCTL_ENDPOINTS ?? address) === address ? "ETCDCTL" : undefined;
 }
 
@@ -111,7 +112,7 @@ describe("The resolution of a cluster's settings", () => {
 
   it("takes only a password without a user from the environment for another context than the default one", async () => {
     const resolve = (variables: Variables) =>
-      resolveCluster({ context: "b" }, { ...configOf("a"), ...variables });
+      resolveCluster({ context: "b" }, { ...configOf(), ...variables });
     const password = { METASTORE_PASSWORD: "p" };
     assert.equal((await resolve(password)).user?.password, "p");
     for (const owner of [{ METASTORE_USER: "u" }, { METASTORE_CONTEXT: "a" }, { ETCDCTL_ENDPOINTS: "e:1" }])
@@ -121,6 +122,13 @@ describe("The resolution of a cluster's settings", () => {
       METASTORE_ARCHIVE: "of-a",
     });
     assert.deepEqual([tls?.insecureSkipVerify, archive], [undefined, undefined]);
+  });
+
+  it("keeps a password without a user for the current context if that context has a user", async () => {
+    const variables = { ...configOf("a"), METASTORE_PASSWORD: "p" };
+    const passwordOf = async (context: string) =>
+      (await resolveCluster({ context }, variables)).user?.password;
+    assert.deepEqual([await passwordOf("a"), await passwordOf("b")], ["p", undefined]);
   });
 
   it("keeps etcdctl's credentials from the servers of METASTORE_ENDPOINTS in the client library too", () => {

@@ -197,6 +197,18 @@ describe("GetCombiner (concurrent gets of a client)", () => {
     ]);
   });
 
+  it("cancels a transaction that takes a third of the timeout, and sends its gets alone", async () => {
+    const { client, clock, server, holdTxns, takeRequests } = await start();
+    holdTxns();
+    const gets = getAll(client, "a", "b");
+    await until(() => server.requests.length === 1);
+    clock.advance(20_001);
+    assert.deepEqual(await gets, ["a", "b"]);
+    await until(() => server.cancelledCount === 1);
+    await getAll(client, "c", "d");
+    assert.deepEqual(takeRequests(), ["a", "a+b", "b", "c", "d"]);
+  });
+
   it("does not send a get that is aborted while it is queued", async () => {
     const { client, takeRequests } = await start();
     const controller = new AbortController();

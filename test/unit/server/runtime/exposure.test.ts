@@ -17,6 +17,7 @@ const mutualTls = {
   "peer-key-file": "k",
   "peer-trusted-ca-file": "ca",
 };
+const initialAdmin = { ...mutualTls, "client-cert-auth": true, "initial-admin": "admin" };
 const rejoining = { rejoin: true, "initial-cluster": "default=http://localhost:2380" };
 const [unencrypted, open, peer] = [
   "client-port-unencrypted",
@@ -38,6 +39,8 @@ const cases: readonly [title: string, flags: Flags, isAuthEnabled: boolean, expe
   ["--rejoin on loopback with authentication", rejoining, true, [peer]],
   ["a public plain port", { "grpc-addr": ":2379" }, false, [unencrypted, open]],
   ["a public --port with authentication", { port: "0.0.0.0:8080" }, true, [unencrypted]],
+  ["--initial-admin with authentication", initialAdmin, true, []],
+  ["--initial-admin without authentication", initialAdmin, false, [open]],
   ["TLS without any credentials", clientTls, false, [open]],
   [
     "a TLS port that also accepts plaintext",

@@ -15,6 +15,10 @@ const FRAMES_BETWEEN_CHECKS = 16;
 
 /** Ratio of the time for accepting connections to the duration of the preceding event-loop iteration. */
 const ACCEPT_TIME_FACTOR = 16;
+/** Number of connections after which a burst counts as a flood, which gets only as much time as established connections. */
+const BURST_CONNECTIONS_MAX = 5_000;
+/** Time without connections in consecutive iterations after which a burst or a flood has ended, in milliseconds. */
+const BURST_GAP_MS = 1_000;
 
 /**
  * Limits the time that all connections of a server spend on incoming frames in one event-loop iteration.
@@ -35,6 +39,9 @@ export class FairScheduler {
   #acceptedAtMs: number | undefined;
   /** The time until which input waits for new connections. Undefined in an ordinary iteration. */
   #acceptingUntilMs: number | undefined;
+  /** The number of connections in the latest burst, and the time of its latest connection. */
+  #burstCount = 0;
+  #burstSeenAtMs = Number.NEGATIVE_INFINITY;
   #paused: (() => void)[] = [];
   #spentMs = 0;
   #isEndScheduled = false;
@@ -44,7 +51,10 @@ export class FairScheduler {
    */
   iteration = 0;
 
-  /** `onEnd` runs at the end of an iteration, before paused connections resume, so that responses are sent first. */
+  /**
+   * @param connections - Counts the connections that the server's own listeners have accepted.
+   * @param onEnd - Runs at the end of an iteration, before paused connections resume, so that responses are sent first.
+   */
   constructor(clock: Clock, connections: { readonly openedTotal: number }, onEnd: () => void) {
     this.#clock = clock;
     this.#connections = connections;
@@ -114,14 +124,18 @@ export class FairScheduler {
     const [previousMs, untilMs] = [this.#acceptedAtMs, this.#acceptingUntilMs];
     this.#acceptedAtMs = undefined;
     this.#acceptingUntilMs = undefined;
-    if (this.#openedTotal === this.#connections.openedTotal) return;
-    this.#openedTotal = this.#connections.openedTotal;
+    const openedCount = this.#connections.openedTotal - this.#openedTotal;
+    if (openedCount === 0) return;
+    this.#openedTotal += openedCount;
     const nowMs = this.nowMs();
     this.#acceptedAtMs = nowMs;
     // A single connection is not a burst.
     if (previousMs === undefined) return;
-    const endMs =
-      untilMs ?? nowMs + Math.min(ACCEPT_TIME_FACTOR * (nowMs - previousMs), limits.acceptBurstMsMax);
+    if (previousMs - this.#burstSeenAtMs > BURST_GAP_MS) this.#burstCount = 0;
+    this.#burstCount += openedCount;
+    this.#burstSeenAtMs = nowMs;
+    const factor = this.#burstCount > BURST_CONNECTIONS_MAX ? 1 : ACCEPT_TIME_FACTOR;
+    const endMs = untilMs ?? nowMs + Math.min(factor * (nowMs - previousMs), limits.acceptBurstMsMax);
     if (nowMs < endMs) this.#acceptingUntilMs = endMs;
   }
 }

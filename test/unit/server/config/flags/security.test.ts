@@ -15,6 +15,11 @@ describe("The authentication flags", () => {
     assert.throws(() => read({ "initial-admin": "admin" }), /needs --client-cert-auth/);
   });
 
+  it("rejects --initial-admin if no client listener has TLS", () => {
+    const flags = { "initial-admin": "admin", "client-cert-auth": "true", "trusted-ca-file": "ca" };
+    assert.throws(() => read(flags), /needs an https client URL/);
+  });
+
   it("defaults to simple tokens with a five-minute TTL and bcrypt cost 10", () => {
     const usual = {
       jwt: undefined,

@@ -96,7 +96,14 @@ describe("FairScheduler", () => {
   }
 
   it("holds input back while a burst of connections is accepted, but for at most acceptBurstMsMax at a time", () => {
-    assert.equal(servedWhile("++++++++++---"), "SS.....S...SS");
+    assert.equal(servedWhile("++++++++++++++++++---"), "SS.............S...SS");
+  });
+
+  it("serves input in every other iteration during a flood of connections, until the flood has paused for a second", () => {
+    const [flood, burst] = ["+".repeat(5_100), "+".repeat(10)];
+    assert.match(servedWhile(flood), /(S\.){20}S?$/);
+    assert.doesNotMatch(servedWhile(`${flood}-${burst}`).slice(-10), /\.\./);
+    assert.equal(servedWhile(flood + "-".repeat(60) + burst).slice(-10), "SS........");
   });
 
   it("does not hold input back for connections that arrive singly", () => {
