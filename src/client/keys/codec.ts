@@ -242,7 +242,7 @@ function toFunction<T>(
       const valid = await validator(value);
       if (valid === undefined)
         throw new TypeError("the validator returned undefined; it must return the valid value");
-      if (typeof valid === "boolean" && typeof value !== "boolean")
+      if (typeof valid === "boolean" && valid !== value)
         throw new TypeError(
           `the validator returned ${valid}, like a predicate; it must return the valid value, and throw for an invalid one`,
         );

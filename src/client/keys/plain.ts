@@ -30,10 +30,10 @@ export function copyOf<T>(value: T): T {
 /** Freezes the arrays and object literals in a value. Instances of classes, and what they refer to, stay as they are. */
 export function freezeDeeply(value: unknown): void {
   // A stored value may be nested too deeply for recursion.
-  const pending = [value];
+  const pending = new Set([value]);
   for (const part of pending) {
-    if (!isPlain(part) || Object.isFrozen(part)) continue;
-    for (const field of Object.values(Object.freeze(part))) pending.push(field);
+    if (!isPlain(part)) continue;
+    for (const field of Object.values(Object.freeze(part))) pending.add(field);
   }
 }
 

@@ -21,7 +21,7 @@ const valueBytesMax = 32 * 1024;
 const soloKeysMax = 1_000;
 /** Time for which no gets are combined after a failed transaction or a new key to read alone, in milliseconds. */
 const pauseMs = 1_000;
-/** Part of the remaining timeout that a sent transaction may take. Its gets are then sent alone. */
+/** Part of the remaining timeout that a sent transaction may take before its gets are also sent alone. */
 const timeoutShare = 1 / 3;
 
 /** A get that waits to be sent, or waits for the response to its transaction. */
@@ -89,13 +89,13 @@ export class GetCombiner {
       const gets: Get[] = [];
       for (const get of queue) {
         // The caller rejects an aborted get without sending it.
-        if (get.signal?.aborted) this.#sendAlone(get, get.timeoutMs);
+        if (get.signal?.aborted) void this.#sendAlone(get, get.timeoutMs);
         else gets.push(get);
       }
       while (gets.length > 0) {
         const batch = gets.splice(0, this.#getsMax);
         if (batch.length > 1) void this.#sendCombined(batch);
-        else this.#sendAlone(batch[0]!, batch[0]!.timeoutMs);
+        else void this.#sendAlone(batch[0]!, batch[0]!.timeoutMs);
       }
     }
   }
@@ -111,9 +111,9 @@ export class GetCombiner {
     });
   }
 
-  #sendAlone({ request, signal, progress, resolve, reject }: Get, timeoutMs: number): void {
+  #sendAlone({ request, signal, progress, resolve, reject }: Get, timeoutMs: number): Promise<void> {
     const options = { timeoutMs, ...(signal && { signal }), ...(progress && { progress }) };
-    this.#caller.callWithRetries(methods.range, request, options).then(resolve, reject);
+    return this.#caller.callWithRetries(methods.range, request, options).then(resolve, reject);
   }
 
   /** Sends gets that have the same consistency and timeout in one transaction, and settles each of them. */
@@ -125,13 +125,16 @@ export class GetCombiner {
     const stopListening = rejectOnAbort(gets, progress, controller);
     let timer: Timer | undefined;
     let isSlow = false;
-    const giveUp = (): void => {
+    // The transaction keeps running, because a server that is slow for every call may answer it first.
+    const hedge = (): void => {
       isSlow = true;
-      controller.abort();
+      this.#pause();
+      const singles = gets.map((get) => this.#sendAlone(get, timeLeft().timeoutMs));
+      void Promise.all(singles).then(() => controller.abort());
     };
     // Large values may delay the response. Time spent on connecting would delay single calls just as much.
     const onSend = (): void => {
-      timer ??= this.#options.clock.after(timeLeft().timeoutMs * timeoutShare, giveUp, { isUnref: true });
+      timer ??= this.#options.clock.after(timeLeft().timeoutMs * timeoutShare, hedge, { isUnref: true });
     };
     const txn: TxnRequest = {
       compare: [],
@@ -146,15 +149,16 @@ export class GetCombiner {
       for (const [index, get] of gets.entries()) {
         const result = responses[index];
         if (result?.case !== "range") {
-          this.#sendAlone(get, timeLeft().timeoutMs);
+          void this.#sendAlone(get, timeLeft().timeoutMs);
           continue;
         }
         if (get.progress) Object.assign(get.progress, progress);
         get.resolve(result.response);
       }
     } catch (error) {
+      if (isSlow) return;
       const { code, etcdCode } = error as MetaStoreError;
-      const isCancelled = code === "CANCELLED" && !isSlow;
+      const isCancelled = code === "CANCELLED";
       if (etcdCode === "tooManyOps") this.#getsMax = Math.min(this.#getsMax, Math.ceil(gets.length / 2));
       else if (!isCancelled) this.#pause();
       // Single calls would have been retried in the same way, and would have failed with the same error.
@@ -162,10 +166,10 @@ export class GetCombiner {
       const leftMs = timeLeft().timeoutMs;
       for (const get of gets) {
         if (get.signal?.aborted) continue;
-        if (isOutage || isCancelled || (leftMs < 1 && !isSlow)) {
+        if (isOutage || isCancelled || leftMs < 1) {
           if (get.progress) Object.assign(get.progress, progress);
           get.reject(error);
-        } else this.#sendAlone(get, leftMs);
+        } else void this.#sendAlone(get, leftMs);
       }
     } finally {
       timer?.cancel();

@@ -84,6 +84,8 @@ forEachServer("Typed views", (server) => {
     const client = server.connect();
     const isText = json((value) => typeof value === "string");
     await assert.rejects(client.view("", isText).put("a", "text" as never), /like a predicate/);
+    const isFlag = json((value) => typeof value === "boolean");
+    await assert.rejects(client.view("", isFlag).put("a", false), /like a predicate/);
     await client.view("", json(Boolean)).put("a", false);
   });
 

@@ -48,7 +48,7 @@ describe("GetCombiner (concurrent gets of a client)", () => {
       server.requests.push(reads.map(({ key, serializable }) => key + (serializable ? "?" : "")).join("+"));
     const range: UnaryScript = async (bytes) => {
       const request = decodeRangeRequest(bytes);
-      if (request.key === "held") await release.promise;
+      if (request.key.startsWith("held")) await release.promise;
       else record([request]);
       return encodeRangeResponse(read(request));
     };
@@ -197,7 +197,7 @@ describe("GetCombiner (concurrent gets of a client)", () => {
     ]);
   });
 
-  it("cancels a transaction that takes a third of the timeout, and sends its gets alone", async () => {
+  it("sends the gets of a transaction alone after a third of the timeout, and cancels it once they have results", async () => {
     const { client, clock, server, holdTxns, takeRequests } = await start();
     holdTxns();
     const gets = getAll(client, "a", "b");
@@ -207,6 +207,16 @@ describe("GetCombiner (concurrent gets of a client)", () => {
     await until(() => server.cancelledCount === 1);
     await getAll(client, "c", "d");
     assert.deepEqual(takeRequests(), ["a", "a+b", "b", "c", "d"]);
+  });
+
+  it("takes the results of a slow transaction if they arrive before those of the single gets", async () => {
+    const { client, clock, server, holdTxns } = await start();
+    const gate = holdTxns();
+    const gets = getAll(client, "held1", "held2");
+    await until(() => server.requests.length === 1);
+    clock.advance(20_001);
+    gate.resolve();
+    assert.deepEqual(await gets, ["held1", "held2"]);
   });
 
   it("does not send a get that is aborted while it is queued", async () => {
