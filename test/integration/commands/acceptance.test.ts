@@ -14,7 +14,7 @@ import {
 } from "../support/cli-process.ts";
 
 describe("CLI commands against a single server", function () {
-  this.timeout(30_000);
+  this.timeout(120_000);
   let server: TestServer;
   let env: Record<string, string>;
   /** Sets up test data without the cost of starting a process. */

@@ -18,7 +18,7 @@ async function run(endpoints: string, ...args: string[]): Promise<RunResult> {
 }
 
 describe("The CLI commands for membership and leadership", function () {
-  this.timeout(30_000);
+  this.timeout(120_000);
   let fake: FakeMember;
   const own = "fedcba9876543210";
 

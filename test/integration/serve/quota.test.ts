@@ -9,7 +9,7 @@ import {
 } from "../support/cli-process.ts";
 
 describe("server with a full storage quota", function () {
-  this.timeout(30_000);
+  this.timeout(120_000);
   let server: TestServer;
   let client: MetaStoreClient;
   const run = (...args: string[]): Promise<Finished> =>

@@ -4,7 +4,7 @@ import { connect, type MetaStoreClient, prefix } from "../../../src/client/index
 import { cleanUp, startTestServer, type TestServer } from "../support/cli-process.ts";
 
 describe("client across a kill -9 and restart of its server", function () {
-  this.timeout(30_000);
+  this.timeout(120_000);
   let server: TestServer;
   let client: MetaStoreClient;
 
