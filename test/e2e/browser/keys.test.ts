@@ -177,7 +177,8 @@ describe("The web console's keys view", function () {
   ]) {
     it(`updates the ${tab} tab if the cluster is replaced by one with another value at the same revision`, async () => {
       await using original = await startCluster({ members: 1 });
-      await using replacement = await startCluster({ members: 1 });
+      // The browser marks the requests that are redirected below as coming from another origin.
+      await using replacement = await startCluster({ members: 1, flags: { cors: "*" } });
       const before = await original.connect().kv.put("a", "original value");
       const after = await replacement.connect().kv.put("a", "replacement value");
       assert.equal(after.header.revision, before.header.revision);

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
-import { readdirSync, rmSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect as connectTls } from "node:tls";
@@ -390,7 +390,7 @@ describe(`The Helm chart on Kubernetes, with the ${engine} engine`, function () 
         "tls.crt": btoa(cert),
         "tls.key": btoa(key),
         "ca.crt": btoa(readWorkFile("ca.pem")),
-        "ca.crl": btoa(readWorkFile("ca.crl")),
+        "ca.crl": readFileSync(join(workFolder, "ca.crl"), "base64"),
       };
       await apply([{ apiVersion: "v1", kind: "Secret", metadata: { name: "metastore-server-tls" }, data }]);
       await prometheus.untilFiring("MetaStoreCertificateExpiring");
