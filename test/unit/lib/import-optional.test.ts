@@ -8,8 +8,10 @@ const installed = manifest.devDependencies[name];
 
 describe("importOptional", () => {
   it("returns the module if its version is the tested one or a later one with the same major version", async () => {
-    for (const version of [installed, "1.0.0"])
-      assert.ok("trace" in (await importOptional<object>({ name, version })));
+    for (const version of [installed, "1.0.0"]) {
+      const module: object = await importOptional({ name, version });
+      assert.ok("trace" in module);
+    }
   });
 
   it("names both versions if the installed one is too old", async () => {
