@@ -61,6 +61,7 @@ export function checkPackageManager(manager, archive, scratch) {
     assert.ok(command, `the error names no command of ${manager}: ${stderr}`);
     return true;
   });
-  shell(command, project);
+  // npm passes this repository's engine-strict to its scripts, and the newest OpenTelemetry declares a newer Node.
+  shell(manager === "npm" ? `${command} --engine-strict=false` : command, project);
   run();
 }
