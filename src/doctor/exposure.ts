@@ -1,4 +1,4 @@
-/** The check of `metastore doctor` for ports that strangers can use. Each member reports its own exposure. */
+/** The check of `metastore doctor` for ports that untrusted clients can use. Each member reports its own exposure. */
 
 import { type Exposure, exposures } from "../lib/api/member-sample.ts";
 import { docsPointer } from "../lib/docs-pointer.ts";
@@ -20,7 +20,7 @@ const texts: Record<Exposure, { readonly problem: string; readonly fix: string; 
   "peer-port-unauthenticated": {
     problem:
       "verifies no certificates on its peer port, so any client that reaches the port can act as a member, and with --rejoin can copy all data",
-    fix: "Use https peer URLs with --peer-cert-file, --peer-key-file and --peer-trusted-ca-file. --peer-auto-tls verifies nobody.",
+    fix: "Use https peer URLs with --peer-cert-file, --peer-key-file and --peer-trusted-ca-file. --peer-auto-tls does not verify certificates.",
     page: docsPointer("operations/tls.md"),
   },
 };

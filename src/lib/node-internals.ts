@@ -315,7 +315,7 @@ const internals: readonly (Internal & { readonly isForTls?: true; test(socket: S
   {
     name: "input of TLS handshakes",
     effect:
-      "only the start of a handshake is queued and its size is not limited, so strangers can delay this member",
+      "only the start of a handshake is queued and its size is not limited, so untrusted clients can delay this member",
     isForTls: true,
     test: () => HandshakeInput.isSupported,
   },

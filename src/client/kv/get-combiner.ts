@@ -125,7 +125,7 @@ export class GetCombiner {
     const stopListening = rejectOnAbort(gets, progress, controller);
     let timer: Timer | undefined;
     let isSlow = false;
-    // The transaction keeps running, because a server that is slow for every call may answer it first.
+    // The transaction keeps running, because a server that is slow for every call may respond to it first.
     const hedge = (): void => {
       isSlow = true;
       this.#pause();

@@ -45,7 +45,10 @@ export interface Histogram {
   readonly counts: readonly number[];
 }
 
-/** The ways in which strangers can use a member's ports. Each is a label of `metastore_exposed` and a finding of `doctor`. */
+/**
+ * The ways in which untrusted clients can use a member's ports. Each is a label of `metastore_exposed` and a finding of
+ * `doctor`.
+ */
 export const exposures = [
   "client-port-unencrypted",
   "client-port-unauthenticated",

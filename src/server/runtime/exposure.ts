@@ -1,4 +1,4 @@
-/** Records whether strangers can use a member's ports, in the startup log and in a metric that `doctor` reads. */
+/** Records whether untrusted clients can use a member's ports, in the startup log and in a metric that `doctor` reads. */
 
 import { BlockList, isIPv6 } from "node:net";
 import { type Exposure, exposures } from "../../lib/api/member-sample.ts";
@@ -31,7 +31,7 @@ export function exposedListeners(config: Config, isAuthEnabled: boolean): Record
   const includesLoopback = peers.isRejoining && isAuthEnabled;
   return {
     "client-port-unencrypted": clients.filter((at) => !isEncrypted(at)),
-    // With --initial-admin, the operator relies on authentication even where strangers cannot connect.
+    // With --initial-admin, the operator relies on authentication even where untrusted clients cannot connect.
     "client-port-unauthenticated": isAuthEnabled
       ? []
       : config.initialAdmin === undefined

@@ -35,7 +35,7 @@ const metrics = z.object({
   exposures: z
     .array(z.string())
     .optional()
-    .describe("The ways in which strangers can use the member's ports."),
+    .describe("The ways in which untrusted clients can use the member's ports."),
   fsync: histogram.optional().describe("The durations of the write-ahead log's fsync calls."),
   peerRoundTrip: histogram.optional().describe("The round-trip times to the other members."),
 });
