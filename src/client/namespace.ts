@@ -44,10 +44,11 @@ import {
   toSeparatedPrefix,
 } from "./kv/key.ts";
 import type { KeyValue } from "./kv/key-value.ts";
-import { KvClient } from "./kv/kv.ts";
+import type { KvClient } from "./kv/kv.ts";
 import type { TxnResult } from "./kv/results.ts";
 import { type Txn, toTxnRequest } from "./kv/txn.ts";
 import type { CallOptions, WriteCallOptions } from "./options.ts";
+import { RecordingKv } from "./outside-reads.ts";
 import type { Scope } from "./scope.ts";
 import type { WatchEvent } from "./watch/watch-event.ts";
 import type { Watcher, WatchOptions } from "./watch/watcher.ts";
@@ -73,7 +74,7 @@ export class Namespace {
   /** @internal Creates the API for the keys under one prefix. Applications use `client.namespace()`. */
   constructor(scope: Scope) {
     this.#scope = scope;
-    this.kv = new KvClient(scope.parts.caller, scope.prefix);
+    this.kv = new RecordingKv(scope);
   }
 
   /** The complete prefix of this namespace, decoded as UTF-8. */
@@ -409,7 +410,7 @@ export class Namespace {
    * committed together. The function runs again if it has written and a key or range that it read has changed
    * in the meantime, or if a read finds the snapshot compacted or restored. If the function throws, nothing is written.
    *
-   * Read and write through `tx`. A `get` or `list` through the client is outside the snapshot, and makes the function
+   * Read and write through `tx`. A `get`, `list` or `kv.range` through the client is outside the snapshot, and makes the function
    * run again only if the transaction writes a key that it has returned. A write through the client is not undone.
    *
    * @typeParam T - The type of the function's result.

@@ -5,6 +5,11 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { ByteString } from "../lib/bytes.ts";
+import { type KeyTarget, toInterval } from "./kv/key.ts";
+import { KvClient } from "./kv/kv.ts";
+import type { RangeOptions } from "./kv/requests.ts";
+import type { RangeResult } from "./kv/results.ts";
+import type { CallOptions } from "./options.ts";
 import type { Scope } from "./scope.ts";
 
 /** The attempt whose function has started the code that is running now. */
@@ -43,5 +48,24 @@ export class OutsideReads {
 
   modRevisionOf(key: ByteString): number | undefined {
     return this.#revisions.get(this.#scope.prefix.bytes + key);
+  }
+}
+
+/** The application's `client.kv`. The reads that locks and other features make for themselves use `scope.kv`, and are not recorded. */
+export class RecordingKv extends KvClient {
+  readonly #scope: Scope;
+
+  constructor(scope: Scope) {
+    super(scope.parts.caller, scope.prefix);
+    this.#scope = scope;
+  }
+
+  override async range(target: KeyTarget, options: RangeOptions & CallOptions = {}): Promise<RangeResult> {
+    const result = await super.range(target, options);
+    if (running.size === 0 || options.revision) return result;
+    for (const kv of result.kvs) OutsideReads.record(this.#scope, kv.message.key, kv.modRevision);
+    const { key, rangeEnd } = toInterval(target);
+    if (rangeEnd === "" && result.count === 0) OutsideReads.record(this.#scope, key, 0);
+    return result;
   }
 }

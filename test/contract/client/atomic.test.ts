@@ -54,6 +54,7 @@ forEachServer("The client's atomic() transactions", (server) => {
         for await (const { key, value } of counters.list()) if (key === "list") return value;
         return 0;
       },
+      range: async () => Number((await store.kv.range("n/range")).kvs[0]?.string() ?? 0),
     };
     await counters.put("list", 0);
     for (const [key, read] of Object.entries(reads)) {
