@@ -411,7 +411,7 @@ export class Namespace {
    * in the meantime, or if a read finds the snapshot compacted or restored. If the function throws, nothing is written.
    *
    * Read and write through `tx`. A `get`, `list` or `kv.range` through the client is outside the snapshot, and makes the function
-   * run again only if the transaction writes a key that it has returned. A write through the client is not undone.
+   * run again only if the transaction writes a key that the read covers. A write through the client is not undone.
    *
    * @typeParam T - The type of the function's result.
    * @param body - The function. It can run several times, so it should have no other side effects. If it writes,

@@ -4,11 +4,14 @@
  */
 
 import { AsyncLocalStorage } from "node:async_hooks";
-import type { ByteString } from "../lib/bytes.ts";
-import { type KeyTarget, toInterval } from "./kv/key.ts";
+import { type ByteString, keyAfter, toBytes } from "../lib/bytes.ts";
+import { contains, KeyRange, type KeyTarget, toInterval } from "./kv/key.ts";
+import type { KeyValue } from "./kv/key-value.ts";
 import { KvClient } from "./kv/kv.ts";
+import type { Compare } from "./kv/messages.ts";
 import type { RangeOptions } from "./kv/requests.ts";
 import type { RangeResult } from "./kv/results.ts";
+import { compare } from "./kv/txn.ts";
 import type { CallOptions } from "./options.ts";
 import type { Scope } from "./scope.ts";
 
@@ -19,19 +22,28 @@ const running = new Set<OutsideReads>();
 /** The outside reads of one attempt. */
 export class OutsideReads {
   readonly #scope: Scope;
-  /** The mod revision at the first read of each key, by its full name. It is 0 for a missing key. */
-  readonly #revisions = new Map<string, number>();
+  /** What each read asked for, with full key names. A read also tells the function about the keys that it does not return. */
+  readonly #reads: { readonly range: KeyRange; readonly revision: number }[] = [];
+  /** The mod revision with which each key was first returned, by its full name. */
+  readonly #modRevisions = new Map<string, number>();
 
   constructor(scope: Scope) {
     this.#scope = scope;
   }
 
-  /** Records a read of a key's current state, if an attempt of the same client has made it. */
-  static record(scope: Scope, key: ByteString, modRevision: number): void {
+  /**
+   * Records a read of the current state, if an attempt of the same client has made it. No key of the target had a mod revision
+   * above `revision`.
+   */
+  static record(scope: Scope, target: KeyTarget, revision: number, kvs: readonly KeyValue[]): void {
     const reads = running.size === 0 ? undefined : attempts.getStore();
     if (reads === undefined || !running.has(reads) || reads.#scope.leases !== scope.leases) return;
-    const fullKey = scope.prefix.bytes + key;
-    if (!reads.#revisions.has(fullKey)) reads.#revisions.set(fullKey, modRevision);
+    const { key, rangeEnd } = scope.prefix.addTo(toInterval(target));
+    reads.#reads.push({ range: new KeyRange(key, rangeEnd || keyAfter(key)), revision });
+    for (const { message, modRevision } of kvs) {
+      const fullKey = scope.prefix.bytes + message.key;
+      if (!reads.#modRevisions.has(fullKey)) reads.#modRevisions.set(fullKey, modRevision);
+    }
   }
 
   /** Records the reads that `work` starts, until it has settled. */
@@ -46,8 +58,20 @@ export class OutsideReads {
     }
   }
 
-  modRevisionOf(key: ByteString): number | undefined {
-    return this.#revisions.get(this.#scope.prefix.bytes + key);
+  /**
+   * Returns the comparison that fails if a key has changed since the first read that covered it. There is none if no read covered the
+   * key, or if it follows from `required`, the mod revision that the commit requires anyway.
+   */
+  conditionFor(key: ByteString, required: number | undefined): Compare | undefined {
+    const fullKey = (this.#scope.prefix.bytes + key) as ByteString;
+    const revision = this.#reads.find(({ range }) => contains(range, fullKey))?.revision;
+    if (revision === undefined) return undefined;
+    const modRevision = compare.modRevision(toBytes(key));
+    const returned = this.#modRevisions.get(fullKey);
+    if (returned !== undefined && returned <= revision)
+      return returned === required ? undefined : modRevision.equals(returned);
+    // The key need not be missing, because a limit or a filter may have hidden it.
+    return required !== undefined && required <= revision ? undefined : modRevision.lessThan(revision + 1);
   }
 }
 
@@ -62,10 +86,7 @@ export class RecordingKv extends KvClient {
 
   override async range(target: KeyTarget, options: RangeOptions & CallOptions = {}): Promise<RangeResult> {
     const result = await super.range(target, options);
-    if (running.size === 0 || options.revision) return result;
-    for (const kv of result.kvs) OutsideReads.record(this.#scope, kv.message.key, kv.modRevision);
-    const { key, rangeEnd } = toInterval(target);
-    if (rangeEnd === "" && result.count === 0) OutsideReads.record(this.#scope, key, 0);
+    if (!options.revision) OutsideReads.record(this.#scope, target, result.header.revision, result.kvs);
     return result;
   }
 }

@@ -3,7 +3,7 @@
 import { type ByteString, EMPTY, keyAfter, OPEN_END } from "../../lib/bytes.ts";
 import { CompactedError } from "../errors.ts";
 import { defaultPageSize, Pager } from "../keys/pager.ts";
-import { KeyRange } from "../kv/key.ts";
+import { contains, KeyRange } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import type { Compare } from "../kv/messages.ts";
 import { compare } from "../kv/txn.ts";
@@ -113,10 +113,6 @@ export class Snapshot {
     }
     return conditions;
   }
-}
-
-export function contains({ key: start, rangeEnd: end }: KeyRange, key: ByteString): boolean {
-  return key >= start && (end === OPEN_END || key < end);
 }
 
 /** Returns the part of a range that ends with the key `last`. */

@@ -13,6 +13,7 @@ import {
   checkBytes,
   checkKey,
   checkUnambiguous,
+  contains,
   KeyRange,
   toByteString,
   toInterval,
@@ -21,12 +22,12 @@ import { KeyPrefix } from "../kv/key-prefix.ts";
 import { KeyValue } from "../kv/key-value.ts";
 import type { Compare, RequestOp } from "../kv/messages.ts";
 import { checkOneLease, leaseIdOf, type PutLeaseOptions, putLeaseKinds } from "../kv/requests.ts";
-import { compare, op, toTxnRequest } from "../kv/txn.ts";
+import { op, toTxnRequest } from "../kv/txn.ts";
 import type { WriteCallOptions } from "../options.ts";
 import { OutsideReads } from "../outside-reads.ts";
 import type { Scope } from "../scope.ts";
 import { checkArgument, checkOptions, type Kind, kinds } from "../validate.ts";
-import { contains, type Snapshot, upTo } from "./snapshot.ts";
+import { type Snapshot, upTo } from "./snapshot.ts";
 
 /** Options of {@link Transaction.list}. */
 export interface TransactionListOptions {
@@ -264,9 +265,8 @@ export class Transaction {
     );
     const conditions = [...guards, ...this.#snapshot.conditions()];
     for (const key of this.#writes.keys()) {
-      const modRevision = this.outsideReads.modRevisionOf(key);
-      if (modRevision !== undefined && modRevision !== this.#snapshot.modRevisionOf(key))
-        conditions.push(compare.modRevision(toBytes(key)).equals(modRevision));
+      const condition = this.outsideReads.conditionFor(key, this.#snapshot.modRevisionOf(key));
+      if (condition !== undefined) conditions.push(condition);
     }
     try {
       return (await this.#scope.kv.commit(toTxnRequest({ if: conditions, then: operations }), options))

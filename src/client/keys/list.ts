@@ -109,7 +109,7 @@ export async function* readPages(
     scope.run(operation, target, request),
   );
   for await (const page of pages) {
-    if (revision === 0) for (const kv of page.kvs) OutsideReads.record(scope, kv.message.key, kv.modRevision);
+    if (revision === 0) OutsideReads.record(scope, target, page.revision, page.kvs);
     yield page;
   }
 }

@@ -1,6 +1,6 @@
 /** Reads a single key for the high-level API. */
 
-import { type Bytes, checkKey, KeyRange, oneKey, toByteString } from "../kv/key.ts";
+import { type Bytes, checkKey, KeyRange, oneKey } from "../kv/key.ts";
 import { type KeyValue, toKeyValue } from "../kv/key-value.ts";
 import { type RangeOptions, toRangeRequest } from "../kv/requests.ts";
 import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts";
@@ -41,8 +41,9 @@ export async function readKey(scope: Scope, key: Bytes, options: GetOptions): Pr
       toRangeRequest(oneKey(key), { serializable: options.serializable ?? false }),
     );
     const response = await scope.run("get", key, () => scope.parts.getCombiner.get(request, options));
-    OutsideReads.record(scope, toByteString(key), response.kvs[0]?.modRevision ?? 0);
-    return toKeyValue(scope.prefix.removeFrom(response).kvs[0]);
+    const kv = toKeyValue(scope.prefix.removeFrom(response).kvs[0]);
+    OutsideReads.record(scope, oneKey(key), kv?.modRevision ?? 0, kv === undefined ? [] : [kv]);
+    return kv;
   }
   // A read of the past is not combined with others, because a compacted revision would fail them all.
   const { at, ...rangeOptions } = options;

@@ -217,3 +217,7 @@ export function toInterval(target: KeyTarget): { key: ByteString; rangeEnd: Byte
   if (range !== undefined) return { key: range.key, rangeEnd: range.rangeEnd };
   return { key: toByteString(target as Bytes), rangeEnd: EMPTY };
 }
+
+export function contains({ key: start, rangeEnd: end }: KeyRange, key: ByteString): boolean {
+  return key >= start && (end === OPEN_END || key < end);
+}

@@ -55,13 +55,39 @@ forEachServer("The client's atomic() transactions", (server) => {
         return 0;
       },
       range: async () => Number((await store.kv.range("n/range")).kvs[0]?.string() ?? 0),
+      prefix: async () =>
+        Number((await store.kv.range("n/")).kvs.find(({ key }) => `${key}` === "n/prefix")?.string() ?? 0),
     };
-    await counters.put("list", 0);
     for (const [key, read] of Object.entries(reads)) {
       const increment = () => store.atomic(async (tx) => putJson(tx, `n/${key}`, (await read()) + 1));
       await Promise.all(Array.from({ length: 10 }, increment));
       assert.equal((await counters.get(key))?.value, 10);
     }
+  });
+
+  it("a transaction runs again if it writes a key that was created after a list through the client", async () => {
+    const store = server.connect();
+    const counts: number[] = [];
+    await store.atomic(async (tx) => {
+      const { count } = await store.kv.range("slots/", { countOnly: true });
+      if (counts.push(count) === 1) await store.put("slots/0", "theirs");
+      // Later reads see the new key, but the function has already decided.
+      await Promise.all([store.get("slots/0"), tx.get("slots/0")]);
+      tx.put(`slots/${count}`, "ours");
+    });
+    assert.deepEqual([counts, (await store.get("slots/0"))?.string()], [[0, 1], "theirs"]);
+  });
+
+  it("a transaction commits at once if it writes an unchanged key that the limit of a read through the client hid", async () => {
+    const store = server.connect();
+    await putAll(store, ["d/1", "d/2"]);
+    let runs = 0;
+    await store.atomic(async (tx) => {
+      assert.equal(++runs, 1);
+      await store.kv.range("d/", { limit: 1 });
+      tx.put("d/2", "new");
+    });
+    assert.equal((await store.get("d/2"))?.string(), "new");
   });
 
   it("a transaction counts a key once towards the limit if its function reads it through the client and tx", async () => {
