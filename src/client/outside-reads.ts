@@ -59,19 +59,19 @@ export class OutsideReads {
   }
 
   /**
-   * Returns the comparison that fails if a key has changed since the first read that covered it. There is none if no read covered the
-   * key, or if it follows from `required`, the mod revision that the commit requires anyway.
+   * Returns the comparisons that fail if a key has changed since the first read that covered it. It omits those that follow from
+   * `required`, the mod revision that the commit requires anyway.
    */
-  conditionFor(key: ByteString, required: number | undefined): Compare | undefined {
+  conditionsFor(key: ByteString, required: number | undefined): Compare[] {
     const fullKey = (this.#scope.prefix.bytes + key) as ByteString;
     const revision = this.#reads.find(({ range }) => contains(range, fullKey))?.revision;
-    if (revision === undefined) return undefined;
+    if (revision === undefined) return [];
     const modRevision = compare.modRevision(toBytes(key));
-    const returned = this.#modRevisions.get(fullKey);
-    if (returned !== undefined && returned <= revision)
-      return returned === required ? undefined : modRevision.equals(returned);
-    // The key need not be missing, because a limit or a filter may have hidden it.
-    return required !== undefined && required <= revision ? undefined : modRevision.lessThan(revision + 1);
+    const seen = this.#modRevisions.get(fullKey) ?? required;
+    const conditions = seen === undefined || seen === required ? [] : [modRevision.equals(seen)];
+    // A key that the first read did not return need not be missing, because a limit or a filter may have hidden it.
+    if (seen === undefined || seen > revision) conditions.push(modRevision.lessThan(revision + 1));
+    return conditions;
   }
 }
 

@@ -264,10 +264,8 @@ export class Transaction {
       }),
     );
     const conditions = [...guards, ...this.#snapshot.conditions()];
-    for (const key of this.#writes.keys()) {
-      const condition = this.outsideReads.conditionFor(key, this.#snapshot.modRevisionOf(key));
-      if (condition !== undefined) conditions.push(condition);
-    }
+    for (const key of this.#writes.keys())
+      conditions.push(...this.outsideReads.conditionsFor(key, this.#snapshot.modRevisionOf(key)));
     try {
       return (await this.#scope.kv.commit(toTxnRequest({ if: conditions, then: operations }), options))
         .succeeded;

@@ -78,6 +78,20 @@ forEachServer("The client's atomic() transactions", (server) => {
     assert.deepEqual([counts, (await store.get("slots/0"))?.string()], [[0, 1], "theirs"]);
   });
 
+  it("a transaction runs again if a key that appeared between two reads through the client is deleted", async () => {
+    const store = server.connect();
+    let runs = 0;
+    const hasClaimed = await store.atomic(async (tx) => {
+      await store.kv.range("jobs/");
+      if (++runs === 1) await store.put("jobs/1", "");
+      if ((await store.kv.range("jobs/")).count === 0) return false;
+      await store.delete("jobs/1");
+      tx.delete("jobs/1");
+      return true;
+    });
+    assert.equal(hasClaimed, false);
+  });
+
   it("a transaction commits at once if it writes an unchanged key that the limit of a read through the client hid", async () => {
     const store = server.connect();
     await putAll(store, ["d/1", "d/2"]);
