@@ -155,8 +155,22 @@ export class KvClient {
       await this.#context.transport.sleep(this.#random.around(this.#thinkMs));
       if (this.#isOver()) return;
       if (this.#random.chance(0.1)) await this.#readSerializable();
-      else this.#learn(await recorded(this.#context, this.#id, this.#random, this.#draw()));
+      else if (this.#random.chance(0.003)) await this.#compactAfterLargeWrites();
+      else await this.#send(this.#draw());
     }
+  }
+
+  async #send(request: ModelRequest): Promise<void> {
+    this.#learn(await recorded(this.#context, this.#id, this.#random, request));
+  }
+
+  /** Compacts while watchers still wait to read large writes from the history. Independent draws almost never come that close together. */
+  async #compactAfterLargeWrites(): Promise<void> {
+    for (let count = 0; count < 3; count++) {
+      await this.#send(this.#drawLarge());
+      if (this.#isOver()) return;
+    }
+    await this.#send({ kind: "compaction", revision: this.#revisionSeen });
   }
 
   /** Performs a serializable read, which returns the member's local state without contacting a quorum. */
