@@ -141,20 +141,21 @@ function createExpressApp(options: HttpAppOptions): RequestListener {
       if (!(await checks.serveSingle(kind, name, queryOf(req), res))) notFound(res);
     });
   }
-  let nextPage: Promise<Buffer> | undefined;
+  let latestPage: { body?: Promise<Buffer> } = {};
   const pageTurns = new YieldQueue(clock);
   app.all("/metrics", async (req, res) => {
     // Go's Prometheus handler accepts any method. On `--port`, a 200 for PUT would look like a stored key.
     if (surface === "keys" && req.method !== "HEAD" && !isGet(req, res)) return;
     // Rendering and sending a page take milliseconds, and anyone may ask for one. Requests that arrive together
     // therefore share a page, and one is sent per event-loop iteration.
-    nextPage ??= pageTurns.next({ isCancelled: false }).then(async () => {
-      nextPage = undefined;
-      return Buffer.from(await metrics.render());
-    });
-    const page = await nextPage;
+    if (latestPage.body !== undefined) latestPage = {};
+    const page = latestPage;
+    // The queue must be the only long wait, because it releases the requests of closed connections.
     await pageTurns.next(untilClosed(res));
-    if (!res.destroyed) sendBody(res, metrics.contentType, page);
+    if (res.destroyed) return;
+    page.body ??= metrics.render().then((text) => Buffer.from(text));
+    const body = await page.body;
+    if (!res.destroyed) sendBody(res, metrics.contentType, body);
   });
   if (surface !== "metrics") {
     app.use(startPage(surface, config.hasConsole));

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { setImmediate } from "node:timers/promises";
 import { AssertionError } from "../../../../../src/lib/assert.ts";
 import { ETCD_API_VERSION } from "../../../../../src/server/api/index.ts";
 import { takeConnectionExceptions } from "../../../../support/harness/connection-exceptions.ts";
@@ -47,6 +48,19 @@ describe("createHttpApp", () => {
       assert.equal(response.headers["content-type"], "text/plain; version=0.0.4; charset=utf-8");
       assert.match(response.text, /^etcd_server_health_success 0$/m);
     }
+  });
+
+  it("renders no metrics page for a request whose connection closes while it waits", async () => {
+    let renders = 0;
+    const fixture = await HttpFixture.start({ renderMetrics: async () => String(++renders) });
+    const turn = new Promise<() => void>((resolve) => Object.assign(fixture.clock, { defer: resolve }));
+    const dropped = assert.rejects(fixture.call("GET", "/metrics"));
+    const takeTurn = await turn;
+    await Promise.all([fixture.stop(), dropped]);
+    await setImmediate();
+    takeTurn();
+    await setImmediate();
+    assert.equal(renders, 0);
   });
 
   it("responds with 500 and no details if the metrics cannot be rendered", async () => {
