@@ -218,6 +218,7 @@ export function toInterval(target: KeyTarget): { key: ByteString; rangeEnd: Byte
   return { key: toByteString(target as Bytes), rangeEnd: EMPTY };
 }
 
+/** @internal */
 export function contains({ key: start, rangeEnd: end }: KeyRange, key: ByteString): boolean {
   return key >= start && (end === OPEN_END || key < end);
 }
