@@ -1,7 +1,8 @@
 /** Runs the commands that read the past against a member that has compacted it, with an encrypted archive of several chains. */
 
 import assert from "node:assert/strict";
-import { cpSync, readdirSync, rmSync } from "node:fs";
+import { readdirSync, rmSync } from "node:fs";
+import { cp } from "node:fs/promises";
 import { join } from "node:path";
 import { newestPoint, readCatalog } from "../../../src/archive/index.ts";
 import { createKeyFile, openStore } from "../../../src/archive/store/index.ts";
@@ -135,7 +136,13 @@ describe("The commands that read the past, with an archive", function () {
   });
 
   it("read only the chains that cover the selection, and report a missing chain as a gap", async () => {
-    cpSync(path("archive"), path("damaged"), { recursive: true });
+    // The running archiver renames and deletes files during the copy.
+    const copy = () =>
+      cp(path("archive"), path("damaged"), { recursive: true }).then(
+        () => true,
+        (error) => (error.code === "ENOENT" ? false : Promise.reject(error)),
+      );
+    await until(copy, "the archive is copied", 60_000);
     rmSync(join(path("damaged"), readdirSync(path("damaged")).sort()[1]!), { recursive: true });
     const env = { METASTORE_ARCHIVE: path("damaged") };
     assert.deepEqual((await run(["log c/ --rev 6.."], 0, env)).lines, all.slice(0, 1));
