@@ -22,7 +22,7 @@ const running = new Set<OutsideReads>();
 /** The outside reads of one attempt. */
 export class OutsideReads {
   readonly #scope: Scope;
-  /** What each read asked for, with full key names. A read also tells the function about the keys that it does not return. */
+  /** The requested range of each read, with full key names. The function may also depend on the absence of a key in it. */
   readonly #reads: { readonly range: KeyRange; readonly revision: number }[] = [];
   /** The mod revision with which each key was first returned, by its full name. */
   readonly #modRevisions = new Map<string, number>();
