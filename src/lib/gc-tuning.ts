@@ -77,17 +77,19 @@ export function collectNearLimit(totalBytes: number): void {
     return heapBytes + externalBytes;
   };
   let lowestBytes = usedBytes();
-  let collect: (() => void) | undefined;
+  let collect: NodeJS.GCFunction | undefined;
   setInterval(() => {
     const bytes = usedBytes();
     lowestBytes = Math.min(lowestBytes, bytes);
     if (bytes - lowestBytes < totalBytes / 10 || process.memoryUsage.rss() < totalBytes * 0.7) return;
     if (collect === undefined) {
       setFlagsFromString("--expose-gc");
-      collect = runInNewContext("gc") as () => void;
+      collect = runInNewContext("gc") as NodeJS.GCFunction;
       setFlagsFromString("--no-expose-gc");
     }
     collect();
+    // V8 frees dead buffers in the background, and counts them until the next collection. They would pass for live data below.
+    collect({ type: "minor" });
     lowestBytes = usedBytes();
   }, PRESSURE_CHECK_MS).unref();
 }

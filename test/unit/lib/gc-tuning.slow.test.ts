@@ -69,6 +69,14 @@ describe("Disabling the shrinking of the V8 heap", () => {
   });
 });
 
+describe("Collecting garbage near the memory limit", () => {
+  it("collects dead buffers again after it has freed a larger amount", async () => {
+    const workload = fileURLToPath(new URL("dead-buffers.ts", import.meta.url));
+    const { stdout } = await run(process.execPath, ["--import", "tsx", workload]);
+    assert.deepEqual(JSON.parse(stdout), [true, true, true]);
+  });
+});
+
 function flagsGiven(execArgv: readonly string[], tune = disableMarkingTasks): string[] {
   const { setFlagsFromString } = v8;
   const given: string[] = [];

@@ -293,6 +293,7 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
 
   onStopServing(): void {
     this.#reader.stop();
+    this.#headerFrames.discard();
     this.#liveness.stop();
     this.#output.discard();
   }

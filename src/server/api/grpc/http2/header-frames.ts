@@ -81,6 +81,11 @@ export class HeaderFrames {
     return this.#block?.heldBytes ?? 0;
   }
 
+  /** Releases an incomplete header block. The connection stays in memory for a while after its memory has stopped counting. */
+  discard(): void {
+    this.#block = undefined;
+  }
+
   /** Throws ConnectionError if a frame interrupts a header block (RFC 9113 section 4.3). */
   assertNotInterrupted(type: number, streamId: number): void {
     if (this.#block !== undefined && (type !== frameType.continuation || streamId !== this.#block.streamId))

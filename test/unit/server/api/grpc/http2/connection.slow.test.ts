@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import type { Duplex } from "node:stream";
+import { mock } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import fc from "fast-check";
 import { limits } from "../../../../../../src/lib/limits.ts";
@@ -7,6 +8,7 @@ import { frameFlag, frameType, PREFACE } from "../../../../../../src/server/api/
 import { defaultConfig } from "../../../../../../src/server/config/index.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { createMemory, requestCapacityOf } from "../../../../../support/client-memory.ts";
+import { untilCollected } from "../../../../../support/harness/garbage.ts";
 import {
   callOf,
   contentOf,
@@ -35,6 +37,18 @@ import {
 } from "./connection-fixture.ts";
 
 describe("HTTP/2 Connection", () => {
+  it("frees an incomplete header block when it closes, while its socket is still referenced", async () => {
+    const peer = opened();
+    const allocate = mock.method(Buffer, "allocUnsafeSlow");
+    peer.send(frameOf(frameType.headers, 0, 1, contentOf(10_000)));
+    const copy = new WeakRef(allocate.mock.calls.find((call) => call.arguments[0] === 10_000)!.result!);
+    allocate.mock.resetCalls();
+    allocate.mock.restore();
+    peer.socket.destroy();
+    await untilCollected(copy);
+    assert.ok(peer.isOver);
+  });
+
   describe("connection preface", () => {
     it("sends SETTINGS and WINDOW_UPDATE without waiting for the client", () => {
       const peer = new FramePeer();

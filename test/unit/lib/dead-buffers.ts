@@ -1,0 +1,29 @@
+/**
+ * A workload for gc-tuning.slow.test.ts. It drops a batch of buffers before each check of `collectNearLimit`, and prints
+ * whether that check has collected the batch.
+ */
+import { collectNearLimit } from "../../../src/lib/gc-tuning.ts";
+
+const MIB = 1_048_576;
+
+let check = (): void => {};
+Object.assign(globalThis, {
+  setInterval: (callback: () => void) => {
+    check = callback;
+    return { unref() {} };
+  },
+});
+collectNearLimit(32 * MIB);
+
+const held: Buffer[] = [];
+const results: boolean[] = [];
+for (const batchMib of [48, 24, 12]) {
+  for (let i = 0; i < batchMib; i++) held.push(Buffer.alloc(MIB, 1));
+  const first = new WeakRef(held[0]!);
+  // A WeakRef keeps its target alive until the current job ends.
+  await new Promise(setImmediate);
+  held.length = 0;
+  check();
+  results.push(first.deref() === undefined);
+}
+process.stdout.write(JSON.stringify(results));
