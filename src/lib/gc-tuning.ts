@@ -60,13 +60,20 @@ export function disableHeapShrinking(execArgv: readonly string[], dataBytesMax: 
 
 /** Memory limit up to which V8's own thresholds for garbage are too high. Such a heap is collected in milliseconds. */
 const SMALL_PROCESS_BYTES_MAX = 512 * 1_048_576;
+/**
+ * The growth since the last collection that causes the next one, for each level of resident memory. Both are shares of the
+ * limit. Resident memory includes about 50 MiB of program pages, which the kernel can evict.
+ */
+const COLLECTION_THRESHOLDS = [
+  { resident: 0.7, growth: 1 / 10 },
+  { resident: 0.9, growth: 1 / 32 },
+] as const;
 const PRESSURE_CHECK_MS = 50;
 const IDLE_PARSERS_MAX = 32;
 
 /**
- * In a process with little memory, collects garbage whenever the process is near its limit and has allocated a tenth of
- * that limit. V8 alone lets 64 MiB of dead buffers accumulate, whatever the limit is. Call this only in a dedicated server
- * process.
+ * In a process with little memory, collects garbage more often as the process approaches its limit. V8 alone lets 64 MiB
+ * of dead buffers accumulate, whatever the limit is. Call this only in a dedicated server process.
  */
 export function collectNearLimit(totalBytes: number): void {
   if (totalBytes > SMALL_PROCESS_BYTES_MAX) return;
@@ -81,14 +88,18 @@ export function collectNearLimit(totalBytes: number): void {
   setInterval(() => {
     const bytes = usedBytes();
     lowestBytes = Math.min(lowestBytes, bytes);
-    if (bytes - lowestBytes < totalBytes / 10 || process.memoryUsage.rss() < totalBytes * 0.7) return;
+    const isDue = COLLECTION_THRESHOLDS.some(
+      ({ growth, resident }) =>
+        bytes - lowestBytes >= totalBytes * growth && process.memoryUsage.rss() >= totalBytes * resident,
+    );
+    if (!isDue) return;
     if (collect === undefined) {
       setFlagsFromString("--expose-gc");
       collect = runInNewContext("gc") as NodeJS.GCFunction;
       setFlagsFromString("--no-expose-gc");
     }
     collect();
-    // V8 frees dead buffers in the background, and counts them until the next collection. They would pass for live data below.
+    // V8 frees dead buffers in the background. A second collection waits for that, so that they are not measured as live.
     collect({ type: "minor" });
     lowestBytes = usedBytes();
   }, PRESSURE_CHECK_MS).unref();

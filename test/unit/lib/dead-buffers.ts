@@ -1,6 +1,6 @@
 /**
  * A workload for gc-tuning.slow.test.ts. It drops a batch of buffers before each check of `collectNearLimit`, and prints
- * whether that check has collected the batch.
+ * whether that check has collected the batch. The arguments are the sizes of the batches in MiB.
  */
 import { collectNearLimit } from "../../../src/lib/gc-tuning.ts";
 
@@ -13,11 +13,12 @@ Object.assign(globalThis, {
     return { unref() {} };
   },
 });
-collectNearLimit(32 * MIB);
+process.memoryUsage.rss = () => 240 * MIB;
+collectNearLimit(256 * MIB);
 
 const held: Buffer[] = [];
 const results: boolean[] = [];
-for (const batchMib of [48, 24, 12]) {
+for (const batchMib of process.argv.slice(2).map(Number)) {
   for (let i = 0; i < batchMib; i++) held.push(Buffer.alloc(MIB, 1));
   const first = new WeakRef(held[0]!);
   // A WeakRef keeps its target alive until the current job ends.

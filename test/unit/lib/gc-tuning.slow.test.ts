@@ -70,10 +70,18 @@ describe("Disabling the shrinking of the V8 heap", () => {
 });
 
 describe("Collecting garbage near the memory limit", () => {
-  it("collects dead buffers again after it has freed a larger amount", async () => {
+  async function areCollected(...batchesMib: number[]): Promise<boolean[]> {
     const workload = fileURLToPath(new URL("dead-buffers.ts", import.meta.url));
-    const { stdout } = await run(process.execPath, ["--import", "tsx", workload]);
-    assert.deepEqual(JSON.parse(stdout), [true, true, true]);
+    const { stdout } = await run(process.execPath, ["--import", "tsx", workload, ...batchesMib.map(String)]);
+    return JSON.parse(stdout);
+  }
+
+  it("collects dead buffers again after it has freed a larger amount", async () => {
+    assert.deepEqual(await areCollected(48, 40, 32), [true, true, true]);
+  });
+
+  it("collects 12 MiB but not 2 MiB if 240 of 256 MiB are resident", async () => {
+    assert.deepEqual(await areCollected(48, 12, 2), [true, true, false]);
   });
 });
 

@@ -175,6 +175,9 @@ export class ClientAccount implements Reader {
     this.close();
     this.#protocol?.closeForMemory?.();
     this.#socket.destroy();
+    // A destroyed socket keeps its unread input, and stays referenced for as long as it waits for its turn to be read.
+    this.#socket.removeAllListeners("data");
+    while (this.#socket.read() !== null);
     this.pools.onEvicted();
   }
 

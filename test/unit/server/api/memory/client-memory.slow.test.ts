@@ -278,6 +278,16 @@ describe("The memory for requests, with authentication enabled", () => {
   });
 });
 
+describe("A connection that is closed to free its memory", () => {
+  it("discards the input in its paused socket, without passing it to the protocol", () => {
+    const socket = new PassThrough().on("data", () => assert.fail("input was delivered")).pause();
+    socket.push(Buffer.alloc(60_000));
+    socket.push(Buffer.alloc(60_000));
+    createMemory().accountOf(socket, "host").evict();
+    assert.equal(socket.readableLength, 0);
+  });
+});
+
 describe("Client memory when many connections send input at once", () => {
   it("reads little more than its limit in one event-loop iteration, and the rest in later ones", async () => {
     const [count, chunk] = [200, Buffer.alloc(30_000)];
