@@ -70,18 +70,20 @@ describe("Disabling the shrinking of the V8 heap", () => {
 });
 
 describe("Collecting garbage near the memory limit", () => {
-  async function areCollected(...batchesMib: number[]): Promise<boolean[]> {
+  async function areCollected(residentMib: number, batchesMib: number[]): Promise<boolean[]> {
     const workload = fileURLToPath(new URL("dead-buffers.ts", import.meta.url));
-    const { stdout } = await run(process.execPath, ["--import", "tsx", workload, ...batchesMib.map(String)]);
+    const args = [residentMib, ...batchesMib].map(String);
+    const { stdout } = await run(process.execPath, ["--import", "tsx", workload, ...args]);
     return JSON.parse(stdout);
   }
 
   it("collects dead buffers again after it has freed a larger amount", async () => {
-    assert.deepEqual(await areCollected(48, 40, 32), [true, true, true]);
+    assert.deepEqual(await areCollected(200, [48, 40, 32]), [true, true, true]);
   });
 
-  it("collects 12 MiB but not 2 MiB if 240 of 256 MiB are resident", async () => {
-    assert.deepEqual(await areCollected(48, 12, 2), [true, true, false]);
+  it("collects 12 MiB if 240 of 256 MiB are resident, but not if 200 MiB are", async () => {
+    assert.deepEqual(await areCollected(240, [48, 12, 2]), [true, true, false]);
+    assert.deepEqual(await areCollected(200, [48, 12]), [true, false]);
   });
 });
 
