@@ -88,13 +88,12 @@ export class LoadedReads implements EngineView {
 
   /** Stores the result of a keys-only range read (one without values) that was prefetched from disk. */
   addKeysOfRange(interval: KeyInterval, revision: number | undefined, read: RangeRead): void {
-    this.#keyRanges.set(rangeName(interval, this.#isCurrent(revision) ? undefined : revision), read);
+    keepLongest(this.#keyRanges, rangeName(interval, this.#isCurrent(revision) ? undefined : revision), read);
   }
 
   addRange(interval: KeyInterval, revision: number | undefined, read: RangeRead): void {
     const name = rangeName(interval, this.#isCurrent(revision) ? undefined : revision);
-    const known = this.#ranges.get(name);
-    if (known === undefined || known.records.length < read.records.length) this.#ranges.set(name, read);
+    keepLongest(this.#ranges, name, read);
     if (this.#isForCommands && this.#isCurrent(revision))
       for (const record of read.records) this.#newest.set(record.key, record);
     this.#counts.set(name, read.count);
@@ -322,6 +321,12 @@ export class ReadBudget {
 
 /** Placeholder for a key range that was too large to prefetch from disk into memory. */
 const tooLarge: RangeRead = { records: [], count: -1 };
+
+/** A transaction can read one range with several limits, and those reads finish in any order. The longest serves them all. */
+function keepLongest(reads: Map<string, RangeRead>, name: string, read: RangeRead): void {
+  const known = reads.get(name);
+  if (known === undefined || known.records.length < read.records.length) reads.set(name, read);
+}
 
 function hasUpTo(read: RangeRead | undefined, limit: number): read is RangeRead {
   if (read === undefined) return false;

@@ -189,6 +189,19 @@ describe("Store with the disk engine", () => {
     await (driver.engine as DiskEngine).close();
   });
 
+  it("serves a read-only transaction that lists the keys of one range with different limits", async () => {
+    for (let seed = 1; seed <= 10; seed++) {
+      const driver = await openStore(seed);
+      for (let i = 0; i < 8; i++) await driver.put(putOf(`k${i}`));
+      const limits = [8, 5, 4, 3, 2, 1];
+      const success = limits.map((limit) => op.range("k", { rangeEnd: "l", keysOnly: true, limit }));
+      const { responses } = await driver.store.readTxn(txnOf({ success }));
+      const counts = responses.map((each) => each.case === "range" && each.response.kvs.length);
+      assert.deepEqual(counts, limits, `seed ${seed}`);
+      await (driver.engine as DiskEngine).close();
+    }
+  });
+
   it("rejects reads that need more value data than the limit (readBytesMax), but allows version comparisons and unsorted keys_only ranges over the same keys", async () => {
     const engine = await DiskEngine.open({
       database: slowDatabase(3),
