@@ -144,6 +144,12 @@ export const mutants: Readonly<Record<number, Mutant>> = {
     from: "return left === right || Buffer.compare(left, right) === 0;",
     to: "return true;",
   },
+  194: {
+    rule: "a lease call that is in flight when the leader changes starts again at the new leader",
+    file: "src/server/node/leader/leader-forwarding.ts",
+    from: "if (target !== leader) abort();",
+    to: "continue;",
+  },
   223: {
     rule: "recovery rewrites frames that may not be durable before it relies on them",
     file: "src/server/storage/wal/open.ts",

@@ -91,7 +91,7 @@ export const regressions: readonly Regression[] = [
   },
   {
     name: "a deposed leader renews leases",
-    mutants: [181, 192],
+    mutants: [181, 192, 194],
     expectedFailure: /lease: never early/,
     faults: ["pause", "partition"],
     storage: "memory",

@@ -95,6 +95,30 @@ for (const hasDatabase of [false, true]) {
   });
 }
 
+describe("A renewal that a deposed leader receives behind a pending read", () => {
+  it("reaches the new leader, although that leader confirms the read index of the renewal", async () => {
+    const cluster = new ScriptedCluster([1n, 2n, 3n]);
+    await cluster.begin();
+    const { leader: old, followers } = cluster;
+    await cluster.settle(old.node.leases.grant(7n, 60));
+    await cluster.settle(old.node.leases.renew(7n));
+    // The leader change fails only this read. The renewal waits for the next round, which goes to the new leader.
+    cluster.passes = (from) => from !== old.id;
+    const read = assert.rejects(old.node.reads.waitForReadIndex(), /leader changed/);
+    cluster.clock.runDeferred();
+    old.pause();
+    await cluster.pass(5_000);
+    const next = followers.find(({ isLeader }) => isLeader)!;
+    cluster.passes = () => true;
+    const renewal = old.node.leases.renew(7n);
+    old.resume();
+    await cluster.settle(read);
+    assert.equal(await cluster.settle(renewal), 60);
+    const { ttl } = await cluster.settle(next.node.leases.timeToLive(7n, false));
+    assert.ok(ttl >= 59, `${ttl} s remain of 60 s`);
+  });
+});
+
 describe("An expired lease", () => {
   it("is revoked while a client keeps trying to grant its id", async () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n]);

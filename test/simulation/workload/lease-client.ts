@@ -92,13 +92,17 @@ export class LeaseClient {
       success: [{ kind: "put", key: open.key, value, lease }],
       failure: [],
     });
+    // Like a keep-alive stream, the client sends on schedule. If it waited for each response, a paused leader could block
+    // it, and would then receive no call from it after being deposed.
+    const calls: Promise<void>[] = [];
     for (let left = this.#random.below(6); left > 0 && !this.#isOver(); left--) {
       await transport.sleep(this.#random.fraction() * ttlSeconds * 900);
-      if (this.#random.chance(0.7)) await this.#renew(open);
-      if (this.#random.chance(0.5)) await this.#checkKey(open);
-      if (this.#random.chance(0.3)) await this.#queryTtl(open);
-      if (open.renewals.at(-1)?.outcome === "gone") return;
+      if (this.#random.chance(0.7)) calls.push(this.#renew(open));
+      if (this.#random.chance(0.5)) calls.push(this.#checkKey(open));
+      if (this.#random.chance(0.3)) calls.push(this.#queryTtl(open));
+      if (open.renewals.some(({ outcome }) => outcome === "gone")) break;
     }
+    await Promise.all(calls);
     if (this.#random.chance(0.3)) await this.#revoke(open);
   }
 

@@ -80,7 +80,7 @@ const table = {
     [1, "simulation --injected-bugs --time 15s"],
     [38, "model-check"],
     [4, "model-check --injected-bugs --states 30000"],
-    [27, "full-storage"],
+    [42, "full-storage"],
     [27, "full-raft"],
     [4, "full-client"],
     [36, "full-scale"],
