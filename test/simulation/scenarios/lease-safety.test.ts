@@ -102,7 +102,7 @@ describe("A renewal that a deposed leader receives behind a pending read", () =>
     const { leader: old, followers } = cluster;
     await cluster.settle(old.node.leases.grant(7n, 60));
     await cluster.settle(old.node.leases.renew(7n));
-    // The leader change fails only this read. The renewal waits for the next round, which goes to the new leader.
+    // This read occupies the current ReadIndex round, so the renewal joins the next one, which goes to the new leader.
     cluster.passes = (from) => from !== old.id;
     const read = assert.rejects(old.node.reads.waitForReadIndex(), /leader changed/);
     cluster.clock.runDeferred();
