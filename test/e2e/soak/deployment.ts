@@ -81,6 +81,8 @@ export class Deployment {
   async readMember(member: Member): Promise<Readings> {
     const { process, folder, name } = member;
     assert.ok(process.isRunning, `${name} has exited; see its log in ${folder}`);
+    // Production members are scraped. This also loads the HTTP modules during the warm-up, when growth does not count.
+    await process.metrics();
     const disk = readDisk(join(folder, "data"));
     return member === this.restarted ? disk : { ...disk, ...(await readProcess(process.pid, folder)) };
   }
