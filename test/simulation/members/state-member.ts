@@ -185,7 +185,8 @@ export async function digestOf(state: StateMachine, { hasCommitTimes = true } = 
     (lease) => `${lease.id}:${lease.deadlineMs}:${[...(lessor.keysOf(lease.id) ?? [])].sort()}`,
   );
   view.close();
-  const leasesAndAlarms = [lessor.leaseTimeMs, leases.join(" "), alarms.list().length];
+  // The order of leases is not replicated: after a restart, the disk engine has them in the order of its keys.
+  const leasesAndAlarms = [lessor.leaseTimeMs, leases.sort().join(" "), alarms.list().length];
   const commitTimes = hasCommitTimes ? state.commitTimes.encode().toString("base64") : "";
   const revisions = [store.currentRevision, store.compactRevision];
   const { hash } = await hashing;
