@@ -5,7 +5,7 @@
 
 import type { InitialMembers } from "../../../src/server/config/sections/members.ts";
 import type { MemberIdentity } from "../../../src/server/storage/index.ts";
-import { flagsOf, peerUrlOf } from "../flags.ts";
+import { flagsOf, idAt, peerUrlOf } from "../flags.ts";
 import type { Disk, Host, OperatorHooks } from "../members/cluster.ts";
 import type { ClientSide } from "../members/seams.ts";
 import type { Random } from "../random.ts";
@@ -23,6 +23,7 @@ export type Mistake = (typeof mistakes)[number];
 /** The errors by which the operator recognizes each mistake. */
 const startErrors = {
   startedBefore: /has already been bootstrapped, and the data directory does not hold its data/,
+  removed: /this member was removed/,
   directoryOfOther: /is the data directory of .*, but the flags describe/,
   runsElsewhere: /is already running at .* is a copy of its data directory/,
   olderCopy: /this member has lost entries of its log/,
@@ -313,7 +314,12 @@ export class Operator implements OperatorHooks {
       return true;
     }
     if (name !== "UsageError") return false;
-    if (startErrors.startedBefore.test(message)) {
+    // After a forced recovery, the survivor's flags still list the lost members, which may have removed it.
+    const isRemovedByLostMembers =
+      wrong?.mistake === "disks lost" &&
+      startErrors.removed.test(message) &&
+      host.flags.members.some(({ peerUrls }) => cluster.host(idAt(peerUrls))?.isLost);
+    if (startErrors.startedBefore.test(message) || isRemovedByLostMembers) {
       if (wrong?.mistake !== "disks lost") return false;
       counts.add("rejected: lost its data");
       this.#replace(host);
