@@ -140,7 +140,12 @@ func (d *disk) sync(n *node, only *change) syscall.Errno {
 			}
 		}
 	}
-	errno := d.perform("sync", n, "", func() { settle(!d.IgnoresSyncs) })
+	errno := d.perform("sync", n, "", func() {
+		settle(!d.IgnoresSyncs)
+		if !d.IgnoresSyncs && strings.HasPrefix(n.name, "MANIFEST-") {
+			d.syncName(n)
+		}
+	})
 	if errno != 0 && !n.IsDir() {
 		// Linux marks the pages as clean after a failed sync. They stay readable, but no later sync writes them.
 		d.lock.Lock()
@@ -148,6 +153,16 @@ func (d *disk) sync(n *node, only *change) syscall.Errno {
 		settle(false)
 	}
 	return errno
+}
+
+// syncName makes a file's entry in its directory durable, as a sync of a new file does on ext4, XFS and Btrfs.
+// RocksDB depends on that, because it names a new MANIFEST in CURRENT before it syncs the directory.
+func (d *disk) syncName(n *node) {
+	for _, c := range n.parent.history {
+		if c.isPending && c.child == n && c.added == n.name {
+			c.isPending, c.durableFrom = false, len(d.trace)+1
+		}
+	}
 }
 
 var (

@@ -2,6 +2,7 @@
 //
 // The rules are the weakest that POSIX allows. A sync of a file covers its data but not its name, and a sync of a
 // directory covers only its entries. Any part of the other changes may survive, and only a sector is atomic.
+// The one exception is the name of RocksDB's MANIFEST (see syncName).
 
 package main
 
