@@ -550,8 +550,11 @@ export class MemberNode {
 
   /** Called when this member's Raft role or its leader has changed. */
   leaderChanged(): void {
-    // Lease deadlines that were kept in memory are void even if this member wins the next election.
-    if (!this.raft.isLeader) this.leases.demote();
+    if (!this.raft.isLeader) {
+      // Lease deadlines that were kept in memory are void even if this member wins the next election.
+      this.leases.demote();
+      this.forwarded.clearCache();
+    }
     if (this.raft.leader === this.#leaderId) return;
     this.#leaderId = this.raft.leader;
     if (this.#leaderId === 0n) this.log.info("lost the leader");

@@ -19,8 +19,8 @@ import type { MemberNode } from "../node.ts";
 const LOG_INTERVAL_MS = 10_000;
 /**
  * Maximum number of entries in the leader's cache of decoded commands that followers have forwarded. The
- * cache is cleared when it is full. Without this limit, commands that Raft dropped during a leader change
- * would stay cached forever.
+ * cache is cleared when it is full. Without this limit, commands that Raft has dropped would stay cached for
+ * as long as this member leads.
  */
 const DECODED_MAX = 4_096;
 /**
@@ -76,6 +76,12 @@ export class ForwardedProposals {
     this.#decoded.delete(data);
     this.#decodedBytes -= data.length;
     return proposed;
+  }
+
+  /** Empties the cache. Call this when leadership ends, because the next leader may replace the commands' entries. */
+  clearCache(): void {
+    this.#decoded.clear();
+    this.#decodedBytes = 0;
   }
 
   /** Returns the Raft messages from a peer with all invalid forwarded proposals removed. */
@@ -142,10 +148,7 @@ export class ForwardedProposals {
   }
 
   #cache(data: Uint8Array, proposed: ProposedCommand): void {
-    if (this.#decoded.size >= DECODED_MAX || this.#decodedBytes > DECODED_BYTES_MAX) {
-      this.#decoded.clear();
-      this.#decodedBytes = 0;
-    }
+    if (this.#decoded.size >= DECODED_MAX || this.#decodedBytes > DECODED_BYTES_MAX) this.clearCache();
     this.#decoded.set(data, proposed);
     this.#decodedBytes += data.length;
   }

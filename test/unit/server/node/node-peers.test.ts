@@ -16,7 +16,7 @@ import {
   encodePeerUrls,
 } from "../../../../src/server/state/index.ts";
 import { simIdentity } from "../../../simulation/members/state-member.ts";
-import { NodeFixture } from "./node-fixture.ts";
+import { NodeFixture, putRequest } from "./node-fixture.ts";
 import { message, ScriptedNetwork } from "./scripted-network.ts";
 
 const ID = simIdentity.memberId;
@@ -201,6 +201,23 @@ describe("MemberNode in a cluster of three", () => {
     await fixture.pass(200);
     assert.equal(await fixture.ttl(9n), -1);
     assert.ok(fixture.member.state.lessor.leaseTimeMs < 60_000);
+  });
+
+  it("discards the cached commands of followers if it loses leadership before applying them", async () => {
+    network.isCooperative = false;
+    const [first, second] = [1, 2].map((sequence) => {
+      const id = { proposer: OTHER, incarnationId: 1, sequence };
+      const data = encodeCommand(id, { kind: "put", request: putRequest("k", "v") });
+      return { type: entryType.normal, term: 0, index: 0, data };
+    });
+    network.handler.receive([
+      message({ type: messageType.prop, from: OTHER, to: ID, entries: [first!, second!] }),
+    ]);
+    await fixture.pass(10);
+    assert.notEqual(fixture.node.forwarded.take(first!.data), undefined);
+    depose();
+    await fixture.pass(10);
+    assert.equal(fixture.node.forwarded.take(second!.data), undefined);
   });
 
   it("forwards a lease's first renewal to the new leader if the renewal arrives during a leadership transfer", async () => {
