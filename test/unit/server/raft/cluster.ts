@@ -3,6 +3,7 @@
  */
 
 import assert from "node:assert/strict";
+import { DecodeError } from "../../../../src/lib/errors.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { asV2, confChangeOf } from "../../../../src/server/raft/confchange/conf-change.ts";
@@ -25,6 +26,16 @@ import {
   type Snapshot,
 } from "../../../../src/server/raft/index.ts";
 import { validateMessage } from "../../../../src/server/raft/message-validation.ts";
+
+/** Returns undefined for a malformed membership change, which the server's applier skips too. */
+function wellFormedChangeOf(entry: Entry): ReturnType<typeof confChangeOf> | undefined {
+  try {
+    return confChangeOf(entry);
+  } catch (error) {
+    if (error instanceof DecodeError) return undefined;
+    throw error;
+  }
+}
 
 /** The durable state of a test member, which survives a crash. */
 interface Disk {
@@ -133,7 +144,8 @@ export class TestMember {
       this.appliedIndex = entry.index;
       this.appliedTerm = entry.term;
       if (entry.type !== entryType.normal) {
-        this.confState = this.raw.applyConfChange(confChangeOf(entry));
+        const change = wellFormedChangeOf(entry);
+        if (change !== undefined) this.confState = this.raw.applyConfChange(change);
       } else if (entry.data.length > 0) {
         this.texts.push(Buffer.from(entry.data).toString());
       }
