@@ -4,6 +4,7 @@ const layers = [
   ["lib", "^src/lib/"],
   ["tls", "^src/tls/"],
   ["codec", "^src/codec/"],
+  ["util", "^src/server/util/"],
   ["raft", "^src/server/raft/"],
   ["storage", "^src/server/storage/"],
   ["auth", "^src/server/auth/"],
@@ -23,11 +24,8 @@ const layers = [
   ["server", "^src/server/[^/]+\\.ts$"],
 ];
 
-/** The modules that implement commands. They build on cli/. */
-const features = "archive|undo|doctor|mirror|transfer";
-
 /** The modules above the server's layers: the client library and the command-line program. */
-const applications = `^src/(client|cli|${features}|monitor|tui|playground|testing|commands|index\\.ts)`;
+const applications = "^src/(client|tools|testing|commands|index\\.ts)";
 
 const layerRules = layers.map(([name, path], position) => ({
   name: `${name}-imports-lower-layers`,
@@ -38,8 +36,10 @@ const layerRules = layers.map(([name, path], position) => ({
 }));
 
 const modules = [
-  ...["tls", "codec", "client", "archive", "archive/store", "undo", "monitor", "tui", "playground", "testing"],
-  ...["doctor", "mirror", "transfer"],
+  ...["tls", "codec", "client", "testing"],
+  ...["archive", "archive/store", "doctor", "mirror", "monitor", "plan", "playground", "transfer", "tui", "undo"].map(
+    (name) => `tools/${name}`,
+  ),
   ...[
     ...["raft", "storage", "storage/disk", "storage/snapshot", "storage/wal", "auth", "mvcc", "lease", "watch"],
     ...["state", "backup-format", "node", "peer", "api", "config", "failpoints", "logging", "metrics"],
@@ -49,11 +49,11 @@ const modules = [
 
 /** Files other than index.ts through which a module may be imported. */
 const additionalEntryPoints = {
-  archive: ["store/index", "store/flags"],
-  "archive/store": ["flags"],
-  undo: ["flags", "auth"],
+  "tools/archive": ["store/index", "store/flags"],
+  "tools/archive/store": ["flags"],
+  "tools/undo": ["flags", "auth"],
   codec: ["json/txn-document"],
-  monitor: ["model/index"],
+  "tools/monitor": ["model/index"],
   "server/storage": ["cluster-version"],
   "server/api": ["transport/transport", "http/index", "grpc/index", "services/index"],
 };
@@ -102,33 +102,33 @@ module.exports = {
     {
       name: "only-commands-and-undo-import-server",
       severity: "error",
-      from: { path: "^src/(client|cli|archive|doctor|mirror|transfer|monitor|tui|playground)/" },
+      from: { path: "^src/(client|tools)/", pathNot: "^src/tools/undo/" },
       to: { path: "^src/server/" },
     },
     {
       name: "only-commands-and-undo-import-archive",
       severity: "error",
-      from: { path: "^src/", pathNot: "^src/(archive|undo|commands)/" },
-      to: { path: "^src/archive/" },
+      from: { path: "^src/", pathNot: "^src/(tools/(archive|undo)|commands)/" },
+      to: { path: "^src/tools/archive/" },
     },
     {
       name: "only-commands-import-undo",
       severity: "error",
-      from: { path: "^src/", pathNot: "^src/(undo|commands)/" },
-      to: { path: "^src/undo/" },
+      from: { path: "^src/", pathNot: "^src/(tools/undo|commands)/" },
+      to: { path: "^src/tools/undo/" },
     },
     {
       name: "only-commands-import-mirror-and-transfer",
       severity: "error",
-      from: { path: "^src/([^/]+)", pathNot: "^src/commands/" },
-      to: { path: "^src/(mirror|transfer)/", pathNot: "^src/$1/" },
+      from: { path: "^src/(tools/[^/]+|[^/]+)", pathNot: "^src/commands/" },
+      to: { path: "^src/tools/(mirror|transfer)/", pathNot: "^src/$1/" },
     },
     {
       name: "only-commands-and-archive-import-doctor",
       comment: "The archive reports its check as findings of doctor.",
       severity: "error",
-      from: { path: "^src/", pathNot: "^src/(doctor|archive|commands)/" },
-      to: { path: "^src/doctor/" },
+      from: { path: "^src/", pathNot: "^src/(tools/(doctor|archive)|commands)/" },
+      to: { path: "^src/tools/doctor/" },
     },
     {
       name: "testing-is-a-separate-entry-point",
@@ -142,24 +142,30 @@ module.exports = {
       comment: "The build shares src/index.ts with the client library. Any other path would bundle a second client.",
       severity: "error",
       from: { path: "^src/testing/" },
-      to: { path: "^src/(client|cli|monitor|tui|playground|commands)/" },
+      to: { path: "^src/(client|tools|commands)/" },
     },
     {
-      name: "client-below-cli",
+      name: "client-below-tools",
       severity: "error",
       from: { path: "^src/client/" },
-      to: { path: "^src/(cli|monitor|tui|playground|commands)/" },
+      to: { path: "^src/(tools|commands)/" },
     },
     {
       name: "monitor-below-cli-and-tui",
       severity: "error",
-      from: { path: "^src/monitor/" },
-      to: { path: "^src/(cli|tui)/" },
+      from: { path: "^src/tools/monitor/" },
+      to: { path: "^src/tools/(cli|tui)/" },
     },
     {
-      name: "cli-below-commands",
+      name: "cli-below-plan",
       severity: "error",
-      from: { path: `^src/(cli|${features}|monitor|tui|playground)/` },
+      from: { path: "^src/tools/cli/" },
+      to: { path: "^src/tools/plan/" },
+    },
+    {
+      name: "tools-below-commands",
+      severity: "error",
+      from: { path: "^src/tools/" },
       to: { path: "^src/commands/" },
     },
     {
@@ -167,13 +173,13 @@ module.exports = {
       comment: "The web console shares only the API's definitions, text formatting and the monitor's model.",
       severity: "error",
       from: { path: "^src/console/" },
-      to: { path: "^src/", pathNot: "^src/(console/|lib/(api|text)/|monitor/model/index\\.ts)" },
+      to: { path: "^src/", pathNot: "^src/(console/|lib/(api|text)/|tools/monitor/model/index\\.ts)" },
     },
     {
       name: "no-node-in-the-browser",
       comment: "The web console and the code that it shares may not import Node modules.",
       severity: "error",
-      from: { path: "^src/(console/|lib/(api|text)/|monitor/model/)" },
+      from: { path: "^src/(console/|lib/(api|text)/|tools/monitor/model/)" },
       to: { dependencyTypes: ["core"] },
     },
     {
@@ -187,15 +193,15 @@ module.exports = {
       name: "ink-only-in-dashboard",
       comment: "Loading Ink and React takes half a second, so only the dashboard may import them.",
       severity: "error",
-      from: { path: "^src/", pathNot: "^src/tui/screen/" },
+      from: { path: "^src/", pathNot: "^src/tools/tui/screen/" },
       to: { path: "^(node_modules/)?(ink|react)(/|$)" },
     },
     {
       name: "dashboard-on-demand",
       comment: "The dashboard is imported when it is opened, not at startup.",
       severity: "error",
-      from: { path: "^src/", pathNot: "^src/tui/screen/" },
-      to: { path: "^src/tui/screen/", dynamic: false, dependencyTypesNot: ["type-only"] },
+      from: { path: "^src/", pathNot: "^src/tools/tui/screen/" },
+      to: { path: "^src/tools/tui/screen/", dynamic: false, dependencyTypesNot: ["type-only"] },
     },
     {
       name: "x509-on-demand",
@@ -208,16 +214,16 @@ module.exports = {
       name: "pkcs12-on-demand",
       comment: "The library that writes PKCS#12 files is imported when it is needed, not at startup.",
       severity: "error",
-      from: { path: "^src/", pathNot: "^src/cli/certs/pkcs12\\.ts$" },
-      to: { path: "^src/cli/certs/pkcs12\\.ts$|node-forge", dynamic: false },
+      from: { path: "^src/", pathNot: "^src/tools/cli/certs/pkcs12\\.ts$" },
+      to: { path: "^src/tools/cli/certs/pkcs12\\.ts$|node-forge", dynamic: false },
     },
     {
       name: "archive-libraries-on-demand",
       comment: "The libraries for age and S3 are imported when they are needed, not at startup.",
       severity: "error",
-      from: { path: "^src/", pathNot: "^src/archive/store/libraries\\.ts$" },
+      from: { path: "^src/", pathNot: "^src/tools/archive/store/libraries\\.ts$" },
       to: {
-        path: "^src/archive/store/libraries\\.ts$|age-encryption|aws4fetch|@aws-sdk/|@smithy/|agent-base|proxy-agent|proxy-from-env",
+        path: "^src/tools/archive/store/libraries\\.ts$|age-encryption|aws4fetch|@aws-sdk/|@smithy/|agent-base|proxy-agent|proxy-from-env",
         dynamic: false,
       },
     },
@@ -241,7 +247,10 @@ module.exports = {
       severity: "error",
       from: {
         path: "^src/(lib|tls|codec|server)/",
-        pathNot: [`^src/lib/(log-file|import-optional|install-command|docs-pointer|fs/(fs|socket-path|${fsInternals}))\\.ts$`],
+        pathNot: [
+          `^src/lib/(docs-pointer|fs/(fs|${fsInternals}))\\.ts$`,
+          "^src/server/(logging/log-file|util/(import-optional|install-command|socket-path))\\.ts$",
+        ],
       },
       to: { path: "^(node:)?fs(/promises)?$" },
     },

@@ -79,11 +79,11 @@ const moduleUrl = require("node:url").pathToFileURL(__filename).href;`,
   await build({
     ...commonOptions,
     entryPoints: {
-      "render-app": join(source, "tui/screen/render-app.tsx"),
-      pkcs12: join(source, "cli/certs/pkcs12.ts"),
+      "render-app": join(source, "tools/tui/screen/render-app.tsx"),
+      pkcs12: join(source, "tools/cli/certs/pkcs12.ts"),
       x509: join(source, "tls/x509.ts"),
-      "archive-libraries": join(source, "archive/store/libraries.ts"),
-      "playground/lifeline": join(source, "playground/lifeline.ts"),
+      "archive-libraries": join(source, "tools/archive/store/libraries.ts"),
+      "tools/playground/lifeline": join(source, "tools/playground/lifeline.ts"),
       "password-worker": join(source, "server/api/credentials/password-worker.js"),
     },
     outdir: dist,
@@ -117,14 +117,14 @@ async function writeManifest(root) {
   const listed = join(root, "dist", "listed");
   await build({
     ...commonOptions,
-    entryPoints: [...modulesIn(join(source, "commands")), join(source, "cli/dispatch/manifest.ts")],
+    entryPoints: [...modulesIn(join(source, "commands")), join(source, "tools/cli/dispatch/manifest.ts")],
     outbase: source,
     outdir: listed,
     splitting: true,
     format: "esm",
     packages: "external",
   });
-  const manifest = await import(pathToFileURL(join(listed, "cli/dispatch/manifest.js")).href);
+  const manifest = await import(pathToFileURL(join(listed, "tools/cli/dispatch/manifest.js")).href);
   await manifest.writeManifest(root);
   rmSync(listed, { recursive: true });
 }

@@ -1,8 +1,8 @@
 /** Implements `metastore batch`, which reads commands from stdin and runs them in one process. */
 
 import { Flags } from "@oclif/core";
-import { childEnvironment } from "../cli/contexts/forwarding.ts";
-import { connectionFlags, toConnectOptions } from "../cli/flags.ts";
+import { childEnvironment } from "../tools/cli/contexts/forwarding.ts";
+import { connectionFlags, toConnectOptions } from "../tools/cli/flags.ts";
 import {
   BaseCommand,
   ConnectedCommand,
@@ -14,7 +14,7 @@ import {
   readInput,
   splitWords,
   withLineNumber,
-} from "../cli/index.ts";
+} from "../tools/cli/index.ts";
 
 export default class Batch extends BaseCommand {
   static override summary = "Run commands from stdin, one per line, in a single process.";

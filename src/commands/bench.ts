@@ -4,6 +4,10 @@ import { once } from "node:events";
 import { createHistogram, type Histogram } from "node:perf_hooks";
 import { setImmediate as nextLoopIteration, setTimeout as sleep } from "node:timers/promises";
 import { Args, Flags } from "@oclif/core";
+import type { Namespace } from "../client/index.ts";
+import { UsageError } from "../lib/errors.ts";
+import { secretBytes } from "../lib/secure-random.ts";
+import { countText } from "../lib/text/format.ts";
 import {
   CommandError,
   ConnectedCommand,
@@ -13,12 +17,8 @@ import {
   parseDuration,
   prefixFlag,
   wholeNumberFlag,
-} from "../cli/index.ts";
-import { Progress } from "../cli/terminal/progress.ts";
-import type { Namespace } from "../client/index.ts";
-import { UsageError } from "../lib/errors.ts";
-import { secretBytes } from "../lib/secure-random.ts";
-import { countText } from "../lib/text/format.ts";
+} from "../tools/cli/index.ts";
+import { Progress } from "../tools/cli/terminal/progress.ts";
 
 const LEASE_TTL_SECONDS = 30;
 const CLIENTS_MAX = 10_000;

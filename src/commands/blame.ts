@@ -1,5 +1,6 @@
 /** Implements `metastore blame`, which shows the last change of each key under a prefix. */
 
+import { limits } from "../lib/limits.ts";
 import {
   ConnectedCommand,
   countText,
@@ -10,12 +11,11 @@ import {
   shellWord,
   toJsonField,
   withProgramName,
-} from "../cli/index.ts";
-import { ListPrinter } from "../cli/output/list-printer.ts";
-import { authorText, noteText, timeText } from "../cli/output/stamp-text.ts";
-import { limits } from "../lib/limits.ts";
-import { archiveFlags } from "../undo/flags.ts";
-import { Timeline } from "../undo/index.ts";
+} from "../tools/cli/index.ts";
+import { ListPrinter } from "../tools/cli/output/list-printer.ts";
+import { authorText, noteText, timeText } from "../tools/cli/output/stamp-text.ts";
+import { archiveFlags } from "../tools/undo/flags.ts";
+import { Timeline } from "../tools/undo/index.ts";
 
 const headers = ["KEY", "REV", "TIME", "AUTHOR", "NOTE"];
 /** Maximum width of a column. A longer cell shifts only the rest of its own row. */

@@ -1,9 +1,9 @@
 /** Implements `metastore compact`, which discards the key history before a revision. */
 
 import { Args, Flags } from "@oclif/core";
-import { ConnectedCommand, parseWholeNumber } from "../cli/index.ts";
-import { confirm, optionalYesFlag, shouldAsk } from "../cli/terminal/confirm.ts";
 import { compactionWarning } from "../lib/api/key-history.ts";
+import { ConnectedCommand, parseWholeNumber } from "../tools/cli/index.ts";
+import { confirm, optionalYesFlag, shouldAsk } from "../tools/cli/terminal/confirm.ts";
 
 export default class Compact extends ConnectedCommand {
   static override summary = "Discard the key history before a revision.";

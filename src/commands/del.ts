@@ -1,6 +1,9 @@
 /** Implements `metastore del`, which deletes keys or a range of keys. */
 
 import { Flags } from "@oclif/core";
+import type { DeleteResult, KeyTarget, KeyValue, MetaStoreError } from "../client/index.ts";
+import { UsageError } from "../lib/errors.ts";
+import { limits } from "../lib/limits.ts";
 import {
   CommandError,
   type Connected,
@@ -21,12 +24,9 @@ import {
   toPutRecord,
   toTarget,
   wholeNumberFlag,
-} from "../cli/index.ts";
-import { canPrompt, optionalYesFlag } from "../cli/terminal/confirm.ts";
-import { confirmRangeDeletion } from "../cli/terminal/confirm-deletion.ts";
-import type { DeleteResult, KeyTarget, KeyValue, MetaStoreError } from "../client/index.ts";
-import { UsageError } from "../lib/errors.ts";
-import { limits } from "../lib/limits.ts";
+} from "../tools/cli/index.ts";
+import { canPrompt, optionalYesFlag } from "../tools/cli/terminal/confirm.ts";
+import { confirmRangeDeletion } from "../tools/cli/terminal/confirm-deletion.ts";
 
 const zeroByte = Buffer.of(0);
 

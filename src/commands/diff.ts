@@ -1,15 +1,22 @@
 /** Implements `metastore diff`, which compares the keys under a prefix at two revisions. */
 
 import { Flags } from "@oclif/core";
-import { ConnectedCommand, impliedPrefixFlag, keyText, prefixArg, timeFlag, timeHelp } from "../cli/index.ts";
-import { parseRevisionRange } from "../cli/input/points.ts";
-import { ListPrinter } from "../cli/output/list-printer.ts";
-import { byText, revisionText } from "../cli/output/stamp-text.ts";
-import { Spool } from "../cli/plan/spool.ts";
 import type { Difference } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
-import { archiveFlags } from "../undo/flags.ts";
+import {
+  ConnectedCommand,
+  impliedPrefixFlag,
+  keyText,
+  prefixArg,
+  timeFlag,
+  timeHelp,
+} from "../tools/cli/index.ts";
+import { parseRevisionRange } from "../tools/cli/input/points.ts";
+import { ListPrinter } from "../tools/cli/output/list-printer.ts";
+import { byText, revisionText } from "../tools/cli/output/stamp-text.ts";
+import { Spool } from "../tools/plan/index.ts";
+import { archiveFlags } from "../tools/undo/flags.ts";
 import {
   differenceRecord,
   differencesOf,
@@ -17,7 +24,7 @@ import {
   type LastChange,
   Timeline,
   withLastChanges,
-} from "../undo/index.ts";
+} from "../tools/undo/index.ts";
 
 export default class Diff extends ConnectedCommand {
   static override summary = "Show how the keys under a prefix have changed.";

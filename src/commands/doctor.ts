@@ -1,9 +1,11 @@
 /** Implements `metastore doctor`, which examines a cluster and prints each problem with its fix. */
 
 import { Flags } from "@oclif/core";
-import type { ArchiveCheck } from "../archive/index.ts";
-import { identityFlags, openBackup } from "../archive/store/index.ts";
-import { type ArchiveLocation, resolveCluster } from "../cli/contexts/selection.ts";
+import { UsageError } from "../lib/errors.ts";
+import { NodeFs } from "../lib/fs/fs.ts";
+import type { ArchiveCheck } from "../tools/archive/index.ts";
+import { identityFlags, openBackup } from "../tools/archive/store/index.ts";
+import { type ArchiveLocation, resolveCluster } from "../tools/cli/contexts/selection.ts";
 import {
   CommandError,
   ConnectedCommand,
@@ -11,7 +13,7 @@ import {
   exitCode,
   type Output,
   restartWithHeap,
-} from "../cli/index.ts";
+} from "../tools/cli/index.ts";
 import {
   commandLines,
   diagnose,
@@ -19,9 +21,7 @@ import {
   reportRecord,
   reportText,
   type Source,
-} from "../doctor/index.ts";
-import { UsageError } from "../lib/errors.ts";
-import { NodeFs } from "../lib/fs/fs.ts";
+} from "../tools/doctor/index.ts";
 
 /** Maximum line width of the `metastore doctor` report on a terminal, in columns. Longer lines are hard to read. */
 const columnsMax = 100;
@@ -65,7 +65,7 @@ Exits with code 4 if the cluster is unreachable or has no quorum, with code 9 if
     const { flags } = await this.parse(Doctor);
     const out = this.outputFor(flags);
     const { archive: location } = await resolveCluster(flags, process.env);
-    const archive = location && new (await import("../archive/index.ts")).ArchiveCheck(location);
+    const archive = location && new (await import("../tools/archive/index.ts")).ArchiveCheck(location);
     const sources = await this.#readSources(flags, out, location, archive);
     const connected = await this.connect(flags);
     const report = await diagnose(connected, await commandLines(flags, process.env), sources, archive);
@@ -127,7 +127,7 @@ Exits with code 4 if the cluster is unreachable or has no quorum, with code 9 if
 }
 
 async function archiveSource({ url, identity }: ArchiveLocation, check: ArchiveCheck): Promise<Source> {
-  const { ancestryOf, newestPoint } = await import("../archive/index.ts");
+  const { ancestryOf, newestPoint } = await import("../tools/archive/index.ts");
   const catalog = await check.catalog;
   const point = newestPoint(catalog);
   if (point === undefined) {

@@ -1,8 +1,11 @@
 /** Implements `metastore du`, which shows the number and size of keys by sub-prefix. */
 
 import { Flags } from "@oclif/core";
-import { type Levels, subPrefixesOf } from "../cli/browse/hierarchy.ts";
-import { depthFlag, separatorFlag } from "../cli/browse/index.ts";
+import type { CompactedError, Page } from "../client/index.ts";
+import { type ByteString, fromBytes, toBytes } from "../lib/bytes.ts";
+import { limits } from "../lib/limits.ts";
+import { type Levels, subPrefixesOf } from "../tools/cli/browse/hierarchy.ts";
+import { depthFlag, separatorFlag } from "../tools/cli/browse/index.ts";
 import {
   type Connected,
   ConnectedCommand,
@@ -14,13 +17,10 @@ import {
   prefixArg,
   resolveRevision,
   toJsonField,
-} from "../cli/index.ts";
-import { currentRevision } from "../cli/input/points.ts";
-import { ListPrinter } from "../cli/output/list-printer.ts";
-import { withProgress } from "../cli/terminal/progress.ts";
-import type { CompactedError, Page } from "../client/index.ts";
-import { type ByteString, fromBytes, toBytes } from "../lib/bytes.ts";
-import { limits } from "../lib/limits.ts";
+} from "../tools/cli/index.ts";
+import { currentRevision } from "../tools/cli/input/points.ts";
+import { ListPrinter } from "../tools/cli/output/list-printer.ts";
+import { withProgress } from "../tools/cli/terminal/progress.ts";
 
 export default class Du extends ConnectedCommand {
   static override summary = "Show the number and size of keys by sub-prefix.";

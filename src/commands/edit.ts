@@ -7,8 +7,10 @@ import { mkdtemp, readFile, rm, truncate, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Flags } from "@oclif/core";
-import { callReport } from "../cli/errors/error-report.ts";
-import { type ExitCode, exitSignals } from "../cli/errors/exit-codes.ts";
+import type { Header, KeyValue, MetaStoreError } from "../client/index.ts";
+import { UsageError } from "../lib/errors.ts";
+import { callReport } from "../tools/cli/errors/error-report.ts";
+import { type ExitCode, exitSignals } from "../tools/cli/errors/exit-codes.ts";
 import {
   CommandError,
   type Connected,
@@ -22,11 +24,8 @@ import {
   quotedKey,
   shellWord,
   toJsonField,
-} from "../cli/index.ts";
-import { describeDiscontinuity } from "../cli/plan/discontinuity.ts";
-import { baseOf } from "../cli/plan/reads.ts";
-import type { Header, KeyValue, MetaStoreError } from "../client/index.ts";
-import { UsageError } from "../lib/errors.ts";
+} from "../tools/cli/index.ts";
+import { baseOf, describeDiscontinuity } from "../tools/plan/index.ts";
 
 export default class Edit extends ConnectedCommand {
   static override summary = "Change a value in your editor.";

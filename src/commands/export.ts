@@ -4,8 +4,12 @@ import { rmSync } from "node:fs";
 import { open, realpath, rename, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { Flags } from "@oclif/core";
-import { resolveCluster } from "../cli/contexts/selection.ts";
-import type { ConnectionFlagValues, OutputFlagValues } from "../cli/flags.ts";
+import { UsageError } from "../lib/errors.ts";
+import { NodeFs } from "../lib/fs/fs.ts";
+import { limits } from "../lib/limits.ts";
+import { secretBytes } from "../lib/secure-random.ts";
+import { resolveCluster } from "../tools/cli/contexts/selection.ts";
+import type { ConnectionFlagValues, OutputFlagValues } from "../tools/cli/flags.ts";
 import {
   CommandError,
   ConnectedCommand,
@@ -14,15 +18,11 @@ import {
   impliedPrefixFlag,
   pointFlags,
   prefixArg,
-} from "../cli/index.ts";
-import { escapeControls, quotedKey } from "../cli/output/escape.ts";
-import type { Output } from "../cli/output/output.ts";
-import { namespaceOf, Spool } from "../cli/plan/index.ts";
-import { withProgress } from "../cli/terminal/progress.ts";
-import { UsageError } from "../lib/errors.ts";
-import { NodeFs } from "../lib/fs/fs.ts";
-import { limits } from "../lib/limits.ts";
-import { secretBytes } from "../lib/secure-random.ts";
+} from "../tools/cli/index.ts";
+import { escapeControls, quotedKey } from "../tools/cli/output/escape.ts";
+import type { Output } from "../tools/cli/output/output.ts";
+import { withProgress } from "../tools/cli/terminal/progress.ts";
+import { namespaceOf, Spool } from "../tools/plan/index.ts";
 import {
   BACKUP_ID,
   BackupKeys,
@@ -36,9 +36,9 @@ import {
   type TextFormat,
   textFormats,
   writeDirectory,
-} from "../transfer/index.ts";
-import { archiveFlags } from "../undo/flags.ts";
-import { Timeline } from "../undo/index.ts";
+} from "../tools/transfer/index.ts";
+import { archiveFlags } from "../tools/undo/flags.ts";
+import { Timeline } from "../tools/undo/index.ts";
 
 export default class Export extends ConnectedCommand {
   static override summary = "Write the keys under a prefix, at one revision, in a form that import reads.";
@@ -176,7 +176,7 @@ If there is no key to export, nothing is written and the exit code is 3. If the 
       );
     }
     const { namespace = "" } = await resolveCluster(flags, process.env);
-    const { openBackup } = await import("../archive/store/index.ts");
+    const { openBackup } = await import("../tools/archive/store/index.ts");
     const server = await import("../server/index.ts");
     this.#spool = new Spool({ isEncrypted: true });
     const keys = new BackupKeys(this.#spool, { namespace, prefix, revision: flags.rev || undefined });

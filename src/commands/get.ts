@@ -1,6 +1,8 @@
 /** Implements `metastore get`, which reads a key or a range of keys. */
 
 import { Flags } from "@oclif/core";
+import type { KeyRange, KeyValue, RangeOptions, RangeResult } from "../client/index.ts";
+import { UsageError } from "../lib/errors.ts";
 import {
   ConnectedCommand,
   countText,
@@ -20,11 +22,9 @@ import {
   toTarget,
   toText,
   wholeNumberFlag,
-} from "../cli/index.ts";
-import type { KeyRange, KeyValue, RangeOptions, RangeResult } from "../client/index.ts";
-import { UsageError } from "../lib/errors.ts";
-import { archiveFlags } from "../undo/flags.ts";
-import type { PastKeys } from "../undo/index.ts";
+} from "../tools/cli/index.ts";
+import { archiveFlags } from "../tools/undo/flags.ts";
+import type { PastKeys } from "../tools/undo/index.ts";
 
 const sortFields = {
   key: "key",
@@ -118,7 +118,7 @@ With --rev or --at, a state that the cluster has compacted is read from the arch
     const read = async (): Promise<Result> =>
       client.kv.range(target, { ...options, revision: (await resolveRevision(client, flags)) ?? 0 });
     const readPast = async (): Promise<Result> => {
-      const { Timeline, rangeOfKey } = await import("../undo/index.ts");
+      const { Timeline, rangeOfKey } = await import("../tools/undo/index.ts");
       const timeline = await Timeline.of(connected, flags, { out });
       const range = isRange ? (target as KeyRange) : rangeOfKey(args.key);
       return (

@@ -1,5 +1,6 @@
 /** Implements `metastore history`, which lists the changes of one key. */
 
+import { UsageError } from "../lib/errors.ts";
 import {
   ConnectedCommand,
   keyArg,
@@ -9,12 +10,11 @@ import {
   toEventRecord,
   toLine,
   wholeNumberFlag,
-} from "../cli/index.ts";
-import { ListPrinter } from "../cli/output/list-printer.ts";
-import { authorText, noteText, timeText } from "../cli/output/stamp-text.ts";
-import { UsageError } from "../lib/errors.ts";
-import { archiveFlags } from "../undo/flags.ts";
-import { type Gap, type KeyChange, keyHistory, Timeline } from "../undo/index.ts";
+} from "../tools/cli/index.ts";
+import { ListPrinter } from "../tools/cli/output/list-printer.ts";
+import { authorText, noteText, timeText } from "../tools/cli/output/stamp-text.ts";
+import { archiveFlags } from "../tools/undo/flags.ts";
+import { type Gap, type KeyChange, keyHistory, Timeline } from "../tools/undo/index.ts";
 
 export default class History extends ConnectedCommand {
   static override summary = "List the changes of a key, newest first.";

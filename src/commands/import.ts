@@ -3,6 +3,8 @@
 import { createReadStream } from "node:fs";
 import { basename } from "node:path";
 import { Args, Flags } from "@oclif/core";
+import { UsageError } from "../lib/errors.ts";
+import { limits } from "../lib/limits.ts";
 import {
   CommandError,
   countText,
@@ -11,11 +13,9 @@ import {
   type Output,
   prefixFlag,
   takeStdin,
-} from "../cli/index.ts";
-import { countsText, namespaceOf, PlanCommand, planFlags, planHelp, printPlan } from "../cli/plan/index.ts";
-import { withProgress } from "../cli/terminal/progress.ts";
-import { UsageError } from "../lib/errors.ts";
-import { limits } from "../lib/limits.ts";
+} from "../tools/cli/index.ts";
+import { withProgress } from "../tools/cli/terminal/progress.ts";
+import { countsText, namespaceOf, PlanCommand, planFlags, planHelp, printPlan } from "../tools/plan/index.ts";
 import {
   type EntrySink,
   formatOfFile,
@@ -28,7 +28,7 @@ import {
   SortedInput,
   type TextFormat,
   textFormats,
-} from "../transfer/index.ts";
+} from "../tools/transfer/index.ts";
 
 /** How `import` reports conflicts if its input is an export of the same cluster. */
 const exportConflicts = {

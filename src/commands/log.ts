@@ -1,6 +1,8 @@
 /** Implements `metastore log`, which lists the revisions that changed the keys under a prefix. */
 
 import { Flags } from "@oclif/core";
+import { UsageError } from "../lib/errors.ts";
+import { limits } from "../lib/limits.ts";
 import {
   ConnectedCommand,
   countText,
@@ -9,11 +11,9 @@ import {
   parseWholeNumber,
   shellWord,
   withProgramName,
-} from "../cli/index.ts";
-import { UsageError } from "../lib/errors.ts";
-import { limits } from "../lib/limits.ts";
-import { prefixesArg, selectionFlags } from "../undo/flags.ts";
-import { keySetOf, LogPrinter, LogReader, Selection, Timeline, totalOf } from "../undo/index.ts";
+} from "../tools/cli/index.ts";
+import { prefixesArg, selectionFlags } from "../tools/undo/flags.ts";
+import { keySetOf, LogPrinter, LogReader, Selection, Timeline, totalOf } from "../tools/undo/index.ts";
 
 /** Number of past revisions that are listed on a terminal or with --follow, if no flag says how far back to go. */
 const defaultLimit = 20;
@@ -69,7 +69,8 @@ In JSON, the field omitted counts the keys that a record leaves out. With --keys
     const connected = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
     await this.exitWhenPipeCloses();
     const timeline = await Timeline.of(connected, flags, { out, needsCluster: follow });
-    if (flags.auth) return (await import("../undo/auth.ts")).logAuth(timeline, selection, out, flags.limit);
+    if (flags.auth)
+      return (await import("../tools/undo/auth.ts")).logAuth(timeline, selection, out, flags.limit);
     const period = await timeline.periodOf(selection, { mayStartLater: follow });
     const detail = flags.patch ? "patch" : flags.keys ? "keys" : "summary";
     const reader = new LogReader(timeline, { selection, period, detail });

@@ -1,14 +1,15 @@
 /** Implements `metastore ls`, which lists one level of keys like a directory. */
 
 import { Flags } from "@oclif/core";
-import { type Levels, subPrefixesOf } from "../cli/browse/hierarchy.ts";
+import { fromBytes, toBytes } from "../lib/bytes.ts";
+import { type Levels, subPrefixesOf } from "../tools/cli/browse/hierarchy.ts";
 import {
   depthFlag,
   Hierarchy,
   type HierarchyEntry,
   separatorFlag,
   toEntryRecord,
-} from "../cli/browse/index.ts";
+} from "../tools/cli/browse/index.ts";
 import {
   ConnectedCommand,
   impliedPrefixFlag,
@@ -16,9 +17,8 @@ import {
   pointFlags,
   prefixArg,
   resolveRevision,
-} from "../cli/index.ts";
-import { ListPrinter } from "../cli/output/list-printer.ts";
-import { fromBytes, toBytes } from "../lib/bytes.ts";
+} from "../tools/cli/index.ts";
+import { ListPrinter } from "../tools/cli/output/list-printer.ts";
 
 /** The default limit of a tree, which is held in memory until it is complete. */
 const TREE_ENTRIES_MAX = 10_000;

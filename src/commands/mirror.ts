@@ -1,9 +1,10 @@
 /** Implements `metastore mirror`, which copies a prefix to another cluster and keeps the copy current. */
 
 import { Flags } from "@oclif/core";
-import { securedLibrary } from "../cli/cluster/further-clients.ts";
-import { diagnoseConnection } from "../cli/errors/connection-diagnosis.ts";
-import { type ConnectionFlagValues, connectionFlags, flagsForCluster, noteFlag } from "../cli/flags.ts";
+import * as library from "../client/index.ts";
+import { securedLibrary } from "../tools/cli/cluster/further-clients.ts";
+import { diagnoseConnection } from "../tools/cli/errors/connection-diagnosis.ts";
+import { type ConnectionFlagValues, connectionFlags, flagsForCluster, noteFlag } from "../tools/cli/flags.ts";
 import {
   BaseCommand,
   CommandError,
@@ -18,11 +19,9 @@ import {
   readInput,
   toConnectOptionsFor,
   toJsonField,
-} from "../cli/index.ts";
-import { ListPrinter } from "../cli/output/list-printer.ts";
-import { HeldSignals, type Plan, questionFor } from "../cli/plan/index.ts";
-import { confirm, yesFlag } from "../cli/terminal/confirm.ts";
-import * as library from "../client/index.ts";
+} from "../tools/cli/index.ts";
+import { ListPrinter } from "../tools/cli/output/list-printer.ts";
+import { confirm, yesFlag } from "../tools/cli/terminal/confirm.ts";
 import {
   assertDistinct,
   type Clusters,
@@ -31,7 +30,8 @@ import {
   readHeader,
   runMirror,
   verify,
-} from "../mirror/index.ts";
+} from "../tools/mirror/index.ts";
+import { HeldSignals, type Plan, questionFor } from "../tools/plan/index.ts";
 
 /**
  * Minimum interval between the messages that say how far the mirror is behind its source. It applies only to text

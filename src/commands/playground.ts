@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { createInterface } from "node:readline";
 import type { ReadStream, WriteStream } from "node:tty";
 import { Flags } from "@oclif/core";
+import { UsageError } from "../lib/errors.ts";
 import {
   BaseCommand,
   CommandError,
@@ -12,9 +13,8 @@ import {
   type Output,
   programName,
   wantsColor,
-} from "../cli/index.ts";
-import { UsageError } from "../lib/errors.ts";
-import { type ExitStatus, LocalCluster, type MemberProcess } from "../playground/index.ts";
+} from "../tools/cli/index.ts";
+import { type ExitStatus, LocalCluster, type MemberProcess } from "../tools/playground/index.ts";
 import {
   type ClusterModel,
   ClusterObserver,
@@ -23,7 +23,7 @@ import {
   openDashboard,
   updateModel,
   wholeStore,
-} from "../tui/index.ts";
+} from "../tools/tui/index.ts";
 
 const membersMax = 9;
 const intervalMs = 1_000;

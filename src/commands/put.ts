@@ -2,6 +2,8 @@
 
 import { fstatSync } from "node:fs";
 import { Args, Flags } from "@oclif/core";
+import type { Compare, MetaStoreError, PutResult } from "../client/index.ts";
+import { UsageError } from "../lib/errors.ts";
 import {
   CommandError,
   type Connected,
@@ -23,9 +25,7 @@ import {
   tooLargeHint,
   toPutRecord,
   wholeNumberFlag,
-} from "../cli/index.ts";
-import type { Compare, MetaStoreError, PutResult } from "../client/index.ts";
-import { UsageError } from "../lib/errors.ts";
+} from "../tools/cli/index.ts";
 
 export default class Put extends ConnectedCommand {
   static override summary = "Store a value under a key.";

@@ -1,14 +1,19 @@
 /** Implements `metastore resume`, which finishes the saved plan of an interrupted command. */
 
 import { Args, Flags } from "@oclif/core";
-import { CommandError, exitCode, type Output } from "../cli/index.ts";
-import { ListPrinter } from "../cli/output/list-printer.ts";
-import { describeDiscontinuity } from "../cli/plan/discontinuity.ts";
-import { listPlans, namespaceOf, PlanCommand, PlanFile } from "../cli/plan/index.ts";
-import type { Journal } from "../cli/plan/journal.ts";
-import { readBase } from "../cli/plan/reads.ts";
 import type { Namespace } from "../client/index.ts";
 import { toBytes } from "../lib/bytes.ts";
+import { CommandError, exitCode, type Output } from "../tools/cli/index.ts";
+import { ListPrinter } from "../tools/cli/output/list-printer.ts";
+import type { Journal } from "../tools/plan/index.ts";
+import {
+  describeDiscontinuity,
+  listPlans,
+  namespaceOf,
+  PlanCommand,
+  PlanFile,
+  readBase,
+} from "../tools/plan/index.ts";
 
 export default class Resume extends PlanCommand {
   static override summary = "Finish an interrupted import, rollback or revert.";
@@ -43,7 +48,7 @@ Plans are saved in $XDG_STATE_HOME/metastore/plans, by default under ~/.local/st
     if (args.file === undefined) return printPlans(out);
     const connected = await this.connect(flags);
     const { header, journal, ownerPid, open } = await PlanFile.load(args.file, this.spool, async (file) => {
-      const { identitiesOf } = await import("../archive/store/index.ts");
+      const { identitiesOf } = await import("../tools/archive/store/index.ts");
       return identitiesOf({ identity: [flags.identity ?? file] });
     });
     if (ownerPid !== undefined && !flags.force) {

@@ -1,12 +1,19 @@
 /** Implements `metastore revert`, which undoes the changes that `log` lists and keeps all others. */
 
-import { CommandError, countText, ExplainedError, exitCode, keyArgument, quotedKey } from "../cli/index.ts";
-import { PlanCommand, planFlags, planHelp } from "../cli/plan/index.ts";
 import type { MetaStoreError } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
 import { limits } from "../lib/limits.ts";
-import { leaseHelp, selectionFlags } from "../undo/flags.ts";
-import { keySetOf, planRevert, Selection, Timeline } from "../undo/index.ts";
+import {
+  CommandError,
+  countText,
+  ExplainedError,
+  exitCode,
+  keyArgument,
+  quotedKey,
+} from "../tools/cli/index.ts";
+import { PlanCommand, planFlags, planHelp } from "../tools/plan/index.ts";
+import { leaseHelp, selectionFlags } from "../tools/undo/flags.ts";
+import { keySetOf, planRevert, Selection, Timeline } from "../tools/undo/index.ts";
 
 /** The default note of changes to users and roles. That of a plan also names its revisions. */
 const AUTH_NOTE = "revert";
@@ -59,7 +66,7 @@ ${leaseHelp} ${planHelp}`;
     });
     const timeline = await Timeline.of(connected, flags, { out, needsCluster: true });
     if (flags.auth)
-      return (await import("../undo/auth.ts")).revertAuth(
+      return (await import("../tools/undo/auth.ts")).revertAuth(
         timeline,
         selection,
         out,

@@ -1,5 +1,7 @@
 /** Implements `metastore rollback`, which restores keys to an earlier state by writing new revisions. */
 
+import { UsageError } from "../lib/errors.ts";
+import { limits } from "../lib/limits.ts";
 import {
   CommandError,
   exitCode,
@@ -8,12 +10,10 @@ import {
   pointFlags,
   prefixFlag,
   quotedKey,
-} from "../cli/index.ts";
-import { PlanCommand, planFlags, planHelp } from "../cli/plan/index.ts";
-import { UsageError } from "../lib/errors.ts";
-import { limits } from "../lib/limits.ts";
-import { archiveFlags, leaseHelp } from "../undo/flags.ts";
-import { planRollback, rangeOfKey, Timeline } from "../undo/index.ts";
+} from "../tools/cli/index.ts";
+import { PlanCommand, planFlags, planHelp } from "../tools/plan/index.ts";
+import { archiveFlags, leaseHelp } from "../tools/undo/flags.ts";
+import { planRollback, rangeOfKey, Timeline } from "../tools/undo/index.ts";
 
 export default class Rollback extends PlanCommand {
   static override summary = "Restore a key or a prefix to an earlier state.";

@@ -1,13 +1,6 @@
 /** Implements `metastore serve`, which runs one member of a cluster. */
 
 import { Flags, type Interfaces } from "@oclif/core";
-import {
-  BaseCommand,
-  notifySystemdReady,
-  readFileOnce,
-  restartWithHeap,
-  stopRequested,
-} from "../cli/index.ts";
 import { containUncaughtExceptions } from "../lib/exceptions/uncaught-exceptions.ts";
 import {
   collectNearLimit,
@@ -25,6 +18,13 @@ import {
   serveFlags,
   startServer,
 } from "../server/index.ts";
+import {
+  BaseCommand,
+  notifySystemdReady,
+  readFileOnce,
+  restartWithHeap,
+  stopRequested,
+} from "../tools/cli/index.ts";
 
 /**
  * oclif definitions of the server's flags. Values are passed to the server's configuration as text, so that
@@ -107,7 +107,7 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
     const uncaught = containUncaughtExceptions().then((error) => Promise.reject(error));
     const starting = startServer(config, stopping.signal, async (...args) =>
       // Imported lazily, because discovery is the only part of the server that needs the client library.
-      (await import("../cli/cluster/discovery.ts")).findMembers(...args),
+      (await import("../tools/cli/cluster/discovery.ts")).findMembers(...args),
     );
     // Start-up waits indefinitely for a quorum. A stop signal aborts the wait.
     const server = await Promise.race([starting, uncaught]).catch((error: unknown) => {

@@ -2,6 +2,10 @@
 
 import { extname } from "node:path";
 import { Args, Flags } from "@oclif/core";
+import type { KeyTarget, OperationResult, TxnResult } from "../client/index.ts";
+import type { TxnRequest } from "../codec/index.ts";
+import { UsageError } from "../lib/errors.ts";
+import { parseJson } from "../lib/json.ts";
 import {
   type Connected,
   ConnectedCommand,
@@ -18,14 +22,10 @@ import {
   toLine,
   toPutRecord,
   withProgramName,
-} from "../cli/index.ts";
-import { parseCompare, parseOperation, parseTxnText, type RevisionAt } from "../cli/input/txn-text.ts";
-import { canPrompt, optionalYesFlag } from "../cli/terminal/confirm.ts";
-import { confirmRangeDeletion } from "../cli/terminal/confirm-deletion.ts";
-import type { KeyTarget, OperationResult, TxnResult } from "../client/index.ts";
-import type { TxnRequest } from "../codec/index.ts";
-import { UsageError } from "../lib/errors.ts";
-import { parseJson } from "../lib/json.ts";
+} from "../tools/cli/index.ts";
+import { parseCompare, parseOperation, parseTxnText, type RevisionAt } from "../tools/cli/input/txn-text.ts";
+import { canPrompt, optionalYesFlag } from "../tools/cli/terminal/confirm.ts";
+import { confirmRangeDeletion } from "../tools/cli/terminal/confirm-deletion.ts";
 
 const formatsByExtension = new Map<string, TxnFormat>([
   [".yaml", "yaml"],

@@ -1,8 +1,12 @@
 /** Implements `metastore wait`, which waits until a key exists, has a value or is absent. */
 
 import { Flags } from "@oclif/core";
-import type { Connected } from "../cli/base-command.ts";
-import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
+import type { KeyValue, MetaStoreError } from "../client/index.ts";
+import { TIMER_MS_MAX } from "../lib/clock.ts";
+import { UsageError } from "../lib/errors.ts";
+import { formatDuration } from "../lib/settings.ts";
+import type { Connected } from "../tools/cli/base-command.ts";
+import { CommandError, exitCode } from "../tools/cli/errors/exit-codes.ts";
 import {
   ConnectedCommand,
   keyArg,
@@ -11,12 +15,8 @@ import {
   quorumHint,
   quotedKey,
   toPutRecord,
-} from "../cli/index.ts";
-import type { Output } from "../cli/output/output.ts";
-import type { KeyValue, MetaStoreError } from "../client/index.ts";
-import { TIMER_MS_MAX } from "../lib/clock.ts";
-import { UsageError } from "../lib/errors.ts";
-import { formatDuration } from "../lib/settings.ts";
+} from "../tools/cli/index.ts";
+import type { Output } from "../tools/cli/output/output.ts";
 
 export default class Wait extends ConnectedCommand {
   static override summary = "Wait until a key exists, has a value or is absent.";

@@ -1,7 +1,10 @@
 /** Implements `metastore watch`, which prints changes to a key or a range of keys, and can run a command for them. */
 
 import { Flags, type Interfaces } from "@oclif/core";
-import { childEnvironment } from "../cli/contexts/forwarding.ts";
+import type { KeyTarget, MetaStoreError, WatchEvent, Watcher, WatchOptions } from "../client/index.ts";
+import type { JsonStamp } from "../lib/api/stamp.ts";
+import { UsageError } from "../lib/errors.ts";
+import { childEnvironment } from "../tools/cli/contexts/forwarding.ts";
 import {
   CommandError,
   type Connected,
@@ -18,17 +21,14 @@ import {
   targetFlags,
   toTarget,
   wholeNumberFlag,
-} from "../cli/index.ts";
-import { explainCompacted, revisionSince } from "../cli/input/points.ts";
-import { toLine } from "../cli/output/escape.ts";
-import { type JsonRecord, toEventRecord } from "../cli/output/json-records.ts";
-import type { Output } from "../cli/output/output.ts";
-import { byText } from "../cli/output/stamp-text.ts";
-import { ChangeRunner, parseDebounce, splitCommand } from "../cli/scripting/index.ts";
-import type { KeyTarget, MetaStoreError, WatchEvent, Watcher, WatchOptions } from "../client/index.ts";
-import type { JsonStamp } from "../lib/api/stamp.ts";
-import { UsageError } from "../lib/errors.ts";
-import { StampReader } from "../undo/index.ts";
+} from "../tools/cli/index.ts";
+import { explainCompacted, revisionSince } from "../tools/cli/input/points.ts";
+import { toLine } from "../tools/cli/output/escape.ts";
+import { type JsonRecord, toEventRecord } from "../tools/cli/output/json-records.ts";
+import type { Output } from "../tools/cli/output/output.ts";
+import { byText } from "../tools/cli/output/stamp-text.ts";
+import { ChangeRunner, parseDebounce, splitCommand } from "../tools/cli/scripting/index.ts";
+import { StampReader } from "../tools/undo/index.ts";
 
 /** How often a watch with --until-rev requests a progress notification. */
 const progressIntervalMs = 200;

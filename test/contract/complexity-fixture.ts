@@ -3,11 +3,11 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { SortedMapCursor } from "../../src/lib/collections/sorted-map.ts";
 import type { DiskDatabase } from "../../src/server/storage/disk/database.ts";
 import { openRocksDatabase } from "../../src/server/storage/disk/rocks/rocks-database.ts";
 import { type Engine, MemoryEngine, type VersionedRecord } from "../../src/server/storage/index.ts";
 import { RecordLog } from "../../src/server/storage/record-log.ts";
+import { SortedMapCursor } from "../../src/server/util/sorted-map.ts";
 import { op, putOf, StoreDriver, txnOf } from "../unit/server/mvcc/store-fixture.ts";
 import { open } from "../unit/server/storage/disk/disk-engine-fixture.ts";
 

@@ -1,7 +1,6 @@
 /** Fixtures for tests of storage engines: record builders, a reference model, and a wrapper that prefetches keys. */
 
 import assert from "node:assert/strict";
-import type { MaybePromise } from "../../src/lib/async/maybe-promise.ts";
 import { type ByteString, EMPTY, OPEN_END } from "../../src/lib/bytes.ts";
 import type {
   Engine,
@@ -13,6 +12,7 @@ import type {
   RecordCursor,
   VersionedRecord,
 } from "../../src/server/storage/engine.ts";
+import type { MaybePromise } from "../../src/server/util/maybe-promise.ts";
 import { inRange } from "../support/in-range.ts";
 
 /** An empty engine for one test. */

@@ -5,7 +5,6 @@ import { once } from "node:events";
 import { setTimeout as delay } from "node:timers/promises";
 import { Metadata, type ServiceError, status } from "@grpc/grpc-js";
 import { createDeferred } from "../../src/lib/async/deferred.ts";
-import { Pending } from "../../src/lib/async/pending.ts";
 import { grpcCode, RequestError, StatusError } from "../../src/lib/errors.ts";
 import { limits } from "../../src/lib/limits.ts";
 import type {
@@ -15,6 +14,7 @@ import type {
   ServerStream,
   TransportFactory,
 } from "../../src/server/api/transport/transport.ts";
+import { Pending } from "../../src/server/util/pending.ts";
 import { createMemory } from "../support/client-memory.ts";
 import { until } from "../support/harness/polling.ts";
 import {

@@ -52,7 +52,7 @@ const bans: readonly Ban[] = [
     // These serve no clients or peers of a production member.
     except: [
       "src/lib/fs/file-lock.ts",
-      "src/playground/member-ports.ts",
+      "src/tools/playground/member-ports.ts",
       "src/server/failpoints/failpoint-server.ts",
       "src/server/runtime/preflight.ts",
       "src/testing/proxy.ts",
@@ -95,7 +95,7 @@ const bans: readonly Ban[] = [
     pattern:
       /\benvironmentSetting\((?!\w+, "ENDPOINTS"\))|[.["](METASTORE|ETCDCTL)_(CACERT|CERT|KEY|USER|PASSWORD|ARCHIVE|IDENTITY)("\]|\b(?![ "]))/,
     appliesTo: (file) => file !== "src/lib/settings.ts",
-    except: ["src/cli/contexts/selection.ts", "src/client/client.ts"],
+    except: ["src/tools/cli/contexts/selection.ts", "src/client/client.ts"],
     matches: ['environmentSetting(variables, "USER")', 'env["METASTORE_PASSWORD"]', "env.ETCDCTL_CERT;"],
     nonMatches: ['environmentSetting(variables, "ENDPOINTS")', '"set METASTORE_PASSWORD"'],
   },
@@ -109,9 +109,9 @@ const bans: readonly Ban[] = [
     inComments: true,
     // Completion and mirror call the resolver themselves. Discovery has its own flags, and the playground no credentials.
     except: [
-      "src/cli/base-command.ts",
-      "src/cli/cluster/discovery.ts",
-      "src/cli/completion/complete.ts",
+      "src/tools/cli/base-command.ts",
+      "src/tools/cli/cluster/discovery.ts",
+      "src/tools/cli/completion/complete.ts",
       "src/commands/mirror.ts",
       "src/commands/playground.ts",
     ],
@@ -203,7 +203,9 @@ describe("The source code", () => {
       .map((entry) => `src/server/${entry.name}`);
     assert.ok(folders.length >= 7);
     for (const folder of folders) {
-      assert.ok(existsSync(join(root, folder, "index.ts")), `${folder} has no index.ts`);
+      // Like lib, util is imported file by file.
+      if (folder !== "src/server/util")
+        assert.ok(existsSync(join(root, folder, "index.ts")), `${folder} has no index.ts`);
       const count = readdirSync(join(root, folder)).filter(
         (name) => name.endsWith(".ts") && name !== "index.ts",
       ).length;

@@ -4,6 +4,10 @@ import { access, constants, stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname } from "node:path";
 import { Args, Flags } from "@oclif/core";
+import { SystemClock } from "../../lib/clock.ts";
+import { UsageError } from "../../lib/errors.ts";
+import { NodeFs } from "../../lib/fs/fs.ts";
+import type { ReplayPoint } from "../../server/index.ts";
 import {
   chainSource,
   chooseChain,
@@ -12,16 +16,16 @@ import {
   pointText,
   readCatalog,
   type Target,
-} from "../../archive/index.ts";
-import { identitiesOf, identityFlags, openStore } from "../../archive/store/index.ts";
+} from "../../tools/archive/index.ts";
+import { identitiesOf, identityFlags, openStore } from "../../tools/archive/store/index.ts";
 import {
   ifEmptyFlag,
   printNotRestored,
   printRestored,
   restoredMemberFlags,
   serveInputOf,
-} from "../../cli/cluster/restored-member.ts";
-import { outputFlags } from "../../cli/flags.ts";
+} from "../../tools/cli/cluster/restored-member.ts";
+import { outputFlags } from "../../tools/cli/flags.ts";
 import {
   BaseCommand,
   localTimeFlag,
@@ -32,14 +36,10 @@ import {
   snapshotRecord,
   snapshotRows,
   wholeNumberFlag,
-} from "../../cli/index.ts";
-import { type Output, outputFormats } from "../../cli/output/output.ts";
-import { byteProgress } from "../../cli/terminal/progress.ts";
-import { SystemClock } from "../../lib/clock.ts";
-import { UsageError } from "../../lib/errors.ts";
-import { NodeFs } from "../../lib/fs/fs.ts";
-import { formatAge } from "../../monitor/index.ts";
-import type { ReplayPoint } from "../../server/index.ts";
+} from "../../tools/cli/index.ts";
+import { type Output, outputFormats } from "../../tools/cli/output/output.ts";
+import { byteProgress } from "../../tools/cli/terminal/progress.ts";
+import { formatAge } from "../../tools/monitor/index.ts";
 
 interface SourceFlags {
   readonly identity: string[] | undefined;

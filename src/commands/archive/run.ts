@@ -3,18 +3,6 @@
 import { createServer, type Server } from "node:http";
 import { resolve } from "node:path";
 import { Args, Flags } from "@oclif/core";
-import { Archiver, defaultSpoolPath } from "../../archive/index.ts";
-import { encryptionFlags, encryptionOf, openStore, parseLocation } from "../../archive/store/index.ts";
-import {
-  CommandError,
-  ConnectedCommand,
-  exitCode,
-  formatDuration,
-  notifySystemdReady,
-  parseDuration,
-  parseSize,
-  stopRequested,
-} from "../../cli/index.ts";
 import { bind } from "../../lib/bind.ts";
 import { SystemClock } from "../../lib/clock.ts";
 import { errorCode, UsageError } from "../../lib/errors.ts";
@@ -24,6 +12,18 @@ import { limits } from "../../lib/limits.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { admitOrigin, defaultOriginPolicy } from "../../lib/origin-check.ts";
 import { createServerLog, MetricsRegistry } from "../../server/index.ts";
+import { Archiver, defaultSpoolPath } from "../../tools/archive/index.ts";
+import { encryptionFlags, encryptionOf, openStore, parseLocation } from "../../tools/archive/store/index.ts";
+import {
+  CommandError,
+  ConnectedCommand,
+  exitCode,
+  formatDuration,
+  notifySystemdReady,
+  parseDuration,
+  parseSize,
+  stopRequested,
+} from "../../tools/cli/index.ts";
 
 const METRICS_CONNECTIONS_MAX = 64;
 const METRICS_IDLE_TIMEOUT_MS = 10_000;

@@ -1,6 +1,6 @@
 /** Implements `metastore auth disable`, which turns authentication off for the cluster. */
 
-import { ConnectedCommand } from "../../cli/index.ts";
+import { ConnectedCommand } from "../../tools/cli/index.ts";
 
 export default class AuthDisable extends ConnectedCommand {
   static override summary = "Disable authentication.";

@@ -1,9 +1,9 @@
 /** Implements `metastore auth enable`, which turns authentication on for the cluster. */
 
 import { Flags } from "@oclif/core";
-import { type Connected, ConnectedCommand, ExplainedError, type Output } from "../../cli/index.ts";
 import type { MetaStoreError } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { type Connected, ConnectedCommand, ExplainedError, type Output } from "../../tools/cli/index.ts";
 
 export default class AuthEnable extends ConnectedCommand {
   static override summary = "Enable authentication.";

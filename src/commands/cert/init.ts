@@ -4,7 +4,7 @@
  */
 
 import { Args, Flags } from "@oclif/core";
-import { BaseCommand, makeCertificates, parseOwner } from "../../cli/index.ts";
+import { BaseCommand, makeCertificates, parseOwner } from "../../tools/cli/index.ts";
 
 export default class CertInit extends BaseCommand {
   static override strict = false;

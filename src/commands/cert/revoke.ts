@@ -1,7 +1,7 @@
 /** Implements `metastore cert revoke`, which adds the certificates of a member or client to the revocation list. */
 
 import { Args, Flags } from "@oclif/core";
-import { BaseCommand, countText, revokeCertificates } from "../../cli/index.ts";
+import { BaseCommand, countText, revokeCertificates } from "../../tools/cli/index.ts";
 
 export default class CertRevoke extends BaseCommand {
   static override summary = "Revoke the certificates of a client or member.";

@@ -11,7 +11,7 @@ import {
   ExitWith,
   exitCode,
   parseDuration,
-} from "../../cli/index.ts";
+} from "../../tools/cli/index.ts";
 
 export default class CertStatus extends BaseCommand {
   static override strict = false;

@@ -1,6 +1,8 @@
 /** Implements `metastore cluster health`, which checks whether each endpoint is healthy. */
 
 import { Flags } from "@oclif/core";
+import type { EndpointHealth, Member, MetaStoreClient, MetaStoreError } from "../../client/index.ts";
+import { hexId } from "../../lib/text/format.ts";
 import {
   CommandError,
   type Connected,
@@ -15,10 +17,8 @@ import {
   retryFor,
   waitFlag,
   withNewClient,
-} from "../../cli/index.ts";
-import type { EndpointHealth, Member, MetaStoreClient, MetaStoreError } from "../../client/index.ts";
-import { hexId } from "../../lib/text/format.ts";
-import { conflictText, findConflict, identityText } from "../../monitor/index.ts";
+} from "../../tools/cli/index.ts";
+import { conflictText, findConflict, identityText } from "../../tools/monitor/index.ts";
 
 export default class ClusterHealth extends ConnectedCommand {
   static override summary = "Check the health of each endpoint.";
@@ -202,7 +202,7 @@ async function reasonOf(health: EndpointHealth, connected: Connected): Promise<s
       : "a learner cannot verify a password, so its state is unknown";
   }
   if (error !== undefined) {
-    const { causeText } = await import("../../cli/errors/connection-diagnosis.ts");
+    const { causeText } = await import("../../tools/cli/errors/connection-diagnosis.ts");
     return await causeText(error, connected);
   }
   return alarmsText(alarms);

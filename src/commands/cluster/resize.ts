@@ -1,6 +1,8 @@
 /** Implements `metastore cluster resize`, which prepares a cluster for a rolling restart or a change of size. */
 
 import { Args, Flags } from "@oclif/core";
+import type { Member } from "../../client/index.ts";
+import { UsageError } from "../../lib/errors.ts";
 import {
   CommandError,
   type Connected,
@@ -18,9 +20,7 @@ import {
   toMemberRecord,
   waitFlag,
   withNewClient,
-} from "../../cli/index.ts";
-import type { Member } from "../../client/index.ts";
-import { UsageError } from "../../lib/errors.ts";
+} from "../../tools/cli/index.ts";
 
 const WAIT_MS_DEFAULT = 30_000;
 

@@ -4,11 +4,11 @@
  */
 
 import { Flags } from "@oclif/core";
-import type { Connected, Output } from "../../cli/index.ts";
-import { ConnectedCommand, ExitWith, exitCode, parseDuration, wantsColor } from "../../cli/index.ts";
 import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { describeHistory, historyReason } from "../../lib/history.ts";
+import type { Connected, Output } from "../../tools/cli/index.ts";
+import { ConnectedCommand, ExitWith, exitCode, parseDuration, wantsColor } from "../../tools/cli/index.ts";
 import {
   type ClusterModel,
   ClusterObserver,
@@ -19,7 +19,7 @@ import {
   statusRecord,
   statusRow,
   updateModel,
-} from "../../tui/index.ts";
+} from "../../tools/tui/index.ts";
 
 const intervalMsMin = 200;
 

@@ -2,14 +2,14 @@
 
 import { resolve } from "node:path";
 import { Args, Flags, type Interfaces } from "@oclif/core";
-import { type Context, contextColors, contextProblem } from "../../cli/contexts/context.ts";
-import { configFlags, configPath, contextRecord, updateConfig } from "../../cli/contexts/index.ts";
-import { resolveCluster } from "../../cli/contexts/selection.ts";
-import { toTlsOptions } from "../../cli/flags.ts";
-import { BaseCommand, withProgramName } from "../../cli/index.ts";
 import { parseEndpoints } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Environment } from "../../lib/settings.ts";
+import { type Context, contextColors, contextProblem } from "../../tools/cli/contexts/context.ts";
+import { configFlags, configPath, contextRecord, updateConfig } from "../../tools/cli/contexts/index.ts";
+import { resolveCluster } from "../../tools/cli/contexts/selection.ts";
+import { toTlsOptions } from "../../tools/cli/flags.ts";
+import { BaseCommand, withProgramName } from "../../tools/cli/index.ts";
 
 const file = (description: string) => Flags.string({ description, helpValue: "<file>" });
 
@@ -80,7 +80,7 @@ async function toContext(
   const absolute = (path: string | undefined) => path && resolve(path);
   const [archive, identity] = [cluster.archive?.url, cluster.archive?.identity[0]];
   if (archive !== undefined) {
-    const { identitiesOf, parseLocation } = await import("../../archive/store/index.ts");
+    const { identitiesOf, parseLocation } = await import("../../tools/archive/store/index.ts");
     parseLocation(archive);
     await identitiesOf({ identity: identity === undefined ? [] : [identity] });
   }

@@ -7,8 +7,8 @@ import {
   contextRecord,
   contextTable,
   readContexts,
-} from "../../cli/contexts/index.ts";
-import { BaseCommand, wantsColor, withProgramName } from "../../cli/index.ts";
+} from "../../tools/cli/contexts/index.ts";
+import { BaseCommand, wantsColor, withProgramName } from "../../tools/cli/index.ts";
 
 export default class ContextList extends BaseCommand {
   static override summary = "List the contexts.";

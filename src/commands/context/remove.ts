@@ -1,7 +1,13 @@
 /** Implements `metastore context remove`, which deletes a context from the config file. */
 
-import { configFlags, configPath, contextArg, contextNamed, updateConfig } from "../../cli/contexts/index.ts";
-import { BaseCommand } from "../../cli/index.ts";
+import {
+  configFlags,
+  configPath,
+  contextArg,
+  contextNamed,
+  updateConfig,
+} from "../../tools/cli/contexts/index.ts";
+import { BaseCommand } from "../../tools/cli/index.ts";
 
 export default class ContextRemove extends BaseCommand {
   static override summary = "Remove a context. The cluster is not affected.";

@@ -8,8 +8,8 @@ import {
   contextNamed,
   contextRecord,
   readContexts,
-} from "../../cli/contexts/index.ts";
-import { BaseCommand, CommandError, exitCode } from "../../cli/index.ts";
+} from "../../tools/cli/contexts/index.ts";
+import { BaseCommand, CommandError, exitCode } from "../../tools/cli/index.ts";
 
 export default class ContextShow extends BaseCommand {
   static override summary = "Show the settings of a context.";

@@ -1,15 +1,15 @@
 /** Implements `metastore context use`, which sets the current context. */
 
 import { Args, Flags } from "@oclif/core";
+import { UsageError } from "../../lib/errors.ts";
 import {
   configFlags,
   configPath,
   contextInUse,
   contextNamed,
   updateConfig,
-} from "../../cli/contexts/index.ts";
-import { BaseCommand } from "../../cli/index.ts";
-import { UsageError } from "../../lib/errors.ts";
+} from "../../tools/cli/contexts/index.ts";
+import { BaseCommand } from "../../tools/cli/index.ts";
 
 export default class ContextUse extends BaseCommand {
   static override summary = "Choose the context that commands use by default.";

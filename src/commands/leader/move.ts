@@ -1,5 +1,6 @@
 /** Implements `metastore leader move`, which transfers Raft leadership to another voting member. */
 
+import type { Member } from "../../client/index.ts";
 import {
   CommandError,
   type Connected,
@@ -12,8 +13,7 @@ import {
   memberArg,
   memberLabel,
   toMemberRecord,
-} from "../../cli/index.ts";
-import type { Member } from "../../client/index.ts";
+} from "../../tools/cli/index.ts";
 
 export default class LeaderMove extends ConnectedCommand {
   static override summary = "Transfer leadership to another voting member.";

@@ -9,7 +9,7 @@ import {
   keyText,
   parseLeaseId,
   toJsonField,
-} from "../../cli/index.ts";
+} from "../../tools/cli/index.ts";
 
 export default class LeaseShow extends ConnectedCommand {
   static override summary = "Show a lease's remaining time and its keys.";

@@ -1,9 +1,15 @@
 /** Implements `metastore member add`, which adds a member to the cluster and prints how to start it. */
 
 import { Args, Flags } from "@oclif/core";
-import { assertUnusedName } from "../../cli/cluster/members.ts";
-import { ConnectedCommand, hexId, joinInstructions, parsePeerUrls, toMemberRecord } from "../../cli/index.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { assertUnusedName } from "../../tools/cli/cluster/members.ts";
+import {
+  ConnectedCommand,
+  hexId,
+  joinInstructions,
+  parsePeerUrls,
+  toMemberRecord,
+} from "../../tools/cli/index.ts";
 
 export default class MemberAdd extends ConnectedCommand {
   static override summary = "Add a member to the cluster.";

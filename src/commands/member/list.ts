@@ -1,8 +1,15 @@
 /** Implements `metastore member list`, which lists the members of the cluster. */
 
 import { Flags } from "@oclif/core";
-import { ConnectedCommand, countText, hasStarted, hexId, toLine, toMemberRecord } from "../../cli/index.ts";
 import type { Member } from "../../client/index.ts";
+import {
+  ConnectedCommand,
+  countText,
+  hasStarted,
+  hexId,
+  toLine,
+  toMemberRecord,
+} from "../../tools/cli/index.ts";
 
 export default class MemberList extends ConnectedCommand {
   static override summary = "List the members of the cluster.";

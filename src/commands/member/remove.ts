@@ -1,6 +1,6 @@
 /** Implements `metastore member remove`, which permanently removes a member from the cluster. */
 
-import { MemberChangeCommand, memberArg } from "../../cli/index.ts";
+import { MemberChangeCommand, memberArg } from "../../tools/cli/index.ts";
 
 export default class MemberRemove extends MemberChangeCommand {
   static override summary = "Permanently remove a member from the cluster.";

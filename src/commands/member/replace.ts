@@ -2,8 +2,10 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { Flags } from "@oclif/core";
-import { assertUnusedName, memberLabel } from "../../cli/cluster/members.ts";
-import { CommandError, exitCode } from "../../cli/errors/exit-codes.ts";
+import type { Member, MemberList, MetaStoreClient, MetaStoreError } from "../../client/index.ts";
+import { UsageError } from "../../lib/errors.ts";
+import { assertUnusedName, memberLabel } from "../../tools/cli/cluster/members.ts";
+import { CommandError, exitCode } from "../../tools/cli/errors/exit-codes.ts";
 import {
   type Connected,
   ConnectedCommand,
@@ -15,9 +17,7 @@ import {
   shellWord,
   toMemberRecord,
   withProgramName,
-} from "../../cli/index.ts";
-import type { Member, MemberList, MetaStoreClient, MetaStoreError } from "../../client/index.ts";
-import { UsageError } from "../../lib/errors.ts";
+} from "../../tools/cli/index.ts";
 
 const retryMs = 500;
 /**

@@ -1,6 +1,12 @@
 /** Implements `metastore quota remove`, which removes the limits of a prefix. */
 
-import { ConnectedCommand, impliedPrefixFlag, keyArgument, keyText, toJsonField } from "../../cli/index.ts";
+import {
+  ConnectedCommand,
+  impliedPrefixFlag,
+  keyArgument,
+  keyText,
+  toJsonField,
+} from "../../tools/cli/index.ts";
 
 export default class QuotaRemove extends ConnectedCommand {
   static override summary = "Remove the quota of a prefix.";

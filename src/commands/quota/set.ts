@@ -1,6 +1,9 @@
 /** Implements `metastore quota set`, which limits what may be stored under a prefix. */
 
 import { Flags } from "@oclif/core";
+import { compactionWarning } from "../../lib/api/key-history.ts";
+import { amountText, quotaResources } from "../../lib/api/quota.ts";
+import { UsageError } from "../../lib/errors.ts";
 import {
   ConnectedCommand,
   impliedPrefixFlag,
@@ -10,10 +13,7 @@ import {
   toJsonField,
   wholeNumberFlag,
   withProgramName,
-} from "../../cli/index.ts";
-import { compactionWarning } from "../../lib/api/key-history.ts";
-import { amountText, quotaResources } from "../../lib/api/quota.ts";
-import { UsageError } from "../../lib/errors.ts";
+} from "../../tools/cli/index.ts";
 
 const sizeFlag = Flags.custom<number>({
   helpValue: "<size>",

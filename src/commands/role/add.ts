@@ -1,7 +1,7 @@
 /** Implements `metastore role add`, which creates a role with no permissions. */
 
 import { Args } from "@oclif/core";
-import { ConnectedCommand } from "../../cli/index.ts";
+import { ConnectedCommand } from "../../tools/cli/index.ts";
 
 export default class RoleAdd extends ConnectedCommand {
   static override summary = "Add a role.";

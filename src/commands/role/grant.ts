@@ -1,6 +1,7 @@
 /** Implements `metastore role grant`, which gives a role access to a key or a range of keys. */
 
 import { Args } from "@oclif/core";
+import type { PermissionType } from "../../client/index.ts";
 import {
   ConnectedCommand,
   keyArg,
@@ -10,8 +11,7 @@ import {
   type TargetFlags,
   targetFlags,
   toTarget,
-} from "../../cli/index.ts";
-import type { PermissionType } from "../../client/index.ts";
+} from "../../tools/cli/index.ts";
 
 export default class RoleGrant extends ConnectedCommand {
   static override summary = "Grant a role access to a key or a range of keys.";

@@ -1,10 +1,10 @@
 /** Implements `metastore role remove`, which deletes a role and revokes it from all users. */
 
 import { Args } from "@oclif/core";
-import { ConnectedCommand, noteFlag, withProgramName } from "../../cli/index.ts";
-import { permissionText } from "../../cli/output/permission-text.ts";
-import { optionalYesFlag, shouldAsk } from "../../cli/terminal/confirm.ts";
-import { confirmRemoval, undoRemovalText } from "../../cli/terminal/confirm-removal.ts";
+import { ConnectedCommand, noteFlag, withProgramName } from "../../tools/cli/index.ts";
+import { permissionText } from "../../tools/cli/output/permission-text.ts";
+import { optionalYesFlag, shouldAsk } from "../../tools/cli/terminal/confirm.ts";
+import { confirmRemoval, undoRemovalText } from "../../tools/cli/terminal/confirm-removal.ts";
 
 export default class RoleRemove extends ConnectedCommand {
   static override summary = "Remove a role and revoke it from all users.";

@@ -1,6 +1,7 @@
 /** Implements `metastore role revoke`, which removes a permission from a role. */
 
 import { Args } from "@oclif/core";
+import type { MetaStoreError } from "../../client/index.ts";
 import {
   ConnectedCommand,
   ExplainedError,
@@ -9,8 +10,7 @@ import {
   shellWord,
   targetFlags,
   toTarget,
-} from "../../cli/index.ts";
-import type { MetaStoreError } from "../../client/index.ts";
+} from "../../tools/cli/index.ts";
 
 export default class RoleRevoke extends ConnectedCommand {
   static override summary = "Revoke a permission from a role.";

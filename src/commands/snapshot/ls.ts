@@ -1,7 +1,9 @@
 /** Implements `metastore snapshot ls`, which lists the keys in a backup file without contacting a server. */
 
 import { Args } from "@oclif/core";
-import { identityFlags, openBackup } from "../../archive/store/index.ts";
+import { fromBytes, toBytes } from "../../lib/bytes.ts";
+import type { ListedKey } from "../../server/index.ts";
+import { identityFlags, openBackup } from "../../tools/archive/store/index.ts";
 import {
   BaseCommand,
   countText,
@@ -11,9 +13,7 @@ import {
   keyText,
   prefixArg,
   toPutRecord,
-} from "../../cli/index.ts";
-import { fromBytes, toBytes } from "../../lib/bytes.ts";
-import type { ListedKey } from "../../server/index.ts";
+} from "../../tools/cli/index.ts";
 
 export default class SnapshotLs extends BaseCommand {
   static override summary = "List the keys in a snapshot file.";

@@ -4,18 +4,18 @@
  */
 
 import { Args, Flags } from "@oclif/core";
-import { filesBeside, filesIn, identityFlags, openBackup } from "../../archive/store/index.ts";
+import { UsageError } from "../../lib/errors.ts";
+import { NodeFs } from "../../lib/fs/fs.ts";
+import { revisionFloorAt } from "../../lib/history.ts";
+import { filesBeside, filesIn, identityFlags, openBackup } from "../../tools/archive/store/index.ts";
 import {
   ifEmptyFlag,
   printNotRestored,
   printRestored,
   restoredMemberFlags,
   serveInputOf,
-} from "../../cli/cluster/restored-member.ts";
-import { BaseCommand, wholeNumberFlag } from "../../cli/index.ts";
-import { UsageError } from "../../lib/errors.ts";
-import { NodeFs } from "../../lib/fs/fs.ts";
-import { revisionFloorAt } from "../../lib/history.ts";
+} from "../../tools/cli/cluster/restored-member.ts";
+import { BaseCommand, wholeNumberFlag } from "../../tools/cli/index.ts";
 
 const memberFlags = {
   ...restoredMemberFlags,

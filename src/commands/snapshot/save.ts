@@ -2,6 +2,10 @@
 
 import { tmpdir } from "node:os";
 import { Args, Flags } from "@oclif/core";
+import type { MetaStoreError, SnapshotDownload } from "../../client/index.ts";
+import { UsageError } from "../../lib/errors.ts";
+import { NodeFs } from "../../lib/fs/fs.ts";
+import type { BackupReport, RotationResult } from "../../server/index.ts";
 import {
   type Encryption,
   type EncryptionFlagValues,
@@ -13,7 +17,7 @@ import {
   parseLocation,
   StoredBackups,
   splitLocation,
-} from "../../archive/store/index.ts";
+} from "../../tools/archive/store/index.ts";
 import {
   ConnectedCommand,
   formatSize,
@@ -22,11 +26,7 @@ import {
   snapshotLine,
   snapshotRecord,
   snapshotRows,
-} from "../../cli/index.ts";
-import type { MetaStoreError, SnapshotDownload } from "../../client/index.ts";
-import { UsageError } from "../../lib/errors.ts";
-import { NodeFs } from "../../lib/fs/fs.ts";
-import type { BackupReport, RotationResult } from "../../server/index.ts";
+} from "../../tools/cli/index.ts";
 
 const progressIntervalMs = 200;
 

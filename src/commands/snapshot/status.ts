@@ -1,8 +1,8 @@
 /** Implements `metastore snapshot status`, which verifies a backup file and prints a summary of it. */
 
 import { Args } from "@oclif/core";
-import { identityFlags, openBackup } from "../../archive/store/index.ts";
-import { BaseCommand, snapshotLine, snapshotRecord, snapshotRows } from "../../cli/index.ts";
+import { identityFlags, openBackup } from "../../tools/archive/store/index.ts";
+import { BaseCommand, snapshotLine, snapshotRecord, snapshotRows } from "../../tools/cli/index.ts";
 
 export default class SnapshotStatus extends BaseCommand {
   static override summary = "Verify a snapshot file and show its summary.";

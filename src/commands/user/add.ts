@@ -1,8 +1,14 @@
 /** Implements `metastore user add`, which creates a user. */
 
 import { Args, Flags } from "@oclif/core";
-import { ConnectedCommand, keyFlag, keyText, newPasswordFlags, newPasswordOf } from "../../cli/index.ts";
 import { UsageError } from "../../lib/errors.ts";
+import {
+  ConnectedCommand,
+  keyFlag,
+  keyText,
+  newPasswordFlags,
+  newPasswordOf,
+} from "../../tools/cli/index.ts";
 
 export default class UserAdd extends ConnectedCommand {
   static override summary = "Add a user.";

@@ -1,7 +1,7 @@
 /** Implements `metastore user grant`, which gives a role to a user. */
 
 import { Args } from "@oclif/core";
-import { ConnectedCommand } from "../../cli/index.ts";
+import { ConnectedCommand } from "../../tools/cli/index.ts";
 
 export default class UserGrant extends ConnectedCommand {
   static override summary = "Grant a role to a user.";

@@ -1,15 +1,15 @@
 /** Implements `metastore user password`, which changes a user's password. */
 
 import { Args } from "@oclif/core";
+import type { MetaStoreError } from "../../client/index.ts";
+import { UsageError } from "../../lib/errors.ts";
 import {
   type Connected,
   ConnectedCommand,
   newPasswordFlags,
   newPasswordOf,
   type Output,
-} from "../../cli/index.ts";
-import type { MetaStoreError } from "../../client/index.ts";
-import { UsageError } from "../../lib/errors.ts";
+} from "../../tools/cli/index.ts";
 
 export default class UserPassword extends ConnectedCommand {
   static override summary = "Change a user's password.";

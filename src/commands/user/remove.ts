@@ -1,9 +1,9 @@
 /** Implements `metastore user remove`, which deletes a user. */
 
 import { Args } from "@oclif/core";
-import { ConnectedCommand, noteFlag, withProgramName } from "../../cli/index.ts";
-import { optionalYesFlag, shouldAsk } from "../../cli/terminal/confirm.ts";
-import { confirmRemoval, undoRemovalText } from "../../cli/terminal/confirm-removal.ts";
+import { ConnectedCommand, noteFlag, withProgramName } from "../../tools/cli/index.ts";
+import { optionalYesFlag, shouldAsk } from "../../tools/cli/terminal/confirm.ts";
+import { confirmRemoval, undoRemovalText } from "../../tools/cli/terminal/confirm-removal.ts";
 
 export default class UserRemove extends ConnectedCommand {
   static override summary = "Remove a user.";

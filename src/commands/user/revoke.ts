@@ -1,7 +1,7 @@
 /** Implements `metastore user revoke`, which takes a role away from a user. */
 
 import { Args } from "@oclif/core";
-import { ConnectedCommand } from "../../cli/index.ts";
+import { ConnectedCommand } from "../../tools/cli/index.ts";
 
 export default class UserRevoke extends ConnectedCommand {
   static override summary = "Revoke a role from a user.";

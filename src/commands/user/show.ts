@@ -1,7 +1,7 @@
 /** Implements `metastore user show`, which lists the roles of a user. */
 
 import { Args } from "@oclif/core";
-import { ConnectedCommand, toLine } from "../../cli/index.ts";
+import { ConnectedCommand, toLine } from "../../tools/cli/index.ts";
 
 export default class UserShow extends ConnectedCommand {
   static override summary = "List the roles of a user.";

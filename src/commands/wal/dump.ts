@@ -1,10 +1,10 @@
 /** Implements `metastore wal dump`, which prints the entries in the write-ahead log of a data directory. */
 
 import { Flags } from "@oclif/core";
-import { BaseCommand, type Output } from "../../cli/index.ts";
-import { toLine } from "../../cli/output/escape.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";
 import type { DumpedEntry, WalDump } from "../../server/index.ts";
+import { BaseCommand, type Output } from "../../tools/cli/index.ts";
+import { toLine } from "../../tools/cli/output/escape.ts";
 
 export default class WalDumpCommand extends BaseCommand {
   static override summary = "Print the write-ahead log of a data directory.";
@@ -68,7 +68,7 @@ async function printDocument(out: Output, { entries, ...header }: WalDump): Prom
 
 /** Prints the contents of a write-ahead log as one YAML document, writing it entry by entry. */
 async function printYaml(out: Output, { entries, ...header }: WalDump): Promise<void> {
-  const { toYaml } = await import("../../cli/output/yaml.ts");
+  const { toYaml } = await import("../../tools/cli/output/yaml.ts");
   await out.json(header);
   let heading = "entries:\n";
   for (const entry of entries) {

@@ -2,7 +2,7 @@
 
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
-import { formatClock, type Series } from "../../monitor/model/index.ts";
+import { formatClock, type Series } from "../../tools/monitor/model/index.ts";
 import { useStore } from "../store.ts";
 import { theme } from "../theme.ts";
 import { orDash } from "./member-table.tsx";

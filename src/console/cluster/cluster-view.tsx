@@ -14,7 +14,7 @@ import {
   formatSize,
   quotaUseOf,
   updateModel,
-} from "../../monitor/model/index.ts";
+} from "../../tools/monitor/model/index.ts";
 import { ApiError, credentials, requestJson } from "../api.ts";
 import {
   Badge,

@@ -9,7 +9,7 @@ import {
   highFsyncMs,
   type MemberModel,
   type MemberState,
-} from "../../monitor/model/index.ts";
+} from "../../tools/monitor/model/index.ts";
 import { Badge, Table, type Tone } from "../components/index.ts";
 
 /** Formats a value, or returns a dash if the value is unknown. */

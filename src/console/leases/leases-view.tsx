@@ -3,7 +3,7 @@
 import { useLayoutEffect, useRef } from "preact/hooks";
 import type { Lease, LeaseList } from "../../lib/api/rest-types.ts";
 import { countText } from "../../lib/text/format.ts";
-import { formatCount } from "../../monitor/model/index.ts";
+import { formatCount } from "../../tools/monitor/model/index.ts";
 import { ApiError, hasCode, requestJson } from "../api.ts";
 import {
   Badge,

@@ -6,14 +6,14 @@
 
 import { executionAsyncResource } from "node:async_hooks";
 import { promiseHooks } from "node:v8";
-import { subjectsOf } from "../node-internals.ts";
 import {
   boundaryOf,
   type ConnectionBoundary,
   currentBoundary,
   setBoundaryOf,
   setCurrentBoundary,
-} from "./connection-boundary.ts";
+} from "../../lib/exceptions/connection-boundary.ts";
+import { subjectsOf } from "../../lib/node-internals.ts";
 
 /**
  * Passes uncaught exceptions and unhandled rejections to the boundary of their connection. Resolves with the

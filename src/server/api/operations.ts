@@ -23,9 +23,6 @@ import {
   type TxnRequest,
   type TxnResponse,
 } from "../../codec/index.ts";
-import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
-import type { Pending } from "../../lib/async/pending.ts";
-import { runSliced, type Steps } from "../../lib/async/time-slicing.ts";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import { type Clock, yieldToEventLoop } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
@@ -49,6 +46,9 @@ import {
 } from "../mvcc/index.ts";
 import type { ApplyResults, MemberAdded, MemberNode } from "../node/index.ts";
 import { type Command, needsStamp } from "../state/index.ts";
+import type { MaybePromise } from "../util/maybe-promise.ts";
+import type { Pending } from "../util/pending.ts";
+import { runSliced, type Steps } from "../util/time-slicing.ts";
 import { Credentials } from "./credentials/credentials.ts";
 import type { JwtSettings } from "./credentials/jwt-tokens.ts";
 import type { ClientMemory } from "./memory/client-memory.ts";

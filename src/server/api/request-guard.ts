@@ -6,7 +6,6 @@
 import { isUtf8 } from "node:buffer";
 import { alarmAction, alarmType } from "../../codec/index.ts";
 import { localLoginHeader } from "../../lib/api/local-login.ts";
-import { andThen, type MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
@@ -14,6 +13,7 @@ import type { Logger } from "../../lib/logger.ts";
 import { type Caller, memberItself } from "../auth/index.ts";
 import type { Config } from "../config/index.ts";
 import type { MemberNode } from "../node/index.ts";
+import { andThen, type MaybePromise } from "../util/maybe-promise.ts";
 import type { Credentials } from "./credentials/credentials.ts";
 import type { CallContext, ServerStream } from "./transport/transport.ts";
 

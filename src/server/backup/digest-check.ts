@@ -1,6 +1,6 @@
 /** Verifies the SHA-256 that ends every backup. */
 
-import { createDigest, digestBytes } from "../../lib/hash/sha256.ts";
+import { createDigest, digestBytes } from "../util/sha256.ts";
 import { corruptBackupError } from "./chunk-source.ts";
 
 /** The size and hash of a complete backup. Its last 32 bytes are the SHA-256 of everything before them. */

@@ -5,10 +5,10 @@
 
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { crc32 } from "../../lib/hash/crc32.ts";
-import { createDigest, digestBytes } from "../../lib/hash/sha256.ts";
 import { EtcdReader, type Origin } from "../backup-format/index.ts";
 import { type BackupMetadata, encodeStateChunk, type StateChunk } from "../state/index.ts";
 import { blocksOf, snapshotChunkBytesMax, type VersionedRecord } from "../storage/index.ts";
+import { createDigest, digestBytes } from "../util/sha256.ts";
 import type { BackupFile } from "./backup-file.ts";
 import { asCorruptBackupError, type BackupEnd, type ChunkSource, type SourceChunk } from "./chunk-source.ts";
 import { assertDigestsMatch, type BackupDigest } from "./digest-check.ts";

@@ -7,7 +7,6 @@ import { join } from "node:path";
 import { DecodeError, UsageError } from "../../lib/errors.ts";
 import { isZero } from "../../lib/fs/file-operations.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
-import { createDigest } from "../../lib/hash/sha256.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { decodeRestoredLog, type RestoredLog } from "../backup-format/index.ts";
@@ -22,6 +21,7 @@ import {
   type MemberPaths,
   usedByEtcd,
 } from "../storage/index.ts";
+import { createDigest } from "../util/sha256.ts";
 import { BackupFile } from "./backup-file.ts";
 import { BackupReader, type BackupReport, orphanWarning, readToEnd } from "./reader.ts";
 import { initialStateOf, type NewMember, writeLog, writeSnapshot } from "./restore.ts";

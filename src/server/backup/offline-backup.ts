@@ -5,7 +5,6 @@ import type { Member } from "../../codec/index.ts";
 import { type Clock, SystemClock, yieldToEventLoop } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
-import type { ScratchDirectory } from "../../lib/fs/scratch-directory.ts";
 import type { HistoryRecord } from "../../lib/history.ts";
 import { limits } from "../../lib/limits.ts";
 import { silentLogger } from "../../lib/logger.ts";
@@ -24,6 +23,7 @@ import {
   usedByEtcd,
   WalDir,
 } from "../storage/index.ts";
+import type { ScratchDirectory } from "../util/scratch-directory.ts";
 
 interface StoppedMemberOptions {
   readonly fs: Fs;

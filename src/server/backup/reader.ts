@@ -5,11 +5,11 @@
 
 import type { AlarmMember, Member } from "../../codec/index.ts";
 import { toUtf8 } from "../../lib/bytes.ts";
-import { crc32c } from "../../lib/hash/crc32c.ts";
 import type { HistoryRecord } from "../../lib/history.ts";
 import { metaPageBytes } from "../backup-format/index.ts";
 import type { StateMeta } from "../state/index.ts";
 import type { SnapshotHeader, VersionedRecord } from "../storage/index.ts";
+import { crc32c } from "../util/crc32c.ts";
 import { assertDatabaseHeader, type BackupFile } from "./backup-file.ts";
 import { type BackupEnd, type ChunkSource, corruptBackupError } from "./chunk-source.ts";
 import { ChunkStats, type OrphanedKey } from "./chunk-stats.ts";

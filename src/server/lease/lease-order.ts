@@ -3,7 +3,7 @@
  * merge sort runs in small steps to avoid blocking the event loop.
  */
 
-import type { Steps } from "../../lib/async/time-slicing.ts";
+import type { Steps } from "../util/time-slicing.ts";
 
 /**
  * Number of leases that the sort processes before it yields to the event loop. A batch of this size takes one

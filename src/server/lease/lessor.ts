@@ -9,12 +9,12 @@
  */
 
 import { assert } from "../../lib/assert.ts";
-import type { Steps } from "../../lib/async/time-slicing.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 import { noMetrics } from "../../lib/metrics/metrics.ts";
 import type { LeaseDirectory } from "../mvcc/index.ts";
+import type { Steps } from "../util/time-slicing.ts";
 import type { HeapNode } from "./expiry-heap.ts";
 import { ExpiryHeap, NOT_IN_HEAP } from "./expiry-heap.ts";
 import type { LeaderClock } from "./leader-clock.ts";

@@ -5,9 +5,9 @@
 
 import type { Clock } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { LogFile } from "../../lib/log-file.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";
 import { noMetrics, type Series } from "../../lib/metrics/metrics.ts";
+import { LogFile } from "./log-file.ts";
 import { LogTime } from "./timestamp.ts";
 
 /**

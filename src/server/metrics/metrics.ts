@@ -3,10 +3,10 @@
 import { getHeapStatistics } from "node:v8";
 import type { Clock } from "../../lib/clock.ts";
 import { caughtExceptions } from "../../lib/exceptions/connection-boundary.ts";
-import { EventLoopLag } from "../../lib/metrics/event-loop-lag.ts";
 import type { MetricsPage } from "../api/http/index.ts";
 import { ETCD_API_VERSION, PRODUCT_VERSION } from "../api/index.ts";
 import { availableMemory } from "../config/index.ts";
+import { EventLoopLag } from "./event-loop-lag.ts";
 import { MetricsRegistry } from "./registry.ts";
 
 /** Created early in startup, and passed to every component that declares metrics. */

@@ -3,8 +3,8 @@
  * etcd's (server/storage/mvcc/hash.go in etcd) for the same history, once etcd has finished compacting.
  */
 
-import { crc32c } from "../../lib/hash/crc32c.ts";
 import type { Engine, EngineView, VersionedRecord } from "../storage/index.ts";
+import { crc32c } from "../util/crc32c.ts";
 import { type RecordPage, viewOf } from "./range/pagination.ts";
 import { encodedBytesMax, encodeRecord } from "./storage-encoding.ts";
 

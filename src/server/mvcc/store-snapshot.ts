@@ -4,8 +4,8 @@
  */
 
 import { assert } from "../../lib/assert.ts";
-import type { MaybeAsyncIterable, MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { Engine } from "../storage/index.ts";
+import type { MaybeAsyncIterable, MaybePromise } from "../util/maybe-promise.ts";
 import type { Compactor } from "./compaction.ts";
 import { cursorFrom, PageReader, pagesKept, pagesOf, type RecordPage } from "./range/pagination.ts";
 import type { RevisionWindow } from "./revision.ts";

@@ -15,8 +15,6 @@ import type {
   TxnResponse,
 } from "../../codec/index.ts";
 import { assert } from "../../lib/assert.ts";
-import { andThen, type MaybePromise } from "../../lib/async/maybe-promise.ts";
-import { runSliced, type Steps } from "../../lib/async/time-slicing.ts";
 import { type ByteString, compare } from "../../lib/bytes.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
@@ -33,6 +31,8 @@ import {
   type RecordStamp,
   type VersionedRecord,
 } from "../storage/index.ts";
+import { andThen, type MaybePromise } from "../util/maybe-promise.ts";
+import { runSliced, type Steps } from "../util/time-slicing.ts";
 import {
   type CompactionHash,
   type CompactionObserver,

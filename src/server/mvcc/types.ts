@@ -13,9 +13,9 @@ import type {
   WatchCreateRequest,
   WatchId,
 } from "../../codec/index.ts";
-import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import type { EngineStats, VersionedRecord } from "../storage/index.ts";
+import type { MaybePromise } from "../util/maybe-promise.ts";
 
 /** A checksum over the history up to `hashRevision` of a store that was compacted at `compactRevision`. */
 export interface ContentHash {

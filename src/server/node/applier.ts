@@ -4,7 +4,6 @@
  * `PendingProposals.resolve`.
  */
 
-import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -25,6 +24,7 @@ import {
   specOf,
 } from "../state/index.ts";
 import type { EngineLoader, PrefetchRequest } from "../storage/index.ts";
+import type { MaybePromise } from "../util/maybe-promise.ts";
 import type { MemberNode } from "./node.ts";
 
 /**

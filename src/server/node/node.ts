@@ -4,7 +4,6 @@
  */
 
 import { AssertionError } from "../../lib/assert.ts";
-import { andThen, type MaybePromise } from "../../lib/async/maybe-promise.ts";
 import { type Clock, type Timer, yieldToEventLoop } from "../../lib/clock.ts";
 import { type ErrorName, RequestError } from "../../lib/errors.ts";
 import { stopOnException } from "../../lib/exceptions/fatal-origin.ts";
@@ -16,6 +15,7 @@ import type { Store } from "../mvcc/index.ts";
 import { type Entry, MemoryLog, type RawNode } from "../raft/index.ts";
 import type { Authorizer, CommitTimeReader, StateMachine } from "../state/index.ts";
 import type { DiskActivity } from "../storage/index.ts";
+import { andThen, type MaybePromise } from "../util/maybe-promise.ts";
 import type { WatchHub } from "../watch/index.ts";
 import { Applier } from "./applier.ts";
 import { ArchiveFeed } from "./archive/archive-feed.ts";

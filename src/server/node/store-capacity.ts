@@ -4,11 +4,11 @@
  */
 
 import { compactionWarning } from "../../lib/api/key-history.ts";
-import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { leaseCostBytes } from "../mvcc/index.ts";
 import type { StateChunk, StateMachine } from "../state/index.ts";
 import { costOf } from "../storage/index.ts";
+import type { MaybePromise } from "../util/maybe-promise.ts";
 
 /**
  * Limits on how much data a member can keep in memory, in bytes. Data is measured in the same way as for the

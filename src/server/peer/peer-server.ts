@@ -7,8 +7,6 @@ import type { Duplex } from "node:stream";
 import { bind } from "../../lib/bind.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { guardServer } from "../../lib/exceptions/guard-server.ts";
-import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
-import { freeSocketPath } from "../../lib/fs/socket-path.ts";
 import type { Logger } from "../../lib/logger.ts";
 import { acceptedSocketOf } from "../../lib/node-internals.ts";
 import { originProblemOf } from "../../lib/origin-check.ts";
@@ -16,6 +14,8 @@ import { hexId } from "../../lib/text/format.ts";
 import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../tls/index.ts";
 import type { Config, ListenAddress } from "../config/index.ts";
 import { clusterVersionText } from "../state/index.ts";
+import { descriptorsMax } from "../util/fd-limit.ts";
+import { freeSocketPath } from "../util/socket-path.ts";
 import { encodeMembers } from "./admission/members-json.ts";
 import { DnsCache } from "./http/dns-cache.ts";
 import {

@@ -4,7 +4,6 @@
  */
 
 import type { Clock } from "../../lib/clock.ts";
-import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { TlsSource } from "../../tls/index.ts";
@@ -28,6 +27,7 @@ import {
 } from "../api/index.ts";
 import type { Config, ListenAddress } from "../config/index.ts";
 import type { ServerMetrics } from "../metrics/index.ts";
+import { descriptorsMax } from "../util/fd-limit.ts";
 
 /**
  * What a port serves over HTTP: the REST API with etcd's HTTP endpoints or with short paths for keys, or only metrics and

@@ -5,7 +5,6 @@
 
 import { join } from "node:path";
 import type { Clock } from "../../lib/clock.ts";
-import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
 import { type Fs, freeBytesAt } from "../../lib/fs/fs.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -35,6 +34,7 @@ import type { ServerMetrics } from "../metrics/index.ts";
 import type { MemberNode } from "../node/index.ts";
 import { readJwtKeys } from "../secrets/index.ts";
 import type { Tracing } from "../tracing/index.ts";
+import { descriptorsMax } from "../util/fd-limit.ts";
 import { HttpHandlers, type HttpHandlersOptions, type HttpSurface } from "./http-handlers.ts";
 
 /**

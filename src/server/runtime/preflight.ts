@@ -6,11 +6,11 @@
 import { createServer, type ListenOptions, type Server } from "node:net";
 import { dirname, join, resolve, sep } from "node:path";
 import { bind } from "../../lib/bind.ts";
-import { freeSocketPath } from "../../lib/fs/socket-path.ts";
 import { addressOf, assertJwtKeys } from "../api/index.ts";
 import type { StartContext } from "../bootstrap/index.ts";
 import { AuditLog } from "../logging/index.ts";
 import { readJwtKeys } from "../secrets/index.ts";
+import { freeSocketPath } from "../util/socket-path.ts";
 import { type EarlyPorts, separateHttpListeners } from "./listeners.ts";
 
 /**

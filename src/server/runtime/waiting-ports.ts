@@ -1,11 +1,11 @@
 /** Serves health checks and metrics on --listen-metrics-urls while a member with --rejoin waits for its peers. */
 
 import type { RequestListener } from "node:http";
-import { descriptorsMax } from "../../lib/fs/fd-limit.ts";
 import { admitOrigin } from "../../lib/origin-check.ts";
 import { HttpServer } from "../api/http/index.ts";
 import { ClientMemory, ConnectionLimiter, metricsConnectionsMax } from "../api/index.ts";
 import type { StartContext } from "../bootstrap/index.ts";
+import { descriptorsMax } from "../util/fd-limit.ts";
 
 /**
  * Opens the metrics ports, and resolves with a function that closes them. The member is alive, so that it is not

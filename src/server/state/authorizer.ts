@@ -5,11 +5,11 @@
 
 import type { PutRequest, RequestOp, TxnRequest } from "../../codec/index.ts";
 import { unreachable } from "../../lib/assert.ts";
-import type { Steps } from "../../lib/async/time-slicing.ts";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { AuthStore, type Caller, type KeyRange, type KeyRanges } from "../auth/index.ts";
 import type { Lessor } from "../lease/index.ts";
+import type { Steps } from "../util/time-slicing.ts";
 import type { Command } from "./command.ts";
 import { specOf } from "./commands/command-table.ts";
 

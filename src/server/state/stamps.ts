@@ -6,10 +6,10 @@
 import type { Origin } from "../../codec/index.ts";
 import { authorKinds } from "../../lib/api/stamp.ts";
 import { type ByteString, EMPTY, fromUtf8 } from "../../lib/bytes.ts";
-import { BoundedCache } from "../../lib/collections/bounded-cache.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Caller } from "../auth/index.ts";
 import type { RecordStamp, VersionedRecord } from "../storage/index.ts";
+import { BoundedCache } from "../util/bounded-cache.ts";
 
 export type { Origin };
 

@@ -5,12 +5,6 @@
 
 import { alarmType } from "../../codec/index.ts";
 import { assert } from "../../lib/assert.ts";
-import {
-  flatMap,
-  type MaybeAsyncIterable,
-  type MaybePromise,
-  tapError,
-} from "../../lib/async/maybe-promise.ts";
 import { type ByteString, EMPTY, fromBytes, toBytes } from "../../lib/bytes.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { type Metrics, noMetrics } from "../../lib/metrics/metrics.ts";
@@ -30,6 +24,7 @@ import {
   type PrefetchRequest,
   type VersionedRecord,
 } from "../storage/index.ts";
+import { flatMap, type MaybeAsyncIterable, type MaybePromise, tapError } from "../util/maybe-promise.ts";
 import { Alarms } from "./alarms.ts";
 import { Authorizer } from "./authorizer.ts";
 import type { Command, CommandId } from "./command.ts";

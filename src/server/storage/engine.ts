@@ -4,8 +4,8 @@
  * and must prefetch what a command reads, because commands run synchronously.
  */
 
-import type { Steps } from "../../lib/async/time-slicing.ts";
 import { type ByteString, OPEN_END } from "../../lib/bytes.ts";
+import type { Steps } from "../util/time-slicing.ts";
 
 /**
  * One change to one key: a put or a deletion (tombstone). `modRevision` is the revision of the change, and

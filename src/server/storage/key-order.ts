@@ -4,7 +4,7 @@
  */
 
 import { type ByteString, compare } from "../../lib/bytes.ts";
-import { type SortedMap, SortedMapBuilder } from "../../lib/collections/sorted-map.ts";
+import { type SortedMap, SortedMapBuilder } from "../util/sorted-map.ts";
 import type { VersionedRecord } from "./engine.ts";
 import type { KeyHistory } from "./key-history.ts";
 import { costOf } from "./record-cost.ts";

@@ -4,10 +4,10 @@
  */
 
 import { assert } from "../../lib/assert.ts";
-import { runSync, type Steps } from "../../lib/async/time-slicing.ts";
 import { type ByteString, EMPTY, keyAfter, OPEN_END } from "../../lib/bytes.ts";
-import { SortedMap, type SortedMapCursor } from "../../lib/collections/sorted-map.ts";
 import { RequestError } from "../../lib/errors.ts";
+import { SortedMap, type SortedMapCursor } from "../util/sorted-map.ts";
+import { runSync, type Steps } from "../util/time-slicing.ts";
 import { CountHistory } from "./count-history.ts";
 import { alive } from "./disk/index.ts";
 import {

@@ -7,11 +7,11 @@ import type { Attributes, Context, Span, Tracer } from "@opentelemetry/api";
 import { createDeferred } from "../../lib/async/deferred.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { codeNameOf, type GrpcCode, grpcCode, UsageError } from "../../lib/errors.ts";
-import { importOptional } from "../../lib/import-optional.ts";
-import { installCommand } from "../../lib/install-command.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { CallObserver } from "../api/index.ts";
 import type { TracingConfig } from "../config/index.ts";
+import { importOptional } from "../util/import-optional.ts";
+import { installCommand } from "../util/install-command.ts";
 
 type Api = typeof import("@opentelemetry/api");
 

@@ -3,7 +3,6 @@
  * when this runs; DESIGN.md has the overview.
  */
 
-import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { Prng } from "../../lib/prng.ts";
 import {
   hasPrevious,
@@ -16,6 +15,7 @@ import {
   type WatchSource,
 } from "../mvcc/index.ts";
 import type { VersionedRecord } from "../storage/index.ts";
+import type { MaybePromise } from "../util/maybe-promise.ts";
 import { PreviousValues } from "./previous-values.ts";
 import { WatchBatch } from "./watch-batch.ts";
 import type { Watcher } from "./watcher.ts";

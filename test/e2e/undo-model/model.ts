@@ -1,4 +1,4 @@
-/** The record of one seed, which no compaction shortens. It uses none of the code in `src/undo/`. */
+/** The record of one seed, which no compaction shortens. It uses none of the code in `src/tools/undo/`. */
 
 import type { WatchEvent } from "../../../src/client/index.ts";
 

@@ -5,9 +5,9 @@ import fs, { existsSync, mkdirSync, readdirSync, readFileSync, watch, writeFileS
 import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 import { mock } from "node:test";
-import { exitCode } from "../../../src/cli/errors/exit-codes.ts";
 import { type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
+import { exitCode } from "../../../src/tools/cli/errors/exit-codes.ts";
 import { rocksSkipReason } from "../../contract/rocks-module.ts";
 import { until } from "../../support/harness/polling.ts";
 import { skipIf } from "../../support/harness/skip.ts";

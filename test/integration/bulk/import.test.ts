@@ -3,16 +3,16 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { Readable } from "node:stream";
-import { formatErrorReport, toErrorReport } from "../../../src/cli/errors/error-report.ts";
-import { Spool } from "../../../src/cli/plan/index.ts";
-import { Journal } from "../../../src/cli/plan/journal.ts";
-import type { Plan } from "../../../src/cli/plan/plan.ts";
-import { stoppedError } from "../../../src/cli/plan/report.ts";
 import * as library from "../../../src/client/index.ts";
 import { startCluster, startServer, type TestCluster } from "../../../src/testing/index.ts";
-import { toSourceToken } from "../../../src/transfer/formats/source.ts";
-import { planImport, readEntries, SortedInput } from "../../../src/transfer/index.ts";
-import type { ImportOptions } from "../../../src/transfer/plan.ts";
+import { formatErrorReport, toErrorReport } from "../../../src/tools/cli/errors/error-report.ts";
+import { Spool } from "../../../src/tools/plan/index.ts";
+import { Journal } from "../../../src/tools/plan/journal.ts";
+import type { Plan } from "../../../src/tools/plan/plan.ts";
+import { stoppedError } from "../../../src/tools/plan/report.ts";
+import { toSourceToken } from "../../../src/tools/transfer/formats/source.ts";
+import { planImport, readEntries, SortedInput } from "../../../src/tools/transfer/index.ts";
+import type { ImportOptions } from "../../../src/tools/transfer/plan.ts";
 import { write } from "../history/fixture.ts";
 import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
 

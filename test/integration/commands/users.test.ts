@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { connect } from "../../../src/client/index.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { PseudoTerminal } from "../../unit/tui/pty.ts";
+import { PseudoTerminal } from "../../unit/tools/tui/pty.ts";
 import { buildCli } from "../support/cli-build.ts";
 import {
   cleanUp,

@@ -3,12 +3,12 @@
 import assert from "node:assert/strict";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { makeCertificates } from "../../../src/cli/certs/certificate-directory.ts";
-import { isSkewed, offsetOf } from "../../../src/doctor/clocks.ts";
-import { severities } from "../../../src/doctor/finding.ts";
-import { commandLines } from "../../../src/doctor/index.ts";
 import { type ClusterOptions, startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { generateCertificate } from "../../../src/tls/index.ts";
+import { makeCertificates } from "../../../src/tools/cli/certs/certificate-directory.ts";
+import { isSkewed, offsetOf } from "../../../src/tools/doctor/clocks.ts";
+import { severities } from "../../../src/tools/doctor/finding.ts";
+import { commandLines } from "../../../src/tools/doctor/index.ts";
 import { repositoryRoot } from "../../support/harness/index.ts";
 import { freePorts } from "../../support/harness/ports.ts";
 import { ServerFixture } from "../../unit/server/server-fixture.ts";

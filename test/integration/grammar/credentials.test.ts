@@ -1,6 +1,6 @@
 /**
  * Runs every command that has connection flags against servers that record the passwords and certificates that they
- * receive. test/unit/cli/contexts/resolution.test.ts has all combinations of the settings.
+ * receive. test/unit/tools/cli/contexts/resolution.test.ts has all combinations of the settings.
  */
 
 import assert from "node:assert/strict";
@@ -11,8 +11,8 @@ import type { AddressInfo, Socket } from "node:net";
 import { join } from "node:path";
 import type { TLSSocket } from "node:tls";
 import type { Command } from "@oclif/core";
-import { makeCertificates, parseOwner } from "../../../src/cli/certs/certificate-directory.ts";
 import { commands } from "../../../src/program.ts";
+import { makeCertificates, parseOwner } from "../../../src/tools/cli/certs/certificate-directory.ts";
 import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
 import { run } from "./in-process.ts";
 

@@ -1,11 +1,11 @@
 /** Runs a command of the command table inside the test process, so that hundreds of runs are cheap. */
 
-import { findCommand } from "../../../src/cli/dispatch/command-table.ts";
-import { PackageConfig } from "../../../src/cli/dispatch/package-config.ts";
-import { toErrorReport } from "../../../src/cli/errors/error-report.ts";
-import { ExitWith } from "../../../src/cli/errors/exit-codes.ts";
-import { Output } from "../../../src/cli/output/output.ts";
 import { commands } from "../../../src/program.ts";
+import { findCommand } from "../../../src/tools/cli/dispatch/command-table.ts";
+import { PackageConfig } from "../../../src/tools/cli/dispatch/package-config.ts";
+import { toErrorReport } from "../../../src/tools/cli/errors/error-report.ts";
+import { ExitWith } from "../../../src/tools/cli/errors/exit-codes.ts";
+import { Output } from "../../../src/tools/cli/output/output.ts";
 import { repositoryRoot } from "../../support/harness/index.ts";
 
 export interface Ran {

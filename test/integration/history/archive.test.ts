@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { readdirSync, rmSync } from "node:fs";
 import { cp } from "node:fs/promises";
 import { join } from "node:path";
-import { newestPoint, readCatalog } from "../../../src/archive/index.ts";
-import { createKeyFile, openStore } from "../../../src/archive/store/index.ts";
 import { connect, type MetaStoreClient } from "../../../src/client/index.ts";
+import { newestPoint, readCatalog } from "../../../src/tools/archive/index.ts";
+import { createKeyFile, openStore } from "../../../src/tools/archive/store/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import type { Program } from "../../support/harness/program.ts";
 import {

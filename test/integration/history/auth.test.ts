@@ -7,7 +7,7 @@ import { connect, type MetaStoreClient, prefix } from "../../../src/client/index
 import { until } from "../../support/harness/polling.ts";
 import type { Program } from "../../support/harness/program.ts";
 import { skipIf } from "../../support/harness/skip.ts";
-import { PseudoTerminal } from "../../unit/tui/pty.ts";
+import { PseudoTerminal } from "../../unit/tools/tui/pty.ts";
 import { buildCli } from "../support/cli-build.ts";
 import {
   cleanUp,

@@ -1,12 +1,12 @@
 /** Writes plans inside the test process, and returns what happened to their keys. */
 
 import { PassThrough } from "node:stream";
-import { Output } from "../../../src/cli/output/output.ts";
-import { Journal } from "../../../src/cli/plan/journal.ts";
-import type { Plan } from "../../../src/cli/plan/plan.ts";
-import { type WriterOptions, writePlan } from "../../../src/cli/plan/writer.ts";
 import { type MetaStoreClient, OutcomeUnknownError } from "../../../src/client/index.ts";
-import { Timeline, type TimelineOptions } from "../../../src/undo/timeline.ts";
+import { Output } from "../../../src/tools/cli/output/output.ts";
+import { Journal } from "../../../src/tools/plan/journal.ts";
+import type { Plan } from "../../../src/tools/plan/plan.ts";
+import { type WriterOptions, writePlan } from "../../../src/tools/plan/writer.ts";
+import { Timeline, type TimelineOptions } from "../../../src/tools/undo/timeline.ts";
 
 /** Returns the timeline of a cluster, which prints nothing. */
 export function timelineOf(client: MetaStoreClient, options: Partial<TimelineOptions> = {}): Timeline {

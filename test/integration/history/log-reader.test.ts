@@ -5,8 +5,8 @@ import { allKeys, type MetaStoreClient, op, prefix } from "../../../src/client/i
 import { limits } from "../../../src/lib/limits.ts";
 import { watchCatchUpLimits } from "../../../src/server/watch/catch-up.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
-import { keySetOf, Selection } from "../../../src/undo/index.ts";
-import { type Detail, type LogEntry, LogReader, logLimits } from "../../../src/undo/log-reader.ts";
+import { keySetOf, Selection } from "../../../src/tools/undo/index.ts";
+import { type Detail, type LogEntry, LogReader, logLimits } from "../../../src/tools/undo/log-reader.ts";
 import { timelineOf } from "./fixture.ts";
 
 const lineOf = ({ revision, counts }: LogEntry): string =>

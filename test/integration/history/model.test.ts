@@ -4,10 +4,10 @@
  */
 
 import assert from "node:assert/strict";
-import { Spool } from "../../../src/cli/plan/index.ts";
 import { between, type KeyValue, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
-import { planRollback } from "../../../src/undo/index.ts";
+import { Spool } from "../../../src/tools/plan/index.ts";
+import { planRollback } from "../../../src/tools/undo/index.ts";
 import { forEachServer } from "../../contract/client/servers.ts";
 import { timelineOf, write } from "./fixture.ts";
 

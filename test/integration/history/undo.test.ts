@@ -2,13 +2,13 @@
 
 import assert from "node:assert/strict";
 import { appendFileSync, readFileSync, statSync, truncateSync } from "node:fs";
-import { PlanFile, Spool } from "../../../src/cli/plan/index.ts";
-import { Journal } from "../../../src/cli/plan/journal.ts";
-import { Plan } from "../../../src/cli/plan/plan.ts";
 import { allKeys, type MetaStoreClient, op } from "../../../src/client/index.ts";
 import { assertSameCluster } from "../../../src/commands/resume.ts";
-import { keySetOf, planRevert, planRollback, Selection } from "../../../src/undo/index.ts";
-import type { SelectionFlagValues } from "../../../src/undo/selection.ts";
+import { PlanFile, Spool } from "../../../src/tools/plan/index.ts";
+import { Journal } from "../../../src/tools/plan/journal.ts";
+import { Plan } from "../../../src/tools/plan/plan.ts";
+import { keySetOf, planRevert, planRollback, Selection } from "../../../src/tools/undo/index.ts";
+import type { SelectionFlagValues } from "../../../src/tools/undo/selection.ts";
 import { readAll } from "../../contract/client/follow-fixture.ts";
 import { forEachServer } from "../../contract/client/servers.ts";
 import { loseNextResponse, outcomesOf, timelineOf, write } from "./fixture.ts";

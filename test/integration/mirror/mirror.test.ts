@@ -3,18 +3,18 @@
 import assert from "node:assert/strict";
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { ExitWith } from "../../../src/cli/errors/exit-codes.ts";
-import type { HeldSignals } from "../../../src/cli/plan/index.ts";
 import { allKeys, connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
-import { Continuity } from "../../../src/mirror/continuity.ts";
+import { startCluster, startServer, type TestCluster } from "../../../src/testing/index.ts";
+import { ExitWith } from "../../../src/tools/cli/errors/exit-codes.ts";
+import { Continuity } from "../../../src/tools/mirror/continuity.ts";
 import {
   assertDistinct,
   type Clusters,
   type MirrorEvent,
   runMirror,
   verify,
-} from "../../../src/mirror/index.ts";
-import { startCluster, startServer, type TestCluster } from "../../../src/testing/index.ts";
+} from "../../../src/tools/mirror/index.ts";
+import type { HeldSignals } from "../../../src/tools/plan/index.ts";
 import { findProgram, ServerProcess } from "../../support/harness/index.ts";
 import { until } from "../../support/harness/polling.ts";
 import { freePort } from "../../support/harness/ports.ts";

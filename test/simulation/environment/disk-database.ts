@@ -5,7 +5,6 @@
 import { assert } from "../../../src/lib/assert.ts";
 import { createDeferred } from "../../../src/lib/async/deferred.ts";
 import { type ByteString, fromBytes, toBytes } from "../../../src/lib/bytes.ts";
-import { SortedMap } from "../../../src/lib/collections/sorted-map.ts";
 import { StorageFailure } from "../../../src/lib/errors.ts";
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
 import type {
@@ -15,6 +14,7 @@ import type {
   DiskPair,
   DiskRange,
 } from "../../../src/server/storage/disk/database.ts";
+import { SortedMap } from "../../../src/server/util/sorted-map.ts";
 import type { CrashMode } from "./disk.ts";
 
 /** Number of keys that `clear()` deletes atomically. A crash can occur between two such batches. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import type { MemberHealth } from "../../../src/cli/cluster/member-health.ts";
 import { planResize } from "../../../src/commands/cluster/resize.ts";
+import type { MemberHealth } from "../../../src/tools/cli/cluster/member-health.ts";
 
 /** Parses members such as "0 1:down 3:learner". A learner has not started, so it has no name. */
 function membersOf(text: string): MemberHealth[] {

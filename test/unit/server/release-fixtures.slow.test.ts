@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
-import { exitCode } from "../../../src/cli/errors/exit-codes.ts";
 import { connect } from "../../../src/client/index.ts";
 import { dataDirFormats } from "../../../src/server/storage/index.ts";
+import { exitCode } from "../../../src/tools/cli/errors/exit-codes.ts";
 import { rocksSkipReason } from "../../contract/rocks-module.ts";
 import { run } from "../../integration/grammar/in-process.ts";
 import {

@@ -3,13 +3,13 @@
  * user's permissions can be checked.
  */
 
-import { andThen, type MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { EMPTY, fromBytes } from "../../../lib/bytes.ts";
 import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
 import { secretBytes } from "../../../lib/secure-random.ts";
 import { type AuthChange, authChange, type Caller, memberItself } from "../../auth/index.ts";
 import type { Config } from "../../config/index.ts";
 import type { MemberNode } from "../../node/index.ts";
+import { andThen, type MaybePromise } from "../../util/maybe-promise.ts";
 import type { ClientMemory } from "../memory/client-memory.ts";
 import type { CallContext } from "../transport/transport.ts";
 import { type JwtSettings, JwtTokens } from "./jwt-tokens.ts";

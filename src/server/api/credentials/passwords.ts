@@ -8,9 +8,9 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { Worker } from "node:worker_threads";
 import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
-import type { BoundedCache } from "../../../lib/collections/bounded-cache.ts";
 import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
 import { secretBytes } from "../../../lib/secure-random.ts";
+import type { BoundedCache } from "../../util/bounded-cache.ts";
 import type { ClientMemory } from "../memory/client-memory.ts";
 import type { CallContext } from "../transport/transport.ts";
 

@@ -1,8 +1,8 @@
 /** The interface and the cache that the two kinds of authentication token (simple and JWT) share. */
 
 import type { Clock } from "../../../lib/clock.ts";
-import type { BoundedCache } from "../../../lib/collections/bounded-cache.ts";
 import type { Caller } from "../../auth/index.ts";
+import type { BoundedCache } from "../../util/bounded-cache.ts";
 import type { ClientMemory } from "../memory/client-memory.ts";
 
 /**

@@ -1,9 +1,9 @@
 /** Connects gRPC method handlers to the audit log (--audit-log). */
 
-import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { codeNameOf, type GrpcCode, grpcCode } from "../../../lib/errors.ts";
 import { silentLogger } from "../../../lib/logger.ts";
+import type { MaybePromise } from "../../util/maybe-promise.ts";
 import { toStatus } from "../transport/status.ts";
 import type { CallContext, MethodHandler } from "../transport/transport.ts";
 import { AuditEntry, type AuditSink } from "./audit-entry.ts";

@@ -5,10 +5,10 @@
 
 import { promisify } from "node:util";
 import { gunzip, inflate } from "node:zlib";
-import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import type { Timer } from "../../../lib/clock.ts";
 import { errorCode, type GrpcCode, grpcCode } from "../../../lib/errors.ts";
 import { isException } from "../../../lib/exceptions/connection-boundary.ts";
+import type { MaybePromise } from "../../util/maybe-promise.ts";
 import { type ClientAccount, SMALL_REQUEST_BYTES } from "../memory/client-account.ts";
 import type { Hold } from "../memory/memory-pool.ts";
 import { type CallStatus, deadlineExceeded, toStatus } from "../transport/status.ts";

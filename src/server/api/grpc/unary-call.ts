@@ -3,10 +3,10 @@
  * Range.
  */
 
-import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
-import { Pending, type PendingListener } from "../../../lib/async/pending.ts";
 import type { Timer } from "../../../lib/clock.ts";
 import { limits } from "../../../lib/limits.ts";
+import type { MaybePromise } from "../../util/maybe-promise.ts";
+import { Pending, type PendingListener } from "../../util/pending.ts";
 import type { MethodHandler, TransportOptions, UnaryHandler } from "../transport/transport.ts";
 import { GrpcCall } from "./grpc-call.ts";
 import { unexpectedEnd } from "./grpc-status.ts";

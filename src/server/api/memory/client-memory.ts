@@ -2,13 +2,13 @@
 
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { ByteSemaphore } from "../../../lib/async/byte-semaphore.ts";
 import type { Clock, Timer } from "../../../lib/clock.ts";
-import { BoundedCache } from "../../../lib/collections/bounded-cache.ts";
 import { IntMap } from "../../../lib/collections/int-map.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { type Metrics, noMetrics } from "../../../lib/metrics/metrics.ts";
 import { acceptedSocketOf } from "../../../lib/node-internals.ts";
+import { BoundedCache } from "../../util/bounded-cache.ts";
+import { ByteSemaphore } from "../../util/byte-semaphore.ts";
 import { ClientAccount, costBytes, type Pools } from "./client-account.ts";
 import { MemoryPool } from "./memory-pool.ts";
 import { ResponsePool } from "./response-pool.ts";

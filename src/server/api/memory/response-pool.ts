@@ -3,8 +3,8 @@
  * it is full, and contains the only rule for slow readers.
  */
 
-import { type Cancellable, type Waiter, WaitList } from "../../../lib/async/wait-list.ts";
 import { limits } from "../../../lib/limits.ts";
+import { type Cancellable, type Waiter, WaitList } from "../../util/wait-list.ts";
 import { type Hold, type Holder, MemoryPool, type MemoryPoolOptions } from "./memory-pool.ts";
 
 /** A response below this size never waits for memory. The cost of its stream covers it. */

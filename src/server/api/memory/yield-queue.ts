@@ -3,8 +3,8 @@
  * requests and Raft messages are handled in between.
  */
 
-import { type Cancellable, WaitList } from "../../../lib/async/wait-list.ts";
 import type { Clock } from "../../../lib/clock.ts";
+import { type Cancellable, WaitList } from "../../util/wait-list.ts";
 
 /**
  * Schedules work that takes a millisecond or more, so that at most one task from this queue runs per

@@ -8,14 +8,14 @@
  */
 
 import type { Duplex } from "node:stream";
-import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
-import type { Pending } from "../../../lib/async/pending.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import type { GrpcCode } from "../../../lib/errors.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { Metrics } from "../../../lib/metrics/metrics.ts";
 import type { TlsSource } from "../../../tls/index.ts";
 import type { Config } from "../../config/index.ts";
+import type { MaybePromise } from "../../util/maybe-promise.ts";
+import type { Pending } from "../../util/pending.ts";
 import type { AuditEntry } from "../dispatch/audit-entry.ts";
 import type { ClientAccount } from "../memory/client-account.ts";
 import type { ClientMemory } from "../memory/client-memory.ts";

@@ -1,7 +1,7 @@
 /** Writes a bbolt file in a single sequential pass, so that a backup can be streamed. See DESIGN.md. */
 
 import { assert } from "../../../lib/assert.ts";
-import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
+import type { MaybeAsyncIterable } from "../../util/maybe-promise.ts";
 import {
   bucketElement,
   bucketHeaderBytes,

@@ -2,7 +2,7 @@
 
 import { decoder, type Member, type Reader } from "../../../codec/index.ts";
 import { DecodeError } from "../../../lib/errors.ts";
-import { crc32c } from "../../../lib/hash/crc32c.ts";
+import { crc32c } from "../../util/crc32c.ts";
 import { decodeMember } from "./values.ts";
 
 /** The cluster id and the members that `etcdutl snapshot restore` recorded in an etcd data directory. */

@@ -4,9 +4,6 @@
  */
 
 import { encodeAlarmMember, encodeQuotaRules } from "../../../codec/index.ts";
-import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
-import { SortedMap } from "../../../lib/collections/sorted-map.ts";
-import { createDigest, digestBytes } from "../../../lib/hash/sha256.ts";
 import type { LeaseView } from "../../lease/index.ts";
 import { encodedBytesMax, encodeRecord, FIRST_REVISION } from "../../mvcc/index.ts";
 import {
@@ -16,6 +13,9 @@ import {
   type StateView,
 } from "../../state/index.ts";
 import { contentBytesOf, type SnapshotHeader, type VersionedRecord } from "../../storage/index.ts";
+import type { MaybeAsyncIterable } from "../../util/maybe-promise.ts";
+import { createDigest, digestBytes } from "../../util/sha256.ts";
+import { SortedMap } from "../../util/sorted-map.ts";
 import { type BoltBucket, type BoltEntry, type BoltFile, bytesEntry, encodeBolt } from "../bolt/index.ts";
 import { authBuckets } from "./auth.ts";
 import {

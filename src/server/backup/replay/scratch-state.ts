@@ -1,9 +1,7 @@
 /** Holds the state machine of an archive replay: in memory while it is small, and in a temporary RocksDB afterwards. */
 
-import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { UsageError } from "../../../lib/errors.ts";
-import { createScratchDirectory, type ScratchDirectory } from "../../../lib/fs/scratch-directory.ts";
 import { limits } from "../../../lib/limits.ts";
 import { silentLogger } from "../../../lib/logger.ts";
 import { createMemberState, type MemberState } from "../../bootstrap/index.ts";
@@ -12,6 +10,8 @@ import { replayLog, snapshotSizeCheck } from "../../node/index.ts";
 import type { Entry } from "../../raft/index.ts";
 import { decodeStateChunk, type LogPosition, type StateMachine } from "../../state/index.ts";
 import { assertRocksModule, type EngineKind } from "../../storage/index.ts";
+import type { MaybeAsyncIterable } from "../../util/maybe-promise.ts";
+import { createScratchDirectory, type ScratchDirectory } from "../../util/scratch-directory.ts";
 import { cannotCreate } from "../save.ts";
 
 export interface ScratchOptions {

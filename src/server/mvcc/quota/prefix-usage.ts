@@ -3,10 +3,10 @@
  * command's result depends on a count. See "Usage per prefix" in ../DESIGN.md.
  */
 
-import { runSliced } from "../../../lib/async/time-slicing.ts";
 import { type ByteString, compare, keyAfter, prefixEnd } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import { costOf, type Engine, type KeyInterval, type VersionedRecord } from "../../storage/index.ts";
+import { runSliced } from "../../util/time-slicing.ts";
 import { fetch } from "../range/range-read.ts";
 import type { RevisionWindow } from "../revision.ts";
 

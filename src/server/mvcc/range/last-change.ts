@@ -1,8 +1,8 @@
 /** Looks up the most recent change to a key at a revision, including its deletion. */
 
-import { andThen, type MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import type { ByteString } from "../../../lib/bytes.ts";
 import type { Engine, VersionedRecord } from "../../storage/index.ts";
+import { andThen, type MaybePromise } from "../../util/maybe-promise.ts";
 import { prefetchAtRevision } from "../prefetch.ts";
 import { assertReadable, type RevisionWindow } from "../revision.ts";
 

@@ -4,7 +4,6 @@
  */
 
 import { assert } from "../../../lib/assert.ts";
-import type { MaybeAsyncIterable, MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import type { ByteString } from "../../../lib/bytes.ts";
 import type {
   EngineLoader,
@@ -14,6 +13,7 @@ import type {
   RecordCursor,
   VersionedRecord,
 } from "../../storage/index.ts";
+import type { MaybeAsyncIterable, MaybePromise } from "../../util/maybe-promise.ts";
 
 export type RecordPage = readonly VersionedRecord[];
 

@@ -4,7 +4,6 @@
  */
 
 import { type RangeRequest, type RangeResponse, sortOrder, sortTarget } from "../../../codec/index.ts";
-import type { Steps } from "../../../lib/async/time-slicing.ts";
 import { EMPTY } from "../../../lib/bytes.ts";
 import type {
   EngineView,
@@ -13,6 +12,7 @@ import type {
   RangeSelection,
   VersionedRecord,
 } from "../../storage/index.ts";
+import type { Steps } from "../../util/time-slicing.ts";
 import { blankRecord } from "../record.ts";
 import { headerAt } from "../revision.ts";
 import { isReordered, type OnCompared, orderOf, sortRecords } from "./sort.ts";

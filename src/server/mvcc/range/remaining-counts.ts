@@ -5,8 +5,8 @@
  */
 
 import type { RangeRequest, RangeResponse } from "../../../codec/index.ts";
-import { andThen, type MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { type ByteString, EMPTY, keyAfter } from "../../../lib/bytes.ts";
+import { andThen, type MaybePromise } from "../../util/maybe-promise.ts";
 import { fetchLimit } from "./range-read.ts";
 import { isReordered } from "./sort.ts";
 

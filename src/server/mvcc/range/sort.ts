@@ -4,9 +4,9 @@
  */
 
 import { type RangeRequest, sortOrder, sortTarget } from "../../../codec/index.ts";
-import type { Steps } from "../../../lib/async/time-slicing.ts";
 import { compare } from "../../../lib/bytes.ts";
 import type { RecordOrder, VersionedRecord } from "../../storage/index.ts";
+import type { Steps } from "../../util/time-slicing.ts";
 
 /** The estimated cost of sorting one record, as a multiple of the cost of copying one record. */
 const COPIES_PER_SORT = 2;

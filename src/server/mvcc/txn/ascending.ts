@@ -1,7 +1,7 @@
 /** Sorts the keys of a large delete, such as those of a revoked lease, in time slices. */
 
 import { type ByteString, EMPTY } from "../../../lib/bytes.ts";
-import { SortedMap } from "../../../lib/collections/sorted-map.ts";
+import { SortedMap } from "../../util/sorted-map.ts";
 import type { WriteSteps } from "./write-transaction.ts";
 
 /**

@@ -5,11 +5,11 @@
 
 import type { RequestOp, ResponseOp, TxnRequest, TxnResponse } from "../../../codec/index.ts";
 import { assert, unreachable } from "../../../lib/assert.ts";
-import type { Steps } from "../../../lib/async/time-slicing.ts";
 import type { ByteString } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { EngineView } from "../../storage/index.ts";
+import type { Steps } from "../../util/time-slicing.ts";
 import { fetch, readRange } from "../range/range-read.ts";
 import { assertReadable, headerAt, type RevisionWindow } from "../revision.ts";
 import type { LeaseDirectory } from "../types.ts";

@@ -12,7 +12,6 @@ import type {
   RangeResponse,
 } from "../../../codec/index.ts";
 import { assert } from "../../../lib/assert.ts";
-import type { Steps } from "../../../lib/async/time-slicing.ts";
 import { type ByteString, keyAfter } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import {
@@ -25,6 +24,7 @@ import {
   type RecordStamp,
   type VersionedRecord,
 } from "../../storage/index.ts";
+import type { Steps } from "../../util/time-slicing.ts";
 import { readSetOfKeys, readSetOfPage } from "../prefetch.ts";
 import type { UsageCounter } from "../quota/prefix-usage.ts";
 import { readRange } from "../range/range-read.ts";

@@ -11,10 +11,10 @@ import { createDeferred } from "../../../lib/async/deferred.ts";
 import { asBuffer } from "../../../lib/bytes.ts";
 import { type Timer, yieldToEventLoop } from "../../../lib/clock.ts";
 import { grpcCode, RequestError, StatusError } from "../../../lib/errors.ts";
-import { createDigest } from "../../../lib/hash/sha256.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Entry } from "../../raft/index.ts";
 import { encodeSnapshot } from "../../storage/index.ts";
+import { createDigest } from "../../util/sha256.ts";
 import type { MemberNode } from "../node.ts";
 import { chunksWithoutTokenKey, dataWithoutTokenKey } from "./token-key.ts";
 

@@ -4,7 +4,6 @@
  */
 
 import { decodeAuthRecords, encodeAuthRecords } from "../../../codec/index.ts";
-import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
 import { EMPTY, fromBytes, toBytes } from "../../../lib/bytes.ts";
 import { type Entry, entryType } from "../../raft/index.ts";
 import {
@@ -14,6 +13,7 @@ import {
   encodeStateChunk,
   hasCommandKind,
 } from "../../state/index.ts";
+import type { MaybeAsyncIterable } from "../../util/maybe-promise.ts";
 
 /** Returns an entry's data, without the key if the entry enables authentication. */
 export function dataWithoutTokenKey({ type, data }: Entry): Uint8Array {

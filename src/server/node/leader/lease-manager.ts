@@ -5,13 +5,13 @@
 
 import type { LeaseGrantResponse, LeaseTimeToLiveResponse } from "../../../codec/index.ts";
 import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
-import { runSliced } from "../../../lib/async/time-slicing.ts";
 import { type Clock, type Timer, yieldToEventLoop } from "../../../lib/clock.ts";
 import { type ErrorName, RequestError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import { doublingBounds, type Histogram, type Series } from "../../../lib/metrics/metrics.ts";
 import { type Caller, memberItself } from "../../auth/index.ts";
 import { LEASE_TIME_UNKNOWN, type Lessor, minTtlSeconds, type RenewOutcome } from "../../lease/index.ts";
+import { runSliced } from "../../util/time-slicing.ts";
 import type { MemberNode } from "../node.ts";
 import type { ClientCall } from "../types.ts";
 import { PendingRevocations } from "./pending-revocations.ts";

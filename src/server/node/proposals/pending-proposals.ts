@@ -4,12 +4,12 @@
  */
 
 import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
-import { Pending } from "../../../lib/async/pending.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { IntMap } from "../../../lib/collections/int-map.ts";
 import { type ErrorName, RequestError } from "../../../lib/errors.ts";
 import { noMetrics, type Series } from "../../../lib/metrics/metrics.ts";
 import type { ProposedCommand } from "../../state/index.ts";
+import { Pending } from "../../util/pending.ts";
 import type { ClientCall } from "../types.ts";
 
 /** A proposal and the result that its caller waits for. */

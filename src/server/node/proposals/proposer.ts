@@ -4,7 +4,6 @@
  */
 
 import type { Member } from "../../../codec/index.ts";
-import type { Pending } from "../../../lib/async/pending.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Caller } from "../../auth/index.ts";
@@ -24,6 +23,7 @@ import {
   serverOrigin,
   specOf,
 } from "../../state/index.ts";
+import type { Pending } from "../../util/pending.ts";
 import type { MemberNode } from "../node.ts";
 import type { ClientCall } from "../types.ts";
 import { INCARNATION_JUMP_MAX } from "./forwarded-proposals.ts";

@@ -6,11 +6,11 @@
 import type { QuotaStatus } from "../../../codec/index.ts";
 import { prefixText, type QuotaResource, quotaResources } from "../../../lib/api/quota.ts";
 import { createDeferred } from "../../../lib/async/deferred.ts";
-import { Pending } from "../../../lib/async/pending.ts";
 import type { ByteString } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import type { Series } from "../../../lib/metrics/metrics.ts";
 import { type Command, encodeProposed, specOf } from "../../state/index.ts";
+import { Pending } from "../../util/pending.ts";
 import type { MemberNode } from "../node.ts";
 import type { ClientCall } from "../types.ts";
 import { canWriteOutside, type Growth, putsOf } from "./growth.ts";

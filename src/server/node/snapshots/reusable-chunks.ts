@@ -3,7 +3,7 @@
  * file instead of serializing it again.
  */
 
-import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
+import type { MaybeAsyncIterable } from "../../util/maybe-promise.ts";
 
 /**
  * Copies the already encoded key-value data from the previous snapshot file into the next snapshot, which is

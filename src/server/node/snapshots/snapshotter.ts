@@ -4,13 +4,13 @@
  * RocksDB, the database is made durable instead.
  */
 
-import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
 import { pauseAfterWork, type Throttle } from "../../../lib/async/throttle.ts";
 import { yieldToEventLoop } from "../../../lib/clock.ts";
 import { isResourceShortage } from "../../../lib/errors.ts";
 import { doublingBounds, type Histogram } from "../../../lib/metrics/metrics.ts";
 import type { Entry, SnapshotMetadata } from "../../raft/index.ts";
 import type { StateExtent } from "../../state/index.ts";
+import type { MaybeAsyncIterable } from "../../util/maybe-promise.ts";
 import type { DurableState } from "../durable-state.ts";
 import type { MemberNode } from "../node.ts";
 import { ReusableChunks } from "./reusable-chunks.ts";

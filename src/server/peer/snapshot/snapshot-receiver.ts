@@ -6,9 +6,9 @@
 import type { IncomingMessage } from "node:http";
 import type { Clock } from "../../../lib/clock.ts";
 import { DecodeError } from "../../../lib/errors.ts";
-import { createDigest, type Digest } from "../../../lib/hash/sha256.ts";
 import { hexId } from "../../../lib/text/format.ts";
 import { type Message, messageType } from "../../raft/index.ts";
+import { createDigest, type Digest } from "../../util/sha256.ts";
 import type { PeerLimits } from "../limits.ts";
 import { decodeSnapshotRecord, type SnapshotEnd } from "../stream/frame.ts";
 import { FrameReader } from "../stream/frame-reader.ts";

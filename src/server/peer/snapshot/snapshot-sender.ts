@@ -2,9 +2,9 @@
 
 import type { ClientRequest, OutgoingHttpHeaders } from "node:http";
 import { type Clock, type Timer, yieldToEventLoop } from "../../../lib/clock.ts";
-import { createDigest } from "../../../lib/hash/sha256.ts";
 import type { Message } from "../../raft/index.ts";
 import type { StateSnapshot } from "../../state/index.ts";
+import { createDigest } from "../../util/sha256.ts";
 import { type Dialer, readErrorBody } from "../http/dialer.ts";
 import { paths } from "../http/headers.ts";
 import type { PeerLimits } from "../limits.ts";

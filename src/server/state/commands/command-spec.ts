@@ -4,9 +4,9 @@
  */
 
 import type { RequestOp } from "../../../codec/index.ts";
-import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import type { Caller } from "../../auth/index.ts";
 import type { PrefetchRequest } from "../../storage/index.ts";
+import type { MaybePromise } from "../../util/maybe-promise.ts";
 import type { Authorizer } from "../authorizer.ts";
 import type { CommandKind, CommandOf } from "../command.ts";
 import type { StateMachine } from "../state-machine.ts";

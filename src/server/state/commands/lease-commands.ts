@@ -7,10 +7,10 @@ import {
   type LeaseRevokeResponse,
   toJson,
 } from "../../../codec/index.ts";
-import { andThen } from "../../../lib/async/maybe-promise.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import { LEASE_TIME_UNKNOWN } from "../../lease/index.ts";
 import { readSetOfKeys } from "../../mvcc/index.ts";
+import { andThen } from "../../util/maybe-promise.ts";
 import type { CommandOf } from "../command.ts";
 import type { StateMachine } from "../state-machine.ts";
 import { type CommandSpec, headerOnly } from "./command-spec.ts";

@@ -3,10 +3,10 @@
  * fits in memory. The alternative is memory-engine.ts.
  */
 
-import type { Steps } from "../../../lib/async/time-slicing.ts";
 import { type ByteString, EMPTY } from "../../../lib/bytes.ts";
 import { isDiskFull } from "../../../lib/errors.ts";
 import type { Metrics } from "../../../lib/metrics/metrics.ts";
+import type { Steps } from "../../util/time-slicing.ts";
 import {
   type Engine,
   type EngineLoader,

@@ -3,8 +3,8 @@
  * start at an old revision.
  */
 
-import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { RequestError } from "../../../lib/errors.ts";
+import type { MaybePromise } from "../../util/maybe-promise.ts";
 import type { RecordCursor, VersionedRecord } from "../engine.ts";
 import type { DiskDatabase, DiskIterator, DiskPair } from "./database.ts";
 import type { DiskLayer } from "./layer.ts";

@@ -4,7 +4,7 @@
  */
 
 import { type ByteString, EMPTY, keyAfter } from "../../../lib/bytes.ts";
-import { SortedMap, type SortedMapCursor } from "../../../lib/collections/sorted-map.ts";
+import { SortedMap, type SortedMapCursor } from "../../util/sorted-map.ts";
 import { isBeforeEnd, type KeyInterval, type VersionedRecord } from "../engine.ts";
 import { costOf } from "../record-cost.ts";
 import type { DiskOperation } from "./database.ts";

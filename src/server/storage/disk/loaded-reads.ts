@@ -4,10 +4,10 @@
  */
 
 import { assert } from "../../../lib/assert.ts";
-import type { Steps } from "../../../lib/async/time-slicing.ts";
 import { type ByteString, compare, EMPTY } from "../../../lib/bytes.ts";
-import { SortedMap } from "../../../lib/collections/sorted-map.ts";
 import { RequestError } from "../../../lib/errors.ts";
+import { SortedMap } from "../../util/sorted-map.ts";
+import type { Steps } from "../../util/time-slicing.ts";
 import {
   type EngineView,
   isBeforeEnd,

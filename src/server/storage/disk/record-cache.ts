@@ -1,7 +1,7 @@
 /** The read cache of the disk (RocksDB) engine. It saves database reads for keys that are used often. */
 
 import { type ByteString, EMPTY, OPEN_END } from "../../../lib/bytes.ts";
-import { SortedMap } from "../../../lib/collections/sorted-map.ts";
+import { SortedMap } from "../../util/sorted-map.ts";
 import type { KeyInterval, VersionedRecord } from "../engine.ts";
 import type { KeyCounts, Uncounted } from "./key-counts.ts";
 import type { RecordPosition } from "./layout.ts";

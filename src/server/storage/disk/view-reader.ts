@@ -3,8 +3,8 @@
  * request is executed.
  */
 
-import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { type ByteString, EMPTY, OPEN_END } from "../../../lib/bytes.ts";
+import type { MaybePromise } from "../../util/maybe-promise.ts";
 import type { CountHistory } from "../count-history.ts";
 import {
   isBeforeEnd,

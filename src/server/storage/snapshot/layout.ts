@@ -13,8 +13,8 @@
 
 import { DecodeError, StorageFailure } from "../../../lib/errors.ts";
 import { crc32 } from "../../../lib/hash/crc32.ts";
-import { digestBytes } from "../../../lib/hash/sha256.ts";
 import type { SnapshotMetadata } from "../../raft/index.ts";
+import { digestBytes } from "../../util/sha256.ts";
 import { recoveryHint } from "../recovery-hint.ts";
 import {
   decodeRecords,

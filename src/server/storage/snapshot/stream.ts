@@ -7,8 +7,8 @@ import { assert } from "../../../lib/assert.ts";
 import { asBuffer } from "../../../lib/bytes.ts";
 import { DecodeError } from "../../../lib/errors.ts";
 import { crc32 } from "../../../lib/hash/crc32.ts";
-import { createDigest, type Digest } from "../../../lib/hash/sha256.ts";
 import { limits } from "../../../lib/limits.ts";
+import { createDigest, type Digest } from "../../util/sha256.ts";
 import {
   chunkHeaderBytes,
   corruptSnapshot,

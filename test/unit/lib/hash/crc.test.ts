@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import type { Crc } from "../../../../src/lib/hash/crc.ts";
 import { crc32 } from "../../../../src/lib/hash/crc32.ts";
-import { crc32c } from "../../../../src/lib/hash/crc32c.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
+import { crc32c } from "../../../../src/server/util/crc32c.ts";
 
 /** A bit-by-bit reference implementation. */
 function slowCrc(bytes: Uint8Array, polynomial: number): number {

@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { fromUtf8 } from "../../../../src/lib/bytes.ts";
 import { StorageFailure } from "../../../../src/lib/errors.ts";
-import { crc32c } from "../../../../src/lib/hash/crc32c.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { BackupReader, inspectBackup } from "../../../../src/server/backup/reader.ts";
 import { encodeBackup } from "../../../../src/server/backup-format/etcd/index.ts";
 import { encodeStateChunk } from "../../../../src/server/state/index.ts";
 import { encodeSnapshot, type VersionedRecord } from "../../../../src/server/storage/index.ts";
+import { crc32c } from "../../../../src/server/util/crc32c.ts";
 import { backupOf, busyState, fileOf, header, joined, liveKeys, note } from "./backup-fixture.ts";
 
 const isFull = process.env["METASTORE_FULL"] === "1";

@@ -2,8 +2,6 @@ import assert from "node:assert/strict";
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
-import { StoredBackups } from "../../../../src/archive/store/index.ts";
-import { Output } from "../../../../src/cli/output/output.ts";
 import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { StorageFailure } from "../../../../src/lib/errors.ts";
 import { type Fs, NodeFs } from "../../../../src/lib/fs/fs.ts";
@@ -13,6 +11,8 @@ import {
   saveAndRotate,
   uploadAndRotate,
 } from "../../../../src/server/backup/rotation.ts";
+import { StoredBackups } from "../../../../src/tools/archive/store/index.ts";
+import { Output } from "../../../../src/tools/cli/output/output.ts";
 import { SimFs, SimFsError, type SimFsOptions } from "../../../simulation/environment/disk.ts";
 import { MemoryStore } from "../../../support/archive/memory-store.ts";
 import { backupOf, blocksOf, busyState, header, historyOf, withHistories } from "./backup-fixture.ts";

@@ -1,7 +1,7 @@
 import { strict as assert } from "node:assert";
 import fc from "fast-check";
-import { runSync } from "../../../../src/lib/async/time-slicing.ts";
 import { idsInOrder } from "../../../../src/server/lease/lease-order.ts";
+import { runSync } from "../../../../src/server/util/time-slicing.ts";
 
 const remainingMs = ({ leftMs }: { readonly leftMs: number }): number => leftMs;
 

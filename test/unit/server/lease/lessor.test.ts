@@ -1,9 +1,9 @@
 import { strict as assert } from "node:assert";
-import { runSync } from "../../../../src/lib/async/time-slicing.ts";
 import type { ByteString } from "../../../../src/lib/bytes.ts";
 import { RequestError } from "../../../../src/lib/errors.ts";
 import { limits } from "../../../../src/lib/limits.ts";
 import { LEASE_TIME_UNKNOWN, Lessor } from "../../../../src/server/lease/index.ts";
+import { runSync } from "../../../../src/server/util/time-slicing.ts";
 import { assertCpuMsBelow } from "../../../support/harness/test-clock.ts";
 
 function key(text: string): ByteString {

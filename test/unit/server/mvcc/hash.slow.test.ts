@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { createDeferred } from "../../../../src/lib/async/deferred.ts";
-import { crc32c } from "../../../../src/lib/hash/crc32c.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { MetricsRegistry } from "../../../../src/server/metrics/registry.ts";
 import { hashRecords } from "../../../../src/server/mvcc/hash.ts";
 import { encodedBytesMax, encodeRecord } from "../../../../src/server/mvcc/storage-encoding.ts";
 import { MemoryEngine, type VersionedRecord } from "../../../../src/server/storage/index.ts";
+import { crc32c } from "../../../../src/server/util/crc32c.ts";
 import type { HashKvChange, HashKvResult, HashKvStep } from "../../../support/fixtures/hash-kv/record.ts";
 import { assertExposed } from "../../../support/metrics.ts";
 import { createLoadingEngine } from "./loading-engine.ts";

@@ -1,5 +1,4 @@
 import { assert } from "../../../../src/lib/assert.ts";
-import { runSync, type Steps } from "../../../../src/lib/async/time-slicing.ts";
 import { type ByteString, EMPTY } from "../../../../src/lib/bytes.ts";
 import { createPrng, type Prng } from "../../../../src/lib/prng.ts";
 import {
@@ -19,6 +18,7 @@ import {
   type SelectedRead,
   type VersionedRecord,
 } from "../../../../src/server/storage/index.ts";
+import { runSync, type Steps } from "../../../../src/server/util/time-slicing.ts";
 import type { EngineUnderTest } from "../../../contract/engine-fixture.ts";
 import { inRange } from "../../../support/in-range.ts";
 

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { type ByteString, EMPTY } from "../../../../src/lib/bytes.ts";
-import type { SortedMap } from "../../../../src/lib/collections/sorted-map.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { KeyHistory } from "../../../../src/server/storage/key-history.ts";
 import { KeyOrder } from "../../../../src/server/storage/key-order.ts";
 import { costOf } from "../../../../src/server/storage/record-cost.ts";
+import type { SortedMap } from "../../../../src/server/util/sorted-map.ts";
 import { put, tombstone } from "../../../contract/engine-fixture.ts";
 
 const RUN = 8_192;

@@ -2,7 +2,7 @@
  * Lets the JSON gateway and the REST API convert large responses to JSON without blocking the event loop.
  */
 
-import type { Cancellable } from "../../../../lib/async/wait-list.ts";
+import type { Cancellable } from "../../../util/wait-list.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
 
 /**

@@ -2,7 +2,7 @@
 
 import type { Socket } from "node:net";
 import type { Writable } from "node:stream";
-import type { Cancellable } from "../../../../lib/async/wait-list.ts";
+import type { Cancellable } from "../../../util/wait-list.ts";
 import { type ClientAccount, costBytes } from "../../memory/client-account.ts";
 
 /** The destination of a streaming call's responses: an HTTP response or a WebSocket. */

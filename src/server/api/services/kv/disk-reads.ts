@@ -1,11 +1,11 @@
 /** Limits the memory that concurrent reads from disk use. Each read reserves memory before it starts. */
 
 import type { RangeRequest, TxnRequest } from "../../../../codec/index.ts";
-import type { ByteSemaphore } from "../../../../lib/async/byte-semaphore.ts";
-import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
-import type { Cancellable } from "../../../../lib/async/wait-list.ts";
 import { EMPTY } from "../../../../lib/bytes.ts";
 import { grpcCode, RequestError, StatusError } from "../../../../lib/errors.ts";
+import type { ByteSemaphore } from "../../../util/byte-semaphore.ts";
+import type { MaybePromise } from "../../../util/maybe-promise.ts";
+import type { Cancellable } from "../../../util/wait-list.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
 import { BATCH_BYTES, LARGE_BYTES } from "../shared/chunked-encoder.ts";
 

@@ -12,11 +12,11 @@ import {
   type TxnRequest,
   type TxnResponse,
 } from "../../../../codec/index.ts";
-import { andThen, type MaybePromise } from "../../../../lib/async/maybe-promise.ts";
 import { EMPTY } from "../../../../lib/bytes.ts";
 import { RequestError } from "../../../../lib/errors.ts";
 import { isPage } from "../../../mvcc/index.ts";
 import type { MemberNode } from "../../../node/index.ts";
+import { andThen, type MaybePromise } from "../../../util/maybe-promise.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
 import type { Sized } from "../../memory/response-pool.ts";
 import { completeHeader } from "../../response-header.ts";

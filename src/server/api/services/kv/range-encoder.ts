@@ -12,9 +12,9 @@ import {
   type RangeResponse,
   type TxnResponse,
 } from "../../../../codec/index.ts";
-import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
-import type { Steps } from "../../../../lib/async/time-slicing.ts";
 import { RequestError } from "../../../../lib/errors.ts";
+import type { MaybePromise } from "../../../util/maybe-promise.ts";
+import type { Steps } from "../../../util/time-slicing.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
 import type { ResponsePool, Sized } from "../../memory/response-pool.ts";
 import {

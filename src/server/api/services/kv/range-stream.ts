@@ -5,10 +5,10 @@
 
 import { encodeRangeStreamResponse, type RangeRequest, type RangeResponse } from "../../../../codec/index.ts";
 import { assert } from "../../../../lib/assert.ts";
-import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
-import type { Cancellable } from "../../../../lib/async/wait-list.ts";
 import { keyAfter } from "../../../../lib/bytes.ts";
 import { assertValidRangeStream } from "../../../mvcc/index.ts";
+import type { MaybePromise } from "../../../util/maybe-promise.ts";
+import type { Cancellable } from "../../../util/wait-list.ts";
 import type { Handlers } from "../../dispatch/rpc-table.ts";
 import { completeHeader } from "../../response-header.ts";
 import type { CallContext, ServerStream } from "../../transport/transport.ts";

@@ -4,11 +4,11 @@
  */
 
 import type { LeaseTimeToLiveResponse } from "../../../../codec/index.ts";
-import { runSliced, type Steps } from "../../../../lib/async/time-slicing.ts";
 import { type ByteString, EMPTY } from "../../../../lib/bytes.ts";
 import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
 import { RequestError } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
+import { runSliced, type Steps } from "../../../util/time-slicing.ts";
 import type { Operations } from "../../operations.ts";
 import type { CallContext } from "../../transport/transport.ts";
 

@@ -20,9 +20,9 @@ import {
   txnResponseTags,
   writeRangeResponse,
 } from "../../../../codec/index.ts";
-import type { Steps } from "../../../../lib/async/time-slicing.ts";
 import type { ByteString } from "../../../../lib/bytes.ts";
 import { RequestError } from "../../../../lib/errors.ts";
+import type { Steps } from "../../../util/time-slicing.ts";
 
 /** Approximate size up to which a response is encoded in one step, in bytes. This takes a few milliseconds. */
 export const BATCH_BYTES = 1 << 20;

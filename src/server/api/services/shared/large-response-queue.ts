@@ -3,10 +3,10 @@
  * take.
  */
 
-import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
-import type { Steps } from "../../../../lib/async/time-slicing.ts";
-import { type Waiter, WaitList } from "../../../../lib/async/wait-list.ts";
 import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
+import type { MaybePromise } from "../../../util/maybe-promise.ts";
+import type { Steps } from "../../../util/time-slicing.ts";
+import { type Waiter, WaitList } from "../../../util/wait-list.ts";
 import type { ClientMemory } from "../../memory/client-memory.ts";
 import { heldBytesOf, type Sized } from "../../memory/response-pool.ts";
 import type { CallContext } from "../../transport/transport.ts";

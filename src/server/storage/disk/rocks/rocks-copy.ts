@@ -3,7 +3,7 @@
 import { join, resolve } from "node:path";
 import { StorageFailure } from "../../../../lib/errors.ts";
 import { copyOrLink, type Fs } from "../../../../lib/fs/fs.ts";
-import { createScratchDirectory, type ScratchDirectory } from "../../../../lib/fs/scratch-directory.ts";
+import { createScratchDirectory, type ScratchDirectory } from "../../../util/scratch-directory.ts";
 import { holdsRocksDatabase } from "./rocks-files.ts";
 
 /**

@@ -5,9 +5,9 @@ import { dirname, join } from "node:path";
 import { assert } from "../../../../lib/assert.ts";
 import { StorageFailure, UsageError } from "../../../../lib/errors.ts";
 import { DirectoryLocked, type Fs, type FsLock, NodeFs } from "../../../../lib/fs/fs.ts";
-import { importOptional } from "../../../../lib/import-optional.ts";
-import { installCommand } from "../../../../lib/install-command.ts";
 import { limits } from "../../../../lib/limits.ts";
+import { importOptional } from "../../../util/import-optional.ts";
+import { installCommand } from "../../../util/install-command.ts";
 import { recoveryHint } from "../../recovery-hint.ts";
 import type {
   DiskDatabase,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { runSync } from "../../../../../src/lib/async/time-slicing.ts";
 import { assertPuttable, WriteTransaction } from "../../../../../src/server/mvcc/txn/write-transaction.ts";
 import { MemoryEngine } from "../../../../../src/server/storage/index.ts";
+import { runSync } from "../../../../../src/server/util/time-slicing.ts";
 import { bytes, codeOf, deleteOf, putOf, RecordingLeases, recordsOf } from "../store-fixture.ts";
 
 function createTransactions(): {

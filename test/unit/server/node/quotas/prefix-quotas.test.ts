@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { compareResult, compareTarget } from "../../../../../src/codec/index.ts";
 import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
-import { Pending } from "../../../../../src/lib/async/pending.ts";
 import { RequestError } from "../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { defaultConfig } from "../../../../../src/server/config/index.ts";
+import { Pending } from "../../../../../src/server/util/pending.ts";
 import { createState } from "../../../../simulation/members/state-member.ts";
 import { failReads, stub, type TestNode } from "../../../../support/test-node.ts";
 import { compareOf, op } from "../../mvcc/store-fixture.ts";

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { DecodeError } from "../../../../../src/lib/errors.ts";
 import { crc32 } from "../../../../../src/lib/hash/crc32.ts";
-import { createDigest } from "../../../../../src/lib/hash/sha256.ts";
 import { encodeSnapshotRecord, FRAME_HEADER_BYTES } from "../../../../../src/server/peer/stream/frame.ts";
 import { messageType } from "../../../../../src/server/raft/index.ts";
+import { createDigest } from "../../../../../src/server/util/sha256.ts";
 import { settleIo, until } from "../../../../support/harness/polling.ts";
 import {
   memberHeaders,

@@ -3,10 +3,10 @@ import type { IncomingMessage } from "node:http";
 import { Readable } from "node:stream";
 import fc from "fast-check";
 import { DecodeError } from "../../../../../src/lib/errors.ts";
-import { createDigest } from "../../../../../src/lib/hash/sha256.ts";
 import { peerLimits } from "../../../../../src/server/peer/limits.ts";
 import { SnapshotReceiver } from "../../../../../src/server/peer/snapshot/snapshot-receiver.ts";
 import { encodeSnapshotRecord, FRAME_HEADER_BYTES } from "../../../../../src/server/peer/stream/frame.ts";
+import { createDigest } from "../../../../../src/server/util/sha256.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 import { snapshotMessage } from "../peer-fixture.ts";
 

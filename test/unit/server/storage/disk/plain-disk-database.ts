@@ -1,6 +1,5 @@
 import type { ByteString } from "../../../../../src/lib/bytes.ts";
 import { fromBytes, toBytes } from "../../../../../src/lib/bytes.ts";
-import { SortedMap } from "../../../../../src/lib/collections/sorted-map.ts";
 import type {
   DiskDatabase,
   DiskIterator,
@@ -8,6 +7,7 @@ import type {
   DiskPair,
   DiskRange,
 } from "../../../../../src/server/storage/disk/database.ts";
+import { SortedMap } from "../../../../../src/server/util/sorted-map.ts";
 
 /**
  * A minimal in-memory DiskDatabase for tests. Each call awaits `wait` first, which lets a test inject delays.

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { StorageFailure } from "../../../../../src/lib/errors.ts";
 import { crc32 } from "../../../../../src/lib/hash/crc32.ts";
-import { createDigest } from "../../../../../src/lib/hash/sha256.ts";
 import { openSnapshotFile } from "../../../../../src/server/storage/snapshot/file.ts";
 import {
   chunkHeaderBytes,
@@ -12,6 +11,7 @@ import {
   headerChecksum,
   snapshotHeaderBytes,
 } from "../../../../../src/server/storage/snapshot/layout.ts";
+import { createDigest } from "../../../../../src/server/util/sha256.ts";
 import { SimFs } from "../../../../simulation/environment/disk.ts";
 import { identity, metadata } from "../wal/wal-fixture.ts";
 

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { StorageFailure } from "../../../../../src/lib/errors.ts";
-import { createDigest } from "../../../../../src/lib/hash/sha256.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { peerLimits } from "../../../../../src/server/peer/limits.ts";
 import { encodeSnapshot, readSnapshot } from "../../../../../src/server/storage/index.ts";
 import { snapshotChunkBytesMax } from "../../../../../src/server/storage/snapshot/stream.ts";
+import { createDigest } from "../../../../../src/server/util/sha256.ts";
 import { applyTo, createState } from "../../../../simulation/members/state-member.ts";
 import { putRequest } from "../../node/node-fixture.ts";
 import { identity, metadata } from "../wal/wal-fixture.ts";

@@ -1,0 +1,107 @@
+/** The check of `metastore doctor` that an archive is readable, intact and fresh, and belongs to the cluster. */
+
+import { StorageFailure, UsageError } from "../../lib/errors.ts";
+import { describeHistory, type HistoryRecord } from "../../lib/history.ts";
+import type { ArchiveLocation } from "../cli/contexts/selection.ts";
+import type { CommandLines, Finding } from "../doctor/index.ts";
+import { type Catalog, newestPoint, readCatalog } from "./catalog.ts";
+import { pointText } from "./choose-chain.ts";
+import { openObject } from "./format.ts";
+import { identitiesOf, type ObjectStore, ObjectStoreError, openStore } from "./store/index.ts";
+
+/** Maximum age of the newest point. It allows for an archiver with a long `--interval`, which `doctor` does not know. */
+const AGE_MINUTES_MAX = 5;
+/** The pauses before the retries of an S3 request. They are few, so that an unreachable bucket does not hold up the report. */
+const RETRY_DELAYS_MS = [200];
+
+export class ArchiveCheck {
+  /** The listing, which starts immediately, because that of a week's archive in S3 takes longer than the other checks. */
+  readonly catalog: Promise<Catalog>;
+  readonly #location: ArchiveLocation;
+  readonly #store: Promise<ObjectStore>;
+
+  constructor(location: ArchiveLocation) {
+    this.#location = location;
+    this.#store = openStore(location.url, { access: "read", retryDelaysMs: RETRY_DELAYS_MS });
+    this.catalog = this.#store.then((store) => readCatalog(store));
+    // `findings` reports the failure.
+    this.catalog.catch(() => undefined);
+  }
+
+  /** @param history - The cluster's history, if a member has reported it. */
+  async findings(history: HistoryRecord | undefined, commands: CommandLines): Promise<Finding[]> {
+    try {
+      const catalog = await this.catalog;
+      return [...listingFindings(catalog, history, commands), ...(await this.#keyFindings(catalog))];
+    } catch (error) {
+      if (error instanceof StorageFailure) return [findingOf("archive-damaged", "is damaged", error)];
+      if (!(error instanceof ObjectStoreError || error instanceof UsageError)) throw error;
+      return [findingOf("archive-unreadable", "cannot be read from this host", error)];
+    }
+  }
+
+  /** Decrypts the manifest of the newest chain, which is small. */
+  async #keyFindings(catalog: Catalog): Promise<Finding[]> {
+    const chainId = newestPoint(catalog)?.chainId;
+    const key = catalog.chains.find(({ id }) => id === chainId)?.restorable?.manifest.key;
+    if (key === undefined) return [];
+    if (key.endsWith(".age") && this.#location.identity.length === 0) {
+      const message = `The archive ${catalog.url} is encrypted, and no secret key is named. Without one, log and revert cannot read it, and it cannot be restored.`;
+      const text = "Name the key file with --identity, here or in metastore context add.";
+      return [{ id: "archive-key-missing", message, fix: [{ text }] }];
+    }
+    const store = await this.#store;
+    try {
+      const identities = await identitiesOf(this.#location);
+      await openObject({ url: store.url, key }, store.get(key), identities);
+      return [];
+    } catch (error) {
+      if (!(error instanceof UsageError)) throw error;
+      return [findingOf("archive-key-unusable", "cannot be decrypted", error)];
+    }
+  }
+}
+
+function listingFindings(
+  catalog: Catalog,
+  history: HistoryRecord | undefined,
+  commands: CommandLines,
+): Finding[] {
+  const { url, chains } = catalog;
+  const findings = chains
+    .filter(({ damage }) => damage !== undefined)
+    .map(({ id, damage, folder }) =>
+      findingOf("archive-damaged", "is damaged", {
+        message: `in chain ${id}, ${damage}`,
+        hint: `Put the original objects back. To give up the chain instead, delete ${url}/${folder}/.`,
+      }),
+    );
+  const newest = newestPoint(catalog);
+  const fix = [
+    { text: "Check that the URL is right and that metastore archive run is running, and read its log." },
+    { text: "See what can be restored.", command: commands.local(["archive", "status", url]) },
+  ];
+  // After a restore, the archive ends with the parent history until the archiver has stored a new base.
+  if (newest && history && ![history.id, history.parentId].includes(newest.history.id)) {
+    const message = `The archive ${url} ends with the history ${describeHistory(newest.history)}, but this cluster has the history ${describeHistory(history)}. A restore would not return this cluster's data.`;
+    findings.push({ id: "archive-foreign", message, fix });
+  } else if (newest === undefined) {
+    findings.push({ id: "archive-stale", message: `The archive ${url} contains nothing to restore.`, fix });
+  } else if (Date.now() - newest.timeMs > AGE_MINUTES_MAX * 60_000) {
+    const message = `The archive ${url} ends with ${pointText(newest)}, more than ${AGE_MINUTES_MAX} minutes ago. Later writes cannot be restored.`;
+    findings.push({ id: "archive-stale", message, fix });
+  }
+  return findings;
+}
+
+function findingOf(
+  id: Finding["id"],
+  state: string,
+  cause: { message: string; hint?: string | undefined },
+): Finding {
+  return {
+    id,
+    message: `The archive ${state}: ${cause.message}.`,
+    fix: cause.hint ? [{ text: cause.hint }] : [],
+  };
+}

@@ -1,0 +1,225 @@
+/** Derives an archive's chains, histories and restorable periods from its listing, without decrypting anything. */
+
+import type { HistoryRecord } from "../../lib/history.ts";
+import {
+  type ChainName,
+  type ChainObject,
+  FORMAT_VERSION,
+  type Point,
+  parseChainFolder,
+  parseObject,
+} from "./format.ts";
+import type { ObjectStore } from "./store/index.ts";
+
+/** A range of states, all of which can be restored. */
+export interface Period {
+  readonly start: Point;
+  readonly end: Point;
+}
+
+/** The intact beginning of a chain. */
+export interface Restorable extends Period {
+  readonly manifest: ChainObject<"manifest">;
+  readonly parts: readonly ChainObject<"part">[];
+  readonly segments: readonly ChainObject<"segment">[];
+  /** The head, if it follows the last of `segments`. */
+  readonly head: ChainObject<"head"> | undefined;
+  /** The index of the last entry. It exceeds `end.index` if entries follow the last checkpoint. */
+  readonly lastIndex: number;
+}
+
+export interface Chain extends ChainName {
+  readonly objects: readonly ChainObject[];
+  readonly sizeBytes: number;
+  /** Undefined if the base is incomplete or damaged. */
+  readonly restorable: Restorable | undefined;
+  /** The first defect that the listing shows. An unfinished upload or removal is not a defect. */
+  readonly damage: string | undefined;
+  /** The points in the names of all objects, including those after a defect, in log order. */
+  readonly points: readonly Point[];
+  /** The highest index in any name, or 0. */
+  readonly lastIndex: number;
+}
+
+export type RestorableChain = Chain & { readonly restorable: Restorable };
+
+/** The chains of one history, in log order. There is at least one. */
+export type History = readonly Chain[];
+
+export interface Catalog {
+  readonly url: string;
+  /** All chains, in the order of their start times. */
+  readonly chains: readonly Chain[];
+  /** In the order in which they began. Chains that have only parts of a base are left out. */
+  readonly histories: readonly History[];
+}
+
+/** Lists an archive, or only the chain in `folder`. Objects that no archiver wrote are ignored. */
+export async function readCatalog(
+  store: ObjectStore,
+  { folder, signal }: { readonly folder?: string; readonly signal?: AbortSignal | undefined } = {},
+): Promise<Catalog> {
+  const folders = new Map<string, { name: ChainName; objects: ChainObject[] }>();
+  for await (const listed of store.list(folder === undefined ? "" : `${folder}/`, signal)) {
+    const first = listed.key.split("/", 1)[0]!;
+    const name = folders.get(first)?.name ?? parseChainFolder(first);
+    if (name === undefined) continue;
+    const isKnown = name.version === FORMAT_VERSION;
+    const object = isKnown ? parseObject(listed) : undefined;
+    if (isKnown && object === undefined) continue;
+    if (!folders.has(first)) folders.set(first, { name, objects: [] });
+    if (object !== undefined) folders.get(first)!.objects.push(object);
+  }
+  const chains = Array.from(folders.values(), ({ name, objects }) => toChain(name, objects));
+  chains.sort((left, right) => left.startMs - right.startMs);
+  return { url: store.url, chains, histories: toHistories(chains) };
+}
+
+/** The last point of a history that can be restored. */
+export interface HistoryEnd extends Point {
+  readonly history: HistoryRecord;
+  /** The chain that reaches the point, for `--chain`. */
+  readonly chainId: string;
+}
+
+/** Returns the end of each history that can be restored, oldest first. */
+export function historyEnds({ histories }: Pick<Catalog, "histories">): HistoryEnd[] {
+  return histories.flatMap((history) => {
+    const chain = furthestChain(history);
+    return chain === undefined ? [] : { ...chain.restorable.end, history: chain.history, chainId: chain.id };
+  });
+}
+
+/** Returns the end of the newest history, or undefined if nothing can be restored. */
+export function newestPoint(catalog: Catalog): HistoryEnd | undefined {
+  return historyEnds(catalog).at(-1);
+}
+
+/** Returns a history and those of its ancestors that the archive has, newest first. */
+export function ancestryOf(
+  { histories }: Pick<Catalog, "histories">,
+  history: HistoryRecord,
+): HistoryRecord[] {
+  const ancestry = [history];
+  for (const [first] of histories.toReversed())
+    if (first!.history.id === ancestry.at(-1)!.parentId) ancestry.push(first!.history);
+  return ancestry;
+}
+
+/** Returns the chain whose intact beginning reaches furthest in the log. */
+export function furthestChain(history: History): RestorableChain | undefined {
+  return history
+    .filter(isRestorable)
+    .sort(({ restorable: a }, { restorable: b }) => a.lastIndex - b.lastIndex || comparePoints(a.end, b.end))
+    .at(-1);
+}
+
+export function isRestorable(chain: Chain): chain is RestorableChain {
+  return chain.restorable !== undefined;
+}
+
+export function objectsOf<Kind extends ChainObject["kind"]>(
+  objects: readonly ChainObject[],
+  kind: Kind,
+): ChainObject<Kind>[] {
+  return objects.filter((object) => object.kind === kind) as ChainObject<Kind>[];
+}
+
+/** Returns the restorable periods of a history in log order. There is a gap between any two of them. */
+export function periodsOf(history: History): Period[] {
+  const periods: Period[] = [];
+  for (const { restorable } of history.filter(isRestorable)) {
+    const { start, end } = restorable;
+    const last = periods.at(-1);
+    if (last === undefined || !isContinuedBy(last.end, start)) periods.push({ start, end });
+    else if (comparePoints(end, last.end) > 0) periods[periods.length - 1] = { start: last.start, end };
+  }
+  return periods;
+}
+
+/** Returns whether nothing is missing between two points. That includes a time in which the log did not grow. */
+export function isContinuedBy(end: Point, start: Point): boolean {
+  return start.index <= end.index;
+}
+
+/** Orders points as the log does. Times decide only among equal indexes, because clocks can jump. */
+export function comparePoints(left: Point, right: Point): number {
+  return left.index - right.index || left.timeMs - right.timeMs;
+}
+
+function toChain(name: ChainName, objects: readonly ChainObject[]): Chain {
+  const points = objects
+    .flatMap((object) => (object.kind === "part" ? [] : [object.point]))
+    .sort(comparePoints);
+  const lastIndex = objects.reduce(
+    (highest, object) => Math.max(highest, "lastIndex" in object ? object.lastIndex : 0),
+    points.at(-1)?.index ?? 0,
+  );
+  const sizeBytes = objects.reduce((sum, object) => sum + object.sizeBytes, 0);
+  const chain = { ...name, objects, sizeBytes, points, lastIndex, restorable: undefined, damage: undefined };
+  if (name.version !== FORMAT_VERSION)
+    return {
+      ...chain,
+      damage: `it has format version ${name.version}, which needs a later release of MetaStore`,
+    };
+  const [manifest, ...others] = objectsOf(objects, "manifest");
+  // A head is written after the manifest, and removed before it.
+  if (manifest === undefined)
+    return objectsOf(objects, "head").length === 0 ? chain : { ...chain, damage: "its manifest is missing" };
+  if (others.length > 0) return { ...chain, damage: "it has more than one manifest" };
+  const parts = objectsOf(objects, "part");
+  const damage = damageOfBase(manifest, parts);
+  return damage === undefined ? { ...chain, ...followLog(manifest, parts, objects) } : { ...chain, damage };
+}
+
+function damageOfBase(manifest: ChainObject<"manifest">, parts: ChainObject<"part">[]): string | undefined {
+  for (let number = 1; number <= manifest.parts; number++) {
+    const part = parts[number - 1];
+    if (part === undefined || part.number > number) return `part ${number} of its base is missing`;
+    if (part.number < number) return `${part.key} is a foreign object`;
+  }
+  if (parts.length > manifest.parts) return `${parts.at(-1)!.key} is a foreign object`;
+  const resized = [...parts, manifest].find(({ hasRightSize }) => !hasRightSize);
+  return resized && wrongSize(resized);
+}
+
+/** Follows the segments from the base up to the first defect. */
+function followLog(
+  manifest: ChainObject<"manifest">,
+  parts: ChainObject<"part">[],
+  objects: readonly ChainObject[],
+): Pick<Chain, "restorable" | "damage"> {
+  const segments: ChainObject<"segment">[] = [];
+  let lastIndex = manifest.point.index;
+  let damage: string | undefined;
+  const missing = (index: number) => `the entries ${lastIndex + 1} to ${index} are missing`;
+  for (const segment of objectsOf(objects, "segment").sort((a, b) => a.firstIndex - b.firstIndex)) {
+    if (segment.firstIndex > lastIndex + 1) damage = missing(segment.firstIndex - 1);
+    else if (segment.firstIndex <= lastIndex) damage = `${segment.key} is a foreign object`;
+    else if (!segment.hasRightSize) damage = wrongSize(segment);
+    if (damage !== undefined) break;
+    segments.push(segment);
+    lastIndex = segment.lastIndex;
+  }
+  const newest = objectsOf(objects, "head")
+    .sort((a, b) => a.lastIndex - b.lastIndex || comparePoints(a.point, b.point))
+    .at(-1);
+  if (newest !== undefined && newest.lastIndex > lastIndex) damage ??= missing(newest.lastIndex);
+  if (newest?.hasRightSize === false) damage ??= wrongSize(newest);
+  const head = newest?.lastIndex === lastIndex && newest.hasRightSize ? newest : undefined;
+  const end = (head ?? segments.at(-1) ?? manifest).point;
+  return { damage, restorable: { start: manifest.point, end, manifest, parts, segments, head, lastIndex } };
+}
+
+function wrongSize({ key, sizeBytes }: ChainObject): string {
+  return `${key} is truncated or replaced, because it has ${sizeBytes} bytes`;
+}
+
+function toHistories(chains: readonly Chain[]): History[] {
+  const histories = new Map<string, Chain[]>();
+  for (const chain of chains.filter(({ points }) => points.length > 0))
+    histories.set(chain.history.id, [...(histories.get(chain.history.id) ?? []), chain]);
+  return [...histories.values()]
+    .map((history) => history.sort((a, b) => comparePoints(a.points[0]!, b.points[0]!)))
+    .sort((a, b) => a[0]!.history.timeMs - b[0]!.history.timeMs);
+}

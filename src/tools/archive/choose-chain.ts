@@ -1,0 +1,279 @@
+/** Chooses the chain from which a point is restored. */
+
+import { StorageFailure, UsageError } from "../../lib/errors.ts";
+import { compareData, describeFork, describeHistory, historyReason, isMissedBy } from "../../lib/history.ts";
+import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
+import {
+  ancestryOf,
+  type Catalog,
+  type Chain,
+  furthestChain,
+  type History,
+  historyEnds,
+  isContinuedBy,
+  isRestorable,
+  type Period,
+  periodsOf,
+  type RestorableChain,
+} from "./catalog.ts";
+import { damaged, FORMAT_VERSION, type Point } from "./format.ts";
+
+export type Target =
+  | { readonly kind: "latest" }
+  | {
+      readonly kind: "time";
+      readonly timeMs: number;
+      /** Points that come later in the log than the end of the replay can, but show an earlier time. */
+      readonly returns?: readonly Point[];
+    }
+  | { readonly kind: "revision"; readonly revision: number };
+
+export interface Choice {
+  readonly chain: RestorableChain;
+  /**
+   * The target to replay to. For a time between two chains in which the log did not grow, it is the revision of the later
+   * base.
+   */
+  readonly target: Target;
+}
+
+/** The largest difference between the clocks of two members that is not taken as a jump of the clock. */
+const SKEW_MS_MAX = 10_000;
+const STATUS_HINT = "metastore archive status shows the periods that can be restored.";
+
+/**
+ * Chooses a chain that contains `target`, among all chains or the one with the id `chainId`. The latest point is that of
+ * the newest history.
+ *
+ * @throws CommandError (not found) if the archive is empty or the target is in a gap, UsageError if several histories
+ *   can be meant, and StorageFailure if the target is in a damaged part.
+ */
+export function chooseChain(catalog: Catalog, target: Target, chainId?: string): Choice {
+  const chains = catalog.chains.filter(({ id, folder }) => [undefined, id, folder].includes(chainId));
+  if (chainId !== undefined && chains.length === 0) throw notFound(`${catalog.url} has no chain ${chainId}`);
+  const unknown = chains.find(({ version }) => version !== FORMAT_VERSION);
+  if (unknown !== undefined) {
+    const hint = "Use the release that wrote the chain, or choose another chain with --chain.";
+    throw new StorageFailure(`cannot read chain ${unknown.id}: ${unknown.damage}`, hint);
+  }
+  const histories = catalog.histories
+    .map((history) => history.filter((chain) => chains.includes(chain)))
+    .filter((history) => history.length > 0);
+  if (histories.length === 0) throw notFound(`${catalog.url} contains no chain with a complete base`);
+  const covering = candidatesFor(target, histories);
+  if (covering.length > 1) throw ambiguous(catalog, covering, target);
+  const history = covering[0] ?? histories.findLast((each) => chooseIn(each, target) !== undefined);
+  const found = history && chooseIn(history, target);
+  if (found === undefined) throw unreachable(catalog, covering[0], histories, target);
+  if (target.kind === "time" && found.target.kind === "time")
+    assertNotBehind(history!, found.chain, target.timeMs);
+  return found;
+}
+
+/** Chooses the latest point of the newest history, even if that began with a bootstrap. Throws like {@link chooseChain}. */
+export function chooseNewest(catalog: Catalog): Choice {
+  return chooseChain({ ...catalog, histories: catalog.histories.slice(-1) }, { kind: "latest" });
+}
+
+/** Returns a sentence for each history and each unfinished base with writes that a point of `chain` lacks. */
+export function newerDataWarnings(
+  catalog: Catalog,
+  { history: own }: Chain,
+  point: Pick<Point, "revision" | "timeMs">,
+): string[] {
+  const restored = { ...point, histories: ancestryOf(catalog, own) };
+  const ends = historyEnds(catalog)
+    .map((end) => ({ ...end, histories: ancestryOf(catalog, end.history) }))
+    .filter((end) => isMissedBy(end, restored));
+  const lastMs = Math.max(point.timeMs, ...historyEnds(catalog).map(({ timeMs }) => timeMs));
+  const bases = catalog.chains.filter(({ points, startMs }) => points.length === 0 && startMs > lastMs);
+  return [
+    ...ends.map((end) => {
+      const where =
+        end.history.id === own.id ? "the same history" : `history ${describeHistory(end.history)}`;
+      const order = compareData(end, restored);
+      const fork = order === "diverged" ? `. ${describeFork(end, restored)}` : "";
+      return `the archive has ${order} data, up to ${pointText(end)}, in chain ${end.chainId} of ${where}${fork}`;
+    }),
+    ...bases.map(({ startMs }) => `the base from ${timeText(startMs)} is newer, but incomplete`),
+  ];
+}
+
+/** Formats a point, for example as "revision 12 at 2026-01-31T09:00:00Z". */
+export function pointText({ revision, timeMs }: Pick<Point, "revision" | "timeMs">): string {
+  return `revision ${revision} at ${timeText(timeMs)}`;
+}
+
+export function timeText(timeMs: number): string {
+  return new Date(timeMs).toISOString().replace(/\.\d+/, "");
+}
+
+/** Rounds the start of a period up to a second, so that the printed time lies within the period. */
+export function startTimeText(timeMs: number): string {
+  return timeText(Math.ceil(timeMs / 1_000) * 1_000);
+}
+
+/** Returns the histories that a target can mean. */
+function candidatesFor(target: Target, histories: readonly History[]): readonly History[] {
+  if (target.kind === "latest") return doubtAboutNewest(histories) ? histories : histories.slice(-1);
+  const covering = histories.filter((history) => history.some((chain) => namesTarget(chain, target)));
+  if (target.kind === "time") return covering;
+  // Up to the fork, a revision means the same in a history and in its parent.
+  const isInherited = ({ history: { parentId, forkRevision } }: Chain) =>
+    target.revision <= forkRevision && covering.some(([other]) => other!.history.id === parentId);
+  return covering.filter(([first]) => !isInherited(first!));
+}
+
+/** Returns why the history that began last may lack the data that the cluster has used last, or undefined if there is no doubt. */
+function doubtAboutNewest(histories: readonly History[]): string | undefined {
+  const newest = histories.at(-1)!;
+  const origin = ancestryOf({ histories }, newest[0]!.history).at(-1)!;
+  // A cluster that has lost its disks can start empty, and its archiver then stores a history without the data.
+  // Recovering that cluster does not bring the data back.
+  if (origin.reason === historyReason.bootstrap && origin.id !== histories[0]![0]!.history.id)
+    return "the newest descends from an empty cluster";
+  // The operator has abandoned a recovery, and returned to the earlier data directories.
+  const endMs = (history: History) => Math.max(...history.map(({ points }) => points.at(-1)!.timeMs));
+  if (histories.some((history) => endMs(history) > endMs(newest)))
+    return "an earlier one was still in use after the newest had ended";
+  return undefined;
+}
+
+/** Returns whether the names in a chain span the target, even if the chain is damaged. */
+function namesTarget({ points }: Chain, target: Target): boolean {
+  if (target.kind === "time") return crossingOf(points, target.timeMs) !== undefined;
+  return spans(points[0]!, points.at(-1)!, target);
+}
+
+/** Returns the first two successive points that enclose a time. The ends of a chain are not enough, because clocks can jump. */
+function crossingOf(points: readonly Point[], timeMs: number): Period | undefined {
+  for (const [at, start] of points.entries()) {
+    const end = points[at + 1] ?? start;
+    if (start.timeMs <= timeMs && timeMs <= end.timeMs) return { start, end };
+  }
+  return undefined;
+}
+
+function crossingIn({ restorable }: RestorableChain, timeMs: number): Period | undefined {
+  const { start, segments, end } = restorable;
+  return crossingOf([start, ...segments.map(({ point }) => point), end], timeMs);
+}
+
+/** Chooses the chain with the shortest replay to the first occurrence of a time in the log. */
+function chooseFirstCrossing(history: History, timeMs: number): Choice | undefined {
+  const chains = history.filter(isRestorable).filter((chain) => crossingIn(chain, timeMs) !== undefined);
+  if (chains.length === 0) return undefined;
+  const { start, end } = crossingIn(chains[0]!, timeMs)!;
+  const chain = chains.findLast(
+    ({ restorable: { start: base } }) =>
+      base.index <= start.index || (base.index <= end.index && base.timeMs >= start.timeMs),
+  )!;
+  const returns = history
+    .flatMap(({ points }) => points)
+    .filter((point) => point.index >= end.index && point.timeMs < end.timeMs - SKEW_MS_MAX);
+  return { chain, target: { kind: "time", timeMs, ...(returns.length > 0 && { returns }) } };
+}
+
+/**
+ * Throws if the clock had gone back before `chain` began, and reaches the time only by its correction. The chain may then
+ * contain writes that were really made after that time.
+ */
+function assertNotBehind(history: History, chain: RestorableChain, timeMs: number): void {
+  const { start } = crossingIn(chain, timeMs)!;
+  const earlier = history
+    .flatMap(({ points }) => points)
+    .findLast(
+      (point) =>
+        point.index < chain.restorable.start.index &&
+        point.timeMs > start.timeMs + SKEW_MS_MAX &&
+        point.timeMs <= timeMs,
+    );
+  if (earlier === undefined) return;
+  throw new UsageError(
+    `the time ${timeText(timeMs)} is ambiguous: after ${pointText(earlier)}, the cluster's clock went back to ${timeText(start.timeMs)}`,
+    "Select the state with --rev instead.",
+  );
+}
+
+function spans(start: Point, end: Point, target: Target): boolean {
+  if (target.kind === "time") return start.timeMs <= target.timeMs && target.timeMs <= end.timeMs;
+  return target.kind === "latest" || (start.revision <= target.revision && target.revision <= end.revision);
+}
+
+/** Chooses the chain of one history that reaches the target with the shortest replay. */
+function chooseIn(history: History, target: Target): Choice | undefined {
+  const chains = history.filter(isRestorable);
+  if (target.kind === "latest") {
+    const chain = furthestChain(history);
+    const lastIndex = Math.max(...history.map((each) => each.lastIndex));
+    return chain?.restorable.lastIndex === lastIndex ? { chain, target } : undefined;
+  }
+  if (target.kind === "revision") {
+    const chain = chains.findLast(({ restorable }) => spans(restorable.start, restorable.end, target));
+    if (chain !== undefined) return { chain, target };
+    // Only a replay shows which revisions the entries after the last checkpoint create.
+    const possible = chains.findLast(
+      ({ restorable: { end, lastIndex } }) =>
+        target.revision > end.revision && target.revision - end.revision <= lastIndex - end.index,
+    );
+    return possible && { chain: possible, target };
+  }
+  const crossed = chooseFirstCrossing(history, target.timeMs);
+  if (crossed !== undefined) return crossed;
+  const next = chains.find(({ restorable: { start } }) =>
+    chains.some(({ restorable: { end } }) => isContinuedBy(end, start) && spans(end, start, target)),
+  );
+  return next && { chain: next, target: { kind: "revision", revision: next.restorable.start.revision } };
+}
+
+function ambiguous({ url }: Catalog, histories: readonly History[], target: Target): UsageError {
+  const options = histories.map((chains) => {
+    const { id, history, points } = chooseIn(chains, target)?.chain ?? chains.at(-1)!;
+    return `--chain ${id} for history ${describeHistory(history)}, up to ${pointText(points.at(-1)!)}`;
+  });
+  return new UsageError(
+    target.kind === "latest"
+      ? `${url} contains ${histories.length} histories, and ${doubtAboutNewest(histories)}, so the newest may lack the data that you want`
+      : `${url} contains ${targetText(target)} in ${histories.length} histories`,
+    `Choose one with ${options.join(", or ")}.`,
+  );
+}
+
+/** Explains why no chain reaches the target. `covering` is the history whose names span the target, if there is one. */
+function unreachable(
+  catalog: Catalog,
+  covering: History | undefined,
+  all: readonly History[],
+  target: Target,
+): Error {
+  const periods = (covering === undefined ? all : [covering]).flatMap(periodsOf);
+  const placeOf = (point: Point) => (target.kind === "revision" ? point.revision : point.timeMs);
+  const wanted =
+    target.kind === "latest" ? Infinity : target.kind === "time" ? target.timeMs : target.revision;
+  const before = periods.findLast(({ end }) => placeOf(end) < wanted)?.end;
+  const after = periods.find(({ start }) => placeOf(start) > wanted)?.start;
+  const nearest = [
+    before && `; the nearest earlier point is ${pointText(before)}`,
+    after && `; the nearest later point is revision ${after.revision} at ${startTimeText(after.timeMs)}`,
+  ].join("");
+  const prefix = `cannot restore ${targetText(target)} from ${catalog.url}`;
+  const broken = covering
+    ?.filter((chain) => namesTarget(chain, target))
+    .sort((left, right) => left.lastIndex - right.lastIndex)
+    .at(-1);
+  if (broken !== undefined)
+    return damaged(
+      `${prefix}: chain ${broken.id} is damaged: ${broken.damage ?? "its manifest is missing"}${nearest}`,
+    );
+  const place = before && after ? "in a gap of" : before ? "after the end of" : "before the start of";
+  return notFound(`${prefix}: it is ${place} the archive${nearest}`);
+}
+
+function targetText(target: Target): string {
+  if (target.kind === "latest") return "the latest point";
+  return target.kind === "time" ? `the time ${timeText(target.timeMs)}` : `revision ${target.revision}`;
+}
+
+function notFound(message: string): CommandError {
+  return new CommandError("NOT_FOUND", exitCode.notFound, message, STATUS_HINT);
+}

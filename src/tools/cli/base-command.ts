@@ -1,0 +1,295 @@
+/**
+ * Base classes of all commands. `BaseCommand` handles output, signals and cleanup; `ConnectedCommand` adds
+ * the connection flags and a client.
+ */
+
+import { setImmediate as nextLoopIteration } from "node:timers/promises";
+import { Command, type Interfaces } from "@oclif/core";
+import type { MetaStoreClient, MetaStoreError } from "../../client/index.ts";
+import { type ClientLibrary, securedLibrary } from "./cluster/further-clients.ts";
+import { withConnectionFlags } from "./contexts/forwarding.ts";
+import { resolveCluster } from "./contexts/selection.ts";
+import { toErrorReport } from "./errors/error-report.ts";
+import { type ExitCode, ExitWith, exitCode, exitSignals, outputError } from "./errors/exit-codes.ts";
+import { ExplainedError } from "./errors/explained-error.ts";
+import {
+  type CliConnectOptions,
+  type ConnectionFlagValues,
+  connectionFlags,
+  connectOptionsOf,
+  defaultFormat,
+  ignoredText,
+  type OutputFlagValues,
+  outputFlags,
+} from "./flags.ts";
+import { normalizeBooleanFlags, normalizePrefixFlag } from "./input/boolean-flags.ts";
+import { escapeNotice, parseKeyInput } from "./input/keys.ts";
+import { readInput } from "./input/stdin.ts";
+import { watchForReaderGone } from "./output/broken-pipe.ts";
+import { Output, wantsColor } from "./output/output.ts";
+
+/**
+ * A client that is connected to the cluster, together with the module of the client library. CLI commands
+ * import that module only when they connect, so that they start faster.
+ */
+export interface Connected {
+  readonly client: MetaStoreClient;
+  readonly library: ClientLibrary;
+  readonly timeoutMs: number;
+  /** The options that the client was created with, for commands that create more clients. */
+  readonly options: CliConnectOptions;
+}
+
+/**
+ * Base class of every command. It provides the output flags and runs `dispose()` after the command. Unless
+ * `isService` is set, it also stops the command on SIGINT, SIGTERM or SIGHUP. Errors propagate to `main()`,
+ * which prints them.
+ */
+export abstract class BaseCommand extends Command {
+  static override baseFlags: typeof outputFlags = outputFlags;
+  /**
+   * True for a long-running command, such as a server, that handles its own shutdown. The base class then
+   * does not stop the command on a signal or when stdout is closed.
+   */
+  static readonly isService: boolean = false;
+
+  /**
+   * If true, the command exits with code 0 when a write to stdout fails because the reader has closed the
+   * pipe. Set it for commands that only print. Other commands finish their work even if no process reads their
+   * output.
+   */
+  protected exitsOnBrokenPipe = false;
+  /** While true, SIGINT, SIGTERM and SIGHUP do not stop the command, because it handles them itself. */
+  protected handlesSignals = false;
+  /** The promise returned by `execute()`. It may still be pending after a signal has stopped the command. */
+  protected work: Promise<void> | undefined;
+  readonly #isOver = new AbortController();
+  #onReaderGone = (): void => undefined;
+
+  /**
+   * True once the command has finished or was interrupted. Calls that fail after that were cancelled locally,
+   * so their errors say nothing about the servers.
+   */
+  protected get isOver(): boolean {
+    return this.#isOver.signal.aborted;
+  }
+
+  protected abstract execute(): Promise<void>;
+
+  /** Rethrows an error of `execute()`. Unlike `catch()`, this runs before the command's resources are released. */
+  protected async explain(error: unknown): Promise<never> {
+    throw error;
+  }
+
+  /**
+   * Returns the connection flags, such as `--endpoints`, to add to the commands that an error hint suggests.
+   * Undefined if there are none to add.
+   */
+  protected flagsForHint(_error: unknown): ConnectionFlagValues | undefined {
+    return undefined;
+  }
+
+  /** Adds this command's connection flags, such as `--endpoints`, to the `metastore` commands that `text` suggests. */
+  hintFor(text: string, error?: unknown): string {
+    const flags = this.flagsForHint(error);
+    return flags === undefined ? text : withConnectionFlags(text, flags, process.env);
+  }
+
+  /** Releases the command's resources. Called and awaited after success, failure or interruption. */
+  protected async dispose(): Promise<void> {}
+
+  override async run(): Promise<void> {
+    const { isService } = this.constructor as typeof BaseCommand;
+    const isOver = this.#isOver.signal;
+    try {
+      this.work = this.execute().catch((error) => this.explain(error));
+      if (isService) await this.work;
+      else await Promise.race([this.work, this.#stdoutClosed(isOver), this.#signalled(isOver)]);
+    } finally {
+      this.#isOver.abort();
+      await this.dispose();
+    }
+  }
+
+  /**
+   * Makes the command exit when the reader of its stdout closes the pipe. On Linux, this is usually noticed
+   * without waiting for the next write. For commands that may be idle for a long time, such as `watch`.
+   */
+  protected async exitWhenPipeCloses(): Promise<void> {
+    this.exitsOnBrokenPipe = true;
+    await watchForReaderGone(this.#isOver.signal, () => this.#onReaderGone());
+  }
+
+  /**
+   * Runs this CLI command. Use this instead of the oclif framework's static `Command.run`, because that
+   * method would load the package configuration a second time.
+   */
+  start(): Promise<void> {
+    return this._run();
+  }
+
+  /**
+   * Does nothing. The default `init()` of the oclif CLI framework warns about deprecated commands and flags,
+   * and this CLI has none.
+   */
+  protected override async init(): Promise<void> {}
+
+  /** Rethrows the error, so that `main()` prints it and chooses the exit code instead of oclif. */
+  protected override async catch(error: Error): Promise<never> {
+    throw error;
+  }
+
+  protected override async parse<
+    F extends Interfaces.OutputFlags<Interfaces.FlagInput>,
+    B extends Interfaces.OutputFlags<Interfaces.FlagInput>,
+    A extends Interfaces.OutputArgs<Interfaces.ArgInput>,
+  >(options: Interfaces.Input<F, B, A>, argv = this.argv): Promise<Interfaces.ParserOutput<F, B, A>> {
+    const flags = { ...options.baseFlags, ...options.flags };
+    const parsed = await super.parse(options, normalizePrefixFlag(normalizeBooleanFlags(argv, flags), flags));
+    const args: Interfaces.ArgInput = options.args ?? {};
+    for (const token of parsed.raw) {
+      // Only the first word of a repeated argument has that argument's name.
+      const definition =
+        token.type === "flag" ? flags[token.flag] : (args[token.arg] ?? Object.values(args).at(-1));
+      if (definition?.parse === parseKeyInput)
+        this.noticeEscapes(token.input, parsed.flags as object as OutputFlagValues);
+    }
+    return parsed;
+  }
+
+  /** Tells the user if a key contains an escape, because etcdctl would take the same text literally. */
+  protected noticeEscapes(key: string, flags: OutputFlagValues): void {
+    const notice = escapeNotice(key);
+    if (notice === undefined) return;
+    const out = this.outputFor(flags);
+    if (!out.isJson) out.notice(notice);
+  }
+
+  protected outputFor(flags: OutputFlagValues): Output {
+    const isTerminal = process.stdout.isTTY === true;
+    const format = defaultFormat(flags.json ? "json" : flags.output, isTerminal, process.env);
+    const isColored = !flags["no-color"] && wantsColor(isTerminal, process.env);
+    return new Output({ format, isColored, isQuiet: flags.quiet }, process.stdout, process.stderr);
+  }
+
+  #stdoutClosed(isOver: AbortSignal): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#onReaderGone = resolve;
+      const onError = (error: NodeJS.ErrnoException): void => {
+        if (error.code !== "EPIPE") reject(outputError(error));
+        else if (this.exitsOnBrokenPipe) resolve();
+      };
+      process.stdout.on("error", onError);
+      isOver.addEventListener("abort", () => process.stdout.off("error", onError));
+    });
+  }
+
+  #signalled(isOver: AbortSignal): Promise<void> {
+    return new Promise((_, reject) => {
+      for (const [signal, code] of exitSignals) {
+        const onSignal = (): void => {
+          if (!this.handlesSignals) reject(new ExitWith(code));
+        };
+        process.on(signal, onSignal);
+        isOver.addEventListener("abort", () => process.off(signal, onSignal));
+      }
+    });
+  }
+}
+
+/** Base class of commands that connect to a cluster. */
+export abstract class ConnectedCommand extends BaseCommand {
+  static override baseFlags: typeof outputFlags & typeof connectionFlags = {
+    ...outputFlags,
+    ...connectionFlags,
+  };
+
+  /** The flags of the running `batch`. They apply to each of its commands that does not choose its own cluster. */
+  static batchFlags: ConnectionFlagValues = {};
+
+  #connected: Connected | undefined;
+  #flags: ConnectionFlagValues | undefined;
+  #ignoredVariables: readonly string[] = [];
+  /**
+   * Set by commands that read past revisions. If such a read fails because of a compaction, the error then
+   * names the oldest revision that is still available.
+   */
+  protected readsPastRevisions = false;
+
+  protected override flagsForHint(): ConnectionFlagValues | undefined {
+    return this.#flags;
+  }
+
+  /** Also names the variables whose credentials were not sent, if that can be the cause of the error. */
+  override hintFor(text: string, error?: unknown): string {
+    const hint = super.hintFor(text, error);
+    if (error === undefined || this.#ignoredVariables.length === 0) return hint;
+    const code = toErrorReport(error).exitCode;
+    if (code !== exitCode.forbidden && code !== exitCode.unavailable) return hint;
+    return `${hint.replace(/\.$/, "")}; ${ignoredText(this.#ignoredVariables)}`;
+  }
+
+  protected override async explain(error: unknown): Promise<never> {
+    if (!this.readsPastRevisions || this.#connected === undefined) throw error;
+    if ((error as MetaStoreError).etcdCode !== "compacted") throw error;
+    const { explainCompacted } = await import("./input/points.ts");
+    return explainCompacted(this.#connected.client, error as MetaStoreError);
+  }
+
+  /**
+   * Creates a client from the connection flags, the environment and the context. The client is closed when the command
+   * finishes. `extra` holds options that no flag sets.
+   * @throws UsageError if the connection flags are invalid.
+   */
+  protected async connect(flags: ConnectionFlagValues, extra: CliConnectOptions = {}): Promise<Connected> {
+    flags = withBatchFlags(flags);
+    this.#flags = flags;
+    const cluster = await resolveCluster(flags, process.env);
+    this.#ignoredVariables = cluster.ignored;
+    const options = { ...extra, ...(await connectOptionsOf(cluster, flags, readInput)) };
+    const library = securedLibrary(await import("../../client/index.ts"), options);
+    const client = library.connect(options);
+    this.#connected = { client, library, timeoutMs: options.timeoutMs, options };
+    return this.#connected;
+  }
+
+  /**
+   * Rethrows a CLI command's error with more detail. If a signal interrupted a write that may have been
+   * applied, the error says so. If the server was unreachable and a test connection finds the cause, the
+   * error includes that cause.
+   */
+  protected override async catch(error: Error & { readonly code?: string }): Promise<never> {
+    if (error instanceof ExitWith && this.work !== undefined) throw await interruptionError(error, this.work);
+    if (error.code !== "UNAVAILABLE" || this.#connected === undefined) throw error;
+    const { withDiagnosis } = await import("./errors/connection-diagnosis.ts");
+    throw await withDiagnosis(error, this.#connected);
+  }
+
+  protected override async dispose(): Promise<void> {
+    this.#connected?.client.destroy();
+  }
+}
+
+function withBatchFlags<F extends ConnectionFlagValues>(flags: F): F {
+  if ((flags.context ?? flags.endpoints ?? flags.config) !== undefined) return flags;
+  const inherited = Object.entries(ConnectedCommand.batchFlags).filter(
+    ([name]) => flags[name as keyof F] === undefined,
+  );
+  return { ...flags, ...Object.fromEntries(inherited) };
+}
+
+/**
+ * Returns the error to report for a CLI command that a signal interrupted. If the server may have applied an
+ * interrupted write, the error says so.
+ */
+async function interruptionError(end: ExitWith, work: Promise<void>): Promise<Error> {
+  const failed = work.then(
+    () => undefined,
+    (error: MetaStoreError | ExplainedError) => error,
+  );
+  const failure = await Promise.race([failed, nextLoopIteration(undefined)]);
+  const interrupted = { exitCode: end.exitCode as ExitCode, message: "interrupted" };
+  if (failure instanceof ExplainedError)
+    return new ExplainedError(failure.cause, { ...failure.explanation, ...interrupted });
+  return failure?.outcome === "unknown" ? new ExplainedError(failure, interrupted) : end;
+}

@@ -1,0 +1,89 @@
+/**
+ * Passes the connection flags of a CLI command, such as `--endpoints`, on to the commands that it suggests in
+ * hints or starts as child processes. A password in a flag is never passed on, but a child can inherit one
+ * from the environment.
+ */
+
+import { resolve } from "node:path";
+import { type Environment, environmentSetting } from "../../../lib/settings.ts";
+import type { ConnectionFlagValues } from "../flags.ts";
+import { shellWord } from "../output/escape.ts";
+import { resolveCluster } from "./selection.ts";
+
+/**
+ * Finds the commands in a hint that connect to a cluster, such as `metastore member list`, and captures them.
+ * It also matches quoted text, without capturing it, so that a command inside quotes is skipped.
+ */
+const suggestedCommand =
+  / '[^']*'|(?<![.\w/-])(metastore (?:(?:alarm|auth|cluster|leader|lease|member|quota|role|user) [a-z-]+|snapshot save|blame|compact|defrag|del|diff|doctor|du|edit|elect|export|get|history|import|lock|log|ls|put|resume|revert|rollback|txn|wait|watch))(?![\w,-]| --help)/g;
+
+/**
+ * Returns the connection flags as command-line arguments, such as `["--endpoints", "a:2379"]`. A password is
+ * left out.
+ */
+export function flagWords(flags: ConnectionFlagValues): string[] {
+  const { context, config, cacert, cert, key, timeout } = flags;
+  const values = {
+    context,
+    config,
+    endpoints: flags.endpoints?.join(","),
+    cacert,
+    cert,
+    key,
+    user: flags.user?.split(":")[0],
+    // The suggested command would wait for stdin without a prompt.
+    "password-file": flags["password-file"] === "-" ? undefined : flags["password-file"],
+    timeout,
+  };
+  const skipVerify = flags["insecure-skip-tls-verify"];
+  return [
+    ...Object.entries(values).flatMap(([name, value]) => (value ? [`--${name}`, value] : [])),
+    ...(skipVerify === undefined ? [] : [`--${skipVerify ? "" : "no-"}insecure-skip-tls-verify`]),
+    ...(flags["force-write"] ? ["--force-write"] : []),
+  ];
+}
+
+/**
+ * Adds the user's connection flags, such as `--endpoints`, to each `metastore` command in `text` that
+ * connects to a cluster.
+ */
+export function withConnectionFlags(
+  text: string,
+  flags: ConnectionFlagValues,
+  variables: Environment,
+): string {
+  // METASTORE_CONTEXT may be set only for this process, as in a batch. An ENDPOINTS variable takes precedence.
+  const inherited = environmentSetting(variables, "ENDPOINTS") ? undefined : variables["METASTORE_CONTEXT"];
+  const words = flagWords({ ...flags, context: flags.context === undefined ? inherited : flags.context });
+  return text.replace(suggestedCommand, (match, command?: string) =>
+    command === undefined ? match : [command, ...words.map(shellWord)].join(" "),
+  );
+}
+
+/**
+ * Returns the environment variables for a child process, so that `metastore` commands in it connect to the
+ * cluster that `flags` select. The user, password and timeout flags are not passed on, nor are the
+ * credentials of other clusters.
+ */
+export async function childEnvironment(
+  flags: ConnectionFlagValues,
+  variables: Environment,
+): Promise<Environment> {
+  const { context, config, endpoints, cacert, cert, key } = flags;
+  const { environment, name } = await resolveCluster(flags, variables);
+  // etcdctl in the child needs its variables. Only a context requires their removal, because ETCDCTL_ENDPOINTS overrides it.
+  const isEtcdctlKept = name === undefined || !variables["ETCDCTL_ENDPOINTS"];
+  const ofEtcdctl = Object.entries(variables).filter(
+    ([each]) => isEtcdctlKept && each.startsWith("ETCDCTL_"),
+  );
+  const given = Object.entries({
+    METASTORE_CONTEXT: context,
+    METASTORE_CONFIG: config && resolve(config),
+    METASTORE_ENDPOINTS: endpoints?.join(","),
+    METASTORE_CACERT: cacert && resolve(cacert),
+    METASTORE_CERT: cert && resolve(cert),
+    METASTORE_KEY: key && resolve(key),
+    METASTORE_INSECURE_SKIP_TLS_VERIFY: flags["insecure-skip-tls-verify"]?.toString(),
+  }).filter((entry): entry is [string, string] => Boolean(entry[1]));
+  return { ...environment, ...Object.fromEntries([...ofEtcdctl, ...given]) };
+}

@@ -1,0 +1,82 @@
+/**
+ * Code shared by the commands: base classes, flags, input parsing, output, errors and exit codes. See
+ * DESIGN.md.
+ */
+
+export { formatDuration, parseDuration } from "../../lib/settings.ts";
+export { countText, formatSize, hexId } from "../../lib/text/format.ts";
+export { BaseCommand, type Connected, ConnectedCommand } from "./base-command.ts";
+export { makeCertificates, parseOwner } from "./certs/certificate-directory.ts";
+export {
+  certificateHeaders,
+  certificateProblems,
+  certificateRecord,
+  certificateRow,
+  certificatesAt,
+} from "./certs/certificate-info.ts";
+export { exportCertificate } from "./certs/export-certificate.ts";
+export { revokeCertificates } from "./certs/revocation.ts";
+export { joinInstructions } from "./cluster/join-instructions.ts";
+export { type FoundLeader, findLeader } from "./cluster/leader.ts";
+export { checkMembers, type MemberHealth } from "./cluster/member-health.ts";
+export { findMember, hasStarted, memberLabel, parsePeerUrls, toMemberRecord } from "./cluster/members.ts";
+export {
+  alarmRecord,
+  alarmText,
+  type SnapshotSummary,
+  snapshotLine,
+  snapshotRecord,
+  snapshotRows,
+} from "./cluster/snapshot-summary.ts";
+export { requireSteady, retryFor, waitFlag, withNewClient } from "./cluster/waiting.ts";
+export { commandNotFound } from "./dispatch/command-not-found.ts";
+export type { PackageConfig } from "./dispatch/package-config.ts";
+export { showHelp } from "./dispatch/top-level-args.ts";
+export { isForbidden, isTooLarge, quorumHint } from "./errors/error-report.ts";
+export { CommandError, ExitWith, exitCode, exitCodeMeanings } from "./errors/exit-codes.ts";
+export { ExplainedError } from "./errors/explained-error.ts";
+export { type KeyUse, keyNotFound, looksLikePrefix, noticePrefix } from "./errors/prefix-hint.ts";
+export { tooLargeHint } from "./errors/request-errors.ts";
+export { noteFlag, toConnectOptionsFor } from "./flags.ts";
+export { readFileOnce, restartWithHeap } from "./heap-limit.ts";
+export {
+  parseSize,
+  parseWholeNumber,
+  type TargetFlags,
+  targetFlags,
+  toTarget,
+  wholeNumberFlag,
+} from "./input/key-range-flags.ts";
+export {
+  impliedPrefixFlag,
+  keyArg,
+  keyArgument,
+  keyFlag,
+  parseKey,
+  prefixArg,
+  prefixFlag,
+} from "./input/keys.ts";
+export { parseLeaseId } from "./input/lease-id.ts";
+export { newPasswordFlags, newPasswordOf } from "./input/new-password.ts";
+export { localTimeFlag, parseTime, pointFlags, resolveRevision, timeFlag, timeHelp } from "./input/points.ts";
+export { linesOfStdin, readInput, takeStdin } from "./input/stdin.ts";
+export { splitWords, withLineNumber } from "./input/txn-text.ts";
+export { MemberChangeCommand, memberArg } from "./member-command.ts";
+export { printAlarms } from "./output/alarm-printer.ts";
+export {
+  escapeControls,
+  keyText,
+  quotedKey,
+  shellFlag,
+  shellWord,
+  toJsonField,
+  toLine,
+  toText,
+} from "./output/escape.ts";
+export { type JsonRecord, toEventRecord, toPutRecord } from "./output/json-records.ts";
+export { type Output, wantsColor } from "./output/output.ts";
+export { programName, withProgramName } from "./program-name.ts";
+export { stopRequested } from "./signals.ts";
+export { stateDirectory } from "./state-directory.ts";
+export { notifySystemdReady } from "./systemd.ts";
+export { type ClusterLabel, currentCluster } from "./terminal/cluster-label.ts";

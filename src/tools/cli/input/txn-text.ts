@@ -1,0 +1,395 @@
+/**
+ * Converts etcdctl's text format for transactions to a transaction document, whose schema then validates the
+ * numbers, ids and ranges. Also splits the lines of `txn` and `batch` into words.
+ */
+
+import { isUtf8 } from "node:buffer";
+import { UsageError } from "../../../lib/errors.ts";
+import { keyEscape } from "../output/escape.ts";
+import { parseBooleanFlag } from "./boolean-flags.ts";
+
+/** Returns the revision for the value of an `--at` flag. */
+export type RevisionAt = (time: string) => number;
+
+/**
+ * Parses a transaction in etcdctl's text format: the comparisons, the success operations and the failure
+ * operations, in three blocks separated by empty lines. Missing blocks are empty.
+ * @throws UsageError with the number of the invalid line.
+ */
+export function parseTxnText(text: string, revisionAt?: RevisionAt): object {
+  const blocks: { line: string; number: number }[][] = [[]];
+  text.split(/\r?\n/).forEach((line, index) => {
+    if (/^[ \t]*$/.test(line)) blocks.push([]);
+    else blocks.at(-1)!.push({ line, number: index + 1 });
+  });
+  // Ignore empty lines after the last block.
+  while (blocks.length > 3 && blocks.at(-1)!.length === 0) blocks.pop();
+  if (blocks.length > 3) {
+    const extra = blocks.slice(3).find((block) => block.length > 0)!;
+    throw new UsageError(
+      `line ${extra[0]!.number}: a transaction has at most three blocks of lines, but an empty line starts another block here`,
+      "separate the comparisons, the success operations and the failure operations with one empty line each",
+    );
+  }
+  const [compare = [], success = [], failure = []] = blocks.map((block, index) =>
+    block.map(({ line, number }) =>
+      withLineNumber(number, () => (index === 0 ? parseCompare(line) : parseOperation(line, revisionAt))),
+    ),
+  );
+  return { if: compare, then: success, else: failure };
+}
+
+/**
+ * Calls `parse`. If it throws a UsageError, rethrows the error with the input's line number in front of the
+ * message.
+ */
+export function withLineNumber<T>(line: number, parse: () => T): T {
+  try {
+    return parse();
+  } catch (error) {
+    if (!(error instanceof UsageError)) throw error;
+    throw new UsageError(`line ${line}: ${error.message}`, error.hint);
+  }
+}
+
+const targets = new Map([
+  ["ver", "version"],
+  ["version", "version"],
+  ["c", "create"],
+  ["create", "create"],
+  ["m", "mod"],
+  ["mod", "mod"],
+  ["val", "value"],
+  ["value", "value"],
+  ["lease", "lease"],
+]);
+/** Matches a comparison. A closing parenthesis ends the key only outside quotes. */
+const compareLine =
+  /^[ \t]*(\w+)[ \t]*\(((?:"(?:[^"\\]|\\.)*"|'[^']*'|[^"')])*)\)[ \t]*(!=|=|<|>)(?!=)(.*)$/s;
+
+/**
+ * Parses one comparison, such as `mod("key") > "0"`.
+ * @throws UsageError if the line is not a valid comparison.
+ */
+export function parseCompare(line: string): object {
+  const match = compareLine.exec(line);
+  const target = targets.get(match?.[1]?.toLowerCase() ?? "");
+  if (!match || target === undefined) {
+    throw new UsageError(
+      `not a comparison: ${line}`,
+      'write a comparison such as mod("key") > "0"; instead of "mod" you can use "version", "create", "value" or "lease"',
+    );
+  }
+  if ([match[2]!, match[4]!].some((text) => /^[ \t]*`/.test(text)))
+    throw new UsageError(
+      `backquotes are not supported: ${line}`,
+      "put keys and values in single or double quotes",
+    );
+  const [key, ...moreKeys] = splitMarked(match[2]!, unquotedWord);
+  const [operand, ...moreOperands] = splitMarked(match[4]!, unquotedWord);
+  if (key === undefined || operand === undefined || moreKeys.length > 0 || moreOperands.length > 0) {
+    throw new UsageError(`not a comparison: ${line}`, "quote keys and values that contain spaces");
+  }
+  return { key: asKey(key), op: match[3], [target]: asText(operand) };
+}
+
+/**
+ * The flags of each transaction operation. A "switch" is boolean; a "value" flag takes the next word or the
+ * text after "=".
+ */
+const operationFlags = {
+  get: {
+    prefix: "switch",
+    "from-key": "switch",
+    range: "switch",
+    rev: "value",
+    at: "value",
+    limit: "value",
+    "keys-only": "switch",
+    keys: "switch",
+    "count-only": "switch",
+    count: "switch",
+  },
+  put: {
+    lease: "value",
+    "prev-kv": "switch",
+    prev: "switch",
+    "ignore-value": "switch",
+    "ignore-lease": "switch",
+  },
+  del: {
+    prefix: "switch",
+    "from-key": "switch",
+    "prev-kv": "switch",
+    prev: "switch",
+    range: "switch",
+    "range-end": "value",
+  },
+} as const;
+type OperationName = keyof typeof operationFlags;
+
+/**
+ * Parses one operation, such as `put key "a value" --lease 1f`, `get key --prefix` or `del a c --range`.
+ * Rejects `del a c`, which is a range for etcdctl but two keys for `metastore del`.
+ * @throws UsageError if the line is not a valid operation.
+ */
+export function parseOperation(line: string, revisionAt?: RevisionAt): object {
+  const [name, ...words] = splitMarked(line, unquotedWord);
+  if (name === undefined || !Object.hasOwn(operationFlags, name)) {
+    throw new UsageError(`not an operation: ${line}`, 'start the line with "get", "put" or "del"');
+  }
+  const { positional, flags } = splitFlags(name as OperationName, words);
+  const has = (...names: string[]): boolean => names.some((flag) => flags.has(flag));
+  const [key, second, ...rest] = positional;
+  if (key === undefined || rest.length > 0) {
+    throw new UsageError(`wrong number of arguments: ${line}`, "quote keys and values that contain spaces");
+  }
+  if (name === "put") {
+    if (second === undefined && !has("ignore-value"))
+      throw new UsageError(`missing value: ${line}`, "put KEY VALUE");
+    const put = {
+      key: asKey(key),
+      value: asText(second ?? ""),
+      lease: flags.get("lease"),
+      previous: has("prev", "prev-kv"),
+      ignoreValue: has("ignore-value"),
+      ignoreLease: has("ignore-lease"),
+    };
+    return { put };
+  }
+  if (name === "del" && second && !has("range")) {
+    throw new UsageError(
+      `this would delete the range between the two keys: ${line}`,
+      "to delete two keys, write one del for each; to delete the range, add --range",
+    );
+  }
+  if (has("range") ? second === undefined || has("range-end") : second !== undefined && has("range-end"))
+    throw new UsageError(`the range needs exactly one end: ${line}`, `${name} FIRST END --range`);
+  const end = second ?? flags.get("range-end");
+  const range = {
+    key: asKey(key),
+    rangeEnd: end && asKey(end),
+    prefix: has("prefix"),
+    fromKey: has("from-key"),
+  };
+  if (name === "del") return { delete: { ...range, previous: has("prev", "prev-kv") } };
+  const at = flags.get("at");
+  if (at !== undefined && has("rev"))
+    throw new UsageError(`--at and --rev cannot be used together: ${line}`, "remove one of them");
+  const get = {
+    ...range,
+    revision: at === undefined ? flags.get("rev") : revisionAt?.(at),
+    limit: flags.get("limit"),
+    keysOnly: has("keys", "keys-only"),
+    countOnly: has("count", "count-only"),
+  };
+  return { get };
+}
+
+function splitFlags(
+  name: OperationName,
+  words: readonly string[],
+): { positional: string[]; flags: Map<string, string> } {
+  const known: Readonly<Record<string, "switch" | "value">> = operationFlags[name];
+  const positional: string[] = [];
+  const flags = new Map<string, string>();
+  let areFlagsOver = false;
+  for (let index = 0; index < words.length; index++) {
+    const word = words[index]!;
+    const isNumberToPut = name === "put" && positional.length === 1 && /^-\.?\d/.test(word);
+    if (areFlagsOver || !word.startsWith("-") || word === "-" || isNumberToPut) {
+      positional.push(word);
+      continue;
+    }
+    if (word === "--") {
+      areFlagsOver = true;
+      continue;
+    }
+    if (!word.startsWith("--")) {
+      throw new UsageError(
+        `${name} has no flag ${word}`,
+        `use one of ${flagList(known)}; if a key or value starts with a dash, put "--" before it`,
+      );
+    }
+    const [flag, written] = splitOnce(word.slice(2), "=");
+    const inline = written?.replace(/^(["'])(.*)\1$/, "$2");
+    const kind = Object.hasOwn(known, flag) ? known[flag] : undefined;
+    if (kind === undefined)
+      throw new UsageError(`${name} has no flag --${flag}`, `use one of ${flagList(known)}`);
+    if (kind === "switch") {
+      if (inline === undefined || parseBooleanFlag(`--${flag}`, inline)) flags.set(flag, "true");
+      else flags.delete(flag);
+      continue;
+    }
+    const value = inline ?? words[++index];
+    if (value === undefined) throw new UsageError(`--${flag} requires a value`, `use --${flag}=VALUE`);
+    flags.set(flag, value);
+  }
+  return { positional, flags };
+}
+
+function splitOnce(text: string, separator: string): [string, string | undefined] {
+  const at = text.indexOf(separator);
+  return at < 0 ? [text, undefined] : [text.slice(0, at), text.slice(at + 1)];
+}
+
+function flagList(known: Readonly<Record<string, unknown>>): string {
+  return Object.keys(known)
+    .map((flag) => `--${flag}`)
+    .join(", ");
+}
+
+const simpleEscapes = new Map([
+  ["n", "\n"],
+  ["t", "\t"],
+  ["r", "\r"],
+  ["0", "\0"],
+  ["\\", "\\"],
+  ['"', '"'],
+]);
+
+/**
+ * Characters that separate words. Other white space, such as a no-break space, is part of a key. Newline is
+ * included because YAML block scalars end with one.
+ */
+const separators = " \t\n";
+
+/**
+ * Matches a word that does not start with a quote. etcdctl treats quotes inside such a word as ordinary
+ * characters, as in `put k {"a":1}`.
+ */
+const unquotedWord = /[^ \t\n"'][^ \t\n]*/y;
+
+/**
+ * Splits a line into words at unquoted spaces, tabs and newlines. Double quotes support the escapes \n, \t, \r, \0,
+ * \\, \", \x1b, \033 and \u00e9. Text in single quotes is literal, and `'it'\''s'` has an apostrophe, as in a shell.
+ * @throws UsageError for an unterminated quote or an unknown escape, and for a backslash in double quotes that a
+ *   key argument would decode a second time.
+ */
+export function splitWords(line: string): string[] {
+  const words = splitMarked(line);
+  if (words.some((word) => keyEscape.test(word.replaceAll("\\", "").replaceAll(mark(0x5c), "\\"))))
+    throw new UsageError(`ambiguous backslash in double quotes: ${line}`, "put the word in single quotes");
+  return words.map(asText);
+}
+
+/**
+ * Represents a backslash or a byte outside UTF-8 that an escape in double quotes stands for. Keys and values treat
+ * these differently. The mark is a lone surrogate, which valid input does not contain.
+ */
+const mark = (byte: number): string => String.fromCharCode(0xdc00 + byte);
+const marks = /[\udc00-\udcff]/gu;
+const markEscape = (marked: string): string => `\\x${(marked.charCodeAt(0) - 0xdc00).toString(16)}`;
+
+/** Converts a word to the notation of a key argument. */
+function asKey(word: string): string {
+  // Only a backslash that would start an escape needs one.
+  return word.replace(marks, (marked, at: number) =>
+    marked === mark(0x5c) && !keyEscape.test(`\\${word.slice(at + 1, at + 4)}`) ? "\\" : markEscape(marked),
+  );
+}
+
+function asText(word: string): string {
+  return word.replace(marks, (marked) => {
+    if (marked === mark(0x5c)) return "\\";
+    throw new UsageError(
+      `${markEscape(marked)} in double quotes is not part of a UTF-8 character`,
+      "put a binary key in single quotes, and a binary value in valueB64 or in a file",
+    );
+  });
+}
+
+/**
+ * Splits a line like {@link splitWords}, but leaves {@link mark}s in the words.
+ * @param literalWord - Matches the words whose inner quotes are kept. By default all quotes are removed, as
+ *   in a shell.
+ */
+function splitMarked(line: string, literalWord?: RegExp): string[] {
+  if (!line.isWellFormed())
+    throw new UsageError(
+      `the line is not valid Unicode: ${line}`,
+      "write the bytes of a binary key as \\xNN",
+    );
+  const words: string[] = [];
+  let word: string | undefined;
+  let quote: string | undefined;
+  for (let index = 0; index < line.length; index++) {
+    const character = line[index]!;
+    const whole =
+      word === undefined && literalWord !== undefined ? wordAt(line, index, literalWord) : undefined;
+    if (whole !== undefined) {
+      word = whole;
+      index += whole.length - 1;
+    } else if (quote !== undefined) {
+      if (character === quote) quote = undefined;
+      else if (character === "\\" && quote === '"') {
+        const found = escapeAt(line, index + 1);
+        word += found.text === "\\" ? mark(0x5c) : found.text;
+        index += found.length;
+      } else word += character;
+    } else if (literalWord === undefined && index > 0 && line.startsWith("'\\'", index - 1)) {
+      word += line[++index]!;
+    } else if (character === '"' || character === "'") {
+      quote = character;
+      word ??= "";
+    } else if (separators.includes(character)) {
+      if (word !== undefined) words.push(word);
+      word = undefined;
+    } else word = (word ?? "") + character;
+  }
+  if (quote !== undefined) throw new UsageError(`unterminated quote: ${line}`, `add the closing ${quote}`);
+  if (word !== undefined) words.push(word);
+  return words;
+}
+
+/**
+ * Returns the word that starts at position `index` of an input line, if the word matches the given regular
+ * expression. Throws if the word has an unbalanced quote. For example, in `del a" b"` the word `a"` is
+ * rejected, because the user probably meant to quote the space.
+ */
+function wordAt(line: string, index: number, literalWord: RegExp): string | undefined {
+  literalWord.lastIndex = index;
+  const word = literalWord.exec(line)?.[0];
+  const open = ['"', "'"].find((quote) => word !== undefined && word.split(quote).length % 2 === 0);
+  if (open === undefined) return word;
+  throw new UsageError(`unterminated quote: ${line}`, `put the whole word in quotes: ${word}`);
+}
+
+/**
+ * Matches a numeric escape for one character, such as \x1b, \033 or \u00e9. The \x and octal forms match only
+ * ASCII. etcdctl's eight-digit \U and the surrogates \ud800 to \udfff do not match.
+ */
+const numberedEscape = /^(?:x[0-7][\da-fA-F]|[01][0-7]{2}|u(?![dD][89a-fA-F])[\da-fA-F]{4})/;
+/**
+ * Matches a run of \xNN escapes for bytes of 0x80 and above. Except in a key, the bytes must be valid UTF-8,
+ * such as \xc2\x85.
+ */
+const highBytes = /^x[89a-fA-F][\da-fA-F](?:\\x[89a-fA-F][\da-fA-F])*/;
+
+/**
+ * Decodes the escape that follows a backslash. Returns its text and the number of input characters consumed.
+ */
+function escapeAt(line: string, index: number): { readonly text: string; readonly length: number } {
+  const next = line[index];
+  if (next === undefined)
+    throw new UsageError(`the line ends in a backslash: ${line}`, "use \\\\ for a literal backslash");
+  const code = numberedEscape.exec(line.slice(index, index + 5))?.[0];
+  if (code !== undefined) {
+    const number = /^\d/.test(code) ? Number.parseInt(code, 8) : Number.parseInt(code.slice(1), 16);
+    return { text: String.fromCharCode(number), length: code.length };
+  }
+  const run = highBytes.exec(line.slice(index))?.[0] ?? "";
+  const bytes = Buffer.from(run.replace(/\\?x/g, ""), "hex");
+  if (run !== "")
+    return {
+      text: isUtf8(bytes) ? bytes.toString("utf8") : [...bytes].map(mark).join(""),
+      length: run.length,
+    };
+  const written = /^\d{1,3}/.exec(line.slice(index))?.[0] ?? next;
+  const simple = simpleEscapes.get(written);
+  if (simple !== undefined) return { text: simple, length: 1 };
+  throw new UsageError(
+    `unknown escape \\${written} in double quotes: ${line}`,
+    'supported escapes are \\n, \\t, \\r, \\0 (use \\x00 before a digit), \\\\, \\", \\000 to \\177, \\xNN bytes that form UTF-8, and \\uNNNN; for a literal backslash use \\\\ or single quotes',
+  );
+}

@@ -1,0 +1,171 @@
+/** The CLI's entry point: finds and runs a command, reports any error, and flushes the output. */
+
+import { UsageError } from "../../lib/errors.ts";
+import { restoreBlockingMode } from "../../lib/node-internals.ts";
+import type { BaseCommand } from "./base-command.ts";
+import { type CommandTable, findCommand, hasHelpFlag } from "./dispatch/command-table.ts";
+import { PackageConfig, type PackageOptions } from "./dispatch/package-config.ts";
+import { handleTopLevelArgs } from "./dispatch/top-level-args.ts";
+import { formatErrorReport, toErrorJson, toErrorReport } from "./errors/error-report.ts";
+import { ExitWith, exitCode, exitSignals, outputError } from "./errors/exit-codes.ts";
+import { connectionFlags, formatOf, outputFlags } from "./flags.ts";
+import { LargerHeapNeeded, runInWorker } from "./heap-limit.ts";
+import { openedStdin } from "./input/stdin.ts";
+
+export type { CommandTable } from "./dispatch/command-table.ts";
+export type { PackageOptions } from "./dispatch/package-config.ts";
+
+/**
+ * Runs one command line and resolves with the exit code once all output is written. An error that the command
+ * throws is reported on stderr, as text or as one line of JSON if JSON output was requested.
+ */
+export async function main(
+  argv: readonly string[],
+  options: PackageOptions,
+  commands: CommandTable,
+): Promise<number> {
+  // oclif installs a listener that throws stdout errors as uncaught exceptions, which would bypass the error
+  // report.
+  process.stdout.removeAllListeners("error");
+  // A failed write must not crash the process. Errors on stdout are handled by the running command; errors on
+  // stderr cannot be reported.
+  for (const stream of [process.stdout, process.stderr]) stream.on("error", () => undefined);
+  const code = await runLine(argv, options, commands);
+  if (options.isWorker) return code;
+  const [signal] = exitSignals.find((each) => each[1] === code) ?? [];
+  if (signal !== undefined && signal !== "SIGINT") process.once("exit", () => exitWithSignal(signal));
+  return code;
+}
+
+/**
+ * Terminates the process with the signal that it received. systemd treats death by that signal as a clean
+ * stop, but not the equivalent exit code. Does nothing on Windows, where a process ends only with an exit code.
+ */
+export function exitWithSignal(signal: NodeJS.Signals): void {
+  if (process.platform === "win32") return;
+  for (const stream of [openedStdin(), process.stdout, process.stderr]) restoreBlockingMode(stream);
+  process.removeAllListeners(signal);
+  process.kill(process.pid, signal);
+}
+
+async function runLine(
+  given: readonly string[],
+  options: PackageOptions,
+  commands: CommandTable,
+): Promise<number> {
+  let code: number = exitCode.ok;
+  let argv: readonly string[] = [];
+  let command: BaseCommand | undefined;
+  try {
+    argv = commandFirst(given);
+    assertUtf8Args(argv);
+    command = await loadCommand(argv, options, commands);
+    await command?.start();
+  } catch (error) {
+    code =
+      error instanceof LargerHeapNeeded
+        ? await runInWorker(argv, error).catch((failure) => report(failure, argv))
+        : report(error, argv, command);
+  }
+  await Promise.all([flushed(process.stdout), flushed(process.stderr)]);
+  const lost = code === exitCode.ok ? stdoutError() : undefined;
+  return lost === undefined ? code : report(lost, argv);
+}
+
+/**
+ * Returns an error if writing to stdout failed, for example on a full disk. EPIPE is not an error, because
+ * the reader wanted no more output.
+ */
+function stdoutError(): Error | undefined {
+  const error = process.stdout.errored as NodeJS.ErrnoException | null;
+  return error === null || error.code === "EPIPE" ? undefined : outputError(error);
+}
+
+/**
+ * Rejects arguments that contain U+FFFD. Node replaces invalid UTF-8 in arguments with that character, which
+ * would make different keys equal.
+ */
+function assertUtf8Args(argv: readonly string[]): void {
+  const broken = argv.find((word) => word.includes("\ufffd"));
+  if (broken === undefined) return;
+  throw new UsageError(
+    `argument is not valid UTF-8 or contains the replacement character U+FFFD: ${JSON.stringify(broken)}`,
+    'pass a binary value with --file or on stdin, as in "metastore put KEY - < FILE"; write the bytes of a binary key as \\xNN',
+  );
+}
+
+/** Returns the command to run, or undefined if the arguments only requested help or the version. */
+async function loadCommand(
+  argv: readonly string[],
+  options: PackageOptions,
+  commands: CommandTable,
+): Promise<BaseCommand | undefined> {
+  const named = hasHelpFlag(argv) ? undefined : findCommand(commands, argv);
+  const found = named ?? (await handleTopLevelArgs(argv, options, commands));
+  if (found === undefined) return undefined;
+  const { default: Command } = await found.load();
+  const config = new PackageConfig(options, commands, (words) => runLine(words, options, commands));
+  return new Command(found.argv, config);
+}
+
+function report(error: unknown, argv: readonly string[], command?: BaseCommand): number {
+  if (error instanceof ExitWith) return error.exitCode;
+  const helpExit = exitOfHelp(error);
+  if (helpExit !== undefined) return helpExit;
+  const plain = toErrorReport(error);
+  const errorReport = { ...plain, hint: plain.hint && (command?.hintFor(plain.hint, error) ?? plain.hint) };
+  const format = formatOf(argv, process.stdout.isTTY === true, process.env);
+  const isJson = format === "json" || format === "jsonl";
+  process.stderr.write(isJson ? `${toErrorJson(errorReport)}\n` : formatErrorReport(errorReport));
+  return errorReport.exitCode;
+}
+
+/**
+ * Returns the exit code if `error` is the exit exception that oclif throws after printing some kinds of help.
+ */
+function exitOfHelp(error: unknown): number | undefined {
+  if (!(error instanceof Error) || (error as NodeJS.ErrnoException).code !== "EEXIT") return undefined;
+  return (error as Error & { oclif?: { exit?: number } }).oclif?.exit ?? exitCode.ok;
+}
+
+/** Resolves once all buffered output has been written, or the stream has failed. */
+function flushed(stream: NodeJS.WriteStream): Promise<void> {
+  return new Promise((resolve) => {
+    if (stream.destroyed || stream.writableLength === 0) {
+      resolve();
+      return;
+    }
+    stream.once("error", () => resolve());
+    stream.write("", () => resolve());
+  });
+}
+
+/**
+ * Moves global flags that precede the command behind it: `--endpoints a:1 get k` becomes `get k --endpoints
+ * a:1`. etcdctl accepts flags before the command, but oclif's parser does not.
+ */
+function commandFirst(argv: readonly string[]): readonly string[] {
+  if (argv[0]?.startsWith("-") !== true) return argv;
+  const takesValue = globalFlagArity();
+  let count = 0;
+  for (let word: string | undefined = argv[0]; word !== undefined; word = argv[count]) {
+    const flag = word.startsWith("--") ? word.replace(/=.*$/s, "") : word.slice(0, 2);
+    const hasValue = takesValue.get(flag);
+    if (hasValue === undefined) break;
+    count += hasValue && flag === word ? 2 : 1;
+  }
+  const words = argv.slice(count);
+  const end = words.includes("--") ? words.indexOf("--") : words.length;
+  return [...words.slice(0, end), ...argv.slice(0, count), ...words.slice(end)];
+}
+
+/** Maps every spelling of the global flags to whether the flag takes a value. */
+function globalFlagArity(): ReadonlyMap<string, boolean> {
+  const flags = Object.entries({ ...outputFlags, ...connectionFlags });
+  return new Map(
+    flags.flatMap(([name, { type, char, charAliases = [], aliases = [] }]) => [
+      ...[name, ...aliases].map((long) => [`--${long}`, type === "option"] as const),
+      ...[char, ...charAliases].map((short) => [`-${short}`, type === "option"] as const),
+    ]),
+  );
+}

@@ -1,0 +1,48 @@
+/** Shared code of `member remove`, `member promote` and `member update`. */
+
+import { Args } from "@oclif/core";
+import type { Member, MemberList } from "../../client/index.ts";
+import { hexId } from "../../lib/text/format.ts";
+import { type Connected, ConnectedCommand } from "./base-command.ts";
+import { findMember, toMemberRecord } from "./cluster/members.ts";
+import type { ConnectionFlagValues, OutputFlagValues } from "./flags.ts";
+
+export const memberArg = Args.string({
+  required: true,
+  ignoreStdin: true,
+  description: "Member name or hexadecimal id.",
+});
+
+/** Base class of commands that change one member and print a confirmation. */
+export abstract class MemberChangeCommand extends ConnectedCommand {
+  /**
+   * Looks up a cluster member, calls `change` to remove, promote or update it, and prints a confirmation.
+   *
+   * @param text - The member's name or id, as given by the user.
+   * @param participle - The words for the confirmation, such as "removed from" in "Member 1 removed from
+   *   cluster 2".
+   */
+  protected async change(
+    flags: ConnectionFlagValues & OutputFlagValues,
+    text: string,
+    participle: string,
+    change: (cluster: Connected["client"]["cluster"], member: Member) => Promise<MemberList>,
+  ): Promise<void> {
+    const out = this.outputFor(flags);
+    const { client } = await this.connect(flags);
+    const { members } = await client.cluster.memberList();
+    const member = findMember(members, text);
+    const changed = await change(client.cluster, member);
+    const clusterId = hexId(changed.header.clusterId);
+    if (out.isJson) {
+      const now = changed.members.find(({ id }) => id === member.id) ?? member;
+      await out.json({
+        clusterId,
+        member: toMemberRecord(now),
+        members: changed.members.map(toMemberRecord),
+      });
+      return;
+    }
+    await out.line(`Member ${hexId(member.id)} ${participle} cluster ${clusterId}`);
+  }
+}

@@ -1,0 +1,36 @@
+/** Formats the author, time and note of a change. Clients choose names and notes, so both are always escaped. */
+
+import type { JsonStamp } from "../../../lib/api/stamp.ts";
+import { escapeControls, toLine } from "./escape.ts";
+
+/** Returns the author on one line, or "-" if the author is unknown. */
+export function authorText({ author, authorKind }: JsonStamp): string {
+  if (authorKind === undefined) return "-";
+  return author === undefined ? `(${authorKind})` : escaped(author);
+}
+
+/** Returns the note on one line, or "" if there is none. */
+export function noteText({ note = "" }: JsonStamp): string {
+  return escaped(note);
+}
+
+/** Returns the time to the second, which is its accuracy, or "-" if the time is unknown. */
+export function timeText({ time }: JsonStamp): string {
+  return time?.replace(/\.\d+Z$/, "Z") ?? "-";
+}
+
+/** Returns a phrase such as `by alice: OPS-112`, or "" if the author is unknown. */
+export function byText(stamp: JsonStamp): string {
+  if (stamp.authorKind === undefined) return "";
+  return `by ${authorText(stamp)}${stamp.note === undefined ? "" : `: ${noteText(stamp)}`}`;
+}
+
+/** Returns a line such as `revision 7 at 2026-01-31T09:00:00Z by alice: OPS-112`, without the unknown parts. */
+export function revisionText(revision: number, stamp: JsonStamp): string {
+  const time = stamp.time && `at ${timeText(stamp)}`;
+  return [`revision ${revision}`, time, byText(stamp)].filter(Boolean).join(" ");
+}
+
+function escaped(text: string): string {
+  return escapeControls(toLine(Buffer.from(text)));
+}

@@ -1,0 +1,299 @@
+/**
+ * Keeps a confirmed plan on disk until it is complete, so that `resume` can finish it even after SIGKILL. The file
+ * has one JSON document per line: the header, the steps, and then the entries of the journal. It contains values,
+ * so only its owner can read it. If they are from an encrypted archive, the steps are encrypted too.
+ */
+
+import { createHmac } from "node:crypto";
+import {
+  closeSync,
+  createReadStream,
+  fstatSync,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { UsageError } from "../../lib/errors.ts";
+import { type FileCipher, newFileCipher } from "../../lib/fs/file-cipher.ts";
+import { secretBytes } from "../../lib/secure-random.ts";
+import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
+import { stateDirectory } from "../cli/state-directory.ts";
+import { Journal, type JournalEntry } from "./journal.ts";
+import { Plan, type PlanBase } from "./plan.ts";
+import type { Spool } from "./spool.ts";
+
+const FORMAT = "metastore plan 1";
+const fileName = /^metastore-\w+-[0-9a-f]+\.plan$/;
+/** The steps are written in chunks of about this many characters. */
+const CHUNK_LENGTH = 65_536;
+
+/** What a command says about its plan. */
+export interface PlanPurpose {
+  /** The name of the command, such as "revert". */
+  readonly command: string;
+  /** The note of the writes. */
+  readonly note: string;
+  /** The namespace of the context, or "". */
+  readonly namespace: string;
+}
+
+/** The secret key of an archive, from which the key of a plan is derived. */
+export interface PlanSecret {
+  readonly secret: string;
+  /** The file that has the secret. */
+  readonly file: string;
+}
+
+/** How the steps of a plan are encrypted. `check` shows whether a secret is the right one. */
+interface Encryption {
+  readonly file: string;
+  readonly salt: string;
+  readonly check: string;
+}
+
+interface Header extends PlanPurpose, PlanBase {
+  readonly format: typeof FORMAT;
+  readonly time: string;
+  readonly length: number;
+  readonly unchanged: number;
+  readonly encryption: Encryption | undefined;
+}
+
+/** Names the process that writes the plan. The ID is 0 once that process has stopped. */
+interface Owner {
+  readonly pid: number;
+}
+
+/** The open file of a plan. It receives every further entry of the journal. */
+export class PlanFile {
+  readonly path: string;
+  /** True if this process has made the plan, and false if it resumes it. */
+  readonly isNew: boolean;
+  #descriptor: number;
+
+  private constructor(path: string, descriptor: number, isNew: boolean) {
+    this.isNew = isNew;
+    this.path = path;
+    this.#descriptor = descriptor;
+  }
+
+  /** Saves a plan in the user's state directory or, if that is not writable, in the temporary directory. */
+  static create(journal: Journal, purpose: PlanPurpose, secret?: PlanSecret): PlanFile {
+    const name = `metastore-${purpose.command}-${secretBytes(6).toString("hex")}.plan`;
+    let failure: unknown;
+    for (const directory of planDirectories()) {
+      let file: PlanFile | undefined;
+      try {
+        mkdirSync(directory, { recursive: true, mode: 0o700 });
+        const path = join(directory, name);
+        file = new PlanFile(path, openSync(path, "ax", 0o600), true);
+        file.#save(journal.plan, purpose, secret);
+        return file.#follow(journal);
+      } catch (error) {
+        failure ??= error;
+        file?.remove();
+      }
+    }
+    throw storageError(failure);
+  }
+
+  /**
+   * Reads a saved plan and its journal.
+   * @param secretsIn - Returns the candidates for the secret of an encrypted plan, given the file that had it.
+   * @throws UsageError if the file is missing, incomplete, not a plan, or owned by another user.
+   */
+  static async load(path: string, spool: Spool, secretsIn = async (_file: string): Promise<string[]> => []) {
+    const lines = linesOf(path);
+    const header = await headerOf(path, lines);
+    const { clusterId, historyId, revision } = header;
+    const plan = new Plan(spool, { clusterId, historyId, revision });
+    plan.counts.unchanged = header.unchanged;
+    const { encryption } = header;
+    const cipher = encryption && cipherFor(encryption, await secretsIn(encryption.file), path);
+    let position = 0;
+    while (plan.length < header.length) {
+      const line = (await lines.next()).value ?? "";
+      const bytes = cipher?.(Buffer.from(line, "base64"), position);
+      position += bytes?.length ?? 0;
+      const step = parse(bytes ?? line);
+      if (step === undefined) {
+        const hint = "nothing was written from it; delete the file, and run the command again";
+        throw new UsageError(`the plan ${path} is incomplete`, hint);
+      }
+      plan.addStep(step);
+    }
+    const journal = new Journal(plan);
+    let pid = 0;
+    for await (const line of lines) {
+      // A line that was cut off had no effect, because each line is written before the next request.
+      const entry: JournalEntry | Owner | undefined = parse(line);
+      if (entry !== undefined && "pid" in entry) ({ pid } = entry);
+      else if (entry !== undefined) journal.record(entry);
+    }
+    const open = (): PlanFile => new PlanFile(path, openSync(path, "a"), false).#follow(journal);
+    return { header, journal, ownerPid: isRunning(pid) ? pid : undefined, open };
+  }
+
+  /** Closes the file and keeps it for `resume`. */
+  close(): void {
+    if (this.#descriptor < 0) return;
+    try {
+      this.#append({ pid: 0 });
+    } catch {
+      // `resume` also notices that this process has exited.
+    }
+    closeSync(this.#descriptor);
+    this.#descriptor = -1;
+  }
+
+  remove(): void {
+    this.close();
+    rmSync(this.path, { force: true });
+  }
+
+  #save(plan: Plan, purpose: PlanPurpose, secret: PlanSecret | undefined): void {
+    const { length, base, counts } = plan;
+    const time = new Date().toISOString();
+    const salt = secretBytes(16).toString("hex");
+    const encryption = secret && {
+      file: secret.file,
+      salt,
+      check: derive(secret.secret, salt, "check").toString("hex"),
+    };
+    const cipher = encryption && cipherFor(encryption, [secret.secret], this.path);
+    const header: Header = {
+      format: FORMAT,
+      ...purpose,
+      ...base,
+      time,
+      length,
+      unchanged: counts.unchanged,
+      encryption,
+    };
+    let position = 0;
+    let chunk = JSON.stringify(header);
+    for (const { index: _, ...step } of plan) {
+      const line = JSON.stringify(step);
+      const bytes = cipher?.(Buffer.from(line), position);
+      position += bytes?.length ?? 0;
+      chunk += `\n${bytes?.toString("base64") ?? line}`;
+      if (chunk.length < CHUNK_LENGTH) continue;
+      writeFileSync(this.#descriptor, chunk);
+      chunk = "";
+    }
+    writeFileSync(this.#descriptor, chunk);
+    // After a compaction, the file is the only copy of the values to restore.
+    fsyncSync(this.#descriptor);
+  }
+
+  #follow(journal: Journal): this {
+    this.#append({ pid: process.pid });
+    journal.onEntry = (entry) => this.#append(entry);
+    return this;
+  }
+
+  /** Starts with the line break, so that a line that was cut off does not spoil the next one. */
+  #append(entry: JournalEntry | Owner): void {
+    try {
+      writeFileSync(this.#descriptor, `\n${JSON.stringify(entry)}`);
+    } catch (error) {
+      throw storageError(error);
+    }
+  }
+}
+
+/** Returns the saved plans of this user, oldest first. */
+export async function listPlans(): Promise<(Header & { readonly path: string })[]> {
+  const plans = [];
+  for (const directory of planDirectories()) {
+    for (const name of namesIn(directory).filter((each) => fileName.test(each))) {
+      const path = join(directory, name);
+      const lines = linesOf(path);
+      const header = await headerOf(path, lines).catch(() => undefined);
+      await lines.return();
+      if (header !== undefined) plans.push({ ...header, path });
+    }
+  }
+  return plans.sort((left, right) => left.time.localeCompare(right.time));
+}
+
+function derive(secret: string, salt: string, purpose: "key" | "check"): Buffer {
+  return createHmac("sha256", secret).update(`${FORMAT} ${purpose} ${salt}`).digest();
+}
+
+function cipherFor({ salt, check }: Encryption, secrets: readonly string[], path: string): FileCipher {
+  const secret = secrets.find((each) => derive(each, salt, "check").toString("hex") === check);
+  if (secret !== undefined) return newFileCipher(derive(secret, salt, "key"));
+  throw new UsageError(
+    `the plan ${path} is encrypted with another key`,
+    "add --identity with the file that the original command used for the archive",
+  );
+}
+
+function planDirectories(): string[] {
+  const state = stateDirectory(process.env);
+  return state === undefined ? [tmpdir()] : [join(state, "plans"), tmpdir()];
+}
+
+function namesIn(directory: string): string[] {
+  try {
+    return readdirSync(directory);
+  } catch {
+    return [];
+  }
+}
+
+async function* linesOf(path: string): AsyncGenerator<string, void> {
+  const fd = openSync(path, "r");
+  const input = createReadStream(path, { fd });
+  try {
+    // Anyone can put a file into the temporary directory.
+    const { uid } = fstatSync(fd);
+    if (uid !== (process.getuid?.() ?? uid)) throw new Error("it belongs to another user");
+    yield* createInterface({ input, crlfDelay: Number.POSITIVE_INFINITY });
+  } finally {
+    input.destroy();
+  }
+}
+
+async function headerOf(path: string, lines: AsyncGenerator<string, void>): Promise<Header> {
+  const hint = '"metastore resume" lists the saved plans; a plan is deleted when it is complete';
+  const first = await lines.next().catch((error: Error) => {
+    throw new UsageError(`cannot read the plan ${path}: ${error.message}`, hint);
+  });
+  const header = parse(first.value);
+  if (header?.format === FORMAT) return header;
+  throw new UsageError(`${path} is not a plan that this version of MetaStore can read`, hint);
+}
+
+function parse(line: unknown) {
+  try {
+    return JSON.parse(String(line));
+  } catch {
+    return undefined;
+  }
+}
+
+function isRunning(pid: number): boolean {
+  try {
+    return pid !== 0 && pid !== process.pid && process.kill(pid, 0);
+  } catch {
+    return false;
+  }
+}
+
+function storageError(cause: unknown): CommandError {
+  const hint = "set XDG_STATE_HOME to a writable directory with enough free space";
+  return new CommandError(
+    "ERROR",
+    exitCode.runtime,
+    `cannot save the plan: ${(cause as Error).message}`,
+    hint,
+  );
+}

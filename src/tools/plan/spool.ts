@@ -1,0 +1,179 @@
+/** Temporary storage on disk, so that the input of an import and a plan need not fit in memory. */
+
+import { closeSync, openSync, readSync, unlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type ByteString, compare } from "../../lib/bytes.ts";
+import { type FileCipher, newFileCipher } from "../../lib/fs/file-cipher.ts";
+import { secretBytes } from "../../lib/secure-random.ts";
+import { CommandError, exitCode } from "../cli/errors/exit-codes.ts";
+
+/**
+ * Bytes that are buffered before a write to the temporary file. A {@link SpooledList} stores its items
+ * in that file in blocks of about the same size.
+ */
+const BLOCK_BYTES = 32_768;
+
+/** A {@link SortedList} sorts about `RUN_BYTES` in memory. An item counts as its size plus `ITEM_OVERHEAD_BYTES`. */
+const RUN_BYTES = 8 * 1024 * 1024;
+const ITEM_OVERHEAD_BYTES = 200;
+
+/** The offset and length of some bytes in a {@link Spool}. */
+export type Extent = readonly [offset: number, length: number];
+
+/** An append-only temporary file. It is unlinked as soon as it is open, so that a crash leaves no data behind. */
+export class Spool {
+  #descriptor: number;
+  #pending: Buffer[] = [];
+  #writtenBytes = 0;
+  #sizeBytes = 0;
+
+  readonly #cipher: FileCipher | undefined;
+
+  /** @param options - `isEncrypted` is for data that is otherwise stored only with encryption. It slows down reads. */
+  constructor({ isEncrypted = false } = {}) {
+    this.#cipher = isEncrypted ? newFileCipher() : undefined;
+    const path = join(tmpdir(), `metastore-spool-${secretBytes(16).toString("hex")}`);
+    this.#descriptor = explained(() => openSync(path, "wx+", 0o600));
+    unlinkSync(path);
+  }
+
+  append(bytes: Buffer): Extent {
+    const extent = [this.#sizeBytes, bytes.length] as const;
+    if (bytes.length > 0) this.#pending.push(bytes);
+    this.#sizeBytes += bytes.length;
+    if (this.#sizeBytes - this.#writtenBytes >= BLOCK_BYTES) this.flush();
+    return extent;
+  }
+
+  flush(): void {
+    const bytes = Buffer.concat(this.#pending);
+    explained(() => writeFileSync(this.#descriptor, this.#cipher?.(bytes, this.#writtenBytes) ?? bytes));
+    this.#pending = [];
+    this.#writtenBytes = this.#sizeBytes;
+  }
+
+  read([offset, length]: Extent): Buffer {
+    if (offset + length > this.#writtenBytes) this.flush();
+    const bytes = Buffer.allocUnsafe(length);
+    explained(() => {
+      if (readSync(this.#descriptor, bytes, 0, length, offset) < length)
+        throw new Error("the file is truncated");
+    });
+    return this.#cipher?.(bytes, offset) ?? bytes;
+  }
+
+  close(): void {
+    closeSync(this.#descriptor);
+    // An interrupted command may still be running, and must not use a number that now belongs to another file.
+    this.#descriptor = -1;
+  }
+}
+
+function explained<T>(action: () => T): T {
+  try {
+    return action();
+  } catch (error) {
+    const message = `cannot use a temporary file in ${tmpdir()}: ${(error as Error).message}`;
+    throw new CommandError(
+      "ERROR",
+      exitCode.runtime,
+      message,
+      "set TMPDIR to a directory with enough free space",
+    );
+  }
+}
+
+/**
+ * An append-only list that keeps its items as blocks of JSON in a temporary file ({@link Spool}), to save
+ * memory.
+ */
+export class SpooledList<T> implements Iterable<T> {
+  readonly #spool: Spool;
+  readonly #blocks: Extent[] = [];
+  /**
+   * The JSON text of the newest list items, which are not in the temporary file yet. A comma follows each
+   * item.
+   */
+  #tail = "";
+
+  constructor(spool: Spool) {
+    this.#spool = spool;
+  }
+
+  push(item: T): void {
+    this.#tail += `${JSON.stringify(item)},`;
+    if (this.#tail.length < BLOCK_BYTES) return;
+    this.#blocks.push(this.#spool.append(Buffer.from(this.#tail)));
+    this.#tail = "";
+  }
+
+  *[Symbol.iterator](): Generator<T> {
+    const itemsOf = (text: string): T[] => JSON.parse(`[${text.slice(0, -1)}]`);
+    for (const block of this.#blocks) yield* itemsOf(this.#spool.read(block).toString());
+    yield* itemsOf(this.#tail);
+  }
+}
+
+interface Keyed {
+  readonly key: ByteString;
+}
+
+/** A list that returns its items in key order, by an external merge sort. Equal keys keep their order. */
+export class SortedList<T extends Keyed> implements Iterable<T> {
+  readonly #spool: Spool;
+  readonly #runs: SpooledList<T>[] = [];
+  #unsorted: T[] = [];
+  #unsortedBytes = 0;
+
+  constructor(spool: Spool) {
+    this.#spool = spool;
+  }
+
+  /** @param valueBytes - The size of the values that the item holds besides its key. */
+  push(item: T, valueBytes = 0): void {
+    this.#unsorted.push(item);
+    this.#unsortedBytes += item.key.length + valueBytes + ITEM_OVERHEAD_BYTES;
+    if (this.#unsortedBytes >= RUN_BYTES) this.#endRun();
+  }
+
+  /** Moves the items that are in memory to the file, and returns the list. */
+  closed(): this {
+    this.#endRun();
+    return this;
+  }
+
+  [Symbol.iterator](): Generator<T> {
+    this.#endRun();
+    return merged(this.#runs);
+  }
+
+  #endRun(): void {
+    if (this.#unsorted.length === 0) return;
+    const run = new SpooledList<T>(this.#spool);
+    for (const each of this.#unsorted.sort((left, right) => compare(left.key, right.key))) run.push(each);
+    this.#runs.push(run);
+    this.#unsorted = [];
+    this.#unsortedBytes = 0;
+  }
+}
+
+/**
+ * Merges lists that are each sorted by key into one sorted sequence. Among equal keys, those of earlier lists
+ * come first.
+ */
+export function* merged<T extends Keyed>(runs: readonly Iterable<T>[]): Generator<T> {
+  if (runs.length <= 1) return yield* runs[0] ?? [];
+  const left = merged(runs.slice(0, runs.length >> 1));
+  let head = left.next();
+  for (const each of merged(runs.slice(runs.length >> 1))) {
+    for (; !head.done && head.value.key <= each.key; head = left.next()) yield head.value;
+    yield each;
+  }
+  for (; !head.done; head = left.next()) yield head.value;
+}
+
+/** Yields the items of a list that pass a test, without loading the list into memory. */
+export function* filter<T>(items: Iterable<T>, isKept: (item: T) => boolean): Generator<T> {
+  for (const item of items) if (isKept(item)) yield item;
+}

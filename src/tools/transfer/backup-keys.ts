@@ -1,0 +1,79 @@
+/** Finds the keys that `export --snapshot` writes. It sorts on disk, so that they need not fit in memory. */
+
+import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
+import { type Extent, SortedList, type Spool } from "../plan/index.ts";
+import type { ExportedKey } from "./formats/entry.ts";
+
+/** A version of a key in a backup. */
+export interface BackupRecord {
+  readonly key: ByteString;
+  readonly value: ByteString;
+  readonly createRevision: number;
+  readonly modRevision: number;
+  readonly version: number;
+  readonly lease: bigint;
+  readonly tombstone: boolean;
+}
+
+interface SpooledRecord extends Omit<BackupRecord, "value" | "lease"> {
+  readonly value: Extent;
+  readonly lease: string;
+}
+
+export interface BackupSelection {
+  /** The prefix that the keys have in the backup and lack in the result. */
+  readonly namespace: string;
+  readonly prefix: Buffer;
+  /** The revision at which to read, or undefined for that of the backup. */
+  readonly revision: number | undefined;
+}
+
+/** Receives all records of a backup, oldest first, and then yields the selected keys in byte order. */
+export class BackupKeys implements Iterable<ExportedKey> {
+  readonly #spool: Spool;
+  readonly #records: SortedList<SpooledRecord>;
+  readonly #namespaceBytes: number;
+  readonly #start: ByteString;
+  readonly #revision: number;
+
+  constructor(spool: Spool, { namespace, prefix, revision }: BackupSelection) {
+    this.#spool = spool;
+    this.#records = new SortedList(spool);
+    this.#namespaceBytes = Buffer.byteLength(namespace);
+    this.#start = fromBytes(Buffer.concat([Buffer.from(namespace), prefix]));
+    this.#revision = revision ?? Number.POSITIVE_INFINITY;
+  }
+
+  add({ key, value, createRevision, modRevision, version, lease, tombstone }: BackupRecord): void {
+    if (modRevision > this.#revision || !key.startsWith(this.#start)) return;
+    this.#records.push({
+      // A copy, because a slice would keep the whole page of the backup in memory.
+      key: fromBytes(toBytes(key).subarray(this.#namespaceBytes)),
+      value: this.#spool.append(toBytes(value)),
+      createRevision,
+      modRevision,
+      version,
+      lease: String(lease),
+      tombstone,
+    });
+  }
+
+  *[Symbol.iterator](): Generator<ExportedKey> {
+    // The sort keeps the order of a key's versions, so the last one is the newest.
+    let newest: SpooledRecord | undefined;
+    for (const record of this.#records) {
+      if (newest?.tombstone === false && newest.key !== record.key) yield this.#load(newest);
+      newest = record;
+    }
+    if (newest?.tombstone === false) yield this.#load(newest);
+  }
+
+  #load(record: SpooledRecord): ExportedKey {
+    return {
+      ...record,
+      key: toBytes(record.key),
+      value: this.#spool.read(record.value),
+      lease: BigInt(record.lease),
+    };
+  }
+}

@@ -1,0 +1,237 @@
+/** The JSON formats: JSON Lines, an object of keys and values, and the output of `get -o json`. */
+
+import { isUtf8 } from "node:buffer";
+import { UsageError } from "../../../lib/errors.ts";
+import { parseJson } from "../../../lib/json.ts";
+import { hexId } from "../../../lib/text/format.ts";
+import { escapeJsonControls } from "../../cli/output/escape.ts";
+import { type JsonRecord, toPutRecord } from "../../cli/output/json-records.ts";
+import { inputError } from "../../plan/index.ts";
+import {
+  assertEntrySize,
+  base64Bytes,
+  type Entry,
+  type EntrySink,
+  type Format,
+  forEachLine,
+  keyText,
+  readSource,
+  textBytes,
+} from "./entry.ts";
+import {
+  consulReader,
+  type ElementReader,
+  etcdReader,
+  foreignFieldHint,
+  isStrippedEtcdRecord,
+} from "./foreign.ts";
+import { splitJson } from "./json-splitter.ts";
+import { isTokenLike, toSourceToken } from "./source.ts";
+
+/**
+ * The JSON Lines format of `export` and `import`: one key per line, as `get -o jsonl` prints it, and its
+ * source token. Every line but the last has `"more": true`, so that `import` can detect a truncated file.
+ */
+export const jsonLines: Format = {
+  opening: () => "",
+  separator: "\n",
+  closing: "\n",
+  recordsLeases: true,
+  recordsSource: true,
+  write: (kv, { point, isLast }) =>
+    toJson({ ...toPutRecord(kv, { hasMore: !isLast }), source: toSourceToken(point, kv) }),
+  read: readRecords,
+};
+
+/**
+ * The JSON format of `export` and `import`: one object that maps each key to its value. `import` also accepts
+ * a range response with a `kvs` array, and Consul's export.
+ */
+export const jsonObject: Format = {
+  opening: () => "{\n",
+  separator: ",\n",
+  closing: "\n}\n",
+  recordsLeases: false,
+  recordsSource: false,
+  write: ({ key, value }) => `  ${toJson(keyText(key))}: ${toJson(toMappedValue(value))}`,
+  read: readDocument,
+};
+
+/**
+ * Encodes a value for a JSON or YAML export: as a string, or as base64 in `{valueB64}` if it is not UTF-8.
+ */
+export function toMappedValue(value: Buffer): string | JsonRecord {
+  return isUtf8(value) ? value.toString() : { valueB64: value.toString("base64") };
+}
+
+/**
+ * Converts one field of an imported JSON or YAML object to a key and its value. The field's value is a
+ * string, or base64 in `{valueB64}`, as {@link toMappedValue} writes it.
+ */
+export function fromMapping(name: unknown, value: unknown, line: number): Entry {
+  const key = textBytes(name, "the key", line);
+  const what = `the value of ${JSON.stringify(name)}`;
+  const isBinary = isObject(value) && Object.keys(value).join() === "valueB64";
+  const bytes = isBinary ? base64Bytes(value["valueB64"], what, line) : textBytes(value, what, line);
+  return { key, value: bytes, origin: line };
+}
+
+async function readRecords(chunks: AsyncIterable<Buffer>, sink: EntrySink): Promise<void> {
+  const records = recordReader(sink);
+  let pending = "";
+  let firstLine = 0;
+  const addPending = (): void => {
+    const record = parseRecord(pending, firstLine);
+    records.add(record, firstLine, pending);
+    sink.isPartial = record["more"] === true;
+    pending = "";
+  };
+  await forEachLine(chunks, (text, line) => {
+    if (text.trim() === "") return;
+    if (pending === "") firstLine = line;
+    // Without -c, jq prints each record on several lines, with each brace on a line of its own.
+    const isComplete = pending === "" ? text.trim() !== "{" : text.trim() === "}";
+    pending += `${text}\n`;
+    assertEntrySize(pending.length, firstLine);
+    if (isComplete) addPending();
+  });
+  if (pending !== "") addPending();
+  records.end?.();
+}
+
+async function readDocument(chunks: AsyncIterable<Buffer>, sink: EntrySink): Promise<void> {
+  // The first field determines the kind. No field of a range response is valid in a mapping.
+  let kind: "mapping" | "range" | undefined;
+  let elements: ElementReader | undefined;
+  await splitJson(chunks, {
+    onField(text, line) {
+      const [name, value] = Object.entries(parse(`{${text}}`, line) as JsonRecord)[0]!;
+      const isHeader = name === "header" && isObject(value) && !("valueB64" in value);
+      const isCount = (name === "revision" || name === "count") && typeof value === "number";
+      kind ??= isHeader || isCount ? "range" : "mapping";
+      if (kind === "mapping") sink.add(fromMapping(name, value, line));
+      else if (isHeader && elements === undefined) elements = etcdReader(text, line, sink);
+      else if (name === "more") sink.isPartial = value !== false;
+      else if (name !== "revision" && name !== "count") {
+        throw inputError(
+          line,
+          `unexpected field ${JSON.stringify(name)} in input that looks like the JSON output of get`,
+        );
+      }
+    },
+    onElement(text, line) {
+      kind ??= "range";
+      if (kind === "mapping")
+        throw inputError(line, 'the key "kvs" has an array as its value, but values must be strings');
+      elements ??= recordReader(sink);
+      elements.add(parseRecord(text, line), line, text);
+    },
+    onRootElement(text, line) {
+      elements ??= consulReader(sink);
+      elements.add(parseRecord(text, line), line, text);
+    },
+  });
+  elements?.end?.();
+  sink.hasContainer = true;
+}
+
+/** Returns a reader for the records that `export` and `get` print. */
+function recordReader(sink: EntrySink): ElementReader {
+  let isFromEtcdctl: boolean | undefined;
+  return {
+    add(record, line) {
+      if (isFromEtcdctl !== false) isFromEtcdctl = isStrippedEtcdRecord(record);
+      sink.add(fromRecord(withSourceField(record), line));
+    },
+    end() {
+      if (!isFromEtcdctl) return;
+      throw new UsageError(
+        "every key and value in the input looks like base64, as in the output of etcdctl get -w json",
+        'name the fields "keyB64" and "valueB64" to decode them, or add "type": "put" to store them as they are; nothing was written',
+      );
+    },
+  };
+}
+
+/** The fields of the records that `export` writes, with their JSON types. */
+const recordFields = new Map(
+  Object.entries({
+    type: "string",
+    key: "string",
+    keyB64: "string",
+    value: "string",
+    valueB64: "string",
+    createRevision: "number",
+    modRevision: "number",
+    version: "number",
+    lease: "string",
+    more: "boolean",
+    source: "string",
+  }),
+);
+
+/** Restores the name of the field with the source token, which a filter such as `sed s/source/replica/` changes. */
+function withSourceField(record: JsonRecord): JsonRecord {
+  if ("source" in record) return record;
+  const name = Object.keys(record).find((each) => !recordFields.has(each) && isTokenLike(record[each]));
+  if (name === undefined) return record;
+  const { [name]: source, ...others } = record;
+  return { ...others, source };
+}
+
+function fromRecord(record: JsonRecord, line: number): Entry {
+  // The records of other tools, such as Consul and etcdctl, have base64 in fields that are text here.
+  const foreign = Object.keys(record).find((name) => !recordFields.has(name));
+  if (foreign !== undefined) {
+    const problem = `the record has the field ${JSON.stringify(foreign)}, which export does not write`;
+    throw inputError(line, problem, foreignFieldHint(foreign));
+  }
+  for (const [name, value] of Object.entries(record)) {
+    const expected = recordFields.get(name);
+    if (typeof value === expected) continue;
+    const hint = "correct the record; if each field is a key to import, use --format json";
+    throw inputError(line, `the field "${name}" is not a ${expected}`, hint);
+  }
+  const { type = "put", lease } = record;
+  if (type !== "put") throw inputError(line, `the record's type is ${JSON.stringify(type)}, not "put"`);
+  if (lease !== undefined && (typeof lease !== "string" || !/^[0-9a-f]{1,16}$/i.test(lease))) {
+    throw inputError(line, 'the field "lease" must be a lease id, as a string of 1 to 16 hexadecimal digits');
+  }
+  const field = (name: string): Buffer => {
+    const encoded = record[`${name}B64`];
+    if (encoded === undefined) return textBytes(record[name], `"${name}"`, line);
+    if (name in record)
+      throw inputError(
+        line,
+        `the record has both "${name}" and its base64 form "${name}B64", but only one is allowed`,
+      );
+    return base64Bytes(encoded, `"${name}B64"`, line);
+  };
+  const id = lease === undefined ? undefined : hexId(BigInt(`0x${lease}`));
+  const key = field("key");
+  const source = "source" in record ? readSource(record["source"], line, key) : undefined;
+  return { key, value: field("value"), lease: id, origin: line, ...source };
+}
+
+function parseRecord(text: string, line: number): JsonRecord {
+  const record = parse(text, line);
+  if (!isObject(record)) throw inputError(line, "the record is not a JSON object");
+  return record;
+}
+
+function parse(text: string, line: number): unknown {
+  try {
+    return parseJson(text);
+  } catch (error) {
+    const hint = "correct the input, or check that the command that produced it succeeded";
+    throw inputError(line, `invalid JSON: ${(error as Error).message}`, hint);
+  }
+}
+
+function isObject(value: unknown): value is JsonRecord {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+function toJson(value: unknown): string {
+  return escapeJsonControls(JSON.stringify(value));
+}

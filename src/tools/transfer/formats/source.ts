@@ -1,0 +1,123 @@
+/**
+ * The source token of an export. It records from which cluster, history and revision a key was read, so that the
+ * import can detect later changes. The token passes through the user's filters, such as `sed s/db1/db2/` or
+ * `sed s/30/60/`, which would change a hexadecimal cluster ID or a decimal revision. It is therefore written
+ * in rare letters, and ends with a checksum.
+ */
+
+import { crc32 } from "../../../lib/hash/crc32.ts";
+import type { HistoryPoint } from "../../../lib/history.ts";
+import { hexId } from "../../../lib/text/format.ts";
+
+/** The point that an export reads. It is a result of {@link namespacedPoint}, or has the cluster ID {@link BACKUP_ID}. */
+export type ExportPoint = HistoryPoint;
+
+/** What an export saw. Each field is undefined if the input does not record it. */
+export interface Source {
+  /** The cluster ID of the {@link ExportPoint}, as `hexId` formats it. */
+  readonly clusterId?: string | undefined;
+  readonly historyId?: string | undefined;
+  /** The revision at which the keys were read. */
+  readonly exportRevision?: number | undefined;
+  /**
+   * The key's modification revision at `exportRevision`. YAML and env exports do not record it, and neither
+   * does a record whose key was edited. The state that the user saw is then the key's state at
+   * `exportRevision`, in which the key may be absent.
+   */
+  readonly modRevision?: number | undefined;
+}
+
+/**
+ * The ID that an export of a backup records instead of a cluster's. The real ID would not show whether the importing cluster
+ * is related, because etcd's backups have none and a restore changes it.
+ */
+export const BACKUP_ID = 0n;
+
+export function isBackup(inputId: string | undefined): boolean {
+  return inputId === hexId(BACKUP_ID);
+}
+
+/**
+ * Returns true if the cluster ID in an input is the given one, or may be because the input is from a backup. IDs are
+ * compared as floating-point numbers, because jq 1.6 rounds the ID in etcdctl's JSON.
+ */
+export function isSameCluster(inputId: string | undefined, clusterId: string): boolean {
+  return isBackup(inputId) || (inputId !== undefined && Number(`0x${inputId}`) === Number(`0x${clusterId}`));
+}
+
+/**
+ * Returns the point under which an export records a namespace of a cluster. Each namespace counts as a cluster of its
+ * own, because the same name is another key there. For the namespace "", the IDs are unchanged.
+ */
+export function namespacedPoint(
+  { clusterId, historyId, revision }: HistoryPoint,
+  namespace: string,
+): ExportPoint {
+  return {
+    clusterId: namespacedId(clusterId, namespace),
+    historyId: historyId && namespacedHistoryId(historyId, namespace),
+    revision,
+  };
+}
+
+export function namespacedHistoryId(historyId: string, namespace: string): string {
+  return toHistoryId(namespacedId(BigInt(`0x${historyId}`), namespace));
+}
+
+const toHistoryId = (id: bigint): string => hexId(id).padStart(16, "0");
+
+function namespacedId(id: bigint, namespace: string): bigint {
+  // The hash goes into the high bits, because `isSameCluster` rounds the low ones.
+  return BigInt.asUintN(64, id) ^ (BigInt(crc32(Buffer.from(namespace))) << 32n);
+}
+
+/** The letters that stand for the hexadecimal digits 0 to f. */
+const LETTERS = "jkqvwxyzJKQVWXYZ";
+
+const tokenPattern = new RegExp(
+  `^[${LETTERS}]{1,16}(?:_[${LETTERS}]{1,16}){3}(?:(?:_[${LETTERS}]{1,16}){2})?$`,
+);
+
+/** Returns true if a value has the form of a token, whatever its checksum. A name such as `x_y_z` is too short. */
+export function isTokenLike(value: unknown): boolean {
+  return typeof value === "string" && value.length >= 12 && tokenPattern.test(value);
+}
+
+/** Returns the token of a whole export, or of one key if `kv` is given. */
+export function toSourceToken(point: ExportPoint, kv?: { key: Buffer; modRevision: number }): string {
+  const numbers = [BigInt.asUintN(64, point.clusterId), BigInt(`0x${point.historyId ?? 0}`), point.revision];
+  if (kv !== undefined) numbers.push(kv.modRevision, crc32(kv.key));
+  const body = numbers.map(toLetters).join("_");
+  return `${body}_${checksumOf(body)}`;
+}
+
+/** Returns what a token says about `key`, or undefined if the token is invalid. */
+export function fromSourceToken(token: unknown, key?: Buffer): Source | undefined {
+  if (typeof token !== "string" || !tokenPattern.test(token)) return undefined;
+  const parts = token.split("_");
+  if (parts.pop() !== checksumOf(parts.join("_"))) return undefined;
+  const [clusterId, historyId, revision, modRevision, keyHash] = parts.map(fromLetters);
+  const isSameKey = key !== undefined && Number(keyHash) === crc32(key);
+  return {
+    clusterId: hexId(clusterId!),
+    historyId: historyId ? toHistoryId(historyId) : undefined,
+    exportRevision: Number(revision),
+    modRevision: isSameKey ? Number(modRevision) : undefined,
+  };
+}
+
+function checksumOf(body: string): string {
+  return toLetters(crc32(Buffer.from(body)) >>> 8);
+}
+
+function toLetters(number: number | bigint): string {
+  let letters = "";
+  for (const digit of number.toString(16)) letters += LETTERS[Number.parseInt(digit, 16)];
+  return letters;
+}
+
+function fromLetters(letters: string): bigint {
+  let digits = "0x";
+  for (const letter of letters) digits += LETTERS.indexOf(letter).toString(16);
+  return BigInt(digits);
+}

@@ -1,0 +1,146 @@
+/** Prints the revisions that `log` lists, in each output format. */
+
+import { Chalk, type ChalkInstance } from "chalk";
+import { type ByteString, toBytes } from "../../lib/bytes.ts";
+import { countText } from "../../lib/text/format.ts";
+import { keyText, toJsonField } from "../cli/output/escape.ts";
+import { type JsonRecord, toPutRecord } from "../cli/output/json-records.ts";
+import { ListPrinter } from "../cli/output/list-printer.ts";
+import type { Output } from "../cli/output/output.ts";
+import { authorText, noteText, revisionText } from "../cli/output/stamp-text.ts";
+import { diffText, toKeyValue } from "./differences.ts";
+import {
+  changeTypes,
+  type Detail,
+  type ListedChange,
+  type LogEntry,
+  type LogReader,
+  SUMMARY_KEYS_MAX,
+} from "./log-reader.ts";
+
+export interface LogPrinterOptions {
+  readonly detail: Detail;
+  /** Whether the log has no end. JSON is then printed as one record per revision. */
+  readonly isEndless: boolean;
+  /** Returns the command that lists all keys of a revision. */
+  readonly keysCommand: (revision: number) => string;
+}
+
+const changeColors = { created: "green", changed: "yellow", deleted: "red" } as const;
+
+export class LogPrinter {
+  readonly #out: Output;
+  readonly #reader: LogReader;
+  readonly #options: LogPrinterOptions;
+  readonly #list: ListPrinter;
+  readonly #chalk: ChalkInstance;
+
+  constructor(out: Output, reader: LogReader, options: LogPrinterOptions) {
+    this.#out = out;
+    this.#reader = reader;
+    this.#options = options;
+    this.#list = new ListPrinter(out, "revisions");
+    this.#chalk = new Chalk({ level: out.isColored ? 1 : 0 });
+  }
+
+  async print(entry: LogEntry): Promise<void> {
+    let omitted = totalOf(entry);
+    let heading = this.#heading(entry);
+    for (const changes of this.#reader.groupsOf(entry)) {
+      omitted -= changes.length;
+      if (!this.#out.isJson) await this.#out.bytes(heading + this.#body(entry, changes));
+      else if (this.#options.isEndless) await this.#out.record(this.#record(entry, changes, omitted));
+      else await this.#list.add(this.#record(entry, changes, omitted), "");
+      heading = "";
+    }
+  }
+
+  /** Ends a JSON or YAML document with `fields`. */
+  end(fields: JsonRecord): Promise<void> {
+    return this.#list.end(fields);
+  }
+
+  #record(entry: LogEntry, changes: readonly ListedChange[], omitted: number): JsonRecord {
+    const states = ({ key, before, after }: ListedChange) => ({
+      before: before ? toPutRecord(toKeyValue(key, before)!) : null,
+      after: after ? toPutRecord(toKeyValue(key, after)!) : null,
+    });
+    return {
+      revision: entry.revision,
+      ...entry.stamp,
+      counts: entry.counts,
+      ...toJsonField("commonPrefix", commonPrefixOf(entry)),
+      changes: changes.map((change) => ({
+        type: change.type,
+        ...toJsonField("key", toBytes(change.key)),
+        ...(this.#options.detail === "patch" && states(change)),
+      })),
+      omitted,
+    };
+  }
+
+  #heading(entry: LogEntry): string {
+    if (this.#out.format === "table")
+      return `${this.#chalk.bold(revisionText(entry.revision, entry.stamp))}\n`;
+    return this.#options.detail === "keys" ? "" : row(entry, this.#summaryText(entry));
+  }
+
+  #summaryText(entry: LogEntry): string {
+    const [first] = this.#reader.groupsOf(entry);
+    const named = first!.slice(0, SUMMARY_KEYS_MAX);
+    if (named.length === totalOf(entry)) return named.map(changeText).join(", ");
+    return `${countsText(entry)}: ${named.map(({ key }) => keyText(toBytes(key))).join(", ")}, ...`;
+  }
+
+  #body(entry: LogEntry, changes: readonly ListedChange[]): string {
+    const { detail, keysCommand } = this.#options;
+    if (detail === "patch") return changes.map((change) => this.#patch(entry.revision, change)).join("");
+    if (this.#out.format !== "table")
+      return detail === "keys" ? changes.map((change) => row(entry, changeText(change))).join("") : "";
+    const lines = changes.map(
+      ({ type, key }) => `${this.#chalk[changeColors[type]](type)} ${keyText(toBytes(key))}`,
+    );
+    if (detail === "summary" && totalOf(entry) > changes.length) {
+      lines.push(`and ${totalOf(entry) - changes.length} more (in total: ${countsText(entry)})`);
+      lines.push(this.#chalk.dim(`list all: ${keysCommand(entry.revision)}`));
+    }
+    return lines.map((line) => `    ${line}\n`).join("");
+  }
+
+  #patch(revision: number, change: ListedChange): string {
+    const { type, key, before, after } = change;
+    if (type !== "created" && before === undefined)
+      return `${changeText(change)}, whose previous value has been compacted\n`;
+    const options = { from: revision - 1, to: revision, isColored: this.#out.isColored };
+    const difference = { key: toBytes(key), before: toKeyValue(key, before), after: toKeyValue(key, after) };
+    return diffText(difference, options) || `${changeText(change)}, with the same value\n`;
+  }
+}
+
+/** Returns the number of keys that a revision has changed. */
+export function totalOf({ counts }: LogEntry): number {
+  return counts.created + counts.changed + counts.deleted;
+}
+
+/** Returns the longest prefix of all changed keys that ends with a slash. */
+function commonPrefixOf({ shared }: LogEntry): Buffer {
+  return toBytes(shared.slice(0, shared.lastIndexOf("/") + 1) as ByteString);
+}
+
+function row({ revision, stamp }: LogEntry, text: string): string {
+  return `${[revision, stamp.time ?? "-", authorText(stamp), noteText(stamp) || "-", text].join("\t")}\n`;
+}
+
+function changeText({ type, key }: ListedChange): string {
+  return `${type} ${keyText(toBytes(key))}`;
+}
+
+/** Returns a phrase such as "created 1 key and deleted 20 keys under config/". */
+function countsText(entry: LogEntry): string {
+  const { counts } = entry;
+  const parts = changeTypes.flatMap((type) =>
+    counts[type] ? `${type} ${countText(counts[type], "key")}` : [],
+  );
+  const commonPrefix = commonPrefixOf(entry);
+  return parts.join(" and ") + (commonPrefix.length === 0 ? "" : ` under ${keyText(commonPrefix)}`);
+}

@@ -1,0 +1,51 @@
+/** Makes the plan of `rollback`, which restores a past state and so undoes every later change. */
+
+import type { KeyRange } from "../../client/index.ts";
+import { UsageError } from "../../lib/errors.ts";
+import type { Spool } from "../plan/index.ts";
+import { readBase } from "../plan/index.ts";
+import { type Point, toVersion } from "./change-source.ts";
+import { withLastChanges } from "./differences.ts";
+import type { Timeline } from "./timeline.ts";
+import { authorsOf, planUndo, type Undo, type UndoPlan } from "./undo-plan.ts";
+
+/**
+ * Returns the plan, and the revision of the point. The authors are those of the last change of each key.
+ * @throws UsageError if the revision does not exist yet.
+ */
+export async function planRollback(
+  timeline: Timeline,
+  range: KeyRange,
+  point: Point,
+  spool: Spool,
+): Promise<UndoPlan & { readonly to: number }> {
+  const { client } = timeline;
+  const start = await readBase(client, range);
+  if ((point.rev ?? 0) > start.revision) {
+    throw new UsageError(
+      `revision ${point.rev} does not exist yet`,
+      `specify revision ${start.revision} or an earlier one`,
+    );
+  }
+  // Reading the archive can take longer than the cluster keeps a revision, so the current state is read afterwards.
+  const after = await timeline.readKeys(range, point);
+  const before = await timeline.cluster.readKeys(range, {});
+  let unchanged = after.count;
+  async function* undos(): AsyncGenerator<Undo> {
+    for await (const [difference, last] of withLastChanges(timeline, { range, before, after }, () => spool)) {
+      const [current, wanted] = [difference.before?.message, difference.after?.message];
+      if (wanted !== undefined) unchanged--;
+      const { key } = (current ?? wanted)!;
+      yield {
+        key,
+        wanted: toVersion(wanted),
+        current: toVersion(current),
+        isConflict: false,
+        authors: authorsOf(last),
+      };
+    }
+  }
+  const planned = await planUndo(client, spool, { ...start, revision: before.revision }, undos());
+  planned.plan.counts.unchanged += unchanged;
+  return { ...planned, to: after.revision };
+}

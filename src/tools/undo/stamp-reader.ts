@@ -1,0 +1,52 @@
+/** Looks up the authors, times and notes that commands print next to changes. */
+
+import type { MetaStoreError, Namespace } from "../../client/index.ts";
+import { type JsonStamp, toJsonStamp } from "../../lib/api/stamp.ts";
+
+/** A put or a deletion of a key at exactly this revision. */
+export interface KeyVersion {
+  readonly key: Buffer;
+  readonly revision: number;
+}
+
+/** Reads stamps in batches. Once a server has turned out to be etcd, it sends no further requests. */
+export class StampReader {
+  readonly #store: Namespace;
+  #isSupported: boolean | undefined;
+
+  constructor(store: Namespace) {
+    this.#store = store;
+  }
+
+  /** Returns false if the server records neither authors nor times. */
+  async isSupported(): Promise<boolean> {
+    if (this.#isSupported === undefined) await this.#readTimes([1]);
+    return this.#isSupported === true;
+  }
+
+  /**
+   * Returns the stamp of each version, with no fields if nothing is known. A version from before the cluster
+   * recorded authors may still have a time.
+   */
+  async read(versions: readonly KeyVersion[]): Promise<JsonStamp[]> {
+    if (this.#isSupported === false || versions.length === 0) return versions.map(() => ({}));
+    // All changes of one revision have the same stamp.
+    const distinct = [...new Map(versions.map((version) => [version.revision, version])).values()];
+    const stamps = await this.#store.stamps(distinct);
+    const byRevision = new Map(distinct.map(({ revision }, index) => [revision, toJsonStamp(stamps[index])]));
+    const unstamped = distinct.flatMap(({ revision }, index) => (stamps[index] ? [] : [revision]));
+    if (unstamped.length > 0) {
+      for (const [index, time] of (await this.#readTimes(unstamped)).entries())
+        if (time) byRevision.set(unstamped[index]!, { time: time.toISOString() });
+    }
+    return versions.map(({ revision }) => byRevision.get(revision)!);
+  }
+
+  async #readTimes(revisions: readonly number[]): Promise<(Date | undefined)[]> {
+    const times = await this.#store.commitTimes(revisions).catch((error: MetaStoreError) => {
+      if (error.code !== "UNIMPLEMENTED") throw error;
+    });
+    this.#isSupported = times !== undefined;
+    return times ?? [];
+  }
+}

@@ -1,0 +1,205 @@
+import assert from "node:assert/strict";
+import {
+  cpSync,
+  createReadStream,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { NodeFs } from "../../../../src/lib/fs/fs.ts";
+import { historyReason } from "../../../../src/lib/history.ts";
+import { inspectBackup } from "../../../../src/server/backup/index.ts";
+import type { ReplayedState } from "../../../../src/server/index.ts";
+import { decodeStateChunk } from "../../../../src/server/state/index.ts";
+import { readSnapshot } from "../../../../src/server/storage/index.ts";
+import { newChainFolder, sealObject } from "../../../../src/tools/archive/format.ts";
+import {
+  type Chain,
+  chainSource,
+  chooseChain,
+  readCatalog,
+  type Target,
+} from "../../../../src/tools/archive/index.ts";
+import { generateKeyPair, identitiesOf, openStore } from "../../../../src/tools/archive/store/index.ts";
+import { exitCode } from "../../../../src/tools/cli/errors/exit-codes.ts";
+import { run } from "../../../integration/grammar/in-process.ts";
+import { historyOf } from "../../../support/archive/history.ts";
+import { replay } from "../../../support/archive/recording.ts";
+import type { RecordedPoint } from "../../../support/fixtures/archive/record.ts";
+import { repositoryRoot } from "../../../support/harness/index.ts";
+import { fileOf } from "../../server/backup/backup-fixture.ts";
+
+const fixtures = join(repositoryRoot, "test/support/fixtures/archive");
+const pointsOf = (name: string): RecordedPoint[] =>
+  JSON.parse(readFileSync(join(fixtures, name, "points.json"), "utf8"));
+
+async function describePoint({ state }: ReplayedState): Promise<Omit<RecordedPoint, "timeMs">> {
+  const { hashRevision: revision, compactRevision, hash } = await state.store.hashKv(0);
+  const { users } = state.authorizer;
+  const view = state.lessor.openSnapshot();
+  const leases = Array.from(view.leases, ({ id }) => String(id)).sort();
+  view.close();
+  const quotas = state.quotas.stored?.rules.length ?? 0;
+  return {
+    revision,
+    compactRevision,
+    hash,
+    leases,
+    users: users.userNames(),
+    isAuthEnabled: users.isEnabled,
+    quotas,
+  };
+}
+
+describe("The archives that earlier releases have written", function () {
+  this.timeout(120_000);
+  for (const name of new Set(["0.1.0", ...readdirSync(fixtures).filter((each) => each !== "record.ts")]))
+    it(`${name} restores each recorded point by revision and by time, and the last one as the latest`, async () => {
+      const store = await openStore(join(fixtures, name, "objects"), { access: "read", fs: new NodeFs() });
+      const identities = await identitiesOf({ identity: [join(fixtures, name, "identity.txt")] });
+      const catalog = await readCatalog(store);
+      const points = pointsOf(name);
+      for (const [at, { timeMs, ...expected }] of points.entries()) {
+        const targets: Target[] = [
+          { kind: "time", timeMs },
+          { kind: "revision", revision: expected.revision },
+        ];
+        if (at === points.length - 1) targets.push({ kind: "latest" });
+        for (const wanted of targets) {
+          const { chain, target } = chooseChain(catalog, wanted);
+          assert.deepEqual(
+            await replay(chainSource({ store, chain, identities }), target, describePoint),
+            expected,
+          );
+        }
+      }
+    });
+});
+
+describe("archive restore", function () {
+  this.timeout(120_000);
+  const identity = join(fixtures, "0.1.0/identity.txt");
+  let directory: string;
+  let url: string;
+  let output: string;
+
+  beforeEach(() => {
+    directory = mkdtempSync(join(tmpdir(), "metastore-archive-"));
+    url = join(directory, "objects");
+    output = join(directory, "backup.snap");
+    cpSync(join(fixtures, "0.1.0/objects"), url, { recursive: true });
+    writeFileSync(output, "an earlier backup");
+  });
+  afterEach(() => rmSync(directory, { recursive: true }));
+
+  const restore = (flags: readonly string[] = [], key = identity, file = output) =>
+    run(["archive", "restore", url, "--identity", key, "--output", file, ...flags]);
+
+  function segmentPath(number: number): string {
+    const chain = join(url, readdirSync(url)[0]!);
+    return join(
+      chain,
+      readdirSync(chain)
+        .filter((name) => name.startsWith("segment"))
+        .sort()[number]!,
+    );
+  }
+
+  async function assertFails(
+    restoring: ReturnType<typeof run>,
+    code: number,
+    message: RegExp,
+  ): Promise<void> {
+    const ran = await restoring;
+    assert.match(ran.stderr, message);
+    assert.equal(ran.exitCode, code);
+    assert.deepEqual(
+      readdirSync(directory)
+        .filter((name) => name !== "key.txt")
+        .sort(),
+      ["backup.snap", "objects"],
+    );
+    assert.equal(readFileSync(output, "utf8"), "an earlier backup");
+  }
+
+  it("replaces the file with a private backup, and reports the age of its point and the newer data", async () => {
+    const points = pointsOf("0.1.0");
+    const { revision } = points[1]!;
+    const { exitCode: code, stdout, stderr } = await restore(["--rev", `${revision}`]);
+    assert.equal(code, 0, stderr);
+    assert.match(stdout, new RegExp(`^Restored revision ${revision} at \\S+ \\(\\d+ \\w+ ago\\)`));
+    assert.match(stdout, / snapshot restore \S+ --data-dir DIR\n$/);
+    assert.match(stderr, new RegExp(`warning: .* newer data, up to revision ${points.at(-1)!.revision} `));
+    const [{ history }] = (await readCatalog(await openStore(url, { access: "read" }))).chains as [Chain];
+    assert.deepEqual((await inspectBackup(fileOf(readFileSync(output)))).histories, [history]);
+    assert.equal(statSync(output).mode & 0o777, 0o600);
+    const exported = await run(["export", "--snapshot", output, "config/", "--prefix"]);
+    assert.equal(exported.stdout.trim().split("\n").length, 14);
+  });
+
+  it("starts a member above the revisions of a history whose clock was ahead, but not above a forged name", async () => {
+    const chain = readdirSync(url)[0]!.slice(-16);
+    const { identity: other, recipient } = await generateKeyPair();
+    writeFileSync(join(directory, "key.txt"), other);
+    const folder = newChainFolder(historyOf(2, Date.now(), { reason: historyReason.restore }), 0);
+    const point = { index: 1, term: 1, revision: 1e15, timeMs: Date.now() };
+    const { key, bytes } = await sealObject(
+      { folder, name: { kind: "head", lastIndex: 1, point }, previous: "" },
+      [],
+      { kind: "age", recipients: [recipient] },
+    );
+    mkdirSync(join(url, folder));
+    writeFileSync(join(url, key), bytes);
+    writeFileSync(join(url, key.replace(`r${1e15}`, `r${2e15}`)), bytes);
+    const dataDir = join(directory, "data");
+    const keys = [identity, join(directory, "key.txt")].flatMap((file) => ["--identity", file]);
+    const { stderr } = await run([
+      "archive",
+      "restore",
+      url,
+      ...keys,
+      "--chain",
+      chain,
+      "--data-dir",
+      dataDir,
+    ]);
+    assert.match(stderr, /warning: ignored revision 2000000000000000/);
+    const snapshots = join(dataDir, "member/snap");
+    const file = createReadStream(join(snapshots, readdirSync(snapshots)[0]!));
+    const { chunks } = await readSnapshot(file, "the snapshot");
+    const { meta } = decodeStateChunk((await chunks.next()).value!);
+    file.destroy();
+    assert.equal(meta?.history?.pending?.revisionKnown, 1e15);
+  });
+
+  it("writes nothing if a segment is corrupt or missing, and still restores a point before it", async () => {
+    const path = segmentPath(5);
+    const bytes = readFileSync(path);
+    bytes[bytes.length - 1]! ^= 1;
+    writeFileSync(path, bytes);
+    await assertFails(restore(), exitCode.storageFailure, /segment-.* is corrupt/);
+    rmSync(path);
+    await assertFails(restore(), exitCode.storageFailure, /entries \d+ to \d+ are missing/);
+    assert.equal((await restore(["--rev", `${pointsOf("0.1.0")[0]!.revision}`])).exitCode, 0);
+  });
+
+  it("writes nothing with a wrong key, or for a point before the base or in the future", async () => {
+    writeFileSync(join(directory, "key.txt"), (await generateKeyPair()).identity);
+    await assertFails(restore([], join(directory, "key.txt")), exitCode.usage, /cannot decrypt/);
+    await assertFails(restore(["--rev", "2"]), exitCode.notFound, /before the start/);
+    await assertFails(restore(["--at", "2999-12-24 09:30"]), exitCode.notFound, /after the end/);
+  });
+
+  it("rejects an output that is a format, a directory or in a missing directory before it reads the archive", async () => {
+    rmSync(segmentPath(0));
+    await assertFails(restore([], identity, "json"), exitCode.usage, /must name a local file/);
+    await assertFails(restore([], identity, url), exitCode.usage, /must name a local file/);
+    await assertFails(restore([], identity, join(output, "x")), exitCode.usage, /cannot create/);
+  });
+});

@@ -1,0 +1,100 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { Environment } from "../../../../../src/lib/settings.ts";
+import { parseLocation } from "../../../../../src/tools/archive/store/index.ts";
+import { s3SettingsOf } from "../../../../../src/tools/archive/store/s3-settings.ts";
+import { temporaryVariables } from "../../../../support/harness/environment.ts";
+
+describe("parseLocation", () => {
+  it("takes paths and the keys in S3 URLs literally", () => {
+    assert.deepEqual(["s3://b", "s3://b/", "s3://b/a%20 ?/c/", "a:b/c", "file:///a%20b"].map(parseLocation), [
+      { bucket: "b", path: "" },
+      { bucket: "b", path: "" },
+      { bucket: "b", path: "a%20 ?/c" },
+      { bucket: undefined, path: "a:b/c" },
+      { bucket: undefined, path: "/a b" },
+    ]);
+  });
+
+  it("rejects a mistyped or unsupported URL without showing a password in it", () => {
+    for (const text of [
+      "",
+      "s3:/b/a",
+      "s3://",
+      "s3://id:secret@b/a",
+      "https://id:secret@host/b",
+      "gs://b",
+      "s3://b/a/../c",
+      "s3://b//a",
+    ])
+      assert.throws(
+        () => parseLocation(text),
+        (error: Error) => error.name === "UsageError" && !error.message.includes("secret"),
+        text,
+      );
+  });
+});
+
+describe("s3SettingsOf", () => {
+  const keys = { AWS_ACCESS_KEY_ID: "id", AWS_SECRET_ACCESS_KEY: "secret" };
+  const setVariables = temporaryVariables();
+  let home: string;
+  beforeEach(() => {
+    home = mkdtempSync(join(tmpdir(), "metastore-aws-"));
+    setVariables({ AWS_CONFIG_FILE: join(home, "config") });
+  });
+  afterEach(() => rmSync(home, { recursive: true }));
+  const settingsOf = (env: Environment, bucket = "b") => s3SettingsOf(bucket, env);
+
+  it("prefers the more specific variable for the region and the endpoint", async () => {
+    const urlOf = async (env: Environment, bucket?: string) =>
+      (await settingsOf({ ...keys, ...env }, bucket)).bucketUrl;
+    assert.equal(
+      await urlOf({ AWS_REGION: "r1", AWS_DEFAULT_REGION: "r2" }),
+      "https://b.s3.r1.amazonaws.com",
+    );
+    assert.equal(await urlOf({ AWS_DEFAULT_REGION: "r2" }, "a.b"), "https://s3.r2.amazonaws.com/a.b");
+    assert.equal(
+      await urlOf({ AWS_ENDPOINT_URL_S3: "http://x:1/", AWS_ENDPOINT_URL: "http://y" }),
+      "http://x:1/b",
+    );
+  });
+
+  it("takes the region, the endpoint and the addressing style from a profile", async () => {
+    writeFileSync(
+      join(home, "config"),
+      `[profile p]\nregion = r3\ns3 =\n  addressing_style = path
+[profile q]\nservices = own\ns3 =\n  addressing_style = virtual
+[services own]\ns3 =\n  endpoint_url = https://storage.test:9000\n`,
+    );
+    const urlOf = async (env: Environment) => (await settingsOf({ ...keys, ...env })).bucketUrl;
+    assert.equal(await urlOf({ AWS_PROFILE: "p" }), "https://s3.r3.amazonaws.com/b");
+    assert.equal(await urlOf({ AWS_PROFILE: "q" }), "https://b.storage.test:9000");
+    assert.equal(
+      await urlOf({ AWS_PROFILE: "q", AWS_S3_ADDRESSING_STYLE: "path" }),
+      "https://storage.test:9000/b",
+    );
+  });
+
+  it("rejects settings that are missing or invalid", async () => {
+    for (const [env, message] of [
+      [{}, /no credentials were found/],
+      [{ AWS_ACCESS_KEY_ID: "id" }, /AWS_SECRET_ACCESS_KEY is not set/],
+      [{ ...keys, AWS_S3_ADDRESSING_STYLE: "host" }, /addressing style "host" is invalid/],
+      [
+        { ...keys, AWS_S3_ADDRESSING_STYLE: "virtual", AWS_ENDPOINT_URL: "http://127.0.0.1" },
+        /not a valid address/,
+      ],
+      [{ ...keys, HTTPS_PROXY: "socks5://user:password@host" }, /^HTTPS_PROXY is not an http or https URL$/],
+      [{ ...keys, AWS_PROFILE: "typo" }, /there is no profile typo/],
+      [{ ...keys, AWS_SESSION_TOKEN: "a\nb" }, /AWS_SESSION_TOKEN contains a character/],
+      [{ ...keys, AWS_ENDPOINT_URL: "host:9000" }, /endpoint is not an http or https URL/],
+      [{ ...keys, AWS_ENDPOINT_URL: "http://a:b@host" }, /has a user, a password/],
+      [{ ...keys, AWS_REGION: "evil.example/" }, /region .* is invalid/],
+      [{ ...keys, AWS_CA_BUNDLE: join(home, "none.pem") }, /none.pem is missing/],
+    ] as const)
+      await assert.rejects(settingsOf(env), { name: "UsageError", message });
+  });
+});

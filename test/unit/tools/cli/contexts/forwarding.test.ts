@@ -1,0 +1,36 @@
+/** Tests how a command's choice of cluster reaches the commands that it suggests or starts. */
+
+import assert from "node:assert/strict";
+import { resolve } from "node:path";
+import { childEnvironment, withConnectionFlags } from "../../../../../src/tools/cli/contexts/forwarding.ts";
+
+describe("Passing on the CLI's connection flags", () => {
+  it("adds the flags, without the password, to each command in an error hint that connects to a server", () => {
+    const hint = `run "metastore member list", metastore serve or metastore get 'a metastore get b'`;
+    assert.equal(
+      withConnectionFlags(hint, { context: "b", user: "u:secret" }, {}),
+      `run "metastore member list --context b --user u", metastore serve or metastore get --context b --user u 'a metastore get b'`,
+    );
+  });
+
+  it("gives a child process the endpoints and absolute certificate paths in environment variables, but no password", async () => {
+    assert.deepEqual(
+      await childEnvironment({ endpoints: ["a:1", "b:1"], cacert: "ca", user: "u:secret" }, {}),
+      {
+        METASTORE_ENDPOINTS: "a:1,b:1",
+        METASTORE_CACERT: resolve("ca"),
+      },
+    );
+  });
+
+  it("removes another cluster's password from a child process's environment, but leaves etcdctl its own", async () => {
+    const kept = { ETCDCTL_ENDPOINTS: "a:1", ETCDCTL_USER: "u:secret", HOME: "/h" };
+    assert.deepEqual(
+      await childEnvironment({ endpoints: ["b:1"] }, { ...kept, METASTORE_PASSWORD: "secret" }),
+      {
+        ...kept,
+        METASTORE_ENDPOINTS: "b:1",
+      },
+    );
+  });
+});
